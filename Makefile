@@ -15,6 +15,7 @@ export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
 say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
 
 .PHONY: help demo test tour rolling clients shared-limit bench counts bench-compile bench-actors bench-cluster chaos conformance build simulate mutations lint format libraries tools clean
+.PHONY: overhead
 .DEFAULT_GOAL := help
 
 help: ## say what there is to make
@@ -59,6 +60,10 @@ bench: build ## the data plane beside nginx, HAProxy and Envoy: QUICK=1, ONLY=na
 	swift build -c release --static-swift-stdlib --product mesh-load
 	$(call python) Tests/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
 	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))
+
+overhead: build ## the CPU that authorization rules and tracing add to a request
+	swift build -c release --static-swift-stdlib --product mesh-load
+	$(call python) Tests/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
 counts: build ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
 	swift build -c release --static-swift-stdlib --product mesh-load

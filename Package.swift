@@ -68,7 +68,7 @@ let package = Package(
     .target(name: "HTTPCodec", dependencies: ["Primitives"], swiftSettings: pure),
     .target(name: "Membership", dependencies: ["Primitives"], swiftSettings: pure + small),
     .target(name: "Consensus", dependencies: ["Primitives"], swiftSettings: pure + small),
-    .target(name: "SnapshotModel", dependencies: ["Primitives", "Telemetry", "CRE2"], swiftSettings: strict + small),
+    .target(name: "SnapshotModel", dependencies: ["Primitives", "Telemetry", "CRE2"], swiftSettings: strict),
     .target(
       name: "MeshObjects", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "CYAML"], swiftSettings: strict + small),
     .target(
@@ -140,7 +140,7 @@ let package = Package(
       exclude: ["Peers", "bench.py"], swiftSettings: strict),
     .executableTarget(
       name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Transport", "CLinux"], path: "Tests/Load",
-      exclude: ["bench.py", "counts.py", "counts.json", "peers.py"], swiftSettings: strict),
+      exclude: ["bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "peers.py"], swiftSettings: strict),
     .executableTarget(
       name: "simulate", dependencies: ["Simulation", "Primitives"], path: "Tests/Simulate", swiftSettings: strict + mutations),
     .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),

@@ -1,8 +1,9 @@
-"""Measures mesh-node beside Envoy, nginx and HAProxy: the same work through each in turn, in one run, several rounds.
+"""Measures mesh-node beside Envoy, nginx, HAProxy, Traefik and Caddy: the same work through each in turn, in one run, several rounds.
 
 usage: bench.py MESH_NODE MESH_LOAD [--quick] [--only NAME] [--write docs/benchmarks.md]
 """
 
+import contextlib
 import json
 import os
 import random
@@ -14,6 +15,7 @@ import sys
 import tempfile
 import time
 
+from go_peers import Caddy, Traefik
 from peers import (Envoy, EnvoyGuarded, EnvoyScaled, EnvoyTwoHops, HAProxy, HAProxyScaled, Nginx, NginxScaled, Ours, OursGuarded,
                    OursOnCores, OursScaled, OursTwoHops, Site, answers, eventually, version)
 
@@ -250,33 +252,15 @@ class Bench:
 
     # MARK: The run
 
-    def run(self):
+    @contextlib.contextmanager
+    def origin(self):
         origin = subprocess.Popen(
             ["taskset", "-c", "1", self.mesh_load, "origin", "--listen", f"0.0.0.0:{self.site.origin_port}",
              "--sink", f"{self.site.origin}:{self.site.sink_port}"], stdout=subprocess.PIPE, text=True)
         try:
             if origin.stdout.readline().strip() != "listening":
                 raise RuntimeError("the origin did not start")
-            site, have_envoy = self.site, version("envoy", "--version")
-            have = {Nginx: version("nginx", "-v"), HAProxy: version("haproxy", "-v"), Envoy: have_envoy}
-            for kind, found in have.items():
-                if not found:
-                    self.notes.append(f"{kind.name} is not installed here")
-
-            def present(*peers):
-                return [peer for peer in peers if all(have[kind] for kind in have if isinstance(peer, kind))]
-
-            self.with_peers(present(Ours(site, 1, self.mesh_node), Nginx(site, 11), HAProxy(site, 12), Envoy(site, 13)), self.one_hop)
-            self.with_peers(present(OursTwoHops(site, 21, self.mesh_node), EnvoyTwoHops(site, 31, http2=False),
-                                    EnvoyTwoHops(site, 32, http2=True)), self.two_hops)
-            if self.wanted("1,000 authorization rules"):
-                self.with_peers(present(OursGuarded(site, 71, self.mesh_node), EnvoyGuarded(site, 81)), self.guarded)
-            if not self.only or "workers" in self.only:
-                self.with_peers([OursOnCores(site, 61, self.mesh_node, 1), OursOnCores(site, 62, self.mesh_node, os.cpu_count())],
-                                self.workers)
-            if self.wanted("1,000 routes and 10,000 endpoints") or self.wanted("memory, 1,000 routes and 10,000 endpoints"):
-                self.with_peers(present(OursScaled(site, 41, self.mesh_node), NginxScaled(site, 51), HAProxyScaled(site, 52),
-                                        EnvoyScaled(site, 53)), self.scaled)
+            yield
         finally:
             origin.kill()
             origin.wait()
@@ -284,6 +268,30 @@ class Bench:
                 print(f"logs in {self.directory}")
             else:
                 shutil.rmtree(self.directory, ignore_errors=True)
+
+    def run(self):
+        site, have_envoy = self.site, version("envoy", "--version")
+        have = {Nginx: version("nginx", "-v"), HAProxy: version("haproxy", "-v"), Envoy: have_envoy,
+                Traefik: version("traefik", "version"), Caddy: version("caddy", "version")}
+        for kind, found in have.items():
+            if not found:
+                self.notes.append(f"{kind.name} is not installed here")
+
+        def present(*peers):
+            return [peer for peer in peers if all(have[kind] for kind in have if isinstance(peer, kind))]
+
+        self.with_peers(present(Ours(site, 1, self.mesh_node), Nginx(site, 11), HAProxy(site, 12), Envoy(site, 13),
+                                Traefik(site, 14), Caddy(site, 15)), self.one_hop)
+        self.with_peers(present(OursTwoHops(site, 21, self.mesh_node), EnvoyTwoHops(site, 31, http2=False),
+                                EnvoyTwoHops(site, 32, http2=True)), self.two_hops)
+        if self.wanted("1,000 authorization rules"):
+            self.with_peers(present(OursGuarded(site, 71, self.mesh_node), EnvoyGuarded(site, 81)), self.guarded)
+        if not self.only or "workers" in self.only:
+            self.with_peers([OursOnCores(site, 61, self.mesh_node, 1), OursOnCores(site, 62, self.mesh_node, os.cpu_count())],
+                            self.workers)
+        if self.wanted("1,000 routes and 10,000 endpoints") or self.wanted("memory, 1,000 routes and 10,000 endpoints"):
+            self.with_peers(present(OursScaled(site, 41, self.mesh_node), NginxScaled(site, 51), HAProxyScaled(site, 52),
+                                    EnvoyScaled(site, 53)), self.scaled)
 
     # MARK: The report
 
@@ -323,7 +331,7 @@ class Bench:
         return "\n".join(lines)
 
 
-COLUMNS = ["mesh-node", "nginx", "HAProxy", "Envoy"]
+COLUMNS = ["mesh-node", "nginx", "HAProxy", "Envoy", "Traefik", "Caddy"]
 
 
 def grid(title, rows, cell):
@@ -358,13 +366,15 @@ def commit():
 
 def versions(mesh_node):
     found = [version(mesh_node, "version", "-o", "json") and f"mesh-node of commit {commit()}", version("nginx", "-v"), version("haproxy", "-v"),
-             version("envoy", "--version"), version("h2load", "--version")]
+             version("envoy", "--version"), version("traefik", "version"), version("caddy", "version"), version("h2load", "--version")]
     names = []
     for text in found:
         if text:
             text = re.sub(r"nginx version: nginx/", "nginx ", text)
             text = re.sub(r"HAProxy version (\S+).*", r"HAProxy \1", text)
             text = re.sub(r".*envoy +version: [0-9a-f]+/([\d.]+)/.*", r"Envoy \1", text)
+            text = re.sub(r"^Version: +", "Traefik ", text)
+            text = re.sub(r"^v([\d.]+).*", r"Caddy \1", text)
             names.append(text)
     return ", ".join(names)
 
@@ -377,7 +387,8 @@ def main():
     bench = Bench(os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), "--quick" in arguments, only)
     began = time.monotonic()
     try:
-        bench.run()
+        with bench.origin():
+            bench.run()
     finally:
         report = bench.report()
         print("\n" + report + f"\n\n{time.monotonic() - began:.0f} s")

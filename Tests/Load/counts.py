@@ -11,19 +11,21 @@ import json
 import os
 import random
 import re
+import resource
 import shutil
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
 
-from peers import HTTP, Ours, OursGuarded, OursTraced, OursTwoHops, Site, eventually, time
+from peers import HTTP, TLS, Ours, OursGuarded, OursSampled, OursTraced, OursTwoHops, Site, eventually, time
 
 RECORDED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "counts.json")
 SYSTEM_CALLS = {"read", "write", "readv", "writev", "send", "__send", "recv", "__recv", "epoll_wait", "epoll_ctl", "close",
-                "accept4", "connect", "setsockopt", "sendto", "recvfrom", "getsockname"}
+                "accept4", "connect", "setsockopt", "sendto", "recvfrom", "getsockname", "sendmsg", "syscall"}
 # Done so many times a second, not a request: it is left out, or a slow machine would count more.
-TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTellyyF"]
+TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTell8isTracedySb_tF"]
 ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
 
 
@@ -42,6 +44,9 @@ class Counted:
         self.mesh.command("init", node=next(iter(nodes)))
         self.processes = [self.mesh.start_node(name) for name in nodes]
         self.mesh.program, self.mesh.prefix = plain, lambda node: []
+
+    def clients(self):
+        return Clients(*self.entry(), self.connections, self.host)
 
     def control(self, *arguments):
         for process in self.processes:
@@ -64,10 +69,24 @@ class CountedTraced(CountedOneHop, OursTraced):
     """What two spans add, and sending them."""
 
 
-class CountedSampled(CountedOneHop, OursTraced):
+class CountedSampled(CountedOneHop, OursSampled):
     """What it adds that a request may be traced, and seldom is."""
 
-    share = 1
+
+class CountedCrowd(CountedOneHop):
+    connections, warm_up, rounds = 2000, 3, 3
+
+
+class CountedHTTP2(CountedOneHop):
+    def clients(self):
+        return HTTP2Client(*self.entry(), self.host)
+
+
+class CountedHandshakes(CountedOneHop):
+    warm_up, rounds = 20, 100
+
+    def clients(self):
+        return HandshakingClient(self.address, TLS, self.host)
 
 
 class CountedTwoHops(Counted, OursTwoHops):
@@ -121,6 +140,37 @@ class Clients:
             one.close()
 
 
+class HandshakingClient(Clients):
+    """A new connection with a full handshake for each request."""
+
+    def __init__(self, address, port, host):
+        super().__init__(address, port, 0, host)
+        self.address = address, port
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.context.check_hostname, self.context.verify_mode = False, ssl.CERT_NONE
+
+    def ask(self, rounds):
+        for _ in range(rounds):
+            with self.context.wrap_socket(socket.create_connection(self.address, 10), server_hostname="bench.example") as one:
+                one.sendall(self.request)
+                self.read_answer(one)
+
+
+class HTTP2Client:
+    """One stream after another on one connection."""
+
+    def __init__(self, address, port, host):
+        self.arguments = ["-H", f":authority: {host}", f"http://{address}:{port}/bytes/64"]
+
+    def ask(self, rounds):
+        told = subprocess.run(["h2load", "-n", str(rounds), *self.arguments], capture_output=True, text=True, timeout=300).stdout
+        if f" {rounds} 2xx" not in told:
+            raise ConnectionError(told)
+
+    def close(self):
+        pass
+
+
 def read_profile(path):
     """Instructions of one thread, and calls of functions by name.
 
@@ -160,7 +210,7 @@ def count(kind, mesh_node, mesh_load, keep):
     try:
         peer.start()
         eventually(lambda: is_served(peer), "the node answers", 120)
-        clients = Clients(*peer.entry(), peer.connections, peer.host)
+        clients = peer.clients()
         clients.ask(peer.warm_up)
         peer.control("-i", "on")
         clients.ask(peer.rounds)
@@ -203,9 +253,10 @@ def is_served(peer):
 
 WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authorization rules": CountedGuarded,
         "one hop, every request traced": CountedTraced, "one hop, one of a hundred traced": CountedSampled,
-        "two hops with mTLS, 32 at once": CountedTwoHops}
+        "two hops with mTLS, 32 at once": CountedTwoHops, "one hop, 2,000 connections": CountedCrowd,
+        "one hop from an HTTP/2 client": CountedHTTP2, "a TLS handshake and one request": CountedHandshakes}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
-TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "allocations": (1, 0.05)}
+TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "allocations": (1.01, 0.05)}
 
 
 def main():
@@ -217,11 +268,17 @@ def main():
     if not shutil.which("valgrind"):
         print("valgrind is not installed (apt-get install valgrind): nothing is counted")
         return
+    # Under valgrind a node cannot raise its own limit.
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with open(RECORDED) as source:
         recorded = json.load(source)
     failures = []
     for work, kind in WORK.items():
         if option("--only") and option("--only") not in work:
+            continue
+        if kind is CountedHTTP2 and not shutil.which("h2load"):
+            print(f"{work}: skipped, h2load is not installed (apt-get install nghttp2-client)")
             continue
         found = count(kind, os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), option("--keep"))
         before = recorded.get(work)

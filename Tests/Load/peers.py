@@ -110,11 +110,11 @@ class Peer:
         total = 0
         for pid in self.pids():
             try:
-                fields = stat_fields(pid)
-                total += int(fields[11]) + int(fields[12])
-            except (FileNotFoundError, ProcessLookupError):
+                # The process's CPU clock, as clock_getcpuclockid(3) names it: /proc counts in ticks of 10 ms.
+                total += time.clock_gettime(~pid << 3 | 2)
+            except OSError:
                 pass
-        return total / os.sysconf("SC_CLK_TCK")
+        return total
 
     def resident_bytes(self):
         total = 0
@@ -125,7 +125,7 @@ class Peer:
 
 
 def stat_fields(pid):
-    """/proc/PID/stat from the state on, so that index 1 is the parent, 11 and 12 the ticks of user and system."""
+    """/proc/PID/stat from the state on, so that index 1 is the parent."""
     with open(f"/proc/{pid}/stat") as stat:
         return stat.read().rsplit(")", 1)[1].split()
 
@@ -312,6 +312,10 @@ spec:
 """
 
 
+class OursSampled(OursTraced):
+    share = 1
+
+
 class OursTwoHops(Peer):
     """From an outbound port of one node, by mTLS, to the application of another."""
 
@@ -362,7 +366,7 @@ class Nginx(Peer):
   server {{ listen {here}:{HTTP} backlog=4096; listen {here}:8081 http2; {self.forward("origin")} }}
   server {{ listen {here}:{GRPC} http2; location / {{ grpc_pass grpc://calls; }} }}
   server {{ listen {here}:{TLS} ssl; ssl_certificate {site.path("leaf.pem")}; ssl_certificate_key {site.path("leaf.key")};
-    ssl_protocols TLSv1.3; ssl_session_cache off; ssl_session_tickets off; {self.forward("origin")} }}""")
+    ssl_protocols TLSv1.3; ssl_session_cache off; {self.forward("origin")} }}""")
 
     def forward(self, upstream):
         return (f"location / {{ proxy_pass http://{upstream}; proxy_http_version 1.1; proxy_set_header Connection ''; "
@@ -416,7 +420,7 @@ class HAProxy(Peer):
 frontend web
   bind {here}:{HTTP}
   bind {here}:8081 proto h2
-  bind {here}:{TLS} ssl crt {site.path("pair.pem")} ssl-min-ver TLSv1.3 no-tls-tickets
+  bind {here}:{TLS} ssl crt {site.path("pair.pem")} ssl-min-ver TLSv1.3
   {headers}
   default_backend origin
 backend origin
