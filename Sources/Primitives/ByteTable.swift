@@ -38,6 +38,7 @@ public struct ByteTable<Value: Sendable>: Sendable {
   public var pairs: [(key: [UInt8], value: Value)] { Array(zip(keys, values)) }
 
   public subscript(_ key: Span<UInt8>) -> Value? {
+    if keys.isEmpty { return nil }
     var slot = Int(truncatingIfNeeded: Self.hash(key)) & mask
     while slots[slot] != 0 {
       let entry = Int(slots[slot]) - 1

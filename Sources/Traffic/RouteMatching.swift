@@ -31,6 +31,18 @@ extension RouteMatch {
   }
 }
 
+extension [RouteMatch] {
+  /// Most alternatives ask for the path alone. Reading single fields spares them a copy, which counts references to all of its parts.
+  @inline(__always) func holds(at index: Int, _ request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>)
+    -> Bool
+  {
+    guard case .none = self[index].scheme, case .none = self[index].method, case .none = self[index].authority,
+      self[index].headers.isEmpty, self[index].withoutHeaders.isEmpty, self[index].queryParameters.isEmpty
+    else { return self[index].holds(request, context, bytes) }
+    return self[index].path?.matches(bytes.extracting(request.path), ignoringCase: self[index].ignorePathCase) ?? true
+  }
+}
+
 extension RouteMatch {
   /// Whether every condition holds. A pattern on the path is tried last: it costs the most.
   func holds(_ request: some RequestView, _ context: RequestContext, _ bytes: Span<UInt8>) -> Bool {

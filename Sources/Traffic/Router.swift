@@ -87,14 +87,14 @@ public enum Router {
       return index.first(for: bytes.extracting(request.path)) { alternative in
         work.alternatives += 1
         guard let match = alternative.match else { return true }
-        return routes[alternative.route].matches[match].holds(request, context, bytes)
+        return routes[alternative.route].matches.holds(at: match, request, context, bytes)
       }
     }
     for route in routes.indices {
       if routes[route].matches.isEmpty { return RouteIndex.Alternative(route: route, match: nil) }
       for match in routes[route].matches.indices {
         work.alternatives += 1
-        if routes[route].matches[match].holds(request, context, bytes) {
+        if routes[route].matches.holds(at: match, request, context, bytes) {
           return RouteIndex.Alternative(route: route, match: match)
         }
       }

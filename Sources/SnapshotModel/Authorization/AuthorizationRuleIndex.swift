@@ -3,25 +3,22 @@
 ///
 /// What it says is a superset: a rule that it leaves out cannot match, the others are looked at.
 public final class AuthorizationRuleIndex: Sendable {
-  private let principals: RuleTrie?
-  private let namespaces: RuleTrie?
-  private let paths: RuleTrie?
-  private let methods: RuleTrie?
-  /// Rules are numbered in groups of 64.
-  private let groups: Int
+  private let principals: RuleTrie
+  private let namespaces: RuleTrie
+  private let paths: RuleTrie
+  private let methods: RuleTrie
 
   /// nil when the rules ask for nothing by which they can be found.
   init?(_ rules: [AuthorizationRule]) {
-    groups = (rules.count + 63) / 64
+    if rules.isEmpty { return nil }
     principals = Self.trie(rules, .principal)
     namespaces = Self.trie(rules, .namespace)
     paths = Self.trie(rules, .path)
     methods = Self.trie(rules, .method)
-    if principals == nil && namespaces == nil && paths == nil && methods == nil { return nil }
+    if principals.isEmpty && namespaces.isEmpty && paths.isEmpty && methods.isEmpty { return nil }
   }
 
-  /// nil when no rule asks for the attribute in a way by which it can be found.
-  private static func trie(_ rules: [AuthorizationRule], _ attribute: CallAttribute) -> RuleTrie? {
+  private static func trie(_ rules: [AuthorizationRule], _ attribute: CallAttribute) -> RuleTrie {
     var entries: [RuleTrie.Entry] = []
     var always: [Int] = []
     var missing: [Int] = []
@@ -38,53 +35,43 @@ public final class AuthorizationRuleIndex: Sendable {
         entries += starts.map { RuleTrie.Entry(text: $0.text, isPrefix: $0.isPrefix, rule: number) }
       }
     }
-    return entries.isEmpty ? nil : RuleTrie(entries, always: always, missing: missing, ruleCount: rules.count)
+    return RuleTrie(entries, always: always, missing: missing, ruleCount: rules.count)
   }
 
-  /// The rules that can match one call.
+  /// The rules that can match one call: a set of each trie. It begins as that of a call without any of the attributes.
   public struct Selection {
-    fileprivate let index: AuthorizationRuleIndex
-    fileprivate var principals = 0
-    fileprivate var namespaces = 0
-    fileprivate var paths = 0
-    fileprivate var methods = 0
+    fileprivate var principals = RuleTrie.missing
+    fileprivate var namespaces = RuleTrie.missing
+    fileprivate var paths = RuleTrie.missing
+    fileprivate var methods = RuleTrie.missing
 
-    /// The first of them that does.
-    public func first(where matches: (Int) -> Bool) -> Int? {
-      let (byPrincipal, byNamespace, byPath, byMethod) = (index.principals, index.namespaces, index.paths, index.methods)
-      for group in 0..<index.groups {
-        var left = UInt64.max
-        if let byPrincipal { left &= byPrincipal.word(group, ofSet: principals) }
-        if let byNamespace { left &= byNamespace.word(group, ofSet: namespaces) }
-        if let byPath { left &= byPath.word(group, ofSet: paths) }
-        if let byMethod { left &= byMethod.word(group, ofSet: methods) }
-        while left != 0 {
-          let number = group * 64 + left.trailingZeroBitCount
-          if matches(number) { return number }
-          left &= left &- 1
-        }
+    public init() {}
+  }
+
+  public func select(principal: Span<UInt8>, namespace: Span<UInt8>, in selection: inout Selection) {
+    selection.principals = principals.set(for: principal)
+    selection.namespaces = namespaces.set(for: namespace)
+  }
+
+  public func select(path: Span<UInt8>, method: Span<UInt8>, in selection: inout Selection) {
+    selection.paths = paths.set(for: path)
+    if !paths.extent(ofSet: selection.paths).isEmpty { selection.methods = methods.set(for: method) }
+  }
+
+  /// The number of the first selected rule that matches.
+  public func first(of selection: Selection, where matches: (Int) -> Bool) -> Int? {
+    // Rules are numbered in groups of 64.
+    for group in paths.extent(ofSet: selection.paths).clamped(to: principals.extent(ofSet: selection.principals)) {
+      var left = paths.word(group, ofSet: selection.paths) & principals.word(group, ofSet: selection.principals)
+      if left == 0 { continue }
+      left &= namespaces.word(group, ofSet: selection.namespaces) & methods.word(group, ofSet: selection.methods)
+      while left != 0 {
+        let number = group * 64 + left.trailingZeroBitCount
+        if matches(number) { return number }
+        left &= left &- 1
       }
-      return nil
     }
-  }
-
-  /// Begins with a call that has none of the attributes.
-  public func selection() -> Selection {
-    Selection(
-      index: self, principals: principals?.missing ?? 0, namespaces: namespaces?.missing ?? 0, paths: paths?.missing ?? 0,
-      methods: methods?.missing ?? 0)
-  }
-}
-
-extension AuthorizationRuleIndex.Selection {
-  public mutating func select(principal: Span<UInt8>, namespace: Span<UInt8>) {
-    if let trie = index.principals { principals = trie.set(for: principal) }
-    if let trie = index.namespaces { namespaces = trie.set(for: namespace) }
-  }
-
-  public mutating func select(path: Span<UInt8>, method: Span<UInt8>) {
-    if let trie = index.paths { paths = trie.set(for: path) }
-    if let trie = index.methods { methods = trie.set(for: method) }
+    return nil
   }
 }
 

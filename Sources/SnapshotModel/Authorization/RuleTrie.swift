@@ -17,10 +17,14 @@ struct RuleTrie: Sendable {
   private var nodes = [Node(edge: [])]
   /// Sets of rules, one after the other, a bit for each rule.
   private var sets: [UInt64] = []
+  /// Of each set, the words outside which it is empty.
+  private var extents: [Range<Int>] = []
   /// Words of a set.
   private let width: Int
   /// Number of the set of rules that match a call without any text.
-  let missing: Int
+  static let missing = 0
+  /// No rule asks for the attribute in a way by which it can be found.
+  let isEmpty: Bool
 
   struct Entry {
     var text: [UInt8]
@@ -33,7 +37,7 @@ struct RuleTrie: Sendable {
   ///   - missing: rules that can match where there is no text.
   init(_ entries: [Entry], always: [Int], missing: [Int], ruleCount: Int) {
     width = (ruleCount + 63) / 64
-    self.missing = 0
+    isEmpty = entries.isEmpty
     var ends: [[Entry]] = [[]]
     for entry in entries {
       let node = insert(entry.text)
@@ -64,6 +68,8 @@ struct RuleTrie: Sendable {
       sets += [UInt64](repeating: 0, count: width)
     }
     for rule in rules { sets[start + rule / 64] |= 1 << UInt64(rule % 64) }
+    let used = (0..<width).filter { sets[start + $0] != 0 }
+    extents.append((used.first ?? 0)..<(used.last ?? -1) + 1)
     return start / width
   }
 
@@ -95,7 +101,7 @@ struct RuleTrie: Sendable {
   }
 
   /// Number of the set of rules that can match `text`.
-  func set(for text: Span<UInt8>) -> Int {
+  @inline(__always) func set(for text: Span<UInt8>) -> Int {
     var node = 0
     var position = 0
     while position < text.count {
@@ -108,11 +114,13 @@ struct RuleTrie: Sendable {
     return nodes[node].exact
   }
 
-  private func starts(_ text: Span<UInt8>, with edge: [UInt8], from position: Int) -> Bool {
+  @inline(__always) private func starts(_ text: Span<UInt8>, with edge: [UInt8], from position: Int) -> Bool {
     guard text.count - position >= edge.count else { return false }
     for index in edge.indices where edge[index] != text[position + index] { return false }
     return true
   }
+
+  func extent(ofSet set: Int) -> Range<Int> { extents[set] }
 
   /// The rules `64 * word ..< 64 * (word + 1)` of a set.
   func word(_ word: Int, ofSet set: Int) -> UInt64 { sets[set * width + word] }

@@ -20,15 +20,15 @@ struct RuleEvaluation<Request: RequestView> {
       for number in rules.rules.indices where matches(rules.rules, number, bytes) { return rules.origins[number] }
       return nil
     }
-    var selection = index.selection()
+    var selection = AuthorizationRuleIndex.Selection()
     if let peer = facts.peer {
       let (principal, namespace) = (peer.principal, peer.namespace)
-      selection.select(principal: principal.span, namespace: namespace.span)
+      index.select(principal: principal.span, namespace: namespace.span, in: &selection)
     }
     if let path = request?.path, let method = request?.methodName {
-      selection.select(path: bytes.extracting(path), method: bytes.extracting(method))
+      index.select(path: bytes.extracting(path), method: bytes.extracting(method), in: &selection)
     }
-    return selection.first { matches(rules.rules, $0, bytes) }.map { rules.origins[$0] }
+    return index.first(of: selection) { matches(rules.rules, $0, bytes) }.map { rules.origins[$0] }
   }
 
   /// Parts of rules and tests are read one by one throughout: a copy of the whole counts references to all of them.
