@@ -27,7 +27,7 @@ struct FieldVector {
       switch field.known {
       case .host, .connection, .keepAlive, .proxyConnection, .transferEncoding, .upgrade: continue
       case .te where !Self.isTrailers(value): continue
-      default: append(UnsafeBufferPointer(rebasing: bytes[field.name]), value, neverIndexed: Self.isUnique(field.known))
+      default: append(UnsafeBufferPointer(rebasing: bytes[field.name]), value, neverIndexed: Self.isUnique(field))
       }
     }
   }
@@ -54,9 +54,11 @@ struct FieldVector {
 
   /// Values that differ in every request would only drive useful ones out of the peer's table; credentials must not be
   /// compared by compression (RFC 7541 7.1.3).
-  private static func isUnique(_ known: KnownHeader) -> Bool {
-    switch known {
-    case .requestID, .traceparent, .authorization, .contentLength, .upstreamServiceTime, .grpcTimeout: true
+  private static func isUnique(_ field: HeaderField) -> Bool {
+    switch field.known {
+    case .requestID, .traceparent, .authorization, .contentLength, .grpcTimeout: true
+    // Ten values at most, which spare both sides the Huffman code of the long name.
+    case .upstreamServiceTime: field.value.count > 1
     default: false
     }
   }

@@ -64,22 +64,20 @@ public enum Bytes {
   /// Eight bytes at a time; the last eight overlap those before.
   ///
   /// - Parameter bits: in which the bytes may differ.
-  static func equal(_ a: Span<UInt8>, _ b: Span<UInt8>, ignoring bits: UInt8) -> Bool {
+  @inline(__always) static func equal(_ a: Span<UInt8>, _ b: Span<UInt8>, ignoring bits: UInt8) -> Bool {
     guard a.count == b.count else { return false }
     guard a.count >= 8 else {
       for i in a.indices where a[i] | bits != b[i] | bits { return false }
       return true
     }
-    let (words, others) = unsafe (a.bytes, b.bytes)
     let mask = UInt64(bits) &* 0x0101_0101_0101_0101
+    let last = a.count &- 8
     var at = 0
-    while true {
-      let word = unsafe words.unsafeLoadUnaligned(fromByteOffset: at, as: UInt64.self)
-      let other = unsafe others.unsafeLoadUnaligned(fromByteOffset: at, as: UInt64.self)
-      if word | mask != other | mask { return false }
-      if at == a.count - 8 { return true }
-      at = min(at + 8, a.count - 8)
+    while at < last {
+      if a.word(at: at) | mask != b.word(at: at) | mask { return false }
+      at &+= 8
     }
+    return a.word(at: last) | mask == b.word(at: last) | mask
   }
 
   public static func equal(_ a: Span<UInt8>, _ b: [UInt8]) -> Bool { equal(a, b.span) }
@@ -113,13 +111,11 @@ extension [UInt8] {
 
   /// Appends a field line with its CRLF, growing once.
   mutating func appendLine(name: Span<UInt8>, value: Span<UInt8>) {
-    append(addingCapacity: name.count + value.count + 4) { line in
-      line.append(copying: name)
-      line.append(0x3A)
-      line.append(0x20)
-      line.append(copying: value)
-      line.append(0x0D)
-      line.append(0x0A)
+    append(atMost: name.count + value.count + 4) { line in
+      line.write(name)
+      line.write(": ")
+      line.write(value)
+      line.write("\r\n")
     }
   }
 
@@ -128,23 +124,9 @@ extension [UInt8] {
   }
 }
 
-extension OutputSpan<UInt8> {
-  mutating func append(copying span: Span<UInt8>) {
-    unsafe withUnsafeMutableBufferPointer { buffer, initialized in
-      unsafe span.withUnsafeBufferPointer { source in
-        guard let from = source.baseAddress, let to = buffer.baseAddress, buffer.count - initialized >= source.count else {
-          return
-        }
-        unsafe (to + initialized).update(from: from, count: source.count)
-        initialized += source.count
-      }
-    }
-  }
-}
-
 extension Range<Int> {
   /// This range without blanks and tabs at both ends (RFC 9110 OWS).
-  func trimmingBlanks(in bytes: Span<UInt8>) -> Range<Int> {
+  @inline(__always) func trimmingBlanks(in bytes: Span<UInt8>) -> Range<Int> {
     var low = lowerBound
     var high = upperBound
     while low < high, bytes[low] == 0x20 || bytes[low] == 0x09 { low += 1 }
@@ -162,41 +144,40 @@ extension Span<UInt8> {
     (word &- ones &* UInt64(limit)) & ~word & highs
   }
 
-  /// The first index from `start` on, but before `end`, of a byte below `limit`; else `end`. Eight bytes a step.
-  @inline(__always) func first(below limit: UInt8, from start: Int, to end: Int) -> Int {
+  /// Marks the lowest control byte of `word`. DEL becomes 0 in the second test, and no other byte falls below 1.
+  @inline(__always) private static func controls(_ word: UInt64) -> UInt64 {
+    marks(word, below: 0x20) | marks(word ^ (ones &* 0x7F), below: 1)
+  }
+
+  /// The first index from `start` on of a byte below `limit`; else the count. Eight bytes a step.
+  @inline(__always) func first(below limit: UInt8, from start: Int) -> Int {
     var at = start
-    let end = Swift.min(end, count)
-    let raw = unsafe bytes
-    while at >= 0, at + 8 <= end {
-      // In bounds by the line above.
-      let word = unsafe raw.unsafeLoadUnaligned(fromUncheckedByteOffset: at, as: UInt64.self).littleEndian
-      let marks = Self.marks(word, below: limit)
-      if marks != 0 { return at + marks.trailingZeroBitCount / 8 }
-      at += 8
+    while at <= count &- 8 {
+      let marks = Self.marks(word(at: at), below: limit)
+      if marks != 0 { return at &+ marks.trailingZeroBitCount >> 3 }
+      at &+= 8
     }
-    while at < end, self[at] >= limit { at += 1 }
+    while at < count, self[at] >= limit { at &+= 1 }
     return at
   }
 
   /// The first index from `start` on, but before `end`, of a byte that cannot stand in a field value; else `end`.
-  func firstNonValue(from start: Int, to end: Int) -> Int {
+  @inline(__always) func firstNonValue(from start: Int, to end: Int) -> Int {
     var at = start
-    let end = Swift.min(end, count)
-    let raw = unsafe bytes
-    while at >= 0, at + 8 <= end {
-      // In bounds by the line above.
-      let word = unsafe raw.unsafeLoadUnaligned(fromUncheckedByteOffset: at, as: UInt64.self).littleEndian
-      // DEL becomes 0, and no other byte falls below 1.
-      let marks = Self.marks(word, below: 0x20) | Self.marks(word ^ (Self.ones &* 0x7F), below: 1)
+    let text = extracting(first: end)
+    let last = text.count &- 8
+    while at <= last {
+      let marks = Self.controls(text.word(at: at))
       if marks == 0 {
-        at += 8
+        at &+= 8
         continue
       }
-      at += marks.trailingZeroBitCount / 8
-      guard self[at] == 0x09 else { return at }
-      at += 1
+      at &+= marks.trailingZeroBitCount >> 3
+      guard text[at] == 0x09 else { return at }
+      at &+= 1
     }
-    while at < end, ByteClass.has(self[at], ByteClass.fieldValue) { at += 1 }
+    if last >= start, Self.controls(text.word(at: last)) == 0 { return text.count }
+    while at < text.count, ByteClass.has(text[at], ByteClass.fieldValue) { at &+= 1 }
     return at
   }
 }

@@ -7,7 +7,8 @@ extension HeaderBlock {
   ) throws(MessageError) {
     // A second reference to the bytes, so that fields can be appended while they are read.
     let text = bytes
-    let line = text.span
+    let line = text.span.extracting(first: end)
+    let end = line.count
     let names = KnownHeaderTable.shared
     var at = start
     while true {
@@ -99,6 +100,10 @@ extension HeaderBlock {
     guard mayContain(.connection) else { return options }
     let span = bytes.span
     for field in fields where field.known == .connection && !field.isRemoved {
+      if Bytes.isKeepAlive(span.extracting(field.value)) {
+        options.keepAlive = true
+        continue
+      }
       var tokens = ListElements(field.value)
       while let token = tokens.next(in: span) {
         let name = span.extracting(token)
@@ -165,6 +170,7 @@ extension HeaderBlock {
     let text = bytes
     let span = text.span
     for index in fields.indices where fields[index].known == .connection && !fields[index].isRemoved {
+      if Bytes.isKeepAlive(span.extracting(fields[index].value)) { continue }
       var tokens = ListElements(fields[index].value)
       while let token = tokens.next(in: span) {
         let name = span.extracting(token)
@@ -215,6 +221,11 @@ struct ListElements {
 }
 
 extension Bytes {
+  /// The usual value of `Connection`, which need not be read as a list.
+  fileprivate static func isKeepAlive(_ value: Span<UInt8>) -> Bool {
+    ("keep-alive" as StaticString).withUTF8Buffer { unsafe equal(value, $0.span, ignoring: 0x20) }
+  }
+
   static func equalIgnoringCase(_ a: Span<UInt8>, _ lowercased: StaticString) -> Bool {
     lowercased.withUTF8Buffer { b in
       guard a.count == b.count else { return false }

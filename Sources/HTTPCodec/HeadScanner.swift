@@ -10,19 +10,23 @@ struct HeadScanner: Sendable {
 
   /// The count of bytes of the head with its empty line, or nil when it is not complete.
   mutating func end(of bytes: Span<UInt8>, from start: Int, limits: MessageLimits) throws(MessageError) -> Int? {
-    let available = bytes.count - start
+    let bytes = bytes.extracting(droppingFirst: start)
+    let available = bytes.count
+    // Local, so that the loop keeps them in registers.
+    var (scanned, lineStart, lines) = (scanned, lineStart, lines)
+    defer { (self.scanned, self.lineStart, self.lines) = (scanned, lineStart, lines) }
     while scanned < available {
       // Line ends are what this looks at; the parser refuses other control bytes.
-      scanned = bytes.first(below: 0x0E, from: start + scanned, to: start + available) - start
+      scanned = bytes.first(below: 0x0E, from: scanned)
       if scanned > limits.headBytes {
         throw lines == 0 ? MessageError(.startLineTooLong, status: 414) : MessageError(.headTooLarge, status: 431)
       }
       guard scanned < available else { return nil }
-      switch bytes[start + scanned] {
+      switch bytes[scanned] {
       case 0x0D:
         // A line end cut in two is looked at again when its second half is there.
         guard scanned + 1 < available else { return nil }
-        guard bytes[start + scanned + 1] == 0x0A else { throw MessageError(.bareCarriageReturnOrLineFeed) }
+        guard bytes[scanned + 1] == 0x0A else { throw MessageError(.bareCarriageReturnOrLineFeed) }
         scanned += 2
         if scanned - lineStart == 2 { return scanned }
         lineStart = scanned

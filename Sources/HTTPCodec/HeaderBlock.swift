@@ -41,13 +41,19 @@ public struct HeaderBlock: Sendable {
 
   public init() {}
 
+  /// Room for a small request with the fields that a proxy adds, so that a new block does not grow step by step.
+  public mutating func reserveUsualCapacity() {
+    bytes.reserveCapacity(480)
+    fields.reserveCapacity(12)
+  }
+
   public mutating func removeAll() {
     bytes.removeAll(keepingCapacity: true)
     fields.removeAll(keepingCapacity: true)
     appended = KnownHeaders()
   }
 
-  mutating func append(_ field: HeaderField) {
+  @inline(__always) mutating func append(_ field: HeaderField) {
     fields.append(field)
     appended.insert(field.known)
   }
@@ -139,20 +145,15 @@ public struct HeaderBlock: Sendable {
     guard Self.isFieldValue(value) else { return false }
     let start = bytes.count
     bytes.appendLine(name: name.prefix.span.extracting(0..<name.count), value: value)
-    append(
-      HeaderField(
-        line: start..<bytes.count, nameLength: name.count, value: (start + name.prefix.count)..<(bytes.count - 2),
-        known: name.known, hash: name.hash))
+    noteLine(from: start, name)
     return true
   }
 
-  /// Ends the line that begins at `start` with the name's prefix and goes on with its value.
-  private mutating func endLine(from start: Int, _ name: HeaderName) {
-    let valueEnd = bytes.count
-    bytes.append("\r\n")
+  /// Makes a field of the line that stands between `start` and the end of the bytes.
+  private mutating func noteLine(from start: Int, _ name: HeaderName) {
     append(
       HeaderField(
-        line: start..<bytes.count, nameLength: name.count, value: (start + name.prefix.count)..<valueEnd,
+        line: start..<bytes.count, nameLength: name.count, value: (start + name.prefix.count)..<(bytes.count - 2),
         known: name.known, hash: name.hash))
   }
 
@@ -183,16 +184,33 @@ public struct HeaderBlock: Sendable {
   public mutating func set(_ name: HeaderName, _ value: [UInt8]) -> Bool {
     guard Self.isFieldValue(value.span) else { return false }
     remove(name)
-    return add(name, value.span)
+    let start = bytes.count
+    bytes.appendLine(name: name.prefix.span.extracting(0..<name.count), value: value.span)
+    noteLine(from: start, name)
+    return true
   }
 
   /// Replaces all values of a field by a decimal number.
   public mutating func set(_ name: HeaderName, number: UInt64) {
-    remove(name)
+    generate(name, atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: number) }
+  }
+
+  /// Replaces all values of a field by a number or an id of the proxy's own. The value is not checked: never write input here.
+  public mutating func generate(_ name: HeaderName, atMost limit: Int, _ value: (inout ByteCursor) -> Void) {
+    if name.known == .other || mayContain(name.known) { remove(name) }
     let start = bytes.count
-    bytes.append(name.prefix.span)
-    bytes.appendDecimal(number)
-    endLine(from: start, name)
+    bytes.append(atMost: name.prefix.count + limit + 2) { line in
+      line.write(name.prefix.span)
+      value(&line)
+      line.write("\r\n")
+    }
+    noteLine(from: start, name)
+  }
+
+  /// Changes one character of a field's first value to a letter or a digit.
+  public mutating func replaceCharacter(at offset: Int, of known: KnownHeader, with character: UInt8) {
+    guard let value = value(known), (0..<value.count).contains(offset), ASCII.isLowerAlphanumeric(character) else { return }
+    bytes[value.lowerBound + offset] = character
   }
 
   public static func isFieldValue(_ value: Span<UInt8>) -> Bool {
@@ -209,21 +227,23 @@ public struct HeaderBlock: Sendable {
   // MARK: Writing
 
   /// Appends all fields that were not removed, then the empty line. Neighbouring received lines are copied as one run.
-  public func write(into output: inout [UInt8]) {
+  public func write(into output: inout [UInt8]) { output.append(atMost: writtenBytesMax) { write(to: &$0) } }
+
+  /// No two lines overlap.
+  var writtenBytesMax: Int { bytes.count + 2 }
+
+  @inline(__always) func write(to output: inout ByteCursor) {
     let span = bytes.span
-    var runStart = 0
-    var runEnd = 0
+    var (runStart, runEnd): (UInt32, UInt32) = (0, 0)
     for field in fields where !field.isRemoved {
-      let line = field.line
-      if line.lowerBound != runEnd {
-        output.append(span.extracting(runStart..<runEnd))
-        runStart = line.lowerBound
+      if field.lineStart != runEnd {
+        if runEnd > runStart { output.write(span.extracting(Int(runStart)..<Int(runEnd))) }
+        runStart = field.lineStart
       }
-      runEnd = line.upperBound
+      runEnd = field.lineEnd
     }
-    output.append(span.extracting(runStart..<runEnd))
-    output.append(0x0D)
-    output.append(0x0A)
+    output.write(span.extracting(Int(runStart)..<Int(runEnd)))
+    output.write("\r\n")
   }
 
   /// Appends raw bytes that are no field (a canonical path, say) and says where they are.
@@ -237,13 +257,7 @@ public struct HeaderBlock: Sendable {
 extension [UInt8] {
   /// Appends a number as decimal digits.
   public mutating func appendDecimal(_ number: UInt64) {
-    if number < 10 { return append(UInt8(truncatingIfNeeded: 0x30 + number)) }
-    var divisor: UInt64 = 1
-    while number / divisor >= 10 { divisor *= 10 }
-    while divisor > 0 {
-      append(UInt8(truncatingIfNeeded: 0x30 + number / divisor % 10))
-      divisor /= 10
-    }
+    append(atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: number) }
   }
 
   /// Appends a number as lower-case hexadecimal digits.

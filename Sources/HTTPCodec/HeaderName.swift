@@ -13,6 +13,7 @@ public enum KnownHeader: UInt8, Hashable, Sendable, CaseIterable {
   case retryOn, retryGRPCOn, maxRetries, retriableStatusCodes, retriableHeaderNames
   case notProcessed, meshSource, meshService, headerCase
   case grpcTimeout, grpcStatus, grpcMessage, traceparent, tracestate
+  case b3TraceID, b3SpanID, b3ParentSpanID, b3Sampled, b3Flags, clientTraceID, forceTrace
 
   /// The lower-case name on the wire; empty for `other`.
   public var name: String {
@@ -72,6 +73,13 @@ public enum KnownHeader: UInt8, Hashable, Sendable, CaseIterable {
     case .grpcMessage: "grpc-message"
     case .traceparent: "traceparent"
     case .tracestate: "tracestate"
+    case .b3TraceID: "x-b3-traceid"
+    case .b3SpanID: "x-b3-spanid"
+    case .b3ParentSpanID: "x-b3-parentspanid"
+    case .b3Sampled: "x-b3-sampled"
+    case .b3Flags: "x-b3-flags"
+    case .clientTraceID: "x-client-trace-id"
+    case .forceTrace: "x-envoy-force-trace"
     }
   }
 }
@@ -143,7 +151,7 @@ public struct HeaderLine: Hashable, Sendable {
   public var value: [UInt8] { Array(bytes[(nameLength + 2)..<(bytes.count - 2)]) }
 }
 
-/// A set of known names.
+/// A set of known names, of which there are at most 64.
 public struct KnownHeaders: Hashable, Sendable {
   private var bits: UInt64 = 0
 
@@ -155,10 +163,10 @@ public struct KnownHeaders: Hashable, Sendable {
 
   /// `other` is never a member.
   @inline(__always) mutating func insert(_ name: KnownHeader) {
-    if name != .other { bits |= 1 << UInt64(name.rawValue) }
+    if name != .other { bits |= 1 &<< UInt64(name.rawValue) }
   }
 
-  @inline(__always) func contains(_ name: KnownHeader) -> Bool { bits & (1 << UInt64(name.rawValue)) != 0 }
+  @inline(__always) func contains(_ name: KnownHeader) -> Bool { bits & (1 &<< UInt64(name.rawValue)) != 0 }
   @inline(__always) func intersects(_ names: KnownHeaders) -> Bool { bits & names.bits != 0 }
 }
 
@@ -195,7 +203,7 @@ struct KnownHeaderTable: Sendable {
     while slots[slot].known != .other {
       if slots[slot].hash == hash, Int(slots[slot].length) == name.count {
         let start = Int(slots[slot].known.rawValue) * Self.nameBytes
-        // Both are tokens, and known names are letters and hyphens: one bit tells upper from lower case.
+        // Both are tokens, and known names are letters, digits and hyphens: one bit tells upper from lower case.
         if Bytes.equal(name, names.span.extracting(start..<(start + name.count)), ignoring: 0x20) { return slots[slot].known }
       }
       slot = (slot + 1) & 255

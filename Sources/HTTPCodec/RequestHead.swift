@@ -73,10 +73,10 @@ public struct RequestHead: Sendable {
   }
 
   public mutating func setScheme(secure: Bool) {
-    scheme = headers.append((secure ? Self.https : Self.http).span)
+    let start = headers.bytes.count
+    headers.bytes.append(secure ? "https" : "http")
+    scheme = start..<headers.bytes.count
   }
-  private static let http = Array("http".utf8)
-  private static let https = Array("https".utf8)
 
   private static func isTarget(_ bytes: Span<UInt8>) -> Bool {
     for i in bytes.indices where !ByteClass.has(bytes[i], ByteClass.target) { return false }
@@ -87,17 +87,21 @@ public struct RequestHead: Sendable {
   ///
   /// - Parameter chunked: adds `Transfer-Encoding: chunked`; the received one was removed as hop-by-hop.
   public func write(into output: inout [UInt8], chunked: Bool) {
-    let span = headers.bytes.span
-    output.append(span.extracting(methodName))
-    output.append(0x20)
-    output.append(span.extracting(target))
-    output.append(" HTTP/1.1\r\n")
-    if !headers.contains(.host) {
-      output.append("host: ")
-      output.append(span.extracting(authority))
-      output.append("\r\n")
+    let fixedBytesMax = 64
+    output.append(atMost: methodName.count + target.count + authority.count + fixedBytesMax + headers.writtenBytesMax) {
+      output in
+      let span = headers.bytes.span
+      output.write(span.extracting(methodName))
+      output.write(0x20)
+      output.write(span.extracting(target))
+      output.write(" HTTP/1.1\r\n")
+      if !headers.contains(.host) {
+        output.write("host: ")
+        output.write(span.extracting(authority))
+        output.write("\r\n")
+      }
+      if chunked { output.write("transfer-encoding: chunked\r\n") }
+      headers.write(to: &output)
     }
-    if chunked { output.append("transfer-encoding: chunked\r\n") }
-    headers.write(into: &output)
   }
 }

@@ -37,17 +37,18 @@ public struct ResponseHead: Sendable {
 
   /// Appends the head as it goes downstream.
   public func write(into output: inout [UInt8], chunked: Bool, close: Bool) {
-    output.append("HTTP/1.1 ")
-    output.appendDecimal(UInt64(status))
-    output.append(0x20)
-    output.append(headers.bytes.span.extracting(reason))
-    output.append("\r\n")
-    if chunked { output.append("transfer-encoding: chunked\r\n") }
-    if close { output.append("connection: close\r\n") }
-    if framing == .length(0), !headers.contains(.contentLength) {
-      output.append(contentsOf: "content-length: 0\r\n".utf8)
+    let fixedBytesMax = 128
+    output.append(atMost: reason.count + fixedBytesMax + headers.writtenBytesMax) { output in
+      output.write("HTTP/1.1 ")
+      output.write(decimal: UInt64(status))
+      output.write(0x20)
+      output.write(headers.bytes.span.extracting(reason))
+      output.write("\r\n")
+      if chunked { output.write("transfer-encoding: chunked\r\n") }
+      if close { output.write("connection: close\r\n") }
+      if framing == .length(0), !headers.contains(.contentLength) { output.write("content-length: 0\r\n") }
+      headers.write(to: &output)
     }
-    headers.write(into: &output)
   }
 }
 

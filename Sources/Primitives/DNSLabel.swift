@@ -10,7 +10,7 @@ public enum ASCII {
   public static func isDigit(_ b: UInt8) -> Bool { b >= 0x30 && b <= 0x39 }
   public static func lowercased(_ b: UInt8) -> UInt8 { b >= 0x41 && b <= 0x5A ? b | 0x20 : b }
   /// The value of a hexadecimal digit in either case.
-  public static func hexValue(_ b: UInt8) -> UInt8? {
+  @inlinable public static func hexValue(_ b: UInt8) -> UInt8? {
     switch b {
     case 0x30...0x39: b - 0x30
     case 0x61...0x66: b - 0x57

@@ -60,7 +60,13 @@ public struct ProtobufWriter: Sendable {
     return bytes.count
   }
 
-  /// Ends it: the place for its length is enough for 127 bytes, so more are moved.
+  /// Begins a field of a known length, whose bytes are appended next and never moved.
+  public mutating func announce(_ field: Int, byteCount: Int) {
+    tag(field, type: 2)
+    varint(UInt64(byteCount))
+  }
+
+  /// Ends a field that `open` began: the place for its length is enough for 127 bytes, so more are moved.
   public mutating func close(_ start: Int) {
     let count = bytes.count - start
     if count < 0x80 {
@@ -68,6 +74,7 @@ public struct ProtobufWriter: Sendable {
       return
     }
     bytes[start - 1] = UInt8(truncatingIfNeeded: count) | 0x80
+    if count < 0x4000 { return bytes.insert(UInt8(truncatingIfNeeded: count >> 7), at: start) }
     var length = ProtobufWriter()
     length.varint(UInt64(count >> 7))
     bytes.insert(contentsOf: length.bytes, at: start)

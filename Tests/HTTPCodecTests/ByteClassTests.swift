@@ -37,7 +37,7 @@ import Testing
           for start in [0, min(1, length), length / 2] {
             let bytes = text.span
             let below = (start..<length).first { text[$0] < 0x0E } ?? length
-            #expect(bytes.first(below: 0x0E, from: start, to: length) == below)
+            #expect(bytes.first(below: 0x0E, from: start) == below)
             let control = (start..<length).first { Self.classes(of: text[$0]) & ByteClass.fieldValue == 0 } ?? length
             #expect(bytes.firstNonValue(from: start, to: length) == control, "\(text) from \(start)")
           }

@@ -1,0 +1,84 @@
+/// Writes into capacity that an array has reserved. Each `Array.append` checks uniqueness and capacity anew, which costs more than
+/// copying the few bytes of a header; a cursor pays for that once. Writing past the reservation traps.
+@safe public struct ByteCursor: ~Copyable {
+  @usableFromInline var next: UnsafeMutableRawPointer
+  @usableFromInline var remaining: Int
+
+  /// Digits of `UInt64.max`.
+  @inlinable public static var decimalBytesMax: Int { 20 }
+
+  @inlinable @inline(__always) init(_ start: UnsafeMutableRawPointer, capacity: Int) {
+    unsafe next = start
+    remaining = capacity
+  }
+
+  @inlinable @inline(__always) mutating func claim(_ count: Int) -> UnsafeMutableRawPointer {
+    precondition(count <= remaining, "more bytes than were reserved")
+    remaining &-= count
+    defer { unsafe next += count }
+    return unsafe next
+  }
+
+  @inlinable @inline(__always) public mutating func write(_ byte: UInt8) {
+    unsafe claim(1).storeBytes(of: byte, as: UInt8.self)
+  }
+
+  @inlinable @inline(__always) public mutating func write(littleEndian word: UInt32) {
+    unsafe claim(4).storeBytes(of: word.littleEndian, as: UInt32.self)
+  }
+
+  @inlinable @inline(__always) public mutating func write(littleEndian word: UInt64) {
+    unsafe claim(8).storeBytes(of: word.littleEndian, as: UInt64.self)
+  }
+
+  @inlinable @inline(__always) public mutating func write(bigEndian word: UInt64) { write(littleEndian: word.byteSwapped) }
+
+  @inlinable @inline(__always) public mutating func write(_ bytes: Span<UInt8>) {
+    let target = unsafe claim(bytes.count)
+    unsafe bytes.withUnsafeBufferPointer { source in
+      if let start = source.baseAddress { unsafe target.copyMemory(from: start, byteCount: source.count) }
+    }
+  }
+
+  @inlinable @inline(__always) public mutating func write(_ text: StaticString) {
+    unsafe claim(text.utf8CodeUnitCount).copyMemory(from: text.utf8Start, byteCount: text.utf8CodeUnitCount)
+  }
+
+  /// Writes 16 lower-case digits.
+  @inlinable @inline(__always) public mutating func write(hex value: UInt64) {
+    write(littleEndian: HexDigits.encode(UInt32(truncatingIfNeeded: value >> 32)))
+    write(littleEndian: HexDigits.encode(UInt32(truncatingIfNeeded: value)))
+  }
+
+  @inlinable @inline(__always) public mutating func write(decimal value: UInt64) {
+    var (index, rest) = (value.decimalDigitCount, value)
+    let digits = unsafe claim(index)
+    while index > 0 {
+      index &-= 1
+      unsafe (digits + index).storeBytes(of: 0x30 | UInt8(truncatingIfNeeded: rest % 10), as: UInt8.self)
+      rest /= 10
+    }
+  }
+}
+
+extension [UInt8] {
+  /// Appends the bytes that `body` writes.
+  @inlinable @inline(__always) public mutating func append(atMost limit: Int, _ body: (inout ByteCursor) -> Void) {
+    append(addingCapacity: limit) { reserved in
+      unsafe reserved.withUnsafeMutableBufferPointer { buffer, written in
+        guard let start = buffer.baseAddress else { return }
+        var cursor = unsafe ByteCursor(start, capacity: buffer.count)
+        body(&cursor)
+        written = buffer.count &- cursor.remaining
+      }
+    }
+  }
+}
+
+extension UInt64 {
+  @inlinable public var decimalDigitCount: Int {
+    var (count, rest) = (1, self)
+    while rest >= 10 { (count, rest) = (count &+ 1, rest / 10) }
+    return count
+  }
+}

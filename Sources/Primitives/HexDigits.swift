@@ -1,0 +1,30 @@
+/// Eight lower-case hexadecimal digits at once, as a word whose lowest byte is the first digit.
+public enum HexDigits {
+  @inlinable @inline(__always) public static func encode(_ value: UInt32) -> UInt64 {
+    var nibbles = UInt64(value)
+    nibbles = (nibbles | nibbles << 16) & 0x0000_FFFF_0000_FFFF
+    nibbles = (nibbles | nibbles << 8) & 0x00FF_00FF_00FF_00FF
+    nibbles = (nibbles | nibbles << 4) & 0x0F0F_0F0F_0F0F_0F0F
+    // Adding 6 carries into bit 4 from 10 on, and `a` stands 39 behind the character that follows `9`.
+    let letters = ((nibbles &+ 0x0606_0606_0606_0606) >> 4) & 0x0101_0101_0101_0101
+    return (nibbles &+ 0x3030_3030_3030_3030 &+ letters &* 39).byteSwapped
+  }
+
+  /// Nil unless all eight bytes are lower-case digits.
+  @inlinable @inline(__always) public static func decode(_ digits: UInt64) -> UInt32? {
+    let letters = (digits >> 6) & 0x0101_0101_0101_0101
+    var nibbles = ((digits &+ letters &* 9) & 0x0F0F_0F0F_0F0F_0F0F).byteSwapped
+    nibbles = (nibbles | nibbles >> 4) & 0x00FF_00FF_00FF_00FF
+    nibbles = (nibbles | nibbles >> 8) & 0x0000_FFFF_0000_FFFF
+    let value = UInt32(truncatingIfNeeded: nibbles | nibbles >> 16)
+    return encode(value) == digits ? value : nil
+  }
+}
+
+extension Span<UInt8> {
+  /// Eight bytes, the first of them lowest. Traps out of bounds.
+  @inlinable @inline(__always) public func word(at offset: Int) -> UInt64 {
+    precondition(offset >= 0 && offset <= count &- 8)
+    return unsafe bytes.unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt64.self).littleEndian
+  }
+}
