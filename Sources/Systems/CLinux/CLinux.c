@@ -127,8 +127,21 @@ int cl_peer_credentials(int fd, pid_t *pid, uid_t *uid, gid_t *gid) {
   return 0;
 }
 
+// By number: the C library's wrappers are cancellation points, two atomic operations a call, and no thread here is cancelled.
 ssize_t cl_send(int fd, const void *bytes, size_t count) {
-  ssize_t sent = send(fd, bytes, count, MSG_NOSIGNAL);
+  ssize_t sent = syscall(SYS_sendto, fd, bytes, count, MSG_NOSIGNAL, NULL, 0L);
+  return sent < 0 ? -errno : sent;
+}
+
+ssize_t cl_recv(int fd, void *bytes, size_t count) {
+  ssize_t received = syscall(SYS_recvfrom, fd, bytes, count, 0, NULL, NULL);
+  return received < 0 ? -errno : received;
+}
+
+ssize_t cl_send_both(int fd, const void *first, size_t first_count, const void *second, size_t second_count) {
+  struct iovec parts[] = {{(void *)first, first_count}, {(void *)second, second_count}};
+  struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
+  ssize_t sent = sendmsg(fd, &message, MSG_NOSIGNAL);
   return sent < 0 ? -errno : sent;
 }
 

@@ -105,6 +105,16 @@ extension Socket {
     }
   }
 
+  /// As `read`, for sockets only: it spares the kernel its checks for files.
+  public static func receive(_ descriptor: Int32, into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+    guard let start = buffer.baseAddress, !buffer.isEmpty else { return .wouldBlock }
+    while true {
+      let count = cl_recv(descriptor, start, buffer.count)
+      if count >= 0 { return count == 0 ? .endOfStream : .bytes(count) }
+      if count != -Int(EINTR) { return failure(Int32(clamping: -count)) }
+    }
+  }
+
   public static func write(_ descriptor: Int32, _ buffer: UnsafeRawBufferPointer) -> IOResult {
     guard let start = buffer.baseAddress, !buffer.isEmpty else { return .wouldBlock }
     while true {

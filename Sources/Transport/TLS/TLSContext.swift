@@ -165,10 +165,17 @@ public final class TLSContext: @unchecked Sendable {
     cossl_set_peer_chain_bytes(pointer, TLSLimits.peerChainBytesMax)
   }
 
+  /// From OpenSSL 3.5 on. A client sends a key share for both starred groups, so that an older peer costs no second round trip.
+  private static let postQuantumGroups = "*X25519MLKEM768:*X25519:P-256:P-384"
+
   private func setGroups() throws(TLSError) {
     let known = options.curves.filter { cossl_set_groups(pointer, $0) == 1 }
+    if !known.isEmpty {
+      groups = known.joined(separator: ":")
+    } else if options.maximum == .tls13, cossl_set_groups(pointer, Self.postQuantumGroups) == 1 {
+      groups = Self.postQuantumGroups
+    }
     ERR_clear_error()
-    if !known.isEmpty { groups = known.joined(separator: ":") }
     try check(cossl_set_groups(pointer, groups) == 1)
   }
 

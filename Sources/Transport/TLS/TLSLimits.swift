@@ -18,8 +18,10 @@ public enum TLSLimits {
   public static let certificateBackdateSeconds: Int64 = 120
   /// Seconds for which a TLS session may be resumed: short, so that a change of certificates is seen soon.
   public static let sessionSeconds = 3600
-  /// Tickets a server hands out on one connection: a client that comes back by two connections at once has one for each.
-  public static let ticketsPerConnection = 2
+  /// Bytes below which a read cannot have filled OpenSSL's buffer: half of the longest record.
+  static let shortReadBytes: UInt64 = 8 * 1024
+  /// Tickets a server hands out on one connection. Each costs a write and a copy of the session, and a resumed connection gets the next.
+  public static let ticketsPerConnection = 1
   /// Sessions that a server's context keeps for clients which take no tickets; a few KiB each.
   public static let sessionsWithoutTicket = 1024
   /// Servers whose sessions one client context remembers, and sessions of each: a server sends about two a connection.

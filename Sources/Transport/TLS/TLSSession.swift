@@ -163,15 +163,22 @@ public final class TLSSession {
   /// From now on a connection that is closed without close_notify has ended in order, as if that had come.
   public func acceptSilentEnd() { cossl_accept_silent_end(ssl) }
 
+  /// The last `read` left nothing in the socket or in the session.
+  public private(set) var hasDrainedSocket = false
+
   /// Reads decrypted bytes. `failed(ECONNRESET)` with `failure == .truncated`: the peer was cut off without a goodbye.
   public func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
     var count = 0
+    let (hadPending, before) = (hasPending, BIO_number_read(SSL_get_rbio(ssl)))
     ERR_clear_error()
     errno = 0
     let result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)
     let code = errno
+    // OpenSSL reads ahead into room for a whole record. Where it began and ended empty and got far less, its last read was short.
+    let received = BIO_number_read(SSL_get_rbio(ssl)) - before
+    hasDrainedSocket = !hadPending && !hasPending && (1..<TLSLimits.shortReadBytes).contains(received)
     return result == 1 ? .bytes(count) : outcome(result, code)
   }
 

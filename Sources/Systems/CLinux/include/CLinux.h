@@ -61,6 +61,8 @@ int cl_socket_error(int fd);
 int cl_original_destination(int fd, int family, struct sockaddr_storage *address, socklen_t *length);
 int cl_peer_credentials(int fd, pid_t *pid, uid_t *uid, gid_t *gid);
 ssize_t cl_send(int fd, const void *bytes, size_t count);
+ssize_t cl_send_both(int fd, const void *first, size_t first_count, const void *second, size_t second_count);
+ssize_t cl_recv(int fd, void *bytes, size_t count);
 
 /// A directory as a place to begin paths at, for which it need not be readable; a descriptor or `-errno`.
 int cl_open_directory(const char *path);
