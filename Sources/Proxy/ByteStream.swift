@@ -110,11 +110,16 @@ struct ByteStream: ~Copyable {
   }
 
   borrowing func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
-    session?.read(into: buffer) ?? Socket.read(descriptor, into: buffer)
+    session?.read(into: buffer) ?? Socket.receive(descriptor, into: buffer)
   }
 
   borrowing func write(_ buffer: UnsafeRawBufferPointer) -> IOResult {
     session?.write(buffer) ?? Socket.write(descriptor, buffer)
+  }
+
+  /// Writes two parts with one call, past TLS. Returns the bytes that the socket took, 0 on any failure.
+  borrowing func writePlain(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer) -> Int {
+    isOpen ? max(0, cl_send_both(descriptor, first.baseAddress, first.count, second.baseAddress, second.count)) : 0
   }
 
   /// Says that nothing more comes from here.
@@ -149,11 +154,20 @@ final class MeshPeer {
   let serverName: [UInt8]
   /// SHA-256 of the certificate, in hexadecimal.
   let certificateHash: String
+  private var lastTarget: (generation: UInt64, target: InboundTarget?)?
 
   init(identity: SPIFFEID, serverName: [UInt8], certificateHash: String) {
     self.identity = identity
     self.serverName = serverName
     self.certificateHash = certificateHash
+  }
+
+  /// The port that its server name stands for, looked up once for each state.
+  func target(in state: ServingState) -> InboundTarget? {
+    if lastTarget?.generation != state.generation {
+      lastTarget = (state.generation, state.inboundTarget(serverName: serverName))
+    }
+    return lastTarget?.target
   }
 }
 

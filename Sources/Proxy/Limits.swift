@@ -5,10 +5,23 @@ import Telemetry
 public enum ProxyLimits {
   /// Bytes of a connection's first read buffer: holds the head and small body of nearly every request.
   static let readBufferBytes = 16 * 1024
-  /// Bytes a read buffer may grow to, for long heads; also the step in which bodies are relayed.
+  /// Bytes a read buffer may grow to, for long heads.
   static let readBufferBytesMax = 64 * 1024
   /// Idle read buffers a worker keeps for reuse; 4 MiB.
   static let pooledReadBuffers = 256
+  /// Bytes of a response, or of HTTP/2 frames, that are read at once: a body of 64 KiB takes one read, and the buffer stays in the
+  /// processor's cache. A slow client can make a worker hold as many above `outputHighWater`.
+  static let bulkBufferBytes = 128 * 1024
+  /// Such buffers that a worker keeps: they are seldom held beyond one read.
+  static let pooledBulkBuffers = 4
+  /// Bytes of a body from which a system call of their own costs less than a copy into the output buffer.
+  static let writeThroughBytes = 8 * 1024
+  /// An HTTP/1 connection that is idle from one sweep to the next gives memory back. Sweeps are this time, or so many new
+  /// connections, apart: allocating again costs about as much as a request.
+  static let idleSweepInterval: Duration = .seconds(1)
+  static let acceptsPerIdleSweep = 64
+  /// Pairs of route and cluster whose span names a worker keeps encoded for one tracer, 600 bytes each.
+  static let spanLabels = 4096
   /// Queued bytes towards one peer above which its source is no longer read.
   static let outputHighWater = 64 * 1024
   /// Queued bytes below which the source is read again.

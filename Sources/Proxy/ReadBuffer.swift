@@ -1,5 +1,4 @@
 import Glibc
-import HTTPCodec
 import Transport
 
 /// Bytes received and not yet used: one block of memory, filled at its end and used from its start.
@@ -26,8 +25,8 @@ final class ReadBuffer {
     UnsafeBufferPointer(start: (memory + start).assumingMemoryBound(to: UInt8.self), count: end - start)
   }
 
-  /// The last read left room, so there was nothing more to read at that moment.
-  var hasRoom: Bool { end < capacity }
+  /// Whether the last read has emptied the socket. An edge tells of further bytes then (epoll(7)), and no read has to fail first.
+  func hasDrained(_ stream: borrowing ByteStream) -> Bool { stream.tls?.hasDrainedSocket ?? (end < capacity) }
 
   func consume(_ count: Int) {
     start = min(end, start + max(0, count))
@@ -80,68 +79,18 @@ final class ReadBuffer {
   }
 }
 
-/// Bytes to be sent, in order.
-struct OutputBuffer {
-  var bytes: [UInt8] = []
-  private var sent = 0
-
-  var pending: Int { bytes.count - sent }
-  var isEmpty: Bool { sent == bytes.count }
-
-  /// Appends bytes of an HTTP/1 message's body, as a chunk where its head announced chunks (RFC 9112 7.1).
-  mutating func appendBody(_ body: UnsafeBufferPointer<UInt8>, chunked: Bool) {
-    if chunked {
-      ChunkedEncoder.write(body.span, into: &bytes)
-    } else {
-      bytes.append(contentsOf: body)
-    }
-  }
-
-  mutating func removeAll() {
-    sent = 0
-    if bytes.capacity > ProxyLimits.outputKeptBytes { bytes = [] } else { bytes.removeAll(keepingCapacity: true) }
-  }
-
-  /// Gives memory back that was needed for more than a head; nothing is pending.
-  mutating func rest() { if bytes.capacity > ProxyLimits.idleOutputBytes { bytes = [] } }
-
-  /// Takes out the pending bytes: the caller writes them from now on.
-  mutating func takeAll() -> [UInt8] {
-    defer { removeAll() }
-    return Array(bytes[sent...])
-  }
-
-  /// Writes what it can. `.bytes` when all is out, `.wouldBlock` when some is left, else the failure.
-  mutating func flush(to stream: borrowing ByteStream) -> IOResult {
-    if bytes.isEmpty { return .bytes(0) }
-    while sent < bytes.count {
-      let result = bytes.withUnsafeBytes { raw in
-        stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))
-      }
-      guard case .bytes(let count) = result else {
-        if sent > ProxyLimits.outputHighWater { compact() }
-        return result
-      }
-      sent = min(bytes.count, sent + count)
-    }
-    removeAll()
-    return .bytes(0)
-  }
-
-  private mutating func compact() {
-    bytes.removeFirst(sent)
-    sent = 0
-  }
-}
-
 /// Read buffers that no connection uses: an idle connection holds none.
 struct ReadBufferPool {
+  private let bytes: Int
+  private let kept: Int
   private var free: [ReadBuffer] = []
 
-  mutating func take() -> ReadBuffer { free.popLast() ?? ReadBuffer(capacity: ProxyLimits.readBufferBytes) }
+  init(bytes: Int, kept: Int) { (self.bytes, self.kept) = (bytes, kept) }
+
+  mutating func take() -> ReadBuffer { free.popLast() ?? ReadBuffer(capacity: bytes) }
 
   mutating func give(_ buffer: ReadBuffer) {
-    guard buffer.capacity == ProxyLimits.readBufferBytes, free.count < ProxyLimits.pooledReadBuffers else { return }
+    guard buffer.capacity == bytes, free.count < kept else { return }
     buffer.removeAll()
     free.append(buffer)
   }

@@ -10,6 +10,9 @@ import Transport
 /// One thread of the data plane with everything it needs: listeners, connections, pools, balancers, counters.
 ///
 /// Nothing here is shared with another thread but the immutable state; there is no lock on the way of a request.
+///
+/// Never refer to it weakly: that gives it a side table, and every count of its references takes the slow path from then on. Timers
+/// may hold it, as its loop drops them when it stops.
 final class Worker: TurnHandler {
   let loop: EventLoop
   let index: Int
@@ -29,7 +32,10 @@ final class Worker: TurnHandler {
   private var woken: [(exchange: Exchange, request: UInt64)] = []
   private(set) var isDraining = false
 
-  var readBuffers = ReadBufferPool()
+  var readBuffers = ReadBufferPool(bytes: ProxyLimits.readBufferBytes, kept: ProxyLimits.pooledReadBuffers)
+  /// For responses and HTTP/2 frames, which are passed on as soon as they are read.
+  var bulkBuffers = ReadBufferPool(bytes: ProxyLimits.bulkBufferBytes, kept: ProxyLimits.pooledBulkBuffers)
+  let idleSweep: IdleSweep
   let http2Memory = HTTP2MemoryPool()
   /// Where opaque bytes pass through, between one read and the writes that follow it.
   let relayScratch = UnsafeMutableRawBufferPointer.allocate(byteCount: ProxyLimits.relayReadBytes, alignment: 16)
@@ -86,6 +92,7 @@ final class Worker: TurnHandler {
   ) {
     self.budgets = budgets
     self.loop = loop
+    idleSweep = IdleSweep(on: loop)
     self.overload = overload
     self.index = index
     self.state = state
@@ -168,8 +175,7 @@ final class Worker: TurnHandler {
 
   /// Connections of a listener that is gone do not last for ever (Istio, `drainDuration`).
   private func endConnections(of port: ListeningPort, after limit: Duration) {
-    loop.schedule(after: limit) { [weak self] in
-      guard let self else { return }
+    loop.schedule(after: limit) { [self] in
       for connection in Array(self.connections.values) where connection.caller.port === port { connection.close() }
     }
   }

@@ -200,11 +200,5 @@ extension AccessLogText {
 
 /// Appends a number's decimal digits without allocating.
 func appendDecimal(_ value: UInt64, to out: inout [UInt8]) {
-  let start = out.count
-  var rest = value
-  repeat {
-    out.append(0x30 + UInt8(truncatingIfNeeded: rest % 10))
-    rest /= 10
-  } while rest > 0
-  out[start...].reverse()
+  out.append(atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: value) }
 }

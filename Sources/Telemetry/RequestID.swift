@@ -23,21 +23,26 @@ public struct RequestID: Hashable, Sendable {
     self.reason = reason
   }
 
-  /// Appends the 36 bytes of text.
-  public func append(to out: inout [UInt8]) {
-    out.append(addingCapacity: Self.byteCount) { text in
-      Self.appendHex(high >> 32, digits: 8, to: &text)
-      text.append(0x2D)
-      Self.appendHex(high >> 16, digits: 4, to: &text)
-      text.append(0x2D)
-      text.append(reason.rawValue)
-      Self.appendHex(high, digits: 3, to: &text)
-      text.append(0x2D)
-      Self.appendHex(low >> 48, digits: 4, to: &text)
-      text.append(0x2D)
-      Self.appendHex(low, digits: 12, to: &text)
-    }
+  /// The value of the first eight digits, by which all proxies on a request's way sample alike.
+  public var leadingDigits: UInt64 { high >> 32 }
+
+  /// Writes the 36 bytes of text.
+  public func write(to text: inout ByteCursor) {
+    func digits(_ value: UInt64) -> UInt64 { HexDigits.encode(UInt32(truncatingIfNeeded: value)) }
+    let (second, third) = (digits(high), digits(low >> 32))
+    text.write(littleEndian: digits(high >> 32))
+    text.write(0x2D)
+    text.write(littleEndian: UInt32(truncatingIfNeeded: second))
+    text.write(0x2D)
+    text.write(littleEndian: UInt32(truncatingIfNeeded: second >> 32) & ~0xFF | UInt32(reason.rawValue))
+    text.write(0x2D)
+    text.write(littleEndian: UInt32(truncatingIfNeeded: third))
+    text.write(0x2D)
+    text.write(littleEndian: UInt32(truncatingIfNeeded: third >> 32))
+    text.write(littleEndian: digits(low))
   }
+
+  public func append(to out: inout [UInt8]) { out.append(atMost: Self.byteCount) { write(to: &$0) } }
 
   public var text: String {
     var bytes: [UInt8] = []
@@ -53,15 +58,6 @@ public struct RequestID: Hashable, Sendable {
       guard isDash ? id[index] == 0x2D : ASCII.hexValue(id[index]) != nil else { return nil }
     }
     return TraceReason(rawValue: ASCII.lowercased(id[reasonIndex]))
-  }
-
-  /// Appends the lowest `digits` hexadecimal digits of `value`.
-  @inline(__always) private static func appendHex(_ value: UInt64, digits: UInt64, to text: inout OutputSpan<UInt8>) {
-    var shift = digits &* 4
-    while shift > 0 {
-      shift &-= 4
-      text.append(hexDigit(UInt8(truncatingIfNeeded: value &>> shift)))
-    }
   }
 }
 

@@ -60,18 +60,9 @@ public struct TraceContext: Hashable, Sendable {
 
   public var traceID: TraceID { TraceID(high: traceIDHigh, low: traceIDLow) }
   public var traceIDText: String { traceID.text }
-  public var spanIDText: String { Self.hex(spanID) }
-
-  private static func hex(_ value: UInt64) -> String {
-    var bytes: [UInt8] = []
-    appendHex(value, to: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
-  }
 
   static func appendHex(_ value: UInt64, to out: inout [UInt8]) {
-    out.append(addingCapacity: 16) { text in
-      for digit in 0..<16 { text.append(hexDigit(UInt8(truncatingIfNeeded: value >> UInt64(60 - 4 * digit)))) }
-    }
+    out.append(atMost: 16) { $0.write(hex: value) }
   }
 }
 
@@ -82,22 +73,33 @@ extension TraceContext {
   public init?(traceparent text: Span<UInt8>) {
     guard text.count >= 55, text[2] == 0x2D, text[35] == 0x2D, text[52] == 0x2D,
       let version = Self.lowerHex(text, 0..<2), version != 0xFF,
-      let high = Self.lowerHex(text, 3..<19), let low = Self.lowerHex(text, 19..<35), high | low != 0,
-      let span = Self.lowerHex(text, 36..<52), span != 0,
+      let high = Self.id(text, at: 3), let low = Self.id(text, at: 19), high | low != 0,
+      let span = Self.id(text, at: 36), span != 0,
       let flags = Self.lowerHex(text, 53..<55),
       text.count == 55 || (version > 0 && text[55] == 0x2D)
     else { return nil }
     self.init(traceIDHigh: high, traceIDLow: low, spanID: span, isSampled: flags & 1 == 1)
   }
 
-  /// Appends the 55 bytes of a version 00 `traceparent`.
-  public func appendTraceparent(to out: inout [UInt8]) {
-    out.append(contentsOf: "00-".utf8)
-    Self.appendHex(traceIDHigh, to: &out)
-    Self.appendHex(traceIDLow, to: &out)
-    out.append(0x2D)
-    Self.appendHex(spanID, to: &out)
-    out.append(contentsOf: (isSampled ? "-01" : "-00").utf8)
+  public static let traceparentBytes = 55
+
+  /// Writes a version 00 `traceparent`.
+  public func writeTraceparent(to out: inout ByteCursor) {
+    out.write("00-")
+    out.write(hex: traceIDHigh)
+    out.write(hex: traceIDLow)
+    out.write(0x2D)
+    out.write(hex: spanID)
+    out.write("-0")
+    out.write(isSampled ? 0x31 : 0x30)
+  }
+
+  /// Reads 16 digits.
+  private static func id(_ text: Span<UInt8>, at start: Int) -> UInt64? {
+    guard let high = HexDigits.decode(text.word(at: start)), let low = HexDigits.decode(text.word(at: start + 8)) else {
+      return nil
+    }
+    return UInt64(high) << 32 | UInt64(low)
   }
 
   private static func lowerHex(_ text: Span<UInt8>, _ range: Range<Int>) -> UInt64? {
@@ -134,14 +136,6 @@ extension TraceContext {
     if sampled.elementsEqual("1".utf8) || sampled.elementsEqual("true".utf8) { return true }
     if sampled.elementsEqual("0".utf8) || sampled.elementsEqual("false".utf8) { return false }
     return nil
-  }
-
-  /// The B3 headers that carry this context.
-  public var b3Headers: [(name: String, value: String)] {
-    var headers = [("x-b3-traceid", traceIDText), ("x-b3-spanid", spanIDText)]
-    if let parentSpanID { headers.append(("x-b3-parentspanid", Self.hex(parentSpanID))) }
-    headers.append(("x-b3-sampled", isSampled ? "1" : "0"))
-    return headers
   }
 
   private static func anyHex(_ bytes: some Collection<UInt8>) -> UInt64? {

@@ -6,6 +6,7 @@ import Synchronization
 import Telemetry
 import TestSupport
 import Testing
+import Traffic
 import Transport
 
 /// Requests that are traced, as users configure it, and what a receiver in the mesh gets of them.
@@ -72,6 +73,33 @@ import Transport
     // The id says that the request is sampled.
     let id = try #require(server.tags["guid:x-request-id"])
     #expect(Array(id)[14] == "9")
+  }
+
+  @Test func `spans of different routes keep their own names`() async throws {
+    let spans = try await Self.spans(Self.configuration(Self.otlp)) { mesh in
+      ["web", "near", "web", "near"].map { mesh.ask("client", Self.get($0)) }
+    }
+    let clients = spans.filter { $0.kind == "CLIENT" }
+    #expect(clients.count == 4)
+    for span in clients {
+      let host = (span.tags["http.url"] == "http://web/" ? "web" : "near") + ".default.svc.cluster.local"
+      #expect(span.name == "\(host):80/*" && span.tags["upstream_cluster"] == "outbound|80||\(host)")
+    }
+  }
+
+  @Test func `the calling node keeps a sampled request among many ordinary ones`() async throws {
+    let id = "00000000-0000-9000-8000-000000000001"
+    let applications: [ConfiguredMesh.Application] = [
+      .client(), .server("web", .text("here"), on: "n2"), .server("collector", Collector().origin, on: "n2", .grpc),
+    ]
+    _ = try await ConfiguredMesh.run(Self.configuration(Self.otlp, percentage: 0), applications) { mesh in
+      for _ in 0..<3 * PastRequestLimits.othersAtOnce { _ = mesh.ask("client", Self.get("web")) }
+      return mesh.ask("client", Self.get("web", "/", "x-request-id: \(id)\r\n"))
+    } afterwards: { runtimes in
+      for runtime in runtimes.values {
+        #expect(await runtime.pastRequests(PastRequestQuestion(id: id, limit: 10)).requests.count == 1)
+      }
+    }
   }
 
   @Test(arguments: ["web", "near"]) func `both sides of a call take part in the trace that the caller is in`(host: String)

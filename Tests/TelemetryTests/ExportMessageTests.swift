@@ -13,16 +13,16 @@ import Testing
 
   private static func writeSpans(_ writer: inout SpanWriter) {
     let origin = Array(#"{"serviceName":"reviews.default"}"#.utf8)
-    writer.begin(context, .client, .init(began: began, ended: began + 5_000_000), origin: origin) {
-      $0 += "ratings.default.svc.cluster.local:9080/*".utf8
-    }
+    writer.begin(
+      context, .client, .init(began: began, ended: began + 5_000_000), origin: origin,
+      name: Array("ratings.default.svc.cluster.local:9080/*".utf8))
     writer.add(SpanWriter.Tags([("component", "proxy")], writer.form))
     writer.tag("http.status_code", 503)
     writer.tag("user_agent") { $0 += [0x61, 0xFF, 0x62] }
     writer.end(hasFailed: true)
     let root = TraceContext(
       traceIDHigh: context.traceIDHigh, traceIDLow: context.traceIDLow, spanID: 0x0102_0304_0506_0708, isSampled: true)
-    writer.begin(root, .server, .init(began: 1, ended: 2), origin: origin) { $0 += Array(repeating: 0x78, count: 200) }
+    writer.begin(root, .server, .init(began: 1, ended: 2), origin: origin, name: Array(repeating: 0x78, count: 200))
     writer.end(hasFailed: false)
   }
 
@@ -31,6 +31,19 @@ import Testing
     Self.writeSpans(&writer)
     #expect(writer.count == 2)
     #expect(Base64.encode(OTLPMessage.request(writer.bytes, of: Self.resource)) == Self.spans)
+  }
+
+  @Test(arguments: [SpanWriter.Form.otlp, .zipkin])
+  func `a tag written in one go equals the tag written step by step`(form: SpanWriter.Form) {
+    var draws = SeededGenerator(seed: 7)
+    for length in 0..<300 {
+      var value = [UInt8](repeating: 0x61, count: length / 2)
+      if length % 2 == 1, !value.isEmpty { value[draws.index(below: value.count)] = 0xFF }
+      var (direct, stepwise) = (SpanWriter(form), SpanWriter(form))
+      direct.tag("user_agent", value.span)
+      stepwise.tag("user_agent") { $0 += value }
+      #expect(direct.bytes == stepwise.bytes)
+    }
   }
 
   @Test func `spans are Zipkin's`() throws {

@@ -11,10 +11,10 @@ private let valid = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 @Test func `a traceparent is read and written alike`() throws {
   let context = try #require(parse(valid))
   #expect(context.traceIDText == "4bf92f3577b34da6a3ce929d0e0e4736")
-  #expect(context.spanIDText == "00f067aa0ba902b7")
+  #expect(context.spanID == 0x00F0_67AA_0BA9_02B7)
   #expect(context.isSampled)
   var out: [UInt8] = []
-  context.appendTraceparent(to: &out)
+  out.append(atMost: TraceContext.traceparentBytes, context.writeTraceparent)
   #expect(String(decoding: out, as: UTF8.self) == valid)
 }
 
@@ -53,7 +53,7 @@ func `an invalid traceparent starts a new trace`(header: String) { #expect(parse
   for trace in ["", "123", "0000000000000000", "zzce929d0e0e4736"] { #expect(b3(trace, "00f067aa0ba902b7") == nil) }
   #expect(b3("a3ce929d0e0e4736", "0000000000000000") == nil)
   let context = try #require(b3("a3ce929d0e0e4736", "00f067aa0ba902b7"))
-  #expect(context.b3Headers.map(\.name) == ["x-b3-traceid", "x-b3-spanid", "x-b3-sampled"])
+  #expect(context.spanID == 0x00F0_67AA_0BA9_02B7 && context.parentSpanID == nil)
 }
 
 @Test func `an incoming B3 decision is honoured`() {

@@ -74,14 +74,24 @@ import Testing
     #expect(try Self.start(["traceparent": "\(Self.parent)-01"]) { $0.receiver = nil }.isSampled)
   }
 
+  @Test func `the proxy that makes an id decides as those that read it`() throws {
+    var policy = TracingPolicy(receiver: TelemetryReceiver(CalledService(host: "collector", port: 4317), .otlpGRPC))
+    policy.samplingPercentage = 30
+    var draws = SeededGenerator(seed: 2)
+    for _ in 0..<300 {
+      let id = RequestID(using: &draws)
+      let own = TraceSampling(policy).start(HeaderBlock(), ownID: id, draws: &draws)
+      #expect(try own == Self.start(["x-request-id": id.text], percentage: 30))
+    }
+  }
+
   @Test func `the context is written in the families that are asked for`() throws {
     let context = TraceContext(traceIDHigh: 1, traceIDLow: 2, spanID: 3, parentSpanID: 4, isSampled: true)
-    var scratch: [UInt8] = []
     func fields(_ propagation: TracingPolicy.Propagation, _ context: TraceContext) throws -> [String] {
       var headers = HeaderBlock()
       headers.add(try #require(HeaderName("x-b3-flags")), "1")
       headers.add(try #require(HeaderName("traceparent")), "old")
-      context.write(to: &headers, propagation, &scratch)
+      context.write(to: &headers, propagation)
       var lines: [UInt8] = []
       headers.write(into: &lines)
       return String(decoding: lines, as: UTF8.self).split(separator: "\r\n").map(String.init).sorted()

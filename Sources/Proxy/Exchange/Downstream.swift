@@ -8,7 +8,7 @@ import Transport
 /// The client's side of one request, whatever it speaks: an HTTP/1 connection between two heads, or a stream of an HTTP/2
 /// connection. The exchange pulls the request's body from it, as far as it has room, and hands it the answer.
 ///
-/// All calls come on the worker's thread. Nothing is on the wire before `flush`, and nothing needs to be after it.
+/// All calls come on the worker's thread. Only long parts of a body are on the wire before `flush`, and nothing needs to be after it.
 protocol Downstream: AnyObject {
   /// The next event of the request's body. Data is handed to `Exchange.requestBody` before this returns.
   func nextBodyEvent() throws(MessageError) -> BodyEvent
@@ -111,6 +111,12 @@ final class Caller {
   private(set) lazy var localIPBytes: [UInt8] = localAddress.ip?.unmapped.bytes ?? []
   /// Who it proved to be, as policies ask for it.
   private(set) lazy var identity = peer.map { PeerIdentity($0.identity) }
+  /// Its address without the port.
+  private(set) lazy var hostText: [UInt8] = {
+    var text: [UInt8] = []
+    address.append(.address(bits: nil), to: &text)
+    return text
+  }()
   private(set) lazy var addressText = address.description
   private(set) lazy var localAddressText = localAddress.description
 

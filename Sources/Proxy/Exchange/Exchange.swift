@@ -69,7 +69,7 @@ final class Exchange {
   /// Makes ready for another request; storage is kept.
   func reset(at began: Instant) {
     serial &+= 1
-    state = worker.state
+    if state !== worker.state { state = worker.state }
     peers = Peers()
     routing = Routing()
     attempt = Attempt()

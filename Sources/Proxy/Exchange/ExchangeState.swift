@@ -91,6 +91,7 @@ extension Exchange {
     /// With the storage that the last request had.
     init(reusing replay: inout [UInt8]) {
       swap(&self.replay, &replay)
+      if self.replay.isEmpty { return }
       self.replay.removeAll(keepingCapacity: self.replay.capacity <= ProxyLimits.readBufferBytes)
     }
   }

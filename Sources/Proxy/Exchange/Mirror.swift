@@ -22,7 +22,7 @@ final class Mirror: ClusterCallObserver {
     if let before = exchange.original.clientCertificate { ForwardedClientCert.restore(before, in: &head) }
     // Istio traces no copies.
     if let span = exchange.span {
-      span.context.unsampled.write(to: &head.headers, span.tracer.policy.propagation, &worker.scratch)
+      span.context.unsampled.write(to: &head.headers, span.tracer.policy.propagation)
     }
     let source = ClusterCall.Source(
       caller: exchange.caller, local: exchange.peers.sourceLocal, workload: exchange.peers.source)

@@ -18,8 +18,9 @@ extension Exchange {
     if head.method == .connect { return openTunnel() }
     let certificateField = isGateway ? sentCertificateField : nil
     normalise()
+    let ownID = addRequestID()
     if isGateway { forwardCertificate(sent: certificateField) }
-    if state.traces { beginTrace() }
+    if state.traces { beginTrace(ownID: ownID) }
     decide()
   }
 
@@ -33,7 +34,7 @@ extension Exchange {
         peers.source = meshSource(of: peer)
         return true
       }
-      guard let peer = caller.peer, let target = state.inboundTarget(serverName: peer.serverName) else {
+      guard let peer = caller.peer, let target = peer.target(in: state) else {
         reply(.notProcessed)
         return false
       }
@@ -127,15 +128,19 @@ extension Exchange {
       head.headers.remove(.forwardedClientCert)
     }
     if !head.headers.contains(.forwardedProto) { head.headers.add(Names.forwardedHTTP) }
-    if !head.headers.contains(.requestID), !snapshot.settings.proxy.headers.leavesOutRequestID {
-      worker.scratch.removeAll(keepingCapacity: true)
-      RequestID(using: &worker.draws).append(to: &worker.scratch)
-      head.headers.add(Names.requestID, worker.scratch)
-    }
+  }
+
+  /// Nil where the request has an id already, or is to have none.
+  private func addRequestID() -> RequestID? {
+    guard !head.headers.contains(.requestID), !snapshot.settings.proxy.headers.leavesOutRequestID else { return nil }
+    let id = RequestID(using: &worker.draws)
+    head.headers.generate(Names.requestID, atMost: RequestID.byteCount) { id.write(to: &$0) }
+    return id
   }
 
   private func appendForwardedFor() {
     guard let own = caller.forwardedFor else { return }
+    guard head.headers.contains(.forwardedFor) else { return head.headers.add(own) }
     let said = head.headers.joined(.forwardedFor)
     if said.isEmpty { return head.headers.set(own) }
     head.headers.set(Names.forwardedFor, said + Array(", ".utf8) + own.value)

@@ -13,7 +13,8 @@ final class Exports: ServiceLogs {
   private unowned let worker: Worker
   private var all: [Export.Key: Export] = [:]
   /// By the tracer that the present state has.
-  private var byTracer: [ObjectIdentifier: (tracer: Tracer, export: Export)] = [:]
+  private var byTracer: [ObjectIdentifier: SpanRecorder] = [:]
+  private var latestRecorder: SpanRecorder?
   private var logs: [LogPlace: [Export]] = [:]
   private struct LogPlace: Hashable {
     /// Of the state that knows the workload by this index.
@@ -23,27 +24,32 @@ final class Exports: ServiceLogs {
   /// What those have sent that are gone.
   private var past: [ExportStatus.Subject: ExportCounts] = [:]
 
-  /// From the loop's clock to Unix time, in nanoseconds, and when that was looked up.
-  private var clockOffset: (nanoseconds: UInt64, at: Instant)?
+  /// From the loop's clock to Unix time, in nanoseconds, and until when that holds.
+  private var clockOffset: (nanoseconds: UInt64, until: Instant)?
 
   init(of worker: Worker) { self.worker = worker }
 
-  /// Nanoseconds since 1970-01-01 UTC. Moments of one second keep their order and distance.
-  func unixTime(of instant: Instant) -> UInt64 {
-    let now = worker.loop.now
-    if let known = clockOffset, now - known.at < .seconds(1) { return known.nanoseconds &+ instant.nanoseconds }
+  /// Nanoseconds from the loop's clock to Unix time. Moments of one second keep their order and distance.
+  func unixOffset(at now: Instant) -> UInt64 {
+    if let known = clockOffset, now < known.until { return known.nanoseconds }
     let offset = wallClockNanoseconds() &- EventLoop.monotonicNow().nanoseconds
-    clockOffset = (offset, now)
-    return offset &+ instant.nanoseconds
+    clockOffset = (offset, now + .seconds(1))
+    return offset
   }
 
-  func export(of tracer: Tracer, to receiver: TelemetryReceiver) -> Export {
-    if let known = byTracer[ObjectIdentifier(tracer)] { return known.export }
+  /// Nil for a tracer without a receiver.
+  func recorder(of tracer: Tracer) -> SpanRecorder? {
+    if latestRecorder?.tracer !== tracer { latestRecorder = byTracer[ObjectIdentifier(tracer)] ?? makeRecorder(of: tracer) }
+    return latestRecorder
+  }
+
+  @inline(never) private func makeRecorder(of tracer: Tracer) -> SpanRecorder? {
+    guard let receiver = tracer.policy.receiver else { return nil }
     let key = Export.Key(receiver: receiver, workload: tracer.workload)
-    let found = all[key] ?? Export(key, resource: tracer.resource, node: "", worker)
-    all[key] = found
-    byTracer[ObjectIdentifier(tracer)] = (tracer, found)
-    return found
+    let recorder = SpanRecorder(tracer, all[key] ?? Export(key, resource: tracer.resource, node: "", worker))
+    all[key] = recorder.export
+    byTracer[ObjectIdentifier(tracer)] = recorder
+    return recorder
   }
 
   func log(
@@ -69,7 +75,7 @@ final class Exports: ServiceLogs {
 
   /// Before another state is served: what nobody is told any more by that one is sent in time.
   func prepare(for new: ServingState) {
-    (byTracer, logs) = ([:], [:])
+    (byTracer, latestRecorder, logs) = ([:], nil, [:])
     for (key, export) in all {
       export.leaveEndpoint(unlessServedBy: new)
       guard !new.tells(key) else {

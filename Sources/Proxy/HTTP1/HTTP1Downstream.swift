@@ -6,7 +6,7 @@ import Transport
 /// One HTTP/1 connection from a client: reads requests in order, hands each to its exchange, writes what the exchange answers.
 ///
 /// Confined to its worker's thread. At most one request is under way; pipelined bytes wait in the read buffer.
-final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
+final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnHandler {
   enum Phase {
     case handshake
     /// Waiting for, or reading, a request head.
@@ -28,7 +28,10 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
   private(set) var phase: Phase
   private var registration: Registration?
   private var parser: RequestParser
-  private let exchange: Exchange
+  /// Nil before the first request, and after a long pause between two.
+  private var exchange: Exchange?
+  /// Its place in the `IdleSweep`, while it has an exchange.
+  var sweepSlot: Int?
   private var decoder = BodyDecoder(.none)
   private var input: ReadBuffer?
   private var output = OutputBuffer()
@@ -48,6 +51,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
   private var lingersUntil = Instant.distantFuture
   /// Since when no request has been under way.
   private var waitsSince: Instant
+  private var isFlushDeferred = false
   private var wasAborted = false
   private var timer = TimerToken.none
   /// The moment at which the present phase is given up; checked when the timer fires, so that progress costs nothing.
@@ -62,13 +66,12 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     self.stream = stream
     let options = worker.state.requestOptions(at: caller.port)
     parser = RequestParser(options: options)
-    exchange = Exchange(for: caller, worker: worker)
     waitsSince = worker.loop.now
   }
 
   /// - Parameter received: bytes that were read from the connection already.
   func open(received: [UInt8] = []) {
-    exchange.client = self
+    worker.idleSweep.connectionAccepted()
     if !received.isEmpty {
       let buffer = worker.readBuffers.take()
       buffer.append(received)
@@ -90,7 +93,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
   func ready(_ readiness: Readiness) {
     if readiness.contains(.readable) { canRead = true }
     if readiness.contains(.peerClosed) || readiness.contains(.hangup) { peerClosed = true }
-    if readiness.contains(.writable) { flush() }
+    if readiness.contains(.writable) { writeNow() }
     process()
   }
 
@@ -108,11 +111,11 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     case .head where input?.isEmpty == false:
       worker.counters.headerTimeouts += 1
       phase = .exchange
-      exchange.refuse(status: 408, details: "request_header_timeout", since: headBegan)
+      (exchange ?? makeExchange()).refuse(status: 408, details: "request_header_timeout", since: headBegan)
       process()
     case .exchange:
       isStalled = false
-      exchange.streamIdle()
+      exchange?.streamIdle()
       process()
     default: close()
     }
@@ -148,7 +151,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     } while mustProcessAgain && phase != .closed
     isProcessing = false
     flush()
-    releaseInputIfIdle()
+    if input?.isEmpty == true { releaseInput() }
   }
 
   private func step(_ served: inout Int) {
@@ -165,11 +168,11 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
           return
         }
       case .exchange:
-        exchange.pumpRequestBody()
+        exchange?.pumpRequestBody()
         if phase == .exchange, peerClosed { noticeClientGone() }
         if phase == .exchange { return }
       case .tunnel:
-        exchange.pumpRequestBody()
+        exchange?.pumpRequestBody()
         return
       case .closing, .lingering:
         swallow()
@@ -226,6 +229,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
             continue
           }
         }
+        let exchange = exchange ?? makeExchange()
         do throws(MessageError) {
           let bytes = input.bytes
           if let used = try parser.parse(bytes.span, from: 0, into: &exchange.head) {
@@ -255,8 +259,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     input = buffer
     switch buffer.fill(from: stream) {
     case .bytes:
-      // A short read has emptied the socket, and an edge tells of more (epoll(7)); TLS keeps bytes of its own.
-      if buffer.hasRoom, !peerClosed, !stream.isTLS { canRead = false }
+      if !peerClosed, buffer.hasDrained(stream) { canRead = false }
       return true
     case .wouldBlock:
       canRead = false
@@ -276,7 +279,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     phase = .closed
-    exchange.client = nil
+    exchange?.client = nil
+    worker.idleSweep.forget(self)
     worker.remove(self)
   }
 
@@ -295,8 +299,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
   func giveSocket() -> SocketEnd? {
     letGo()
     let received = input.map { Array($0.bytes) } ?? []
-    if let input { worker.readBuffers.give(input) }
-    input = nil
+    releaseInput()
     let end = SocketEnd(stream.handOver(), early: received, address: caller.address, loop: worker.loop)
     end.answersConnect = true
     end.greeting = output.takeAll()
@@ -318,8 +321,20 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
   /// How long a client may take nothing of what it is sent.
   private var timeWithoutProgress: Duration { worker.state.options.streamIdleTimeout ?? worker.state.options.stalledTimeout }
 
-  /// Writes what is queued, and acts on what that makes possible.
+  /// A whole response goes out with the others of this turn, as requests do (`HTTP1Upstream.flush`).
   func flush() {
+    guard phase == .head, !output.isEmpty else { return writeNow() }
+    if !isFlushDeferred { worker.loop.atEndOfTurn(self) }
+    isFlushDeferred = true
+  }
+
+  func turnEnded() {
+    isFlushDeferred = false
+    writeNow()
+  }
+
+  /// Writes what is queued, and acts on what that makes possible.
+  private func writeNow() {
     guard phase != .closed, phase != .handshake, !isProcessing else { return }
     let before = output.pending
     switch output.flush(to: stream) {
@@ -335,7 +350,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
       return
     }
     guard output.pending <= ProxyLimits.outputLowWater else { return }
-    if phase == .exchange || phase == .tunnel { exchange.clientCanTakeMore() }
+    if phase == .exchange || phase == .tunnel { exchange?.clientCanTakeMore() }
     if isCongested {
       isCongested = false
       process()
@@ -376,7 +391,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     if phase == .lingering, peerClosed { close() }
   }
 
-  func adopt(_ state: ServingState) { exchange.adoptIfIdle(state) }
+  func adopt(_ state: ServingState) { exchange?.adoptIfIdle(state) }
 
   /// The listener goes. A request that is on its way already is answered as the connection's last; an idle connection is
   /// closed soon.
@@ -392,26 +407,44 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler {
     timer = .none
     if let registration { worker.loop.deregister(registration) }
     registration = nil
+    if isFlushDeferred { _ = output.flush(to: stream) }
     stream.close(orderly: !wasAborted)
-    if let input { worker.readBuffers.give(input) }
-    input = nil
-    if wasExchanging { exchange.clientGone() }
-    exchange.client = nil
+    releaseInput()
+    if wasExchanging { exchange?.clientGone() }
+    exchange?.client = nil
+    worker.idleSweep.forget(self)
     worker.remove(self)
   }
 
   var evictableSince: Instant? {
-    if phase == .exchange { return !decoder.isComplete && exchange.bodyIsTooSlow ? exchange.info.began : nil }
+    if phase == .exchange, let exchange { return !decoder.isComplete && exchange.bodyIsTooSlow ? exchange.info.began : nil }
     let mayGo = phase == .head && caller.port.listener.kind != .meshInbound
     return mayGo || phase == .handshake || phase == .lingering ? waitsSince : nil
   }
 
   var requestsUnderWay: Int { phase == .exchange || phase == .tunnel ? 1 : 0 }
 
-  private func releaseInputIfIdle() {
-    guard phase == .head, let buffer = input, buffer.isEmpty else { return }
-    worker.readBuffers.give(buffer)
-    input = nil
+  // MARK: Memory
+
+  private func releaseInput() {
+    if let buffer = input.take() { worker.readBuffers.give(buffer) }
+  }
+
+  private func makeExchange() -> Exchange {
+    let made = Exchange(for: caller, worker: worker)
+    made.client = self
+    made.head.headers.reserveUsualCapacity()
+    exchange = made
+    worker.idleSweep.watch(self)
+    return made
+  }
+
+  /// Gives back the memory that only a request needs; false when the connection has been busy since that moment.
+  func shrink(ifIdleSince moment: Instant) -> Bool {
+    guard phase == .head, waitsSince <= moment, !isProcessing, input == nil, output.isEmpty else { return false }
+    exchange.take()?.client = nil
+    output = OutputBuffer()
+    return true
   }
 }
 
@@ -425,7 +458,7 @@ extension HTTP1Downstream: Downstream {
         var position = 0
         let event = try decoder.next(bytes.span, from: &position)
         if case .data(let range) = event {
-          exchange.requestBody(UnsafeBufferPointer(rebasing: bytes[range]))
+          exchange?.requestBody(UnsafeBufferPointer(rebasing: bytes[range]))
           input.consume(position)
           return .data
         }
@@ -457,7 +490,7 @@ extension HTTP1Downstream: Downstream {
   }
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
-    output.appendBody(body, chunked: isChunked)
+    output.appendBody(body, chunked: isChunked, to: stream)
   }
 
   func end(trailers: HeaderBlock?) {

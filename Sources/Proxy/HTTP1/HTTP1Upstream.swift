@@ -5,7 +5,7 @@ import Traffic
 import Transport
 
 /// One HTTP/1.1 connection to an endpoint: connects, carries one request at a time, and goes back to its pool when clean.
-final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
+final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private enum Phase { case connecting, handshake, idle, busy, tunnel, closed }
 
   private let worker: Worker
@@ -27,6 +27,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
   private var isChunked = false
   /// The exchange waits for room; it is told once there is some.
   private var isCongested = false
+  private var isFlushDeferred = false
   private var interims = 0
   private var canRead = true
   private var peerClosed = false
@@ -104,7 +105,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
   }
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
-    output.appendBody(body, chunked: isChunked)
+    if output.appendBody(body, chunked: isChunked, to: stream) { hasSent = true }
   }
 
   func end(trailers: HeaderBlock?) {
@@ -118,7 +119,21 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
 
   func waitForRoom() { isCongested = true }
 
+  /// A whole request goes out with the others of this turn. Writes that follow each other closely wake their receivers once, and
+  /// the kernel's code and ours do not keep driving each other out of the processor's caches.
   func flush() {
+    if isFlushDeferred { return }
+    guard requestIsWhole, !output.isEmpty else { return writeNow() }
+    isFlushDeferred = true
+    worker.loop.atEndOfTurn(self)
+  }
+
+  func turnEnded() {
+    isFlushDeferred = false
+    writeNow()
+  }
+
+  private func writeNow() {
     guard phase == .busy || phase == .tunnel, !output.isEmpty || mustShutDown else { return }
     let before = output.pending
     let result = output.flush(to: stream)
@@ -190,7 +205,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
         close()
       }
     case .busy, .tunnel:
-      if readiness.contains(.writable) { flush() }
+      if readiness.contains(.writable) { writeNow() }
       if canRead { readNow() }
     case .closed: break
     }
@@ -253,6 +268,11 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
       // The client took everything at once: go on here, not deeper in the stack.
     } while wasPaused && !isPaused && (phase == .busy || phase == .tunnel)
     isReading = false
+    if input?.isEmpty == true { releaseInput() }
+  }
+
+  private func releaseInput() {
+    if let buffer = input.take() { worker.bulkBuffers.give(buffer) }
   }
 
   private func readUntilPaused() {
@@ -262,7 +282,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
         continue
       }
       guard canRead else { return }
-      let buffer = input ?? worker.readBuffers.take()
+      let buffer = input ?? worker.bulkBuffers.take()
       input = buffer
       guard fill(buffer) else { return }
     }
@@ -273,8 +293,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
     switch buffer.fill(from: stream) {
     case .bytes:
       hasReceived = true
-      // As on the client's side: a short read has emptied the socket.
-      if buffer.hasRoom, !peerClosed, !stream.isTLS { canRead = false }
+      if !peerClosed, buffer.hasDrained(stream) { canRead = false }
       return true
     case .wouldBlock:
       canRead = false
@@ -345,13 +364,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
     // Taken out while it works: its line buffer would be copied otherwise.
     guard var decoder = decoder.take() else { return false }
     loop: while true {
-      let event: BodyDecoder.Event
-      do throws(MessageError) {
-        event = try decoder.next(bytes.span, from: &position)
-      } catch {
-        throw error
-      }
-      switch event {
+      switch try decoder.next(bytes.span, from: &position) {
       case .data(let range): observer?.upstreamBody(UnsafeBufferPointer(rebasing: bytes[range]))
       case .needMore: break loop
       case .end:
@@ -385,8 +398,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
     if isClean {
       phase = .idle
       idleSince = worker.loop.now
-      if let input { worker.readBuffers.give(input) }
-      input = nil
+      releaseInput()
       output.rest()
       worker.upstreams.give(self)
     } else {
@@ -427,8 +439,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler {
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     stream.close()
-    if let input { worker.readBuffers.give(input) }
-    input = nil
+    releaseInput()
     worker.upstreamClosed(key, terms)
   }
 }

@@ -63,7 +63,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
 
   private func read() {
     guard canRead, !isClosed else { return }
-    let buffer = worker.readBuffers.take()
+    let buffer = worker.bulkBuffers.take()
     var reads = 0
     while canRead, !isClosed, session.failure == nil {
       // Others have to get their turn, too.
@@ -74,14 +74,13 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
       reads += 1
       readOnce(into: buffer)
     }
-    worker.readBuffers.give(buffer)
+    worker.bulkBuffers.give(buffer)
   }
 
   private func readOnce(into buffer: ReadBuffer) {
     switch buffer.fill(from: stream) {
     case .bytes:
-      // A short read has emptied the socket, and an edge tells of more (epoll(7)); TLS keeps bytes of its own.
-      if buffer.hasRoom, !peerClosed, !stream.isTLS { canRead = false }
+      if !peerClosed, buffer.hasDrained(stream) { canRead = false }
       receive(buffer.bytes)
       buffer.removeAll()
     case .wouldBlock: canRead = false

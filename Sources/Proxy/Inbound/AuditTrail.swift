@@ -98,7 +98,7 @@ extension Worker {
   private func tellLater() {
     guard !audit.isBehind else { return }
     audit.isBehind = true
-    loop.schedule(after: .seconds(1)) { [weak self] in self?.tellLeftOut() }
+    loop.schedule(after: .seconds(1)) { [self] in tellLeftOut() }
   }
 
   private func tellLeftOut() {

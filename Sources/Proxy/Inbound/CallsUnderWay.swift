@@ -121,8 +121,7 @@ extension Worker {
   /// After a change of policies connections are told twice: by then, requests that were about to be answered have been.
   func lookAgain(after old: ServingState) {
     guard state.policyNumber != old.policyNumber else { return }
-    loop.schedule(after: ProxyLimits.answerSoon) { [weak self] in
-      guard let self else { return }
+    loop.schedule(after: ProxyLimits.answerSoon) { [self] in
       for connection in clientConnections { connection.adopt(state) }
     }
   }

@@ -45,7 +45,7 @@ extension Worker {
   func watchMemory() {
     let level = overload.measured(memoryBytes: MemoryGauge.usedBytes(), groupPercent: MemoryGauge.fullestGroup())
     if level > .normal { evictIdle() }
-    loop.schedule(after: OverloadLimits.interval) { [weak self] in self?.watchMemory() }
+    loop.schedule(after: OverloadLimits.interval) { [self] in watchMemory() }
   }
 }
 

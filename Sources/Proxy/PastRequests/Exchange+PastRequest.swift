@@ -18,14 +18,15 @@ extension Exchange {
   /// - Parameter isTraced: as all nodes on its way have decided, which so keep the whole of it.
   @inline(__always) func keepIfTelling(isTraced: Bool) {
     guard
-      isTraced || info.status >= 400 || info.status == 0 || !info.flags.isEmpty || now >= worker.kept.nextOrdinary
+      isTraced && now >= worker.kept.nextTraced || info.status >= 400 || info.status == 0 || !info.flags.isEmpty
+        || now >= worker.kept.nextOrdinary
         || now.nanoseconds &- info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds
         || isGRPC && grpc?.status ?? 0 != 0
     else { return }
-    keepOrTell()
+    keepOrTell(isTraced: isTraced)
   }
 
-  @inline(never) func keepOrTell() {
+  @inline(never) func keepOrTell(isTraced: Bool) {
     let took = now.nanoseconds &- info.began.nanoseconds
     let isFailed = info.status >= 400 || info.status == 0 || grpc?.status ?? 0 != 0
     if worker.kept.isTapped { tellTaps(took, isFailed: isFailed) }
@@ -36,7 +37,7 @@ extension Exchange {
     let time = info.status == 101 ? 0 : took
     guard
       let interest = worker.kept.interest(
-        isFailed: isFailed, took: time, isTraced: traceID != nil, cluster: place, at: now, workers: workers)
+        isFailed: isFailed, took: time, isTraced: isTraced, cluster: place, at: now, workers: workers)
     else { return }
     var request = pastRequest(took)
     request.interest = interest

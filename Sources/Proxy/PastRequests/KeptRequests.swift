@@ -6,6 +6,8 @@ import Traffic
 struct KeptRequests {
   /// Before this moment an ordinary request is not looked at any further.
   private(set) var nextOrdinary = Instant.zero
+  /// The same for a sampled request.
+  private(set) var nextTraced = Instant.zero
   private(set) var isTapped = false
 
   private var failed = PastRequestRing()
@@ -45,7 +47,9 @@ struct KeptRequests {
     }
     let isSlow = PastRequestLimits.isSlow(took, usual: usual[cluster])
     let rate = Self.share(of: PastRequestLimits.othersPerSecond, workers)
-    let isSampled = isTraced && traced.admits(at: now, perSecond: Self.share(of: PastRequestLimits.tracedPerSecond, workers))
+    let tracedRate = Self.share(of: PastRequestLimits.tracedPerSecond, workers)
+    let isSampled = isTraced && traced.admits(at: now, perSecond: tracedRate)
+    if isTraced, !isSampled { nextTraced = now + .nanoseconds(1_000_000_000 / Int64(tracedRate)) }
     guard isSampled || ordinary.admits(at: now, perSecond: rate) else {
       if !isTapped { nextOrdinary = now + .nanoseconds(1_000_000_000 / Int64(rate)) }
       return nil

@@ -344,10 +344,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private func end(_ span: TraceSpan, at target: InboundTarget) {
     let subject = SpanSubject(
       caller: source.caller, requestBytes: UInt64(body.count), responseBytes: result.responseBytes,
-      cluster: "inbound|\(target.port)||", decision: reception?.trace)
-    worker.end(span, name: { $0 += "ingress".utf8 }, hasFailed: result.hasFailed) { writer in
-      writer.describe(head, subject, result, for: span.tracer)
-    }
+      decision: reception?.trace)
+    worker.endServerSpan(span, at: target, head, subject, result)
   }
 
   // MARK: A stream

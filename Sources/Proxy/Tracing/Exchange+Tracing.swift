@@ -18,10 +18,11 @@ extension Exchange {
   }
 
   /// Once the request is canonical; called only where this node traces anything.
-  func beginTrace() {
+  func beginTrace(ownID: RequestID?) {
     guard let local = peers.sourceLocal, state.tracers.indices.contains(local), let tracer = state.tracers[local]?.client,
-      let span = worker.beginSpan(tracer, isGateway ? .server : .client, &head, at: info.began)
+      let span = worker.beginSpan(tracer, isGateway ? .server : .client, &head, ownID: ownID, at: info.began)
     else { return }
+    span.write(to: &head.headers)
     trace = RequestTrace(span)
   }
 
@@ -37,15 +38,23 @@ extension Exchange {
 
   /// Tells whoever gets this try which span it comes from, and what that calls it.
   func tell(of trace: RequestTrace, isMesh: Bool) {
-    if !trace.isTold { (trace.attempt ?? trace.span).write(to: &head.headers, worker) }
+    if !trace.isTold { (trace.attempt ?? trace.span).write(to: &head.headers) }
     trace.isTold = true
-    if isMesh {
-      var operation = trace.span.operation ?? []
-      if operation.isEmpty { appendOperation(to: &operation) }
-      trace.span.operation = operation
-      head.headers.set(Names.decoratorOperation, operation)
+    if isMesh, let recorder = worker.exports.recorder(of: trace.span.tracer) {
+      head.headers.set(Names.decoratorOperation, spanLabels(of: recorder).operation)
     } else {
       head.headers.remove(.decoratorOperation)
+    }
+  }
+
+  private func spanLabels(of recorder: SpanRecorder) -> SpanLabels {
+    let key = SpanLabels.Key.outbound(
+      gateway: isGateway ? caller.gateway(in: state) : nil, listener: caller.port.isOwn ? ownListener?.table : nil,
+      routing.plan.route, routing.plan.outcome, routing.cluster)
+    return recorder.labels(for: key) {
+      var operation: [UInt8] = []
+      appendOperation(to: &operation)
+      return (operation, clusterName)
     }
   }
 
@@ -72,17 +81,23 @@ extension Exchange {
   // MARK: The end
 
   func endAttempt(status: UInt16, _ flags: ResponseFlags) {
-    guard let trace, let attempt = trace.attempt else { return }
-    trace.attempt = nil
+    guard let trace, let recorder = worker.exports.recorder(of: trace.span.tracer) else { return }
+    endAttempt(of: trace, by: recorder, spanLabels(of: recorder), status: status, flags)
+  }
+
+  private func endAttempt(
+    of trace: RequestTrace, by recorder: SpanRecorder, _ labels: SpanLabels, status: UInt16, _ flags: ResponseFlags
+  ) {
+    guard let attempt = trace.attempt.take() else { return }
     trace.isTold = false
-    let cluster = clusterName
-    worker.end(attempt, name: { $0 += "router \(cluster) egress".utf8 }, hasFailed: status == 0 || status >= 500) { writer in
+    worker.end(attempt, by: recorder, name: labels.attempt, hasFailed: status == 0 || status >= 500) { writer in
       writer.tag("http.protocol", caller.isHTTP2 ? "HTTP/2" : "HTTP/1.1")
-      if !info.upstreamAddress.isEmpty {
-        writer.tag("upstream_address", info.upstreamAddress)
-        writer.tag("peer.address", info.upstreamAddress)
+      info.upstreamAddress.withUTF8 { address in
+        if address.isEmpty { return }
+        writer.tag("upstream_address", address.span)
+        writer.tag("peer.address", address.span)
       }
-      writer.describe(cluster: cluster, status, flags)
+      writer.describe(labels, status, flags)
       if retries.attempts > 1 { writer.tag("retry.count", UInt64(retries.attempts - 1)) }
     }
   }
@@ -99,25 +114,23 @@ extension Exchange {
   }
 
   func endTrace(_ trace: RequestTrace, _ finished: FinishedRequest) {
-    if trace.attempt != nil { endAttempt(status: finished.status, finished.flags) }
     self.trace = nil
-    let subject = spanSubject(cluster: clusterName, trace.decision)
-    worker.end(trace.span, name: appendOperation, hasFailed: finished.hasFailed) { writer in
-      writer.describe(head, subject, finished, for: trace.span.tracer)
+    guard let recorder = worker.exports.recorder(of: trace.span.tracer) else { return }
+    let labels = spanLabels(of: recorder)
+    endAttempt(of: trace, by: recorder, labels, status: finished.status, finished.flags)
+    worker.end(trace.span, by: recorder, name: labels.operation, hasFailed: finished.hasFailed) { writer in
+      writer.describe(head, spanSubject(trace.decision), labels, finished, for: recorder.tracer, scratch: &recorder.scratch)
     }
   }
 
   /// The span of a workload of this node that has got the request.
   func endServerSpan(_ span: TraceSpan, at target: InboundTarget, _ finished: FinishedRequest) {
-    let subject = spanSubject(cluster: "inbound|\(target.port)||", reception?.trace)
-    worker.end(span, name: { $0 += "ingress".utf8 }, hasFailed: finished.hasFailed) { writer in
-      writer.describe(head, subject, finished, for: span.tracer)
-    }
+    worker.endServerSpan(span, at: target, head, spanSubject(reception?.trace), finished)
   }
 
-  private func spanSubject(cluster: String, _ decision: DecisionTrace?) -> SpanSubject {
+  private func spanSubject(_ decision: DecisionTrace?) -> SpanSubject {
     SpanSubject(
-      caller: caller, requestBytes: info.requestBodyBytes, responseBytes: info.responseBodyBytes, cluster: cluster,
-      decision: decision, values: ExchangeValues(exchange: self))
+      caller: caller, requestBytes: info.requestBodyBytes, responseBytes: info.responseBodyBytes, decision: decision,
+      exchange: self)
   }
 }

@@ -13,21 +13,23 @@ extension Worker {
   func trace(_ request: inout ServiceCall.Request, to cluster: ClusterIndex) -> ((ServiceCall.Answer?) -> Void)? {
     guard let parent = request.parent else {
       if request.head.headers.contains(.traceparent) { return nil }
-      TraceContext(using: &draws, isSampled: false).write(to: &request.head.headers, .w3c, &scratch)
+      TraceContext(using: &draws, isSampled: false).write(to: &request.head.headers, .w3c)
       return nil
     }
     let span = TraceSpan(parent.tracer, parent.context.child(using: &draws), .client, at: loop.now)
-    span.write(to: &request.head.headers, self)
+    span.write(to: &request.head.headers)
     let name = state.snapshot.clusters.name(cluster)
     let method = String(decoding: request.head.headers.copy(request.head.path).dropFirst(), as: UTF8.self)
-    span.operation = Array("async \(request.isGRPC ? method.replacing("/", with: ".") : name) egress".utf8)
+    let operation = Array("async \(request.isGRPC ? method.replacing("/", with: ".") : name) egress".utf8)
     let isGRPC = request.isGRPC
     return { [self] answer in
       let status = answer.map { UInt16(clamping: $0.head.status) } ?? 0
       let grpcStatus = answer.flatMap { $0.trailers.flatMap(GRPCStatus.read) ?? GRPCStatus.read($0.head.headers) }
       let hasFailed = status == 0 || status >= 500 || isGRPC && grpcStatus != 0
-      end(span, name: { _ in }, hasFailed: hasFailed) { writer in
-        writer.describe(cluster: name, status, answer == nil ? .upstreamRequestTimeout : [])
+      guard let recorder = exports.recorder(of: span.tracer) else { return }
+      let labels = SpanLabels((operation, name), span.tracer.form)
+      end(span, by: recorder, name: operation, hasFailed: hasFailed) { writer in
+        writer.describe(labels, status, answer == nil ? .upstreamRequestTimeout : [])
         if let grpcStatus { writer.tag("grpc.status_code", UInt64(grpcStatus)) }
       }
     }

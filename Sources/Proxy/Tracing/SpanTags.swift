@@ -10,63 +10,59 @@ struct SpanSubject {
   var caller: Caller?
   var requestBytes: UInt64
   var responseBytes: UInt64
-  var cluster: String
   /// What dry-run policies would have decided.
   var decision: DecisionTrace?
-  /// Values of operators; nil where there is no exchange.
-  var values: ExchangeValues?
+  /// For the values of operators; nil of a call that the mesh itself makes.
+  var exchange: Exchange?
 }
 
 extension SpanWriter {
   mutating func describe(
-    _ head: RequestHead, _ subject: SpanSubject, _ finished: FinishedRequest, for tracer: Tracer
+    _ head: RequestHead, _ subject: SpanSubject, _ labels: SpanLabels, _ finished: FinishedRequest, for tracer: Tracer,
+    scratch: inout [UInt8]
   ) {
-    describe(head, for: tracer, subject.caller?.isHTTP2 ?? true)
-    if let address = subject.caller?.address { tag("peer.address") { address.append(.address(bits: nil), to: &$0) } }
+    describe(head, urlBytesMax: tracer.policy.urlBytesMax, &scratch)
+    tag("http.protocol", subject.caller?.isHTTP2 ?? true ? "HTTP/2" : "HTTP/1.1")
+    tag("downstream_cluster", "-")
+    if let peer = subject.caller?.hostText { tag("peer.address", peer.span) }
     tag("request_size", subject.requestBytes)
     tag("response_size", subject.responseBytes)
-    describe(cluster: subject.cluster, finished.status, finished.flags)
+    describe(labels, finished.status, finished.flags)
     if finished.isGRPC { describeGRPC(head, finished.grpcStatus) }
     if let decision = subject.decision { describe(decision) }
-    for (name, value) in tracer.filledTags { fill(name, value, head, finished, subject.values) }
+    for (name, value) in tracer.filledTags { fill(name, value, head, finished, subject.exchange) }
   }
 
-  private mutating func describe(_ head: RequestHead, for tracer: Tracer, _ isHTTP2: Bool) {
-    let headers = head.headers
-    func append(_ range: Range<Int>?, or otherwise: StaticString, to out: inout [UInt8]) {
-      if let range, !range.isEmpty {
-        out.append(headers.bytes.span.extracting(range))
-      } else {
-        otherwise.withUTF8Buffer { unsafe out.append(contentsOf: $0) }
-      }
+  private mutating func describe(_ head: RequestHead, urlBytesMax: Int, _ url: inout [UInt8]) {
+    let text = head.headers.bytes
+    let bytes = text.span
+    if let id = head.headers.value(.requestID) { tag("guid:x-request-id", bytes.extracting(id)) }
+    let target = bytes.extracting(head.headers.value(.originalPath) ?? head.target).extracting(first: max(0, urlBytesMax))
+    url.removeAll(keepingCapacity: true)
+    url.append(atMost: head.scheme.count + 7 + head.authority.count + target.count) { url in
+      if head.scheme.isEmpty { url.write("http") } else { url.write(bytes.extracting(head.scheme)) }
+      url.write("://")
+      url.write(bytes.extracting(head.authority))
+      url.write(target)
     }
-    if let id = headers.value(.requestID) { tag("guid:x-request-id") { append(id, or: "", to: &$0) } }
-    tag("http.url") { out in
-      append(head.scheme, or: "http", to: &out)
-      out += "://".utf8
-      append(head.authority, or: "", to: &out)
-      let target = headers.value(.originalPath) ?? head.target
-      append(target.prefix(max(0, tracer.policy.urlBytesMax)), or: "", to: &out)
-    }
-    tag("http.method") { append(head.methodName, or: "", to: &$0) }
-    tag("http.protocol", isHTTP2 ? "HTTP/2" : "HTTP/1.1")
-    tag("downstream_cluster", "-")
-    tag("user_agent") { append(headers.value(.userAgent), or: "-", to: &$0) }
+    tag("http.url", url.span)
+    tag("http.method", bytes.extracting(head.methodName))
+    guard let agent = head.headers.value(.userAgent), !agent.isEmpty else { return tag("user_agent", "-") }
+    tag("user_agent", bytes.extracting(agent))
   }
 
-  /// What spans of tries have as well.
-  mutating func describe(cluster: String, _ status: UInt16, _ flags: ResponseFlags) {
-    if !cluster.isEmpty {
-      tag("upstream_cluster", cluster)
-      tag("upstream_cluster.name", cluster)
-    }
+  /// The tags that spans of tries have as well.
+  mutating func describe(_ labels: SpanLabels, _ status: UInt16, _ flags: ResponseFlags) {
+    if status == 200, flags.isEmpty { return add(labels.success) }
+    add(labels.cluster)
     tag("http.status_code", UInt64(status))
     tag("response_flags") { flags.append(to: &$0) }
   }
 
   private mutating func describeGRPC(_ head: RequestHead, _ status: UInt8?) {
-    tag("grpc.path") { $0.append(head.headers.bytes.span.extracting(head.path)) }
-    tag("grpc.authority") { $0.append(head.headers.bytes.span.extracting(head.authority)) }
+    let bytes = head.headers.bytes
+    tag("grpc.path", bytes.span.extracting(head.path))
+    tag("grpc.authority", bytes.span.extracting(head.authority))
     if let status { tag("grpc.status_code", UInt64(status)) }
   }
 
@@ -81,14 +77,15 @@ extension SpanWriter {
   }
 
   private mutating func fill(
-    _ name: [UInt8], _ value: Tracer.Value, _ head: RequestHead, _ finished: FinishedRequest, _ values: ExchangeValues?
+    _ name: [UInt8], _ value: Tracer.Value, _ head: RequestHead, _ finished: FinishedRequest, _ exchange: Exchange?
   ) {
     var text: [UInt8] = []
     switch value {
     case .header(let field, let otherwise):
       text = field.flatMap(head.headers.value).map { head.headers.copy($0) } ?? otherwise
     case .format(let format):
-      guard let values else { return }
+      guard let exchange else { return }
+      let values = ExchangeValues(exchange: exchange)
       for part in format.parts {
         switch part {
         case .text(let fixed): text += fixed

@@ -21,8 +21,8 @@ final class TraceSpan {
     self.began = began
   }
 
-  func write(to headers: inout HeaderBlock, _ worker: Worker) {
-    context.write(to: &headers, tracer.policy.propagation, &worker.scratch)
+  func write(to headers: inout HeaderBlock) {
+    context.write(to: &headers, tracer.policy.propagation)
   }
 }
 
@@ -40,42 +40,48 @@ final class RequestTrace {
 }
 
 extension Worker {
-  /// Takes a request into its trace, or lets it begin one, and tells whoever gets it next.
+  /// Takes a request into its trace, or lets it begin one. The caller writes a span into the headers.
   ///
   /// - Returns: nil where it is not sampled.
-  func beginSpan(_ tracer: Tracer, _ kind: SpanWriter.Kind, _ head: inout RequestHead, at began: Instant) -> TraceSpan? {
-    let start = tracer.sampling.start(head.headers, draws: &draws)
-    guard start.isSampled, tracer.policy.receiver != nil else {
+  func beginSpan(
+    _ tracer: Tracer, _ kind: SpanWriter.Kind, _ head: inout RequestHead, ownID: RequestID? = nil, at began: Instant
+  ) -> TraceSpan? {
+    let start = tracer.sampling.start(head.headers, ownID: ownID, draws: &draws)
+    guard start.isSampled, tracer.hasReceiver else {
       // What was told before holds for the next as well.
       if start.reason != nil {
-        TraceContext(using: &draws, isSampled: start.isSampled).write(to: &head.headers, tracer.policy.propagation, &scratch)
+        TraceContext(using: &draws, isSampled: start.isSampled).write(to: &head.headers, tracer.policy.propagation)
       }
       return nil
     }
-    if let reason = start.reason, tracer.policy.decidesByRequestID { mark(reason, in: &head.headers) }
+    if let reason = start.reason, tracer.policy.decidesByRequestID, ownID != nil || head.headers.hasMarkableRequestID {
+      head.headers.replaceCharacter(at: RequestID.reasonIndex, of: .requestID, with: reason.rawValue)
+    }
     let context = start.parent?.child(using: &draws) ?? TraceContext(using: &draws, isSampled: true)
-    let span = TraceSpan(tracer, context, kind, at: began)
-    span.write(to: &head.headers, self)
-    return span
-  }
-
-  private func mark(_ reason: TraceReason, in headers: inout HeaderBlock) {
-    guard let id = headers.value(.requestID), let told = RequestID.reason(in: headers.bytes.span.extracting(id)), told != reason
-    else { return }
-    var marked = headers.copy(id)
-    marked[RequestID.reasonIndex] = reason.rawValue
-    headers.set(Names.requestID, marked)
+    return TraceSpan(tracer, context, kind, at: began)
   }
 
   /// Begins the span of a workload of this node that gets a request, from wherever.
   func beginServerSpan(_ head: inout RequestHead, at target: InboundTarget, of own: ServingState) -> TraceSpan? {
-    let operation = head.headers.value(.decoratorOperation).map { head.headers.copy($0) }
+    let operation = head.headers.value(.decoratorOperation)
     head.headers.remove(.decoratorOperation)
     guard own.tracers.indices.contains(target.localWorkload), let tracer = own.tracers[target.localWorkload]?.server,
       let span = beginSpan(tracer, .server, &head, at: loop.now)
     else { return nil }
-    span.operation = operation ?? target.service.map { own.operation(ofService: $0, servicePort(of: target, in: own)) }
+    span.write(to: &head.headers)
+    span.operation =
+      operation.map(head.headers.copy) ?? target.service.map { own.operation(ofService: $0, servicePort(of: target, in: own)) }
     return span
+  }
+
+  func endServerSpan(
+    _ span: TraceSpan, at target: InboundTarget, _ head: RequestHead, _ subject: SpanSubject, _ finished: FinishedRequest
+  ) {
+    guard let recorder = exports.recorder(of: span.tracer) else { return }
+    let labels = recorder.labels(for: .inbound(port: target.port)) { (Array("ingress".utf8), "inbound|\(target.port)||") }
+    end(span, by: recorder, name: span.operation ?? labels.operation, hasFailed: finished.hasFailed) { writer in
+      writer.describe(head, subject, labels, finished, for: span.tracer, scratch: &recorder.scratch)
+    }
   }
 
   private func servicePort(of target: InboundTarget, in own: ServingState) -> UInt16 {
@@ -85,23 +91,24 @@ extension Worker {
   }
 
   /// Writes a span that has ended.
-  ///
-  /// - Parameters:
-  ///   - name: appends it, unless the span has one.
-  ///   - hasFailed: it stands for an error.
-  func end(
-    _ span: TraceSpan, name: (inout [UInt8]) -> Void, hasFailed: Bool, _ tags: (inout SpanWriter) -> Void
+  @inline(__always) func end(
+    _ span: TraceSpan, by recorder: SpanRecorder, name: [UInt8], hasFailed: Bool, _ tags: (inout SpanWriter) -> Void
   ) {
-    guard let receiver = span.tracer.policy.receiver else { return }
-    let times = SpanWriter.Times(began: exports.unixTime(of: span.began), ended: exports.unixTime(of: loop.now))
-    exports.export(of: span.tracer, to: receiver).writeSpan { writer in
-      writer.begin(span.context, span.kind, times, origin: span.tracer.origin) { out in
-        if let operation = span.operation { out += operation } else { name(&out) }
-      }
+    let offset = exports.unixOffset(at: loop.now)
+    let times = SpanWriter.Times(began: offset &+ span.began.nanoseconds, ended: offset &+ loop.now.nanoseconds)
+    recorder.export.writeSpan { writer in
+      writer.begin(span.context, span.kind, times, origin: span.tracer.origin, name: name)
       writer.add(span.tracer.tags)
       tags(&writer)
       writer.end(hasFailed: hasFailed)
     }
+  }
+}
+
+extension HeaderBlock {
+  fileprivate var hasMarkableRequestID: Bool {
+    guard let id = value(.requestID) else { return false }
+    return RequestID.reason(in: bytes.span.extracting(id)) != nil
   }
 }
 

@@ -9,6 +9,8 @@ import Transport
 final class Tracer: Sendable {
   let policy: TracingPolicy
   let sampling: TraceSampling
+  /// Without a receiver, contexts are only passed on.
+  let hasReceiver: Bool
   /// `WorkloadFacts.key`
   let workload: String
   let form: SpanWriter.Form
@@ -28,6 +30,7 @@ final class Tracer: Sendable {
   init(_ policy: TracingPolicy, of local: LocalWorkload, _ facts: WorkloadFacts, in settings: SnapshotSettings) {
     self.policy = policy
     sampling = TraceSampling(policy)
+    hasReceiver = policy.receiver != nil
     workload = facts.key
     if case .zipkin = policy.receiver?.form { form = .zipkin } else { form = .otlp }
     resource = Self.resource(of: facts)

@@ -29,18 +29,15 @@ public enum OTLPMessage {
   ///
   /// - Parameter resource: attributes of what they tell of.
   public static func request(_ items: [UInt8], of resource: [(name: String, value: String)]) -> [UInt8] {
-    var message = ProtobufWriter()
-    message.bytes.reserveCapacity(items.count + 256)
-    message.write(1) { group in
-      group.write(1) { described in
-        for attribute in resource { write(1, attribute.name, attribute.value, to: &described) }
-      }
-      group.write(2) { scope in
-        scope.write(1) { $0.write(1, "mesh-node") }
-        scope.bytes += items
-      }
+    // From the inside out, so that the items are copied once.
+    var (scope, group, message) = (ProtobufWriter(), ProtobufWriter(), ProtobufWriter())
+    scope.write(1) { $0.write(1, "mesh-node") }
+    group.write(1) { described in
+      for attribute in resource { write(1, attribute.name, attribute.value, to: &described) }
     }
-    return message.bytes
+    group.announce(2, byteCount: scope.bytes.count + items.count)
+    message.announce(1, byteCount: group.bytes.count + scope.bytes.count + items.count)
+    return message.bytes + group.bytes + scope.bytes + items
   }
 
   /// An attribute whose value is a text.

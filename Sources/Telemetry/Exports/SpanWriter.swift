@@ -10,7 +10,7 @@ public struct SpanWriter: Sendable {
     case zipkin
   }
 
-  public enum Kind: UInt64, Sendable {
+  public enum Kind: UInt8, Sendable {
     case server = 2
     case client = 3
   }
@@ -49,25 +49,32 @@ public struct SpanWriter: Sendable {
 
   /// Gives away what was written, and begins anew.
   public mutating func take() -> (bytes: [UInt8], count: Int) {
-    defer { self = SpanWriter(form) }
-    return (message.bytes, count)
+    let batch = (bytes: message.bytes, count: count)
+    self = SpanWriter(form)
+    // A full batch is followed by another, which need not grow step by step.
+    if batch.bytes.count >= TelemetryLimits.exportBatchBytes {
+      message.bytes.reserveCapacity(TelemetryLimits.exportBatchBytes + TelemetryLimits.exportedTextBytesMax)
+    }
+    return batch
   }
 
-  /// - Parameters:
-  ///   - name: appends the span's name.
-  ///   - origin: of Zipkin, the endpoint in JSON.
-  public mutating func begin(
-    _ context: TraceContext, _ kind: Kind, _ times: Times, origin: [UInt8], name: (inout [UInt8]) -> Void
-  ) {
+  /// - Parameter origin: of Zipkin, the endpoint in JSON.
+  public mutating func begin(_ context: TraceContext, _ kind: Kind, _ times: Times, origin: [UInt8], name: [UInt8]) {
     count += 1
     switch form {
     case .otlp:
-      start = message.open(2)
-      writeIDs(of: context)
-      text(5, name)
-      message.write(6, kind.rawValue)
-      message.write(7, fixed: times.began)
-      message.write(8, fixed: times.ended)
+      start = message.bytes.count + 3
+      let isPlain = name.count < 0x80 && name.span.isASCII
+      message.bytes.append(atMost: 0x100) { out in
+        out.writeStart(of: context)
+        guard isPlain else { return }
+        out.write(key: SpanField.name, length: name.count)
+        out.write(name.span)
+        out.write(kind, times)
+      }
+      if isPlain { return }
+      text(SpanField.name) { $0 += name }
+      message.bytes.append(atMost: 20) { $0.write(kind, times) }
     case .zipkin:
       message.bytes += "{\"traceId\":\"".utf8
       TraceContext.appendHex(context.traceIDHigh, to: &message.bytes)
@@ -79,7 +86,7 @@ public struct SpanWriter: Sendable {
         TraceContext.appendHex(parent, to: &message.bytes)
       }
       message.bytes += (kind == .server ? "\",\"kind\":\"SERVER\",\"name\":" : "\",\"kind\":\"CLIENT\",\"name\":").utf8
-      quoted(name)
+      quoted { $0 += name }
       message.bytes += ",\"timestamp\":".utf8
       appendDecimal(times.began / 1000, to: &message.bytes)
       // Of less than a microsecond Zipkin says that it has none.
@@ -91,31 +98,34 @@ public struct SpanWriter: Sendable {
     }
   }
 
-  private mutating func writeIDs(of context: TraceContext) {
-    let trace = message.open(1)
-    append(context.traceIDHigh)
-    append(context.traceIDLow)
-    message.close(trace)
-    let span = message.open(2)
-    append(context.spanID)
-    message.close(span)
-    guard let parentID = context.parentSpanID else { return }
-    let parent = message.open(4)
-    append(parentID)
-    message.close(parent)
-  }
-
-  private mutating func append(_ id: UInt64) {
-    for shift in stride(from: 56, through: 0, by: -8) { message.bytes.append(UInt8(truncatingIfNeeded: id >> UInt64(shift))) }
-  }
-
   // MARK: Tags
 
-  /// - Parameter value: appends the tag's value, which may be any bytes.
-  public mutating func tag(_ name: StaticString, _ value: (inout [UInt8]) -> Void) { write(name, isText: false, value) }
-  public mutating func tag(_ name: StaticString, _ value: String) { write(name, isText: true) { $0 += value.utf8 } }
+  /// - Parameter value: may be any bytes.
+  public mutating func tag(_ name: StaticString, _ value: Span<UInt8>) {
+    guard isShort(name, value.count), value.isASCII else {
+      return tag(name) { $0.append(atMost: value.count) { $0.write(value) } }
+    }
+    message.bytes.append(atMost: Self.shortAttributeBytes) { out in
+      out.writeAttribute(name, valueBytes: value.count)
+      out.write(value)
+    }
+  }
+
+  public mutating func tag(_ name: StaticString, _ value: StaticString) { value.withUTF8Buffer { unsafe tag(name, $0.span) } }
+
   public mutating func tag(_ name: StaticString, _ value: UInt64) {
-    write(name, isText: true) { appendDecimal(value, to: &$0) }
+    guard isShort(name, ByteCursor.decimalBytesMax) else { return tag(name) { appendDecimal(value, to: &$0) } }
+    message.bytes.append(atMost: Self.shortAttributeBytes) { out in
+      out.writeAttribute(name, valueBytes: value.decimalDigitCount)
+      out.write(decimal: value)
+    }
+  }
+
+  /// - Parameter value: appends the tag's value, which may be any bytes.
+  @inline(never) public mutating func tag(_ name: StaticString, _ value: (inout [UInt8]) -> Void) {
+    let tag = beginTag()
+    name.withUTF8Buffer { unsafe message.bytes.append(contentsOf: $0) }
+    endTag(tag, value)
   }
 
   public mutating func tag(_ name: [UInt8], _ value: (inout [UInt8]) -> Void) {
@@ -124,45 +134,13 @@ public struct SpanWriter: Sendable {
     endTag(tag, value)
   }
 
-  public mutating func add(_ tags: Tags) { message.bytes += tags.bytes }
+  public mutating func add(_ tags: Tags) { message.bytes.append(atMost: tags.bytes.count) { $0.write(tags.bytes.span) } }
 
-  /// - Parameter isText: the value is UTF-8 for certain.
-  private mutating func write(_ name: StaticString, isText: Bool, _ value: (inout [UInt8]) -> Void) {
-    if form == .otlp, name.utf8CodeUnitCount < 0x40 { return writeAttribute(name, isText: isText, value) }
-    let tag = beginTag()
-    name.withUTF8Buffer { unsafe message.bytes.append(contentsOf: $0) }
-    endTag(tag, value)
-  }
+  /// Up to this size each length within an attribute takes one byte, so that it is written in one go.
+  private static let shortAttributeBytes = 0x81
 
-  /// In one go, with a byte for each length, which nearly always is enough: a span has some twenty of these.
-  private mutating func writeAttribute(_ name: StaticString, isText: Bool, _ value: (inout [UInt8]) -> Void) {
-    let start = message.bytes.count
-    let nameCount = name.utf8CodeUnitCount
-    message.bytes.append(0x4A)
-    message.bytes.append(0)
-    message.bytes.append(0x0A)
-    message.bytes.append(UInt8(truncatingIfNeeded: nameCount))
-    name.withUTF8Buffer { unsafe message.bytes.append(contentsOf: $0) }
-    message.bytes.append(0x12)
-    message.bytes.append(0)
-    message.bytes.append(0x0A)
-    message.bytes.append(0)
-    let valueStart = message.bytes.count
-    value(&message.bytes)
-    if !isText { message.bytes.repairText(from: valueStart) }
-    let count = message.bytes.count - valueStart
-    if nameCount + count + 6 < 0x80 {
-      message.bytes[start + 1] = UInt8(truncatingIfNeeded: nameCount + count + 6)
-      message.bytes[valueStart - 3] = UInt8(truncatingIfNeeded: count + 2)
-      message.bytes[valueStart - 1] = UInt8(truncatingIfNeeded: count)
-      return
-    }
-    let (key, text) = (Array(message.bytes[(start + 4)..<(valueStart - 4)]), Array(message.bytes[valueStart...]))
-    message.bytes.removeSubrange(start...)
-    message.write(9) { attribute in
-      attribute.write(1, key)
-      attribute.write(2) { $0.write(1, text) }
-    }
+  private func isShort(_ name: StaticString, _ valueBytes: Int) -> Bool {
+    form == .otlp && name.utf8CodeUnitCount + valueBytes + 8 <= Self.shortAttributeBytes
   }
 
   private mutating func beginTag() -> (field: Int, name: Int) {
@@ -170,7 +148,7 @@ public struct SpanWriter: Sendable {
       message.bytes.append(0x22)
       return (0, message.bytes.count - 1)
     }
-    let field = message.open(9)
+    let field = message.open(SpanField.attributes)
     return (field, message.open(1))
   }
 
@@ -207,65 +185,78 @@ public struct SpanWriter: Sendable {
     if hasFailed { tag("error", "true") }
     switch form {
     case .otlp:
-      if hasFailed { message.write(15) { $0.write(3, 2) } }
-      message.close(start)
+      if hasFailed { message.write(SpanField.status) { $0.write(3, 2) } }
+      closeSpan()
     case .zipkin:
       if message.bytes.last == 0x2C { message.bytes.removeLast() }
       message.bytes += "}},".utf8
     }
   }
-}
 
-// Texts that clients have sent. A receiver refuses a whole message for one that is not UTF-8.
-extension ProtobufWriter {
-  /// Ends a string whose bytes may be any.
-  mutating func closeText(_ start: Int) {
-    bytes.repairText(from: start)
-    close(start)
-  }
-
-  mutating func text(_ field: Int, _ value: (inout [UInt8]) -> Void) {
-    let start = open(field)
-    value(&bytes)
-    if bytes.count > start { return closeText(start) }
-    // Nothing: neither tag nor length.
-    bytes.removeLast(field < 16 ? 2 : 3)
-  }
-}
-
-extension [UInt8] {
-  /// Makes what stands there UTF-8, and not too long.
-  fileprivate mutating func repairText(from start: Int) {
-    cut(from: start)
-    if isASCII(from: start) { return }
-    let repaired = Array(String(decoding: self[start...], as: UTF8.self).utf8)
-    replaceSubrange(start..., with: repaired)
-  }
-
-  /// Ends the string in JSON whose quote stands before `start`.
-  fileprivate mutating func quote(from start: Int) {
-    cut(from: start)
-    guard hasOther(than: { $0 >= 0x20 && $0 < 0x7F && $0 != 0x22 && $0 != 0x5C }, from: start) else { return append(0x22) }
-    let text = String(decoding: self[start...], as: UTF8.self)
-    removeSubrange((start - 1)...)
-    JSONText.append(text, to: &self)
-  }
-
-  fileprivate mutating func cut(from start: Int) {
-    if count - start > TelemetryLimits.exportedTextBytesMax {
-      removeSubrange((start + TelemetryLimits.exportedTextBytesMax)...)
+  /// Two bytes were left for the length, which is right for nearly every span.
+  private mutating func closeSpan() {
+    let length = message.bytes.count - start
+    guard (0x80..<0x4000).contains(length) else {
+      message.bytes.remove(at: start - 1)
+      return message.close(start - 1)
     }
+    message.bytes[start - 2] = UInt8(truncatingIfNeeded: length) | 0x80
+    message.bytes[start - 1] = UInt8(truncatingIfNeeded: length >> 7)
+  }
+}
+
+/// Field numbers of `opentelemetry.proto.trace.v1.Span`.
+private enum SpanField {
+  /// Of the span itself, in `ScopeSpans`.
+  static let span = 2
+  static let traceID = 1
+  static let spanID = 2
+  static let parentSpanID = 4
+  static let name = 5
+  static let kind = 6
+  static let startTime = 7
+  static let endTime = 8
+  static let attributes = 9
+  static let status = 15
+}
+
+extension ByteCursor {
+  /// Begins a length-delimited field of less than 128 bytes.
+  @inline(__always) fileprivate mutating func write(key field: Int, length: Int) {
+    write(UInt8(field << 3 | 2))
+    write(UInt8(truncatingIfNeeded: length))
   }
 
-  /// Without a branch for each byte.
-  fileprivate func isASCII(from start: Int) -> Bool {
-    var bits: UInt8 = 0
-    for index in start..<count { bits |= self[index] }
-    return bits < 0x80
+  @inline(__always) fileprivate mutating func writeStart(of context: TraceContext) {
+    write(key: SpanField.span, length: 0)
+    write(0)
+    write(key: SpanField.traceID, length: 16)
+    write(bigEndian: context.traceIDHigh)
+    write(bigEndian: context.traceIDLow)
+    write(key: SpanField.spanID, length: 8)
+    write(bigEndian: context.spanID)
+    guard let parent = context.parentSpanID else { return }
+    write(key: SpanField.parentSpanID, length: 8)
+    write(bigEndian: parent)
   }
 
-  fileprivate func hasOther(than isPlain: (UInt8) -> Bool, from start: Int) -> Bool {
-    for index in start..<count where !isPlain(self[index]) { return true }
-    return false
+  @inline(__always) fileprivate mutating func write(_ kind: SpanWriter.Kind, _ times: SpanWriter.Times) {
+    write(UInt8(SpanField.kind << 3))
+    write(kind.rawValue)
+    write(UInt8(SpanField.startTime << 3 | 1))
+    write(littleEndian: times.began)
+    write(UInt8(SpanField.endTime << 3 | 1))
+    write(littleEndian: times.ended)
+  }
+
+  /// A `KeyValue` up to the bytes of its string value.
+  @inline(__always) fileprivate mutating func writeAttribute(_ name: StaticString, valueBytes: Int) {
+    /// Two keys with their lengths, the outer field's and that of its field 1.
+    func keys(_ field: Int, _ outer: Int, _ inner: Int) -> UInt32 {
+      UInt32(truncatingIfNeeded: field << 3 | 2 | outer << 8 | 0x0A << 16 | inner << 24)
+    }
+    write(littleEndian: keys(SpanField.attributes, name.utf8CodeUnitCount &+ valueBytes &+ 6, name.utf8CodeUnitCount))
+    write(name)
+    write(littleEndian: keys(2, valueBytes &+ 2, valueBytes))
   }
 }

@@ -26,6 +26,8 @@ public struct MetricsReading: Sendable {
     var row: Int
     /// Of the histogram of durations.
     var bucket: Int
+
+    func hash(into hasher: inout Hasher) { hasher.combine(UInt32(truncatingIfNeeded: row << 5 ^ bucket)) }
   }
 
   struct TracedRequest: Sendable {

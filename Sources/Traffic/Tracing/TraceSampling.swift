@@ -19,6 +19,7 @@ public struct TraceSampling: Hashable, Sendable {
   private let share: UInt64
   private let decidesByRequestID: Bool
   private let readsB3First: Bool
+  private let deciding = KnownHeaders([.traceparent, .b3TraceID, .b3Sampled, .b3Flags, .clientTraceID, .forceTrace])
 
   public init(_ policy: TracingPolicy) {
     // Without a receiver there is nobody to sample for.
@@ -28,7 +29,14 @@ public struct TraceSampling: Hashable, Sendable {
     readsB3First = policy.propagation == .b3
   }
 
-  public func start(_ headers: HeaderBlock, draws: inout SeededGenerator) -> TraceStart {
+  /// - Parameter ownID: the request's id where this proxy has just made it, which spares reading it back.
+  public func start(_ headers: HeaderBlock, ownID: RequestID? = nil, draws: inout SeededGenerator) -> TraceStart {
+    guard let ownID, !headers.mayContain(anyOf: deciding) else { return read(headers, &draws) }
+    let isSampled = (decidesByRequestID ? ownID.leadingDigits % Self.all : draws.below(Self.all)) < share
+    return TraceStart(isSampled: isSampled, reason: isSampled ? .sampled : .notTraced)
+  }
+
+  @inline(never) private func read(_ headers: HeaderBlock, _ draws: inout SeededGenerator) -> TraceStart {
     if let told = readsB3First ? Self.b3(headers) ?? Self.w3c(headers) : Self.w3c(headers) ?? Self.b3(headers) { return told }
     let reason = decide(headers, &draws)
     let isSampled = reason != .notTraced
@@ -40,8 +48,8 @@ public struct TraceSampling: Hashable, Sendable {
     var told: TraceReason?
     if let id { told = RequestID.reason(in: headers.bytes.span.extracting(id)) }
     if decidesByRequestID, let told, told != .notTraced { return told }
-    if Self.has(Fields.clientTraceID, headers) { return .forcedByClient }
-    if Self.has(Fields.forceTrace, headers) { return .forcedByServer }
+    if headers.contains(.clientTraceID) { return .forcedByClient }
+    if headers.contains(.forceTrace) { return .forcedByServer }
     if share == 0 { return .notTraced }
     if share == Self.all { return .sampled }
     // By the id's own digits, so that all proxies on the way decide alike, even where an application passes on nothing else.
@@ -61,56 +69,50 @@ public struct TraceSampling: Hashable, Sendable {
 
   /// nil where it leaves the decision to others.
   private static func b3(_ headers: HeaderBlock) -> TraceStart? {
-    let (sampled, flags) = (value(Fields.b3Sampled, headers), value(Fields.b3Flags, headers))
+    let (sampled, flags) = (value(.b3Sampled, headers), value(.b3Flags, headers))
     if sampled == nil, flags == nil { return nil }
     guard let decision = TraceContext.b3Decision(sampled: sampled ?? [], flags: flags ?? []) else { return nil }
     return TraceStart(parent: b3Parent(headers, isSampled: decision), isSampled: decision)
   }
 
   private static func b3Parent(_ headers: HeaderBlock, isSampled: Bool) -> TraceContext? {
-    guard let trace = value(Fields.b3TraceID, headers), let span = value(Fields.b3SpanID, headers) else { return nil }
+    guard let trace = value(.b3TraceID, headers), let span = value(.b3SpanID, headers) else { return nil }
     return TraceContext(b3TraceID: trace, spanID: span, sampled: isSampled)
   }
 
-  private static func value(_ name: HeaderName?, _ headers: HeaderBlock) -> [UInt8]? {
-    guard let name, let value = headers.value(name) else { return nil }
-    return headers.copy(value)
-  }
-
-  private static func has(_ name: HeaderName?, _ headers: HeaderBlock) -> Bool { name.flatMap(headers.value) != nil }
-
-  private enum Fields {
-    static let clientTraceID = HeaderName("x-client-trace-id")
-    static let forceTrace = HeaderName("x-envoy-force-trace")
-    static let b3TraceID = HeaderName("x-b3-traceid")
-    static let b3SpanID = HeaderName("x-b3-spanid")
-    static let b3Sampled = HeaderName("x-b3-sampled")
-    static let b3Flags = HeaderName("x-b3-flags")
-  }
+  private static func value(_ name: KnownHeader, _ headers: HeaderBlock) -> [UInt8]? { headers.value(name).map(headers.copy) }
 }
 
 extension TraceContext {
   /// Writes the headers by which others take part in the trace. Those of a request that is not sampled say no more than that.
-  ///
-  /// - Parameter scratch: for the value.
-  public func write(to headers: inout HeaderBlock, _ propagation: TracingPolicy.Propagation, _ scratch: inout [UInt8]) {
-    if propagation.contains(.w3c), let name = Self.traceparent {
-      scratch.removeAll(keepingCapacity: true)
-      appendTraceparent(to: &scratch)
-      headers.set(name, scratch)
+  public func write(to headers: inout HeaderBlock, _ propagation: TracingPolicy.Propagation) {
+    if propagation.contains(.w3c), let name = Names.traceparent {
+      headers.generate(name, atMost: Self.traceparentBytes) { writeTraceparent(to: &$0) }
     }
-    guard propagation.contains(.b3) else { return }
-    for name in Self.b3Names { headers.remove(name) }
-    guard isSampled else {
-      if let name = Self.b3Sampled { headers.add(name, Self.no) }
-      return
-    }
-    for field in b3Headers { if let name = HeaderName(field.name) { headers.add(name, field.value) } }
+    if propagation.contains(.b3) { writeB3(to: &headers) }
   }
 
-  private static let traceparent = HeaderName(.traceparent)
-  private static let b3Sampled = HeaderName("x-b3-sampled")
-  private static let no = Array("0".utf8)
-  private static let b3Names = ["x-b3-traceid", "x-b3-spanid", "x-b3-parentspanid", "x-b3-sampled", "x-b3-flags"]
-    .compactMap { HeaderName($0) }
+  private func writeB3(to headers: inout HeaderBlock) {
+    func set(_ name: HeaderName?, _ value: (inout ByteCursor) -> Void) {
+      if let name { headers.generate(name, atMost: 32, value) }
+    }
+    headers.remove(Names.b3)
+    guard isSampled else { return set(Names.b3Sampled) { $0.write(0x30) } }
+    set(Names.b3TraceID) {
+      $0.write(hex: traceIDHigh)
+      $0.write(hex: traceIDLow)
+    }
+    set(Names.b3SpanID) { $0.write(hex: spanID) }
+    if let parentSpanID { set(Names.b3ParentSpanID) { $0.write(hex: parentSpanID) } }
+    set(Names.b3Sampled) { $0.write(0x31) }
+  }
+
+  private enum Names {
+    static let traceparent = HeaderName(.traceparent)
+    static let b3TraceID = HeaderName(.b3TraceID)
+    static let b3SpanID = HeaderName(.b3SpanID)
+    static let b3ParentSpanID = HeaderName(.b3ParentSpanID)
+    static let b3Sampled = HeaderName(.b3Sampled)
+    static let b3 = KnownHeaders([.b3TraceID, .b3SpanID, .b3ParentSpanID, .b3Sampled, .b3Flags])
+  }
 }

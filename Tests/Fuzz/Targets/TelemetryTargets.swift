@@ -5,7 +5,7 @@ import Telemetry
 func fuzzTraceContext(_ bytes: [UInt8]) {
   guard let context = TraceContext(traceparent: bytes.span) else { return }
   var text: [UInt8] = []
-  context.appendTraceparent(to: &text)
+  text.append(atMost: TraceContext.traceparentBytes, context.writeTraceparent)
   promise(text.count == 55 && text[3..<52] == bytes[3..<52], "a trace keeps its number, and a span its own")
   promise(TraceContext(traceparent: text.span) == context, "and others read the same")
 }

@@ -1,0 +1,75 @@
+import HTTPCodec
+import Transport
+
+/// Bytes to be sent, in order.
+struct OutputBuffer {
+  var bytes: [UInt8] = []
+  private var sent = 0
+  /// The socket did not take all of the last write.
+  private var isBlocked = false
+
+  var pending: Int { bytes.count - sent }
+  var isEmpty: Bool { sent == bytes.count }
+
+  /// Appends bytes of an HTTP/1 message's body, as a chunk where its head announced chunks (RFC 9112 7.1).
+  ///
+  /// A long part goes out at once with the bytes before it, and only the rest that the socket does not take is copied. A failure
+  /// is left for `flush` to find.
+  ///
+  /// - Returns: whether any byte went out.
+  @discardableResult
+  mutating func appendBody(_ body: UnsafeBufferPointer<UInt8>, chunked: Bool, to stream: borrowing ByteStream) -> Bool {
+    guard body.count >= ProxyLimits.writeThroughBytes, !isBlocked, !stream.isTLS else {
+      if chunked { ChunkedEncoder.write(body.span, into: &bytes) } else { bytes.append(contentsOf: body) }
+      return false
+    }
+    if chunked { ChunkedEncoder.writeSize(body.count, into: &bytes) }
+    let written = bytes.withUnsafeBytes {
+      stream.writePlain(UnsafeRawBufferPointer(rebasing: $0[sent...]), UnsafeRawBufferPointer(body))
+    }
+    let rest = UnsafeBufferPointer(rebasing: body[max(0, written - pending)...])
+    if written >= pending { removeAll() } else { sent += written }
+    isBlocked = !rest.isEmpty
+    bytes.append(contentsOf: rest)
+    if chunked { bytes.append(contentsOf: "\r\n".utf8) }
+    return written > 0
+  }
+
+  mutating func removeAll() {
+    sent = 0
+    isBlocked = false
+    if bytes.capacity > ProxyLimits.outputKeptBytes { bytes = [] } else { bytes.removeAll(keepingCapacity: true) }
+  }
+
+  /// Gives memory back that was needed for more than a head; nothing is pending.
+  mutating func rest() { if bytes.capacity > ProxyLimits.idleOutputBytes { bytes = [] } }
+
+  /// Takes out the pending bytes: the caller writes them from now on.
+  mutating func takeAll() -> [UInt8] {
+    defer { removeAll() }
+    return Array(bytes[sent...])
+  }
+
+  /// Writes what it can. `.bytes` when all is out, `.wouldBlock` when some is left, else the failure.
+  mutating func flush(to stream: borrowing ByteStream) -> IOResult {
+    if bytes.isEmpty { return .bytes(0) }
+    while sent < bytes.count {
+      let result = bytes.withUnsafeBytes { raw in
+        stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))
+      }
+      guard case .bytes(let count) = result else {
+        if sent > ProxyLimits.outputHighWater { compact() }
+        isBlocked = true
+        return result
+      }
+      sent = min(bytes.count, sent + count)
+    }
+    removeAll()
+    return .bytes(0)
+  }
+
+  private mutating func compact() {
+    bytes.removeFirst(sent)
+    sent = 0
+  }
+}

@@ -1,0 +1,64 @@
+import Primitives
+import Protobuf
+
+// Texts that clients have sent. A receiver refuses a whole message for one that is not UTF-8.
+extension ProtobufWriter {
+  /// Ends a string whose bytes may be any.
+  mutating func closeText(_ start: Int) {
+    bytes.repairText(from: start)
+    close(start)
+  }
+
+  mutating func text(_ field: Int, _ value: (inout [UInt8]) -> Void) {
+    let start = open(field)
+    value(&bytes)
+    if bytes.count > start { return closeText(start) }
+    // Nothing: neither tag nor length.
+    bytes.removeLast(field < 16 ? 2 : 3)
+  }
+}
+
+extension [UInt8] {
+  /// Makes what stands there UTF-8, and not too long.
+  fileprivate mutating func repairText(from start: Int) {
+    cut(from: start)
+    if span.extracting(droppingFirst: start).isASCII { return }
+    let repaired = Array(String(decoding: self[start...], as: UTF8.self).utf8)
+    replaceSubrange(start..., with: repaired)
+  }
+
+  /// Ends the string in JSON whose quote stands before `start`.
+  mutating func quote(from start: Int) {
+    cut(from: start)
+    guard hasOther(than: { $0 >= 0x20 && $0 < 0x7F && $0 != 0x22 && $0 != 0x5C }, from: start) else { return append(0x22) }
+    let text = String(decoding: self[start...], as: UTF8.self)
+    removeSubrange((start - 1)...)
+    JSONText.append(text, to: &self)
+  }
+
+  fileprivate mutating func cut(from start: Int) {
+    if count - start > TelemetryLimits.exportedTextBytesMax {
+      removeSubrange((start + TelemetryLimits.exportedTextBytesMax)...)
+    }
+  }
+
+  fileprivate func hasOther(than isPlain: (UInt8) -> Bool, from start: Int) -> Bool {
+    for index in start..<count where !isPlain(self[index]) { return true }
+    return false
+  }
+}
+
+extension Span<UInt8> {
+  @inline(__always) var isASCII: Bool {
+    guard count >= 8 else {
+      for index in indices where self[index] >= 0x80 { return false }
+      return true
+    }
+    var (bits, at) = (word(at: 0), count &- 8)
+    while at > 0 {
+      bits |= word(at: at)
+      at &-= 8
+    }
+    return bits & 0x8080_8080_8080_8080 == 0
+  }
+}
