@@ -181,3 +181,10 @@ extension ProxyError.ConnectFailure {
     }
   }
 }
+
+func localAddressOf(_ descriptor: Int32) -> SocketAddress? {
+  let socket = Socket(adopting: descriptor)
+  let address = socket.localAddress
+  _ = socket.release()
+  return address
+}

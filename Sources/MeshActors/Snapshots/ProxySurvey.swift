@@ -24,23 +24,38 @@ public struct ProxySurvey: Sendable {
     within timeout: Duration, unless ignorance: String,
     _ question: @escaping @Sendable (ProxyActor) async throws -> Answer
   ) async -> Outcome<Answer> {
-    await withTaskGroup(of: (NodeName, Result<Answer, MeshError>).self) { group in
-      var outcome = Outcome<Answer>()
-      for member in cluster.view.members where member.state != .left {
-        if member.state.isLive {
-          group.addTask { (member.name, await answer(of: member.name, within: timeout, question)) }
-        } else {
-          outcome.missing[member.name] = "it is \(member.state)"
+    var outcome = Outcome<Answer>()
+    let members = cluster.view.members.filter { $0.state != .left }
+    for member in members where !member.state.isLive { outcome.missing[member.name] = "it is \(member.state)" }
+    let answers = await ask(members.filter(\.state.isLive).map(\.name), within: timeout) { try await question($1) }
+    for (node, answer) in answers {
+      switch answer {
+      case .success(let report): outcome.answers[node] = report
+      case .failure(let error): outcome.missing[node] = error.code == .unknownTarget ? ignorance : error.message
+      }
+    }
+    return outcome
+  }
+
+  /// Not a tuple: as Swift 6.3 optimises a task group of those, the name is freed while it is in use.
+  private struct Reply<Answer: Sendable>: Sendable {
+    let node: NodeName
+    let result: Result<Answer, MeshError>
+  }
+
+  func ask<Answer: Sendable>(
+    _ nodes: [NodeName], within timeout: Duration, _ question: @escaping @Sendable (NodeName, ProxyActor) async throws -> Answer
+  ) async -> [NodeName: Result<Answer, MeshError>] {
+    await withTaskGroup(of: Reply<Answer>.self) { group in
+      for node in nodes {
+        group.addTask {
+          let result = await answer(of: node, within: timeout) { try await question(node, $0) }
+          return Reply(node: node, result: result)
         }
       }
-      for await (node, answer) in group {
-        switch answer {
-        case .success(let report): outcome.answers[node] = report
-        case .failure(let error):
-          outcome.missing[node] = error.code == .unknownTarget ? ignorance : error.message
-        }
-      }
-      return outcome
+      var answers: [NodeName: Result<Answer, MeshError>] = [:]
+      for await reply in group { answers[reply.node] = reply.result }
+      return answers
     }
   }
 

@@ -168,26 +168,8 @@ public actor TrafficCollection {
   private func ask(
     _ questions: [NodeName: TrafficQuestion], within patience: Duration
   ) async -> [NodeName: Result<TrafficReport, MeshError>] {
-    await withTaskGroup(of: (NodeName, Result<TrafficReport, MeshError>).self) { [system] group in
-      for (node, question) in questions {
-        group.addTask {
-          // Apart from the pair, and below no `reduce`: as Swift 6.3 optimises those, the name is freed while it is in use.
-          let answer = await Self.ask(node, question, within: patience, using: system)
-          return (node, answer)
-        }
-      }
-      var answers: [NodeName: Result<TrafficReport, MeshError>] = [:]
-      for await (node, answer) in group { answers[node] = answer }
-      return answers
+    await ProxySurvey(cluster: cluster, system: system).ask(Array(questions.keys), within: patience) { node, proxy in
+      try await proxy.traffic(questions[node] ?? TrafficQuestion())
     }
-  }
-
-  private static func ask(
-    _ node: NodeName, _ question: TrafficQuestion, within patience: Duration, using system: SocketActorSystem
-  ) async -> Result<TrafficReport, MeshError> {
-    do {
-      return .success(
-        try await RemoteCall.with(timeout: patience) { try await ProxyActor.on(node, using: system).traffic(question) })
-    } catch { return .failure(error as? MeshError ?? MeshError(.unavailable, "\(error)")) }
   }
 }

@@ -443,10 +443,3 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     worker.upstreamClosed(key, terms)
   }
 }
-
-func localAddressOf(_ descriptor: Int32) -> SocketAddress? {
-  let socket = Socket(adopting: descriptor)
-  let address = socket.localAddress
-  _ = socket.release()
-  return address
-}
