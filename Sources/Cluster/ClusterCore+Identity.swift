@@ -53,7 +53,7 @@ enum IdentityRule {
   static func agreedSecret(of nodes: Set<NodeName>, _ rows: [NodeName: NodeRow]) -> [UInt8]? {
     var counts: [[UInt8]: Int] = [:]
     for node in nodes {
-      guard let row = rows[node], row.commandVersion >= ControlState.commandVersion else { return nil }
+      guard let row = rows[node], row.commandVersion >= ControlState.identityCommandVersion else { return nil }
       if row.secretCheck.count == SecretMark.checkBytes { counts[row.secretCheck, default: 0] += 1 }
     }
     let all = counts.values.reduce(0, +)
@@ -62,6 +62,12 @@ enum IdentityRule {
 }
 
 extension ClusterView {
+  /// Nodes that are not known to apply commands of a version.
+  public func nodes(belowCommandVersion version: UInt16) -> [NodeName] {
+    let all = Set(control.trust.anchors.map(\.node)).union(control.configuration.members).union(aliveNodes)
+    return all.subtracting(registry.nodes.filter { $0.row.commandVersion >= version }.map(\.owner)).sorted()
+  }
+
   /// Live nodes that say they have another join secret than the one with that check.
   public func nodesWithAnotherSecret(than check: [UInt8]) -> [NodeName] {
     let live = Set(members.filter(\.state.isLive).map(\.name))

@@ -407,6 +407,7 @@ extension ClusterChange {
     if touched.contains(.trust) { insert(.trust) }
     if touched.contains(.addresses) { insert(.addresses) }
     if touched.contains(.nodes) { insert(.members) }
+    if touched.contains(.auxiliary) { insert(.auxiliary) }
   }
 }
 

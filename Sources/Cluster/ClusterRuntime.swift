@@ -117,6 +117,12 @@ public actor ClusterRuntime {
     try await core.decidedRevision(deadline: .now + limit)
   }
 
+  /// As `decidedRevision`, with auxiliary records.
+  public func decidedStoreRevision() async throws -> LogIndex {
+    _ = try await decidedRevision()
+    return core.raft.state.storeRevision
+  }
+
   /// Gossip that arrived and was not used, since the start.
   public var gossipRefusals: GossipRefusals { core.membership.refusals }
 

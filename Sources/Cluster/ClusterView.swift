@@ -94,5 +94,7 @@ public struct ClusterChange: OptionSet, Sendable {
   public static let addresses = ClusterChange(rawValue: 16)
   public static let registry = ClusterChange(rawValue: 32)
   public static let raft = ClusterChange(rawValue: 64)
+  /// Auxiliary records alone; with `objects` they may have changed, too.
+  public static let auxiliary = ClusterChange(rawValue: 128)
   public static let all = ClusterChange(rawValue: 255)
 }

@@ -18,6 +18,10 @@ enum ActorTargets {
     MeshTarget("$s10MeshActors11ConfigActorC15decidedRevisions6UInt64VyYaKFTE", order: .concurrent) {
       (actor: ConfigActor) in try await actor.decidedRevision()
     },
+    // decidedStoreRevision(); waits for a majority.
+    MeshTarget("$s10MeshActors11ConfigActorC20decidedStoreRevisions6UInt64VyYaKFTE", order: .concurrent) {
+      (actor: ConfigActor) in try await actor.decidedStoreRevision()
+    },
     // secretsKey()
     MeshTarget("$s10MeshActors11ConfigActorC10secretsKeySays5UInt8VGyYaKFTE") {
       (actor: ConfigActor) in try await actor.secretsKey()

@@ -14,6 +14,7 @@ import Transport
       _ = try? await actor.submit(ConfigChange(.rollBack(to: 1), author: "test"))
       _ = try? await actor.propose([])
       _ = try? await actor.decidedRevision()
+      _ = try? await actor.decidedStoreRevision()
       _ = try? await actor.secretsKey()
     }
     #expect(Set(recorded) == signatures(ConfigActor.targets))

@@ -94,6 +94,14 @@ public final class NodeAuthority: Sendable {
     return true
   }
 
+  /// A chain for a server or client outside the mesh's identities.
+  public func issue(
+    to key: PublicKey, subject: NamedSubject, now: Int64, lifetime: Duration
+  ) throws(CertificateError) -> [Certificate] {
+    let signer = signer.withLock { $0 }
+    return try signer.issue(to: key, subject: subject, now: now, lifetime: Int64(lifetime.inSeconds))
+  }
+
   /// A leaf for the request's key and the identity given; the chain without this authority's own certificate.
   ///
   /// - Parameter mark: the node that asks; nil for this one, whose certificate ends with this authority.

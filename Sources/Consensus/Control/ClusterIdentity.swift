@@ -47,9 +47,10 @@ public struct SecretChange: Hashable, Sendable {
 }
 
 extension ControlState {
-  /// The newest commands and snapshots that this version understands: 2 since clusters have an identity. Nobody proposes what one of the
-  /// nodes could not apply.
-  public static let commandVersion: UInt16 = 2
+  /// The newest commands and snapshots that this version understands: 2 since clusters have an identity, 3 since auxiliary
+  /// records. Nobody proposes what one of the nodes could not apply.
+  public static let commandVersion: UInt16 = 3
+  public static let identityCommandVersion: UInt16 = 2
 
   /// Once and for ever: a cluster that has an identity keeps it.
   mutating func identify(_ new: ClusterIdentity) -> Outcome {

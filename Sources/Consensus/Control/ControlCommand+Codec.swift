@@ -11,8 +11,9 @@ extension ControlCommand {
     case .noop:
       writer.uint8(0)
     case .configuration(let change):
-      writer.uint8(1)
+      writer.uint8(change.auxiliary == nil ? 1 : 18)
       change.encode(to: &writer)
+      change.auxiliary?.encode(to: &writer)
     case .assignRole(let grant):
       writer.uint8(2)
       grant.encode(to: &writer)
@@ -121,6 +122,10 @@ extension ControlCommand {
     case 15: return .addGossipKey(try GossipKey(from: &reader))
     case 16: return .identify(try ClusterIdentity(from: &reader))
     case 17: return .changeSecret(try SecretChange(from: &reader))
+    case 18:
+      var change = try ObjectTransaction(from: &reader)
+      change.auxiliary = try AuxiliaryChange(from: &reader)
+      return .configuration(change)
     default: throw .malformed
     }
   }

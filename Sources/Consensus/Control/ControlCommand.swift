@@ -42,10 +42,11 @@ public struct ObjectTransaction: Hashable, Sendable {
   public var epoch: RoleEpoch
   /// Who asked, for audit.
   public var author: String
+  public var auxiliary: AuxiliaryChange?
 
   public init(
     puts: [ObjectPut], deletes: [RecordKey] = [], expectedRevision: LogIndex? = nil, id: TransactionID,
-    epoch: RoleEpoch, author: String
+    epoch: RoleEpoch, author: String, auxiliary: AuxiliaryChange? = nil
   ) {
     self.puts = puts
     self.deletes = deletes
@@ -53,6 +54,7 @@ public struct ObjectTransaction: Hashable, Sendable {
     self.id = id
     self.epoch = epoch
     self.author = author
+    self.auxiliary = auxiliary
   }
 }
 

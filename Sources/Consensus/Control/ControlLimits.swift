@@ -42,6 +42,10 @@ public enum ControlLimits {
   public static let revisionsMax = 100
   /// Bytes of what they replaced: with the objects themselves a snapshot still fits.
   public static let revisionBytesMax = 8 << 20
+  /// Writes of auxiliary records that a watch can resume over: minutes of ten leases that are renewed every 2 s.
+  static let auxiliaryWritesMax = 1_000
+  /// Bytes of the records that they replaced. The records themselves count towards `objectsBytesMax`.
+  static let auxiliaryHistoryBytesMax = 2 << 20
   /// Allocations in one command.
   public static let allocationsMax = 4096
 }

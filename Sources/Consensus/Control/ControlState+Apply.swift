@@ -8,7 +8,7 @@ extension ControlState {
     case .noop: outcome = .unchanged(revision: revision)
     case .configuration(let change):
       outcome = answer(change, at: position.index)
-      touched = .objects
+      touched = change.auxiliary == nil || revision == position.index ? .objects : .auxiliary
     case .assignRole(let grant):
       outcome = assign(grant)
       touched = .roles
@@ -85,7 +85,10 @@ extension ControlState {
     let puts = change.puts.filter { objects[$0.key]?.bytes != $0.bytes }
     let deletes = change.deletes.filter { objects[$0] != nil }
     if let refusal = refusal(of: change, puts: puts, deletes: deletes) { return refusal }
-    guard !puts.isEmpty || !deletes.isEmpty else { return .unchanged(revision: revision) }
+    writeAuxiliary(change, at: index)
+    guard !puts.isEmpty || !deletes.isEmpty else {
+      return auxiliary.revision == index ? .applied(revision: revision) : .unchanged(revision: revision)
+    }
     let changed = (puts.map(\.key) + deletes).sorted()
     revisions.append(
       ConfigurationRevision(
@@ -110,8 +113,9 @@ extension ControlState {
     guard objects.count + created - deletes.count <= ControlLimits.objectsMax else { return .limit(.objects) }
     let grown = puts.reduce(0) { $0 + $1.bytes.count - (objects[$1.key]?.bytes.count ?? 0) }
     let freed = deletes.reduce(0) { $0 + (objects[$1]?.bytes.count ?? 0) }
-    guard objectBytes + grown - freed <= ControlLimits.objectsBytesMax else { return .limit(.allBytes) }
-    return nil
+    let allBytes = objectBytes + grown - freed + auxiliaryBytes(after: change)
+    guard allBytes <= ControlLimits.objectsBytesMax else { return .limit(.allBytes) }
+    return change.auxiliary.flatMap { refusal(of: $0) }
   }
 
   // MARK: Roles

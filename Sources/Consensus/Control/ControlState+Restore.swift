@@ -20,6 +20,7 @@ extension ControlState {
     }
     for revision in revisions.all { state.revisions.append(revision.rewritten(rewriting)) }
     state.addresses = addresses
+    state.auxiliary = auxiliary
     for role in Role.allCases { state.roles[role] = RoleState(epoch: roles[role].epoch) }
     return state
   }

@@ -2,13 +2,15 @@ import Primitives
 
 /// The canonical bytes of a control state: equal states have equal bytes, and the last 32 are the SHA-256 of the rest.
 extension ControlState {
-  /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity; older ones are still read.
-  private static let version: UInt8 = 4
+  /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity, 5 auxiliary records;
+  /// older ones are still read.
+  private static let version: UInt8 = 5
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
-    // Without an identity there may be nodes that do not know version 4.
-    writer.uint8(identity == nil ? 3 : Self.version)
+    // The oldest format that holds the state: there may be nodes that know no newer one.
+    let hasAuxiliary = auxiliary.revision != .zero
+    writer.uint8(hasAuxiliary ? Self.version : identity == nil ? 3 : 4)
     applied.encode(to: &writer)
     writer.varint(revision.number)
     writer.raw(history.bytes)
@@ -24,6 +26,10 @@ extension ControlState {
     outcomes.encode(to: &writer)
     encodeMembership(to: &writer)
     revisions.encode(to: &writer)
+    if hasAuxiliary {
+      auxiliary.encode(to: &writer)
+      writer.bool(identity != nil)
+    }
     identity?.encode(to: &writer)
     let digest = Digest(of: writer.bytes)
     writer.raw(digest.bytes)
@@ -59,7 +65,9 @@ extension ControlState {
     state.outcomes = try RecentOutcomes(from: &reader)
     if version >= 2 { try state.decodeMembership(from: &reader) }
     if version >= 3 { state.revisions = try RevisionHistory(from: &reader) }
-    if version >= 4 { state.identity = try ClusterIdentity(from: &reader) }
+    if version >= 5 { state.auxiliary = try AuxiliaryStore(from: &reader) }
+    let hasIdentity = version >= 5 ? try reader.bool() : version == 4
+    if hasIdentity { state.identity = try ClusterIdentity(from: &reader) }
     try reader.finish()
     return state
   }

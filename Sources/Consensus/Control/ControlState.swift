@@ -12,6 +12,7 @@ public struct ControlState: Sendable, Equatable {
   /// when the histories are equal, so entries pulled from any peer can be checked against a voter's word.
   public internal(set) var history: Digest
   public internal(set) var objects: ObjectTable
+  public internal(set) var auxiliary = AuxiliaryStore()
   public internal(set) var roles: RoleTable
   public internal(set) var trust: TrustAnchors
   public internal(set) var addresses: [String: ServiceAddress]

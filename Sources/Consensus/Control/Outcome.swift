@@ -69,5 +69,6 @@ public struct AppliedEntry: Hashable, Sendable {
     public static let trust = Touched(rawValue: 4)
     public static let addresses = Touched(rawValue: 8)
     public static let nodes = Touched(rawValue: 16)
+    public static let auxiliary = Touched(rawValue: 32)
   }
 }

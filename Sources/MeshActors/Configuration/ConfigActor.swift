@@ -87,7 +87,7 @@ public distributed actor ConfigActor: MeshActor {
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
       id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
-      author: change.author)
+      author: change.author, auxiliary: change.auxiliary)
     guard cluster.view.raft.state == .leader else {
       return try await commit(entry).map { .answered(decision.reply(at: $0.number)) } ?? .overtaken
     }
@@ -164,6 +164,9 @@ public distributed actor ConfigActor: MeshActor {
 
   /// The revision that holds all that was decided before this call; this node has to lead Raft.
   public distributed func decidedRevision() async throws -> UInt64 { try await cluster.decidedRevision().number }
+
+  /// As `decidedRevision`, with auxiliary records.
+  public distributed func decidedStoreRevision() async throws -> UInt64 { try await cluster.decidedStoreRevision().number }
 
   /// The key that opens the configuration's Secrets, for a member that joined with a token.
   public distributed func secretsKey() async throws -> [UInt8] {

@@ -1,5 +1,6 @@
 import Consensus
 import MeshObjects
+import Primitives
 
 /// A change of the configuration on its way to the holder of the configuration role.
 public struct ConfigChange: Sendable {
@@ -25,6 +26,8 @@ public struct ConfigChange: Sendable {
   public var expectedRevision: UInt64?
   /// A change that is sent twice is applied once.
   public var id: TransactionID
+  /// Committed in the same entry. With it, `apply` may have no sources.
+  public var auxiliary: AuxiliaryChange?
 
   public struct ObjectName: Codable, Sendable, Hashable {
     public var kind: String
@@ -74,6 +77,7 @@ extension ConfigChange: Codable {
     var expectedRevision: UInt64?
     var requestHigh: UInt64
     var requestLow: UInt64
+    var auxiliary: [UInt8]?
   }
 
   public func encode(to encoder: any Encoder) throws {
@@ -86,6 +90,11 @@ extension ConfigChange: Codable {
       (form.deletes, form.sources, form.deletesSources) = (names, sources, !sources.isEmpty)
       form.ignoresMissing = ignoresMissing
     case .rollBack(let revision): form.rollbackTo = revision
+    }
+    if let auxiliary {
+      var writer = ByteWriter(reserving: 256)
+      auxiliary.encode(to: &writer)
+      form.auxiliary = writer.bytes
     }
     try form.encode(to: encoder)
   }
@@ -104,6 +113,10 @@ extension ConfigChange: Codable {
       operation, isDryRun: form.dryRun, namespace: form.namespace, isNamespaceFixed: form.isNamespaceFixed == true,
       author: form.author, expectedRevision: form.expectedRevision,
       id: TransactionID(high: form.requestHigh, low: form.requestLow))
+    if let bytes = form.auxiliary {
+      var reader = ByteReader(bytes)
+      auxiliary = try AuxiliaryChange(from: &reader)
+    }
   }
 }
 

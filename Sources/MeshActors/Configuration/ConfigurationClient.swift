@@ -56,13 +56,14 @@ public struct ConfigurationClient: Sendable {
   }
 
   /// Returns when this node has applied everything that was decided anywhere before this call.
-  public func reachDecided(deadline: ContinuousClock.Instant) async throws {
+  public func reachDecided(deadline: ContinuousClock.Instant, includingAuxiliary: Bool = false) async throws {
     let started = ContinuousClock.now
     while ContinuousClock.now < deadline {
       do {
         if let leader = cluster.view.raft.leader {
           let revision = try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-            try await ConfigActor.on(leader, using: system).decidedRevision()
+            let actor = try ConfigActor.on(leader, using: system)
+            return try await includingAuxiliary ? actor.decidedStoreRevision() : actor.decidedRevision()
           }
           return try await reach(LogIndex(revision), deadline: deadline)
         }
@@ -76,7 +77,7 @@ public struct ConfigurationClient: Sendable {
   }
 
   private func reach(_ revision: LogIndex, deadline: ContinuousClock.Instant) async throws {
-    while cluster.view.control.revision < revision {
+    while cluster.view.control.storeRevision < revision {
       guard ContinuousClock.now < deadline else {
         throw MeshError(.timeout, "this node has not received revision \(revision) in time; see: mesh-node status")
       }

@@ -23,6 +23,7 @@ struct ConfigurationDecision {
       ChangeSet(sources, defaultNamespace: change.namespace, isFixed: change.isNamespaceFixed)
     }
     if let refusal = outdated(change, control) { return refusal }
+    if let decision = byAuxiliaryPart(of: change, control) { return decision }
     var problems: [Finding] = []
     let (changeSet, plan): (ChangeSet, Plan)
     var leastRefused = Finding.Severity.error

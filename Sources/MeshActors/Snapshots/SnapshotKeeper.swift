@@ -370,7 +370,7 @@ public actor SnapshotKeeper {
 }
 
 extension WorkloadRecord {
-  init(_ placed: Registry.PlacedWorkload, meshAddress: String, outboundPort: UInt16?) {
+  public init(_ placed: Registry.PlacedWorkload, meshAddress: String, outboundPort: UInt16?) {
     let row = placed.row
     let health: EndpointHealth =
       switch row.health {

@@ -76,6 +76,14 @@ public struct TrustBundle: Sendable, Hashable {
     return identity
   }
 
+  /// Checks the chain of a client that needs no SPIFFE id, and returns its leaf.
+  public func verifyClient(chain: [Certificate], at unixSeconds: Int64) throws(CertificateError) -> Certificate {
+    guard let leaf = chain.first else { throw .noCertificate }
+    try store.verify(chain: chain, at: unixSeconds)
+    try leaf.checkIsLeaf(for: .client)
+    return leaf
+  }
+
   /// Whom the leaf claims to be decides which authorities count; what they say of it is what is believed.
   private func store(for leaf: Certificate) throws(CertificateError) -> TrustStore {
     if stores.isEmpty { return store }

@@ -1,0 +1,107 @@
+import Primitives
+
+/// Replicated records that do not configure the mesh: leases, events and custom resources of the Kubernetes API, and the
+/// Kubernetes metadata of configuration objects. Writing them makes no configuration revision and compiles nothing.
+///
+/// A record with the key of a configuration object is deleted with that object.
+public struct AuxiliaryStore: Sendable, Equatable {
+  /// The `ControlState.commandVersion` that every node needs before the first record is written.
+  public static let commandVersion: UInt16 = 3
+
+  public private(set) var records = ObjectTable()
+  /// The last entry that changed a record; zero in a cluster that never had one.
+  public private(set) var revision = LogIndex.zero
+  /// Oldest first; complete for all entries after `compacted`.
+  public private(set) var history: [Write] = []
+  public private(set) var compacted = LogIndex.zero
+  private(set) var bytes = 0
+  private var historyBytes = 0
+
+  public struct Write: Sendable, Equatable {
+    public let index: LogIndex
+    public let key: RecordKey
+    public let before: ObjectRecord?
+
+    fileprivate var cost: Int { AuxiliaryStore.cost(key, before?.bytes ?? []) }
+  }
+
+  /// Bytes in a snapshot, at most.
+  private static func cost(_ key: RecordKey, _ bytes: [UInt8]?) -> Int {
+    let numbersAndLengths = 48
+    return bytes.map { $0.count + key.description.utf8.count + numbersAndLengths } ?? 0
+  }
+
+  func growth(by change: AuxiliaryChange) -> Int {
+    let replaced = (change.puts.map(\.key) + change.deletes).reduce(0) { $0 + Self.cost($1, records[$1]?.bytes) }
+    return change.puts.reduce(-replaced) { $0 + Self.cost($1.key, $1.bytes) }
+  }
+
+  /// Nil deletes.
+  mutating func set(_ key: RecordKey, to content: [UInt8]?, at index: LogIndex) {
+    let old = records[key]
+    guard old?.bytes != content else { return }
+    records[key] = content.map { ObjectRecord(bytes: $0, created: old?.created ?? index, version: index) }
+    bytes += Self.cost(key, content) - Self.cost(key, old?.bytes)
+    revision = index
+    remember(Write(index: index, key: key, before: old))
+  }
+
+  private mutating func remember(_ write: Write) {
+    history.append(write)
+    historyBytes += write.cost
+    while history.count > ControlLimits.auxiliaryWritesMax || historyBytes > ControlLimits.auxiliaryHistoryBytesMax {
+      let oldest = history.removeFirst()
+      historyBytes -= oldest.cost
+      compacted = oldest.index
+    }
+  }
+}
+
+extension AuxiliaryStore {
+  func encode(to writer: inout ByteWriter) {
+    writer.varint(revision.number)
+    writer.varint(compacted.number)
+    writer.count(records.count)
+    for (key, record) in records.sorted(by: { $0.key < $1.key }) {
+      key.encode(to: &writer)
+      Self.encode(record, to: &writer)
+    }
+    writer.count(history.count)
+    for write in history {
+      writer.varint(write.index.number)
+      write.key.encode(to: &writer)
+      writer.bool(write.before != nil)
+      if let before = write.before { Self.encode(before, to: &writer) }
+    }
+  }
+
+  init(from reader: inout ByteReader) throws(ByteError) {
+    self.init()
+    revision = LogIndex(try reader.boundedNumber())
+    compacted = LogIndex(try reader.boundedNumber())
+    for _ in 0..<(try reader.count(max: ControlLimits.objectsMax)) {
+      let key = try RecordKey(from: &reader)
+      let record = try Self.record(from: &reader)
+      records[key] = record
+      bytes += Self.cost(key, record.bytes)
+    }
+    for _ in 0..<(try reader.count(max: ControlLimits.auxiliaryWritesMax)) {
+      let index = LogIndex(try reader.boundedNumber())
+      let key = try RecordKey(from: &reader)
+      remember(Write(index: index, key: key, before: try reader.bool() ? try Self.record(from: &reader) : nil))
+    }
+  }
+
+  private static func encode(_ record: ObjectRecord, to writer: inout ByteWriter) {
+    writer.varint(record.created.number)
+    writer.varint(record.version.number)
+    writer.lengthPrefixed(record.bytes)
+  }
+
+  private static func record(from reader: inout ByteReader) throws(ByteError) -> ObjectRecord {
+    let created = LogIndex(try reader.boundedNumber())
+    let version = LogIndex(try reader.boundedNumber())
+    let bytes = Array(try reader.lengthPrefixed(max: ControlLimits.objectBytesMax))
+    return ObjectRecord(bytes: bytes, created: created, version: version)
+  }
+}
