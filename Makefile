@@ -39,6 +39,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/conformance $(DEBUG)/mesh-node .build/tests.log
 	$(call say,running the tour of three nodes)
 	scripts/run-tour $(DEBUG)/mesh-node
+	$(call say,using kubectl and Helm and controllers)
+	$(call python,--or-without pip) Tests/RealProcesses/kubernetes.py $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
 	$(call say,using the dashboard in a browser)
@@ -51,6 +53,13 @@ tour: build ## run the scripted check of routing, faults and failover
 
 clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	$(call python,--or-without grpc websockets) Tests/RealProcesses/clients.py $(RELEASE)/mesh-node
+
+.PHONY: kubernetes bench-kubernetes
+kubernetes: build ## kubectl, Helm, the Python client, Traefik and a canary controller against three nodes
+	$(call python,--or-without pip) Tests/RealProcesses/kubernetes.py $(RELEASE)/mesh-node
+
+bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watchers, idle cost
+	$(call python) Tests/RealProcesses/kubernetes.py $(RELEASE)/mesh-node --measure
 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node

@@ -106,8 +106,15 @@ let package = Package(
       ], swiftSettings: strict + small),
     .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
     .target(
+      name: "KubernetesAPI",
+      dependencies: [
+        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler", "Transport", "Cluster", "MeshActors",
+      ], swiftSettings: strict + small),
+    .target(
       name: "Nodes",
       dependencies: [
+        "KubernetesAPI",
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL",
         "CSQLite",
@@ -157,6 +164,9 @@ let package = Package(
       path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict),
     .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets"], swiftSettings: strict),
+    .testTarget(
+      name: "KubernetesAPITests", dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "Primitives", "Protobuf"],
+      swiftSettings: strict),
     .testTarget(
       name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],
       swiftSettings: strict),

@@ -36,6 +36,7 @@ actor NodeRuntime {
   private nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
   nonisolated let gatewayConditions = GatewayConditions()
+  nonisolated let kubernetes = KubernetesEndpoint()
   nonisolated let applicationMetrics: ApplicationMetricsReader
   nonisolated let dashboard = Dashboard()
 
@@ -140,6 +141,7 @@ actor NodeRuntime {
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
     tasks.append(Task { await self.catchingUp.run(self.configuration) })
+    await kubernetes.openIfWanted(on: self)
     tasks.append(Task { await self.watchRegistry() })
     tasks.append(Task { await Self.returnMemory() })
     tasks.append(Task { await self.joinSecretKeeper.run() })
@@ -375,6 +377,7 @@ actor NodeRuntime {
     await cluster.leave()
     for task in tasks { task.cancel() }
     await bundles.close()
+    await kubernetes.close()
     await keySets.close()
     await links.close(reason: "stopping")
     await cluster.stop()

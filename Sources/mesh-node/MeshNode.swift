@@ -10,7 +10,7 @@ struct MeshNode {
   static let commands: [Command] = [
     .initialize, .start, .demo, .run,
     .dashboard, .members, .roles, .services, .status, .top, .edges, .config, .certificates, .explain, .tap,
-    .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy,
+    .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy, .kubeconfig,
     .token, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority,
     .backup, .restore, .recoverQuorum,
     .leave, .diagnose, .version,

@@ -133,8 +133,16 @@ import Testing
     ),
     ("Dashboard", []),
     (
+      "KubernetesAPI",
+      [
+        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler", "Transport", "Cluster", "MeshActors", "Glibc",
+      ]
+    ),
+    (
       "Nodes",
       [
+        "KubernetesAPI",
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization",

@@ -3,10 +3,10 @@ import Primitives
 /// Forms of names in configuration: DNS labels and subdomains, Kubernetes labels, hosts with wildcards, addresses.
 package enum NameForm {
   /// RFC 1123 label, lower case.
-  static func isLabel(_ text: String) -> Bool { (try? DNSLabel(text)) != nil }
+  package static func isLabel(_ text: String) -> Bool { (try? DNSLabel(text)) != nil }
 
   /// Lower-case words joined by dots (Kubernetes object names). Unlike in DNS, only the whole has a greatest length.
-  static func isSubdomain(_ text: String) -> Bool {
+  package static func isSubdomain(_ text: String) -> Bool {
     guard !text.isEmpty, text.utf8.count <= ConfigLimits.subdomainBytesMax else { return false }
     return text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { word in
       word.utf8.allSatisfy { ASCII.isLowerAlphanumeric($0) || $0 == 0x2D } && !word.isEmpty
@@ -39,7 +39,7 @@ package enum NameForm {
   }
 
   /// A problem with a Kubernetes label, or nil.
-  static func labelProblem(key: String, value: String) -> String? {
+  package static func labelProblem(key: String, value: String) -> String? {
     let parts = key.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
     guard let name = parts.last, isQualifiedName(name), parts.count == 1 || isSubdomain(parts[0]) else {
       return "'\(key.prefix(80))' is not a label key"

@@ -1,5 +1,7 @@
 /// Labels as kubectl's `-l` selects them: `a=b,c!=d,e,!f,g in (x,y),h notin (z)`.
-struct LabelQuery {
+public struct LabelQuery: Sendable {
+  public struct SyntaxError: Error { public let reason: String }
+
   private enum Requirement {
     case isIn(String, Set<String>)
     case isNotIn(String, Set<String>)
@@ -8,12 +10,22 @@ struct LabelQuery {
   }
   private var requirements: [Requirement] = []
 
-  init(_ text: String) throws(UsageError) {
+  public init(parsing text: String) throws(SyntaxError) {
     for part in Self.parts(text) { requirements.append(try Self.requirement(part)) }
-    if requirements.isEmpty { throw UsageError("-l needs a selector, such as app=reviews") }
   }
 
-  func matches(_ labels: [String: String]) -> Bool {
+  public var isEmpty: Bool { requirements.isEmpty }
+
+  /// The labels that it looks at.
+  public var keys: [String] {
+    requirements.map {
+      switch $0 {
+      case .isIn(let key, _), .isNotIn(let key, _), .exists(let key), .isMissing(let key): key
+      }
+    }
+  }
+
+  public func matches(_ labels: [String: String]) -> Bool {
     requirements.allSatisfy { requirement in
       switch requirement {
       case .isIn(let key, let values): labels[key].map(values.contains) ?? false
@@ -42,11 +54,13 @@ struct LabelQuery {
     return (parts + [current]).map(trimmed).filter { !$0.isEmpty }
   }
 
-  private static func requirement(_ part: String) throws(UsageError) -> Requirement {
+  private static func requirement(_ part: String) throws(SyntaxError) -> Requirement {
     for (word, isIn) in [(" notin ", false), (" in ", true)] {
       guard let range = part.firstRange(of: word) else { continue }
       let list = trimmed(String(part[range.upperBound...]))
-      guard list.hasPrefix("("), list.hasSuffix(")") else { throw UsageError("'\(part)' needs values in brackets: (a,b)") }
+      guard list.hasPrefix("("), list.hasSuffix(")") else {
+        throw SyntaxError(reason: "'\(part)' needs values in brackets: (a,b)")
+      }
       let values = Set(list.dropFirst().dropLast().split(separator: ",").map { trimmed(String($0)) })
       let key = trimmed(String(part[..<range.lowerBound]))
       return isIn ? .isIn(key, values) : .isNotIn(key, values)
@@ -55,7 +69,7 @@ struct LabelQuery {
       guard let range = part.firstRange(of: sign) else { continue }
       let key = trimmed(String(part[..<range.lowerBound]))
       let value = trimmed(String(part[range.upperBound...]))
-      guard !key.isEmpty else { throw UsageError("'\(part)' names no label") }
+      guard !key.isEmpty else { throw SyntaxError(reason: "'\(part)' names no label") }
       return isIn ? .isIn(key, [value]) : .isNotIn(key, [value])
     }
     return part.hasPrefix("!") ? .isMissing(trimmed(String(part.dropFirst()))) : .exists(part)

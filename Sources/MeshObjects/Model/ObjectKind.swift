@@ -74,7 +74,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   }
 
   /// API versions accepted, the one that is stored first; the schema is the same in all of them (Istio, general rules).
-  var versions: [String] {
+  public var versions: [String] {
     switch self {
     case .virtualService, .destinationRule, .gateway, .serviceEntry, .workloadEntry, .workloadGroup, .sidecar:
       ["v1", "v1beta1", "v1alpha3"]
@@ -123,13 +123,13 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     return near.map { "did you mean '\($0)'?" } ?? "use one of \(names.joined(separator: ", "))"
   }
 
-  private static func plural(of singular: String) -> String {
+  public static func plural(of singular: String) -> String {
     if singular.hasSuffix("y"), !singular.hasSuffix("ay") { return singular.dropLast() + "ies" }
     if singular == "endpoints" { return singular }
     return singular.hasSuffix("s") ? singular + "es" : singular + "s"
   }
 
-  private var shortNames: [String] {
+  public var shortNames: [String] {
     switch self {
     case .virtualService: ["vs"]
     case .destinationRule: ["dr"]

@@ -29,8 +29,8 @@ public struct ObjectStamp: Hashable, Sendable {
       return new.bytes(with: ObjectStamp(generation: 1, changed: seconds))
     }
     if new.content == before.content { return old }
-    if new.specification == before.specification { return new.bytes(with: before.stamp) }
-    return new.bytes(with: ObjectStamp(generation: before.stamp.generation + 1, changed: seconds))
+    if new.specification == before.specification { return new.bytes(with: before.stamp, created: before.created) }
+    return new.bytes(with: ObjectStamp(generation: before.stamp.generation + 1, changed: seconds), created: before.created)
   }
 
   /// Of a stored document.
@@ -47,8 +47,19 @@ public struct ObjectStamp: Hashable, Sendable {
 
   static func isOwn(_ name: String) -> Bool { name == generationField || name == writesField }
 
-  fileprivate var entries: [(String, YAMLNode)] {
-    let writes = changed.map { YAMLNode.list([.map([(Self.timeField, .number(Int($0)))])]) }
+  /// When a stored document was created, in seconds since 1970; nil where that was not kept.
+  fileprivate func creation(of document: YAMLNode) -> Int64? {
+    if generation == 1 { return changed }
+    guard case .sequence(let writes)? = document["metadata"]?[Self.writesField]?.value,
+      case .int(let seconds)? = writes.dropFirst().first?[Self.timeField]?.value
+    else { return nil }
+    return seconds
+  }
+
+  /// The last write comes first; from the second generation on, the creation follows it.
+  fileprivate func entries(created: Int64?) -> [(String, YAMLNode)] {
+    let times = [changed, generation > 1 ? created : nil].compactMap(\.self)
+    let writes = times.isEmpty ? nil : YAMLNode.list(times.map { .map([(Self.timeField, .number(Int($0)))]) })
     return [(Self.generationField, .number(generation))] + (writes.map { [(Self.writesField, $0)] } ?? [])
   }
 }
@@ -56,6 +67,7 @@ public struct ObjectStamp: Hashable, Sendable {
 /// A stored document taken apart.
 private struct StampedDocument {
   let stamp: ObjectStamp
+  let created: Int64?
   private let metadata: [YAMLEntry]
   private let rest: [YAMLEntry]
 
@@ -66,6 +78,7 @@ private struct StampedDocument {
       version.utf8.contains(0x2F)
     else { return nil }
     stamp = ObjectStamp(of: document)
+    created = stamp.creation(of: document)
     self.metadata = metadata.filter { !ObjectStamp.isOwn($0.key) }
     rest = entries.filter { $0.key != "metadata" }
   }
@@ -73,8 +86,8 @@ private struct StampedDocument {
   var specification: [UInt8] { JSONText.canonical(node(rest)) }
   var content: [UInt8] { bytes(metadata) }
 
-  func bytes(with stamp: ObjectStamp) -> [UInt8] {
-    bytes(metadata + stamp.entries.map { YAMLEntry(key: $0.0, position: $0.1.position, value: $0.1) })
+  func bytes(with stamp: ObjectStamp, created: Int64? = nil) -> [UInt8] {
+    bytes(metadata + stamp.entries(created: created).map { YAMLEntry(key: $0.0, position: $0.1.position, value: $0.1) })
   }
 
   private func bytes(_ metadata: [YAMLEntry]) -> [UInt8] {

@@ -2,7 +2,7 @@ import Primitives
 
 // Writes a tree as JSON with keys in byte order and null members left out: equal values give equal bytes.
 extension JSONText {
-  static func canonical(_ node: YAMLNode) -> [UInt8] {
+  package static func canonical(_ node: YAMLNode) -> [UInt8] {
     var bytes: [UInt8] = []
     append(node, to: &bytes)
     return bytes

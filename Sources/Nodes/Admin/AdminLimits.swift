@@ -4,6 +4,8 @@ enum AdminLimits {
   static let connectionsMax = 1_024
   /// Bytes of a request body on the admin socket: what `apply` accepts in one change, as JSON.
   static let bodyBytesMax = 24 << 20
+  /// Bytes of a body that are read from a TLS client without a trusted certificate, so that it can be told why it is refused.
+  static let unverifiedBodyBytesMax = 64 << 10
   /// A request that has not arrived whole by then is closed.
   static let requestTimeout: Duration = .seconds(30)
   /// Bytes waiting to be read by a client; a slower one is closed.

@@ -80,6 +80,8 @@ struct AdminRoutes {
     case ("POST", "/v1/token/revoke"): try Self.json(await revokeToken(Self.decode(request)))
     case ("GET", "/v1/tokens"): try Self.json(tokens())
     case ("POST", "/v1/dashboard"): try Self.json(openDashboard())
+    case ("POST", "/v1/kubernetes/access"): try Self.json(await grantKubernetesAccess(Self.decode(request)))
+    case ("POST", "/v1/kubernetes/close"): try Self.json(await closeKubernetesAPI())
     case ("POST", "/v1/drain"): try Self.json(await drain(Self.decode(request), isDraining: true))
     case ("POST", "/v1/undrain"): try Self.json(await drain(Self.decode(request), isDraining: false))
     case ("POST", "/v1/forget"): try Self.json(await forget(Self.decode(request)))

@@ -3,6 +3,14 @@ import HTTPCodec
 import Primitives
 import Transport
 
+/// TLS with client certificates for a `SmallHTTPServer`.
+protocol ServerSecurity {
+  /// For a new connection; nil refuses it.
+  func context() -> TLSContext?
+  /// The leaf of a client's chain, if that is trusted.
+  func verifiedClient(_ chain: [Certificate]) -> Certificate?
+}
+
 /// Serves HTTP/1.1 to tools: the admin socket, metrics and health. One request a connection. Confined to its loop.
 ///
 /// A Unix socket is served to the node's own user and to root, and to others only where it is for a group.
@@ -16,6 +24,8 @@ final class SmallHTTPServer {
   private let bodyBytesMax: Int
   private let isForGroup: Bool
   private var connections: [ObjectIdentifier: SmallHTTPConnection] = [:]
+  /// Set before the start.
+  var security: (any ServerSecurity)?
 
   /// - Parameters:
   ///   - bodyBytesMax: bytes of a request body; what has none to expect gives 0.
@@ -57,6 +67,7 @@ final class SmallHTTPServer {
       [weak self] ended in
       self?.connections[ObjectIdentifier(ended)] = nil
     }
+    if let security, !connection.secure(with: security) { return }
     connections[ObjectIdentifier(connection)] = connection
     connection.start()
   }
@@ -68,8 +79,11 @@ final class HTTPExchange: Sendable {
   private let wantsBody: Bool
   /// Who asks over a Unix socket.
   let peer: PeerCredentials?
+  /// The verified certificate of a client over TLS.
+  let client: Certificate?
 
-  init(_ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, wantsBody: Bool) {
+  init(_ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, client: Certificate?, wantsBody: Bool) {
+    self.client = client
     self.connection = connection
     self.peer = peer
     self.wantsBody = wantsBody
@@ -92,15 +106,22 @@ final class HTTPExchange: Sendable {
   }
 
   /// Begins a stream; `onClose` is called once when the client is gone or the stream was ended.
-  func openStream(onClose: @escaping @Sendable () -> Void) {
+  func openStream(fields: String = "content-type: application/x-ndjson", onClose: @escaping @Sendable () -> Void) {
     connection.loop.post { [connection] in
       connection.value.onClose(onClose)
-      connection.value.send(Array("HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\nconnection: close\r\n\r\n".utf8))
+      connection.value.send(Array("HTTP/1.1 200 OK\r\n\(fields)\r\nconnection: close\r\n\r\n".utf8))
     }
   }
 
   func send(_ line: [UInt8]) {
     connection.loop.post { [connection] in connection.value.send(line + [0x0A]) }
+  }
+
+  /// Closes a client that has left more than `backlogMax` bytes unread.
+  func write(_ bytes: [UInt8], backlogMax: Int) {
+    connection.loop.post { [connection] in
+      if connection.value.backlog > backlogMax { connection.value.close() } else { connection.value.send(bytes) }
+    }
   }
 
   func end() {
@@ -123,6 +144,12 @@ final class SmallHTTPConnection: EventHandler {
   private var closesWhenWritten = false
   private var closeAction: (@Sendable () -> Void)?
   private var deadline: TimerToken?
+  private var session: TLSSession?
+  /// Until the handshake is done.
+  private var handshaking: (any ServerSecurity)?
+  private var client: Certificate?
+
+  var backlog: Int { output.count - written }
 
   init(
     loop: EventLoop, socket: consuming Socket, peer: PeerCredentials?, bodyBytesMax: Int,
@@ -144,15 +171,37 @@ final class SmallHTTPConnection: EventHandler {
     ready([.readable])
   }
 
+  func secure(with security: any ServerSecurity) -> Bool {
+    guard let context = security.context() else { return false }
+    session = try? TLSSession(context, descriptor: socket.descriptor)
+    handshaking = security
+    return session != nil
+  }
+
   func ready(_ readiness: Readiness) {
-    if readiness.contains(.writable) { flush() }
-    if readiness.contains(.readable) { receive() }
+    guard finishHandshake() else { return }
+    // TLS may need either direction for either.
+    if readiness.contains(.writable) || session != nil { flush() }
+    if readiness.contains(.readable) || session != nil { receive() }
+  }
+
+  private func finishHandshake() -> Bool {
+    guard let security = handshaking, let session else { return true }
+    switch session.handshake() {
+    case .wantRead, .wantWrite: break
+    case .failed: close()
+    case .done:
+      handshaking = nil
+      client = security.verifiedClient(session.peerChain)
+      if client == nil { reader = RequestReader(bodyBytesMax: AdminLimits.unverifiedBodyBytesMax) }
+    }
+    return handshaking == nil
   }
 
   private func receive() {
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
     while registration != nil {
-      switch chunk.withUnsafeMutableBytes({ socket.read(into: $0) }) {
+      switch chunk.withUnsafeMutableBytes({ session?.read(into: $0) ?? socket.read(into: $0) }) {
       case .bytes(let count):
         // One request a connection: whatever follows it is not looked at.
         if isAnswering { continue }
@@ -169,7 +218,7 @@ final class SmallHTTPConnection: EventHandler {
       guard let request = try reader.next() else { return }
       isAnswering = true
       if let deadline { loop.cancel(deadline) }
-      let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, wantsBody: request.method != "HEAD")
+      let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, client: client, wantsBody: request.method != "HEAD")
       let handler = handler
       Task(priority: .userInitiated) { await handler(request, exchange) }
     } catch {
@@ -188,7 +237,7 @@ final class SmallHTTPConnection: EventHandler {
   func send(_ bytes: [UInt8]) {
     guard registration != nil else { return }
     if output.isEmpty { output = bytes } else { output += bytes }
-    guard output.count - written <= AdminLimits.outputBytesMax else { return close() }
+    guard backlog <= AdminLimits.outputBytesMax else { return close() }
     flush()
   }
 
@@ -200,7 +249,10 @@ final class SmallHTTPConnection: EventHandler {
 
   private func flush() {
     while registration != nil, written < output.count {
-      let result = output.withUnsafeBytes { socket.write(UnsafeRawBufferPointer(rebasing: $0[written...])) }
+      let result = output.withUnsafeBytes { all in
+        let rest = UnsafeRawBufferPointer(rebasing: all[written...])
+        return session?.write(rest) ?? socket.write(rest)
+      }
       switch result {
       case .bytes(let count): written += count
       case .wouldBlock: return
@@ -218,6 +270,7 @@ final class SmallHTTPConnection: EventHandler {
     loop.deregister(registration)
     self.registration = nil
     if let deadline { loop.cancel(deadline) }
+    session?.shutdown()
     socket.shutdownWrite()
     closeAction?()
     closeAction = nil

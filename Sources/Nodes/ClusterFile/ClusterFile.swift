@@ -42,6 +42,7 @@ public struct ClusterFile: Sendable {
   public var ports = MeshPorts()
   public var certificates = CertificateLifetimes()
   public var configuration = ConfigurationPolicy()
+  public var kubernetesAPI = KubernetesSettings()
   /// What each node may hold and for how long; absent fields leave the defaults.
   public var limits = NodeLimits()
   /// Hosts whose key sets for tokens may be fetched from any address.
@@ -105,6 +106,7 @@ public struct ClusterFile: Sendable {
     if let flag = try object.optionalBool("joined") { hasJoined = flag }
     if let node = try object.optionalObject("ports") { ports = try MeshPorts(node, path: path) }
     if let node = try object.optionalObject("certificates") { certificates = try CertificateLifetimes(node, path: path) }
+    if let node = try object.optionalObject("kubernetesAPI") { kubernetesAPI = try KubernetesSettings(node, path: path) }
     if let node = try object.optionalObject("limits") { limits = try NodeLimits(node, path: path) }
     if let node = try object.optionalObject("configuration") { configuration = try ConfigurationPolicy(node, path: path) }
     try object.finish()

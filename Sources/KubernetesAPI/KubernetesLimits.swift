@@ -1,0 +1,45 @@
+import MeshObjects
+import Primitives
+
+/// Bounds of the Kubernetes API.
+public enum KubernetesLimits {
+  /// Bytes of a request body, as in Kubernetes.
+  public static let bodyBytesMax = 3 << 20
+  /// Bytes that a watcher may leave unread before it is closed: more than the initial events of the largest configuration.
+  public static let watchBacklogBytesMax = 64 << 20
+  /// Client certificates cannot be revoked one by one, so they end.
+  public static let credentialLifetimeMax = Duration.seconds(366 * 24 * 3600)
+  /// Bytes of a user's or a field manager's name (Kubernetes' bound for the latter).
+  static let nameBytesMax = 128
+  static let body = JSONValue.Limits(bytes: bodyBytesMax, depth: ConfigLimits.depthMax, values: ConfigLimits.nodesMax)
+  /// `managedFields` repeats an object's nesting a few levels further down.
+  static let stored = JSONValue.Limits(bytes: bodyBytesMax, depth: body.depth + 8, values: 2 * body.values)
+  /// Operations of one JSON patch, as in Kubernetes.
+  static let patchOperationsMax = 10_000
+  /// Watches of one node; the rest of its 1,024 connections stays free for requests.
+  static let watchesMax = 900
+  /// A watch without `timeoutSeconds` ends then (Kubernetes: after 30 to 60 minutes).
+  static let watchSecondsMax: Int64 = 1_800
+  /// Short enough for a quiet watcher's version to stay within the history of a busy cluster.
+  static let bookmarkInterval = Duration.seconds(30)
+  /// How long a watch waits for a version that this node has not received yet.
+  static let futureVersionPatience = Duration.seconds(3)
+  /// Changes of one resource that a node keeps, and their bytes.
+  static let cachedChangesMax = 1_000
+  static let cachedChangeBytesMax = 4 << 20
+  /// Caches without a watcher are dropped this often, so that an API that is no longer used holds no memory.
+  static let cacheLifetime = Duration.seconds(300)
+  /// How often views look for a snapshot that is still being compiled.
+  static let snapshotPoll = Duration.milliseconds(50)
+  /// For a linearizable read, and for a commit: several elections.
+  static let readTimeout = Duration.seconds(5)
+  static let writeTimeout = Duration.seconds(20)
+  /// How often a write is prepared again because another one of the same object came first.
+  static let writeAttemptsMax = 32
+  /// Events in the cluster, and their age; a new Event deletes those beyond either.
+  static let eventsMax = 2_000
+  static let eventSecondsMax: Int64 = 3_600
+  /// Warning headers of one response, and characters of each: clients limit the size of a head.
+  static let warningsMax = 20
+  static let warningCharactersMax = 1_000
+}

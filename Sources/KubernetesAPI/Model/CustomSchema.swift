@@ -1,0 +1,76 @@
+import Primitives
+
+/// The structural part of a custom resource's OpenAPI schema: types, required fields, enumerations, defaults and list keys.
+struct CustomSchema: Sendable {
+  let json: JSONValue
+
+  struct Findings {
+    var causes: [StatusError.Cause] = []
+    var unknownFields: [String] = []
+  }
+
+  private var properties: [String: JSONValue] { json["properties"]?.members ?? [:] }
+  private var item: CustomSchema? { json["items"].map(CustomSchema.init) }
+
+  private func member(_ name: String) -> CustomSchema? {
+    (properties[name] ?? json["additionalProperties"]).map(CustomSchema.init)
+  }
+
+  func defaulted(_ value: JSONValue) -> JSONValue {
+    if let items = value.array, let item { return .array(items.map(item.defaulted)) }
+    guard var members = value.members else { return value }
+    for (name, property) in properties where members[name] == nil { members[name] = property["default"] }
+    for (name, value) in members { members[name] = member(name)?.defaulted(value) ?? value }
+    return .object(members)
+  }
+
+  /// The value without the fields that the schema does not have.
+  func validated(_ value: JSONValue, at path: String = "", into findings: inout Findings) -> JSONValue {
+    if json == true { return value }
+    if let problem = problem(of: value) { findings.causes.append(.init(field: path, message: problem)) }
+    if let items = value.array, let item {
+      return .array(items.indices.map { item.validated(items[$0], at: "\(path)[\($0)]", into: &findings) })
+    }
+    guard var members = value.members else { return value }
+    let prefix = path.isEmpty ? "" : path + "."
+    for name in json.items(at: "required").compactMap(\.string) where members[name] == nil {
+      findings.causes.append(.init(reason: "FieldValueRequired", field: prefix + name, message: "required"))
+    }
+    let isResource = path.isEmpty || json["x-kubernetes-embedded-resource"] == true
+    for (name, value) in members.sorted(by: { $0.key < $1.key }) {
+      if isResource, ["apiVersion", "kind", "metadata"].contains(name) { continue }
+      if let schema = member(name) {
+        members[name] = schema.validated(value, at: prefix + name, into: &findings)
+      } else if json["x-kubernetes-preserve-unknown-fields"] != true {
+        findings.unknownFields.append(prefix + name)
+        members[name] = nil
+      }
+    }
+    return .object(members)
+  }
+
+  private func problem(of value: JSONValue) -> String? {
+    if let allowed = json["enum"]?.array, !allowed.contains(value) {
+      return "must be one of \(allowed.map(\.compactText).joined(separator: ", "))"
+    }
+    let type = json.string(at: "type")
+    switch (type, value) {
+    case ("", _), (_, .null), ("object", .object), ("array", .array), ("string", .string), ("boolean", .bool),
+      ("number", .number):
+      return nil
+    case ("integer", .number(let text)) where Int64(text) != nil: return nil
+    default: return "must be of type \(type)"
+    }
+  }
+
+  func describeLists(in schema: inout MergeSchema, at path: String = "") {
+    switch json.string(at: "x-kubernetes-list-type") {
+    case "map": schema.listKeys[path] = json.items(at: "x-kubernetes-list-map-keys").compactMap(\.string)
+    case "set": schema.listKeys[path] = []
+    default: break
+    }
+    if json["x-kubernetes-map-type"] == "atomic", schema.listKeys[path] == nil { schema.atomicMaps.insert(path) }
+    item?.describeLists(in: &schema, at: path)
+    for (name, property) in properties { CustomSchema(json: property).describeLists(in: &schema, at: "\(path).\(name)") }
+  }
+}

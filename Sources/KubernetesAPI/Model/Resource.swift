@@ -1,0 +1,94 @@
+import Consensus
+import MeshObjects
+import Primitives
+
+enum Verb: String, CaseIterable {
+  case get, list, watch, create, update, patch, delete
+  case deleteCollection = "deletecollection"
+
+  static let reading: [Verb] = [.get, .list, .watch]
+}
+
+/// One kind of object that the API serves.
+struct Resource: Sendable {
+  enum Storage: Equatable {
+    /// Objects of the mesh's configuration, each with an auxiliary record for its Kubernetes metadata.
+    case configuration(ObjectKind)
+    case auxiliary
+    /// Read only, and computed from the mesh's state.
+    case view
+    /// Created to ask a question, and not stored.
+    case review
+  }
+
+  let group: String
+  let kind: String
+  let storage: Storage
+  var plural: String
+  var singular: String
+  /// The preferred one first. All show the same fields.
+  var versions = ["v1"]
+  var isNamespaced: Bool
+  var shortNames: [String]
+  var categories: [String] = []
+  var hasStatusSubresource = false
+  /// Objects or fields that each node computes for itself.
+  var view: MeshView?
+  var columns = [Column.age]
+  /// For field selectors, besides name and namespace.
+  var selectableFields: [String] = []
+  var mergeSchema = MergeSchema()
+  /// Of a custom resource, by version.
+  var schemas: [String: CustomSchema] = [:]
+  /// The entry that last wrote a custom resource's definition.
+  var definitionVersion: LogIndex?
+
+  init(_ group: String, _ kind: String, _ storage: Storage, isNamespaced: Bool = true, shortNames: [String] = []) {
+    self.group = group
+    self.kind = kind
+    self.storage = storage
+    self.isNamespaced = isNamespaced
+    self.shortNames = shortNames
+    singular = kind.lowercased()
+    plural = ObjectKind.plural(of: singular)
+  }
+
+  var qualifiedName: String { group.isEmpty ? plural : "\(plural).\(group)" }
+  var configurationKind: ObjectKind? { if case .configuration(let kind) = storage { kind } else { nil } }
+  var isCustom: Bool { definitionVersion != nil }
+  /// Whether a write of the object leaves its status as it is.
+  var separatesStatus: Bool { hasStatusSubresource || !isCustom }
+  var isSecret: Bool { configurationKind == .secret }
+  var isDefinition: Bool { view == .definitions }
+  var isEvent: Bool { group.isEmpty && kind == "Event" }
+  /// Whether a Kubernetes cluster has this kind by a CustomResourceDefinition.
+  var isExtension: Bool { isCustom || group.hasSuffix(".istio.io") || group == GatewayAPI.group }
+
+  var verbs: [Verb] {
+    switch storage {
+    case .configuration(.namespace): Verb.allCases.filter { $0 != .deleteCollection }
+    case .configuration, .auxiliary: Verb.allCases
+    case .view: Verb.reading
+    case .review: [.create]
+    }
+  }
+  static let statusVerbs: [Verb] = [.get, .update, .patch]
+
+  func apiVersion(_ version: String) -> String { group.isEmpty ? version : "\(group)/\(version)" }
+
+  func groupVersionKind(_ version: String) -> JSONValue {
+    ["group": .string(group), "version": .string(version), "kind": .string(kind)]
+  }
+
+  func key(_ name: ObjectName) -> RecordKey {
+    RecordKey(group: group, kind: recordKind, namespace: name.namespace, name: name.name)
+  }
+
+  func owns(_ key: RecordKey) -> Bool { key.kind == recordKind && key.group == group }
+
+  private var recordKind: String { configurationKind?.rawValue ?? kind }
+}
+
+extension RecordKey {
+  var objectName: ObjectName { ObjectName(namespace: namespace, name: name) }
+}

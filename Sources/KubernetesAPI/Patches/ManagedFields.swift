@@ -1,0 +1,115 @@
+import Primitives
+
+/// `metadata.managedFields`: which manager owns which fields, and server-side apply by it.
+struct ManagedFields {
+  struct Manager: Equatable {
+    let name: String
+    var isApply = false
+    var isStatus = false
+
+    /// Owns the fields of objects that did not come through this API.
+    static let meshNode = Manager(name: "mesh-node")
+    static let kubectl = Manager(name: "kubectl", isApply: true)
+  }
+
+  private struct Entry {
+    let manager: Manager
+    let apiVersion: String
+    let time: JSONValue?
+    var fields: FieldSet
+  }
+
+  private var entries: [Entry]
+  private let schema: MergeSchema
+  /// Of the present write.
+  private let apiVersion: String
+  private let now: Int64
+
+  init(_ items: [JSONValue], schema: MergeSchema, apiVersion: String, now: Int64) {
+    (self.schema, self.apiVersion, self.now) = (schema, apiVersion, now)
+    entries = items.map { item in
+      Entry(
+        manager: Manager(
+          name: item.string(at: "manager"), isApply: item["operation"] == "Apply", isStatus: item["subresource"] == "status"),
+        apiVersion: item.string(at: "apiVersion"), time: Timestamp.seconds(item["time"]).map { Timestamp.json($0) },
+        fields: FieldSet(fieldsV1: item["fieldsV1"] ?? [:]))
+    }
+  }
+
+  var json: JSONValue? {
+    let items = entries.filter { !$0.fields.isEmpty }.map { entry -> JSONValue in
+      var item: JSONValue = [
+        "manager": .string(entry.manager.name), "operation": .string(entry.manager.isApply ? "Apply" : "Update"),
+        "apiVersion": .string(entry.apiVersion), "fieldsType": "FieldsV1", "fieldsV1": entry.fields.fieldsV1,
+      ]
+      item[at: "time"] = entry.time
+      if entry.manager.isStatus { item[at: "subresource"] = "status" }
+      return item
+    }
+    return items.isEmpty ? nil : .array(items)
+  }
+
+  /// Any write but an apply: changed fields go to the writer.
+  mutating func recordUpdate(from old: JSONValue, to new: JSONValue, by manager: Manager) {
+    let (before, after) = (schema.fields(of: old), schema.fields(of: new))
+    let changed = FieldSet(after.filter { before[$0.key] != $0.value }.keys)
+    let kept = FieldSet(after.keys).withAncestors.subtracting(changed)
+    for index in entries.indices { entries[index].fields.formIntersection(kept) }
+    if !changed.isEmpty { set(fields(of: manager).union(changed), for: manager) }
+  }
+
+  /// Returns the object with the applied fields, and without those that this manager alone had applied before.
+  ///
+  /// - Parameter defaulted: fills in defaults, so that their absence is not taken for a change.
+  mutating func apply(
+    _ applied: JSONValue, to live: JSONValue, by manager: Manager, force: Bool, defaulted: (JSONValue) -> JSONValue
+  ) throws -> JSONValue {
+    let wanted = FieldSet(schema.fields(of: applied).keys)
+    let merged = defaulted(schema.merging(applied, into: live))
+    let (before, after) = (schema.fields(of: live), schema.fields(of: merged))
+    let changed = wanted.filter { before[$0] != nil && before[$0] != after[$0] && before[$0] != .object([:]) }
+    if !force {
+      // Moving from client-side apply, kubectl may take the fields that still have the value that it applied last.
+      let lastApplied = manager == .kubectl ? live.lastApplied.map { schema.fields(of: defaulted($0)) } : nil
+      try refuseConflicts(changed.filter { lastApplied?[$0] != before[$0] }, of: manager)
+    }
+    let former = fields(of: manager)
+    for index in entries.indices { entries[index].fields.subtract(changed) }
+    if former != wanted || before != after { set(wanted, for: manager) }
+    return schema.removing(former.subtracting(wanted), from: merged, keeping: FieldSet(entries.flatMap(\.fields)))
+  }
+
+  private func refuseConflicts(_ changed: FieldSet, of manager: Manager) throws {
+    let causes = entries.filter { $0.manager != manager }.flatMap { entry in
+      entry.fields.intersection(changed).map(Self.text).sorted().map { field in
+        StatusError.Cause(
+          reason: "FieldManagerConflict", field: field,
+          message: "conflict with \"\(entry.manager.name)\" using \(entry.apiVersion)")
+      }
+    }
+    if causes.isEmpty { return }
+    let all = causes.map { "\($0.message): \($0.field)" }.joined(separator: ", ")
+    throw StatusError(
+      .conflict, "Apply failed with \(causes.count) conflict\(causes.count == 1 ? "" : "s"): \(all)", causes: causes)
+  }
+
+  private static func text(_ field: ManagedPath) -> String {
+    field.map { $0.hasPrefix("f:") ? ".\($0.dropFirst(2))" : "[\($0.dropFirst(2))]" }.joined()
+  }
+
+  private func fields(of manager: Manager) -> FieldSet { entries.first { $0.manager == manager }?.fields ?? [] }
+
+  private mutating func set(_ fields: FieldSet, for manager: Manager) {
+    entries.removeAll { $0.manager == manager }
+    entries.append(Entry(manager: manager, apiVersion: apiVersion, time: Timestamp.json(now), fields: fields))
+  }
+}
+
+extension JSONValue {
+  /// The object as `kubectl apply` sent it last.
+  var lastApplied: JSONValue? {
+    self[annotation: Self.lastAppliedAnnotation]?.string.flatMap {
+      try? JSONValue(parsing: Array($0.utf8), limits: KubernetesLimits.body)
+    }
+  }
+}

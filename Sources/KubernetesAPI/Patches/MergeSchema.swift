@@ -1,0 +1,47 @@
+import MeshObjects
+import Primitives
+
+enum PatchType: String {
+  case json = "application/json-patch+json"
+  case merge = "application/merge-patch+json"
+  case strategic = "application/strategic-merge-patch+json"
+  case apply = "application/apply-patch+yaml"
+}
+
+/// Which lists of a kind are merged item by item, and which maps are replaced as a whole. Paths are written `.spec.ports`.
+struct MergeSchema: Sendable {
+  /// The members that identify an item; none for a set of scalars. A list that is not named is one value.
+  var listKeys: [String: [String]] = [
+    ".metadata.ownerReferences": ["uid"], ".metadata.finalizers": [], ".status.conditions": ["type"],
+  ]
+  var atomicMaps: Set<String> = []
+
+  /// An item's step in a field path: `k:{"name":"http"}`, or `v:"text"` in a set.
+  static func step(of item: JSONValue, keys: [String]) -> String {
+    if keys.isEmpty { return "v:" + item.compactText }
+    var identity: [String: JSONValue] = [:]
+    // A port that is applied without its protocol is the port that is stored with the default.
+    for key in keys { identity[key] = item[key] ?? (key == "protocol" ? .string("TCP") : nil) }
+    return "k:" + JSONValue.object(identity).compactText
+  }
+}
+
+extension MergeSchema {
+  init(of resource: Resource) {
+    self.init()
+    switch resource.configurationKind {
+    case .service:
+      listKeys[".spec.ports"] = ["port", "protocol"]
+      atomicMaps = [".spec.selector"]
+    case .serviceAccount: listKeys[".secrets"] = ["name"]
+    case .kubernetesGateway, .listenerSet:
+      listKeys[".spec.listeners"] = ["name"]
+      listKeys[".spec.tls.frontend.perPort"] = ["port"]
+      listKeys[".status.listeners"] = ["name"]
+    case .serviceEntry: listKeys[".spec.ports"] = ["name"]
+    case .wasmPlugin: listKeys[".spec.vmConfig.env"] = ["name"]
+    case .trafficExtension: listKeys[".spec.wasm.vmConfig.env"] = ["name"]
+    default: break
+    }
+  }
+}

@@ -1,0 +1,188 @@
+import Cluster
+import Consensus
+import MeshActors
+import Primitives
+import SnapshotModel
+
+/// Serves reads and watches from caches that are built on first use. It follows the cluster only while there are watchers.
+actor ObjectStore {
+  private let node: KubernetesServer.Node
+  private var mesh: MeshState
+  private var views = ViewBuilder()
+  private var currentCatalog = Catalog()
+  /// By `Resource.qualifiedName`.
+  private var caches: [String: ResourceCache] = [:]
+  private var watchers: [String: [Int: Watcher]] = [:]
+  private var timers: [Int: Task<Void, Never>] = [:]
+  private var nextWatcher = 0
+  private var followers: [Task<Void, Never>] = []
+  private var eviction: Task<Void, Never>?
+
+  /// The objects of a resource, and the state that they show.
+  struct Reading: Sendable {
+    let objects: [APIObject]
+    let version: ResourceVersion
+    let computed: ComputedObjects
+    let mesh: MeshState
+  }
+
+  init(node: KubernetesServer.Node) {
+    self.node = node
+    mesh = MeshState(of: node, snapshot: nil)
+  }
+
+  // MARK: Reads
+
+  func catalog() -> Catalog {
+    refresh()
+    return currentCatalog
+  }
+
+  func list(_ resource: Resource, _ selector: ObjectSelector?) async throws -> Reading {
+    let cache = try await current(resource)
+    let objects = cache.objects.values.filter { selector?.matches($0) ?? true }.sorted { $0.name < $1.name }
+    return Reading(objects: objects, version: cache.version, computed: cache.computed, mesh: mesh)
+  }
+
+  func get(_ resource: Resource, _ name: ObjectName) async throws -> Reading {
+    let cache = try await current(resource)
+    return Reading(
+      objects: cache.objects[name].map { [$0] } ?? [], version: cache.version, computed: cache.computed, mesh: mesh)
+  }
+
+  /// The object as its first write after an entry left it, even when others have written it since.
+  func firstWrite(of resource: Resource, _ name: ObjectName, after index: LogIndex) async throws -> APIObject? {
+    let cache = try await current(resource)
+    return cache.recent.lazy.compactMap(\.new).first { $0.written > index && $0.name == name } ?? cache.objects[name]
+  }
+
+  private func current(_ resource: Resource) async throws -> ResourceCache {
+    if resource.view != nil { await takeSnapshot() }
+    refresh()
+    // Its definition may have changed since the request was routed.
+    guard let served = currentCatalog.resource(group: resource.group, plural: resource.plural) else {
+      throw StatusError.unknownPath
+    }
+    guard !served.isSecret || mesh.secrets.isShared else {
+      throw StatusError(.unavailable, "this node has no key of the Secrets yet; try again")
+    }
+    return advancedCache(of: served)
+  }
+
+  // MARK: Following the cluster
+
+  private func takeSnapshot() async {
+    let snapshot = await node.snapshots.serving?.snapshot
+    mesh.snapshot = snapshot
+  }
+
+  private func refresh() {
+    mesh = MeshState(of: node, snapshot: mesh.snapshot)
+    let known = caches[Catalog.definitions.qualifiedName]?.version
+    for cache in watchers.keys.compactMap({ caches[$0] }) { _ = advancedCache(of: cache.resource) }
+    let definitions = advancedCache(of: Catalog.definitions)
+    guard definitions.version != known else { return }
+    let stored = definitions.objects.values.filter { !$0.isView }.sorted { $0.name < $1.name }
+    currentCatalog = Catalog(custom: stored.map { CustomResourceDefinition($0.json).resource(writtenAt: $0.written) })
+    for (name, cache) in caches {
+      let served = currentCatalog.resource(group: cache.resource.group, plural: cache.resource.plural)
+      if served?.definitionVersion != cache.resource.definitionVersion { dropCache(name) }
+    }
+  }
+
+  private func advancedCache(of resource: Resource) -> ResourceCache {
+    let name = resource.qualifiedName
+    // Between two join secrets the values would seem to be gone.
+    if let cache = caches[name], resource.isSecret, !mesh.secrets.isShared { return cache }
+    if let cache = caches[name], let changes = cache.advance(to: mesh, views: &views) {
+      guard !changes.isEmpty else { return cache }
+      for (id, watcher) in watchers[name] ?? [:] { watchers[name]?[id]?.send(watcher.events(for: changes), at: mesh.now) }
+      return cache
+    }
+    dropCache(name)
+    let cache = ResourceCache(resource, in: mesh, views: &views, origin: .random(in: ResourceVersion.localOrigins))
+    caches[name] = cache
+    evictLater()
+    return cache
+  }
+
+  private func dropCache(_ name: String) {
+    caches[name] = nil
+    for (id, watcher) in watchers[name] ?? [:] {
+      watcher.send(Watcher.expired)
+      endWatch(id, of: name)
+    }
+  }
+
+  private func evictLater() {
+    guard eviction == nil else { return }
+    eviction = Task {
+      do { try await Task.sleep(for: KubernetesLimits.cacheLifetime) } catch { return }
+      caches = caches.filter { watchers[$0.key] != nil }
+      if caches.isEmpty { (views, mesh) = (ViewBuilder(), MeshState(of: node, snapshot: nil)) }
+      eviction = nil
+    }
+  }
+
+  private func followLog() async {
+    for await _ in node.cluster.changes(of: [.objects, .auxiliary]) { refresh() }
+  }
+
+  /// Apart from `followLog`, so that stored changes do not wait for the compiler.
+  private func followViews() async {
+    for await _ in node.cluster.changes(of: [.objects, .registry, .members, .addresses, .trust]) { await settleViews() }
+  }
+
+  private func settleViews() async {
+    while watchers.keys.contains(where: { caches[$0]?.resource.view != nil }) {
+      await takeSnapshot()
+      refresh()
+      if mesh.isSnapshotCurrent { return }
+      do { try await Task.sleep(for: KubernetesLimits.snapshotPoll) } catch { return }
+    }
+  }
+
+  // MARK: Watches
+
+  func start(_ new: Watcher) async throws {
+    var watcher = new
+    let cache = try await current(watcher.resource)
+    guard timers.count < KubernetesLimits.watchesMax else {
+      throw StatusError(.tooManyRequests, "a node serves at most \(KubernetesLimits.watchesMax) watches; use another node")
+    }
+    let backlog = try watcher.backlog(in: cache, mesh)
+    nextWatcher += 1
+    let (id, name) = (nextWatcher, watcher.resource.qualifiedName)
+    watcher.channel.openStream { Task { await self.endWatch(id, of: name) } }
+    watcher.send(backlog, at: mesh.now)
+    if watcher.wantsInitialBookmark { watcher.sendBookmark(cache.version, endsInitialEvents: true) }
+    watchers[name, default: [:]][id] = watcher
+    timers[id] = Task { await time(new, id: id) }
+    if followers.isEmpty { followers = [Task { await followLog() }, Task { await followViews() }] }
+    if cache.resource.view != nil, !mesh.isSnapshotCurrent { await settleViews() }
+  }
+
+  /// Sends bookmarks, the last one when the watch's time is over.
+  private func time(_ watcher: Watcher, id: Int) async {
+    let name = watcher.resource.qualifiedName
+    var left = watcher.duration
+    while left > .zero {
+      let pause = watcher.wantsBookmarks ? min(left, KubernetesLimits.bookmarkInterval) : left
+      do { try await Task.sleep(for: pause) } catch { return }
+      left -= pause
+      if watcher.wantsBookmarks, let version = caches[name]?.version { watchers[name]?[id]?.sendBookmark(version) }
+    }
+    endWatch(id, of: name)
+  }
+
+  private func endWatch(_ id: Int, of name: String) {
+    guard let watcher = watchers[name]?.removeValue(forKey: id) else { return }
+    watcher.channel.endStream()
+    timers.removeValue(forKey: id)?.cancel()
+    if watchers[name]?.isEmpty == true { watchers[name] = nil }
+    evictLater()
+    guard watchers.isEmpty else { return }
+    for follower in followers { follower.cancel() }
+    followers = []
+  }
+}

@@ -1,0 +1,100 @@
+import Cluster
+import Consensus
+import MeshObjects
+import Primitives
+
+/// The records of one key: a configuration object, an auxiliary record, or both.
+///
+/// The auxiliary record of a configuration object is a merge patch with the fields that the configuration does not keep.
+struct StoredEntry {
+  var object: ObjectRecord?
+  var auxiliary: ObjectRecord?
+
+  var version: LogIndex { max(object?.version ?? .zero, auxiliary?.version ?? .zero) }
+
+  /// The object with defaults, and without computed fields; nil when there is none.
+  func json(as resource: Resource, in mesh: MeshState) -> JSONValue? {
+    guard let object, var json = object.json?.removing("apiVersion") else {
+      return auxiliary?.json.map { resource.defaulted($0) }
+    }
+    // `ObjectStamp` lists the last write and, from the second generation on, the creation.
+    let writes = json.items(at: "metadata", "managedFields")
+    let creation = writes.dropFirst(json[metadata: "generation"]?.unsigned == 1 ? 0 : 1).first?["time"]?.unsigned
+    json[metadata: "creationTimestamp"] = creation.map { Timestamp.json(Int64(clamping: $0)) }
+    json[metadata: "managedFields"] = nil
+    json[metadata: "uid"] = APIObject.uid(of: mesh.name, "\(resource.key(json.objectName))", "\(object.created.number)")
+    if resource.isSecret { json = Self.opened(json, with: mesh.secrets) }
+    if let patch = auxiliary?.json { json = MergePatch.apply(patch, to: json) }
+    return resource.defaulted(json.withoutEmptyMetadata)
+  }
+
+  private static func opened(_ secret: JSONValue, with seal: SecretSeal) -> JSONValue {
+    var opened = secret.removing("sealed", "data")
+    let values = Base64.decode(secret.string(at: "sealed")).flatMap(seal.open)
+    if secret["data"] != nil {
+      opened[at: "data"] = values.flatMap { try? JSONValue(parsing: $0, limits: KubernetesLimits.stored) }
+    }
+    return opened
+  }
+}
+
+extension ObjectRecord {
+  var json: JSONValue? { try? JSONValue(parsing: bytes, limits: KubernetesLimits.stored) }
+}
+
+extension JSONValue {
+  /// Otherwise every `kubectl diff` would show `labels: {}`.
+  var withoutEmptyMetadata: JSONValue {
+    guard let metadata = self["metadata"]?.members else { return self }
+    var object = self
+    object[at: "metadata"] = .object(metadata.filter { $0.value != .object([:]) && $0.value != .array([]) && $0.value != "" })
+    return object
+  }
+}
+
+/// One key as one entry of the log changed it.
+struct StoredChange {
+  let index: LogIndex
+  let key: RecordKey
+  let before: StoredEntry
+  let after: StoredEntry
+}
+
+extension ControlState {
+  func entry(_ key: RecordKey) -> StoredEntry { StoredEntry(object: objects[key], auxiliary: auxiliary.records[key]) }
+
+  func keys(of resource: Resource) -> [RecordKey] {
+    switch resource.storage {
+    case .configuration: objects.keys.filter(resource.owns)
+    case .auxiliary: auxiliary.records.keys.filter(resource.owns)
+    case .view, .review: []
+    }
+  }
+
+  /// Oldest first, and equal on all nodes; nil when the history does not reach back to `start`.
+  func changes(of resource: Resource, after start: LogIndex) -> [StoredChange]? {
+    if resource.storage == .view || start >= storeRevision { return [] }
+    let reach = resource.configurationKind == nil ? .zero : revisions.all.first?.previous ?? revision
+    guard max(reach, auxiliary.compacted) <= start else { return nil }
+    var undoing: [LogIndex: [RecordKey: [(inout StoredEntry) -> Void]]] = [:]
+    for revision in revisions.all.reversed().prefix(while: { $0.number > start }) {
+      for change in revision.changes where resource.owns(change.key) {
+        undoing[revision.number, default: [:]][change.key, default: []].append { $0.object = change.before }
+      }
+    }
+    for write in auxiliary.history.reversed().prefix(while: { $0.index > start }) where resource.owns(write.key) {
+      undoing[write.index, default: [:]][write.key, default: []].append { $0.auxiliary = write.before }
+    }
+    var earlier: [RecordKey: StoredEntry] = [:]
+    var changes: [StoredChange] = []
+    for (index, keys) in undoing.sorted(by: { $0.key > $1.key }) {
+      for (key, steps) in keys.sorted(by: { $0.key > $1.key }) {
+        let after = earlier[key] ?? entry(key)
+        let before = steps.reduce(into: after) { entry, undo in undo(&entry) }
+        earlier[key] = before
+        changes.append(StoredChange(index: index, key: key, before: before, after: after))
+      }
+    }
+    return changes.reversed()
+  }
+}

@@ -1,0 +1,64 @@
+import Cluster
+import Consensus
+import Membership
+import MeshActors
+import Primitives
+import SnapshotModel
+
+/// Everything that objects are read and computed from, at one moment.
+struct MeshState: Sendable {
+  let local: ClusterLocal
+  let domain: String
+  let cluster: ClusterView
+  /// It follows `cluster` by the time that compiling takes.
+  var snapshot: MeshSnapshot?
+  let secrets: SecretSeal
+  /// Seconds since 1970.
+  let now: Int64
+
+  init(of node: KubernetesServer.Node, snapshot: MeshSnapshot?) {
+    local = node.cluster.local
+    domain = node.domain
+    cluster = node.cluster.view
+    self.snapshot = snapshot
+    secrets = node.cluster.secrets
+    now = node.clock.seconds
+  }
+
+  var name: String { local.cluster.string }
+  var control: ControlState { cluster.control }
+
+  var isSnapshotCurrent: Bool {
+    snapshot.map { $0.revision >= control.revision.number && $0.registryVersion >= cluster.registryVersion } ?? true
+  }
+
+  /// Views are computed again when this differs.
+  struct ViewInputs: Equatable {
+    let versions: [UInt64?]
+    let members: [Member]
+    let postures: [NodeName: NodePosture]
+    let addresses: [String: ServiceAddress]
+  }
+
+  var viewInputs: ViewInputs {
+    ViewInputs(
+      versions: [
+        control.revision.number, control.trust.version.number, cluster.registryVersion, snapshot?.revision,
+        snapshot?.registryVersion,
+      ], members: cluster.members, postures: control.postures, addresses: control.addresses)
+  }
+
+  struct Workload {
+    let record: WorkloadRecord
+    let createdMilliseconds: UInt64
+  }
+
+  var workloads: [Workload] {
+    let addresses = Dictionary(cluster.members.map { ($0.name, $0.address.host) }) { first, _ in first }
+    return cluster.registry.workloads(live: Set(cluster.aliveNodes)).map { placed in
+      Workload(
+        record: WorkloadRecord(placed, meshAddress: addresses[placed.owner] ?? placed.row.address, outboundPort: nil),
+        createdMilliseconds: placed.row.createdAtMilliseconds)
+    }
+  }
+}

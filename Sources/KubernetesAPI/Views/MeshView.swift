@@ -1,0 +1,72 @@
+import MeshObjects
+import Primitives
+
+/// The part of a resource that is computed from the mesh's state instead of being stored.
+enum MeshView {
+  case nodes, pods, deployments, namespaces, services, endpoints, endpointSlices
+  case rootCertificate, definitions, gatewayStatus, serviceEntryStatus
+
+  /// Marks objects that are not stored.
+  static let annotation = "mesh-node.io/view"
+  static let advice = "workloads are started on their hosts with 'mesh-node run', nodes with 'mesh-node start'"
+  static let systemNamespace = "istio-system"
+  static let permanentNamespaces = ["default", systemNamespace]
+
+  init?(of resource: Resource) {
+    switch resource.kind {
+    case "Node": self = .nodes
+    case "Pod": self = .pods
+    case "Deployment": self = .deployments
+    case "Namespace": self = .namespaces
+    case "Service": self = .services
+    case "Endpoints": self = .endpoints
+    case "EndpointSlice": self = .endpointSlices
+    case "ConfigMap": self = .rootCertificate
+    case "CustomResourceDefinition": self = .definitions
+    case "ServiceEntry": self = .serviceEntryStatus
+    case _ where resource.group == GatewayAPI.group && resource.hasStatusSubresource: self = .gatewayStatus
+    default: return nil
+    }
+  }
+
+  /// Whether a write replaces such a view with a stored object: these are only implied until somebody defines them.
+  var yieldsToWrites: Bool { self == .namespaces || self == .services }
+}
+
+struct ComputedObjects: Sendable {
+  /// Shown where no stored object has the name.
+  var views: [ObjectName: JSONValue] = [:]
+  /// Merge patches of stored objects: status and allocated addresses.
+  var overlays: [ObjectName: JSONValue] = [:]
+
+  init(views: [JSONValue] = []) {
+    for view in views { self.views[view.objectName] = view }
+  }
+
+  func completing(_ stored: JSONValue) -> JSONValue {
+    overlays[stored.objectName].map { MergePatch.apply($0, to: stored) } ?? stored
+  }
+
+  func names(differingFrom other: ComputedObjects) -> Set<ObjectName> {
+    Set([views, overlays, other.views, other.overlays].flatMap(\.keys)).filter {
+      views[$0] != other.views[$0] || overlays[$0] != other.overlays[$0]
+    }
+  }
+}
+
+extension MeshState {
+  func viewUID(_ kind: String, _ object: ObjectName) -> JSONValue {
+    APIObject.uid(of: name, kind, object.namespace, object.name)
+  }
+
+  func view(_ kind: String, _ name: ObjectName, labels: [String: String] = [:], _ content: JSONValue) -> JSONValue {
+    var object = content
+    object[at: "kind"] = .string(kind)
+    object[at: "metadata"] = .object([
+      "name": .string(name.name), "namespace": .string(name.namespace), "uid": viewUID(kind, name),
+      "labels": .stringMap(labels),
+      "annotations": [MeshView.annotation: "true"],
+    ])
+    return object.withoutEmptyMetadata
+  }
+}

@@ -1,0 +1,113 @@
+import Cluster
+import Consensus
+import Membership
+import Primitives
+import SnapshotModel
+
+extension WorkloadRecord {
+  var podName: ObjectName { ObjectName(namespace: namespace, name: "\(name)-\(node)") }
+  fileprivate var deploymentName: ObjectName { ObjectName(namespace: namespace, name: name) }
+
+  fileprivate var podSpec: JSONValue {
+    let ports = ports.map { ["name": .string($0.name), "containerPort": .integer($0.port), "protocol": "TCP"] as JSONValue }
+    return ["serviceAccountName": .string(serviceAccount), "containers": [["name": .string(name), "ports": .array(ports)]]]
+  }
+}
+
+/// Members as Nodes, workloads as Pods, and the workloads of one name as a Deployment.
+extension MeshState {
+  /// Typed clients require them. Members do not tell each other such things, so they stay empty.
+  private static let unknownNodeInfo = [
+    "architecture", "bootID", "containerRuntimeVersion", "kernelVersion", "kubeProxyVersion", "kubeletVersion", "machineID",
+    "osImage", "systemUUID",
+  ]
+
+  private static func conditions(_ type: String, _ isTrue: Bool, reason: String) -> JSONValue {
+    [["type": .string(type), "status": .string(isTrue ? "True" : "False"), "reason": .string(reason)]]
+  }
+
+  var nodeViews: [JSONValue] {
+    var info: JSONValue = ["operatingSystem": "linux"]
+    for field in Self.unknownNodeInfo { info[at: field] = "" }
+    return cluster.members.map { member in
+      let locality = Locality(parsing: member.locality)
+      let labels = [
+        "kubernetes.io/hostname": member.name.string, "topology.kubernetes.io/region": locality.region,
+        "topology.kubernetes.io/zone": locality.zone, "topology.istio.io/subzone": locality.subzone,
+      ]
+      let status: JSONValue = [
+        "conditions": Self.conditions("Ready", member.state.isLive, reason: member.state.description), "nodeInfo": info,
+        "addresses": [["type": "InternalIP", "address": .string(member.address.host)]],
+      ]
+      return view(
+        "Node", ObjectName(name: member.name.string), labels: labels.filter { !$0.value.isEmpty },
+        ["spec": ["unschedulable": .bool(control.posture(of: member.name) != .active)], "status": status])
+    }
+  }
+
+  var podViews: [JSONValue] {
+    workloads.map { workload in
+      let record = workload.record
+      let started = Timestamp.json(Int64(workload.createdMilliseconds / 1000))
+      var pod = view(
+        "Pod", record.podName, labels: record.labels, ["spec": record.podSpec, "status": Self.status(of: record, started)])
+      let owner: JSONValue = [
+        "apiVersion": "apps/v1", "kind": "Deployment", "name": .string(record.name), "controller": true,
+        "uid": viewUID("Deployment", record.deploymentName),
+      ]
+      pod[at: "spec", "nodeName"] = .string(record.node.string)
+      pod[metadata: "ownerReferences"] = .array([owner])
+      pod[metadata: "creationTimestamp"] = started
+      return pod
+    }
+  }
+
+  private static func status(of record: WorkloadRecord, _ started: JSONValue) -> JSONValue {
+    let isReady = record.health == .healthy
+    let container: JSONValue = [
+      "name": .string(record.name), "image": "", "imageID": "", "ready": .bool(isReady), "restartCount": .integer(0),
+      "state": ["running": ["startedAt": started]],
+    ]
+    return [
+      "phase": .string(record.health == .unreachable ? "Unknown" : "Running"), "podIP": .string(record.address),
+      "hostIP": .string(record.meshAddress), "startTime": started, "containerStatuses": [container],
+      "conditions": conditions("Ready", isReady, reason: record.health.rawValue),
+    ]
+  }
+
+  var deploymentViews: [JSONValue] {
+    Dictionary(grouping: workloads, by: \.record.deploymentName).map { name, instances in
+      let records = instances.map(\.record)
+      let labels = records[0].labels.filter { label in records.allSatisfy { $0.labels[label.key] == label.value } }
+      var object = deployment(
+        name, labels: labels, records[0].podSpec, ready: records.count { $0.health == .healthy }, of: records.count)
+      object[metadata: "creationTimestamp"] = instances.map(\.createdMilliseconds).min().map {
+        Timestamp.json(Int64($0 / 1000))
+      }
+      return object
+    } + [controlPlane]
+  }
+
+  /// The nodes themselves, with the label by which Kiali finds a control plane.
+  private var controlPlane: JSONValue {
+    deployment(
+      ObjectName(namespace: MeshView.systemNamespace, name: "mesh-node"), labels: ["app": "istiod", "istio.io/rev": "default"],
+      ["containers": [["name": "mesh-node", "env": [["name": "CLUSTER_ID", "value": .string(name)]]]]],
+      ready: cluster.members.count(where: \.state.isLive), of: cluster.members.count)
+  }
+
+  private func deployment(_ name: ObjectName, labels: [String: String], _ podSpec: JSONValue, ready: Int, of all: Int)
+    -> JSONValue
+  {
+    let spec: JSONValue = [
+      "replicas": .integer(all), "selector": ["matchLabels": .stringMap(labels)],
+      "template": ["metadata": ["labels": .stringMap(labels)], "spec": podSpec],
+    ]
+    let status: JSONValue = [
+      "replicas": .integer(all), "updatedReplicas": .integer(all), "readyReplicas": .integer(ready),
+      "availableReplicas": .integer(ready),
+      "conditions": Self.conditions("Available", ready > 0, reason: ready > 0 ? "InstancesHealthy" : "NoInstanceHealthy"),
+    ]
+    return view("Deployment", name, labels: labels, ["spec": spec, "status": status])
+  }
+}

@@ -1,0 +1,176 @@
+import Consensus
+import MeshObjects
+import Primitives
+
+/// Computes the object that a create, an update or a patch leads to. Nothing is written here.
+struct ObjectUpdate {
+  let request: ResourceRequest
+  let name: ObjectName
+  /// Nil where the object is created.
+  let live: APIObject?
+  let newUID: JSONValue
+  let now: Int64
+  private(set) var warnings: [String] = []
+
+  private static let serverMetadata = [
+    "uid", "creationTimestamp", "generation", "deletionTimestamp", "deletionGracePeriodSeconds",
+  ]
+
+  private var resource: Resource { request.resource }
+  private var old: JSONValue { live?.json ?? [:] }
+
+  /// In the form of `APIObject.json`.
+  mutating func result(of body: JSONValue) throws -> JSONValue {
+    var object = request.isApply ? try applied(body) : try updated(request.verb == .patch ? try patched(body) : body)
+    for field in Self.serverMetadata { object[metadata: field] = old[metadata: field] }
+    if live == nil { object[metadata: "uid"] = newUID }
+    if live?.isView != false { object[metadata: "creationTimestamp"] = Timestamp.json(now) }
+    if !resource.group.isEmpty, object.desiredState != old.desiredState {
+      object[metadata: "generation"] = .integer((old[metadata: "generation"]?.unsigned ?? 0) + 1)
+    }
+    if resource.isDefinition { object[at: "status"] = CustomResourceDefinition(object).status }
+    object[annotation: MeshView.annotation] = nil
+    return object.withoutEmptyMetadata
+  }
+
+  private func patched(_ patch: JSONValue) throws -> JSONValue {
+    var target = old
+    target[at: "apiVersion"] = .string(request.apiVersion)
+    target[metadata: "resourceVersion"] = live?.version.json
+    switch PatchType(rawValue: request.contentType) {
+    case .json: return try JSONPatch.apply(patch, to: target)
+    case .merge: return MergePatch.apply(patch, to: target)
+    case .strategic where !resource.isExtension:
+      return try StrategicMergePatch(schema: resource.mergeSchema).apply(patch, to: target) ?? .null
+    default:
+      let accepted = [PatchType.merge, .json, .apply].map(\.rawValue).joined(separator: ", ")
+      throw StatusError(.unsupportedMediaType, "\(resource.qualifiedName) take \(accepted); with kubectl, add --type merge")
+    }
+  }
+
+  private mutating func updated(_ body: JSONValue) throws -> JSONValue {
+    let sent = try normalized(body)
+    var object = request.isStatus ? old : sent
+    if resource.separatesStatus { object[at: "status"] = (request.isStatus ? sent : old)["status"] }
+    object = try conforming(object)
+    var managed = managedFields(replacedBy: request.isStatus ? nil : body[metadata: "managedFields"]?.array)
+    managed.recordUpdate(from: old, to: object, by: try manager())
+    object[metadata: "managedFields"] = managed.json
+    return object
+  }
+
+  private mutating func applied(_ body: JSONValue) throws -> JSONValue {
+    guard body.items(at: "metadata", "managedFields").isEmpty else {
+      throw StatusError(.badRequest, "metadata.managedFields must be left out of a server-side apply")
+    }
+    var sent = try normalized(body)
+    if request.isStatus {
+      sent = .object(sent.members?.filter { $0.key == "status" } ?? [:])
+    } else if resource.separatesStatus {
+      sent[at: "status"] = nil
+    }
+    let manager = try manager()
+    var managed = managedFields(replacedBy: nil)
+    var object = try managed.apply(sent, to: old, by: manager, force: request.query.flag("force")) { [request] in
+      request.resource.defaulted($0, version: request.version)
+    }
+    // Keeps the way back to client-side apply open, as Kubernetes does.
+    if manager == .kubectl, object.lastApplied != nil, sent.lastApplied == nil {
+      object[annotation: JSONValue.lastAppliedAnnotation] = .string(body.compactText + "\n")
+    }
+    object = try conforming(object)
+    object[metadata: "managedFields"] = managed.json
+    return object
+  }
+
+  private func manager() throws -> ManagedFields.Manager {
+    let named = request.query["fieldManager"]
+    guard named != nil || !request.isApply else { throw StatusError(.badRequest, "a server-side apply needs fieldManager") }
+    let name = named ?? request.userAgent
+    guard name.utf8.count <= KubernetesLimits.nameBytesMax else {
+      throw StatusError(.badRequest, "fieldManager has at most \(KubernetesLimits.nameBytesMax) bytes")
+    }
+    return ManagedFields.Manager(name: name, isApply: request.isApply, isStatus: request.isStatus)
+  }
+
+  private func managedFields(replacedBy sent: [JSONValue]?) -> ManagedFields {
+    let items = sent ?? old[metadata: "managedFields"]?.array
+    var managed = ManagedFields(items ?? [], schema: resource.mergeSchema, apiVersion: request.apiVersion, now: now)
+    if items == nil, live?.isView == false { managed.recordUpdate(from: [:], to: old.removing("status"), by: .meshNode) }
+    return managed
+  }
+
+  /// Checks that the body is about the object of the path, at its present version, and completes its identity.
+  private func normalized(_ body: JSONValue) throws -> JSONValue {
+    var object = body.withoutNulls.withoutEmptyMetadata
+    guard object.members != nil, object["metadata"].map({ $0.members != nil }) ?? true else {
+      throw StatusError(.badRequest, "expected an object with metadata")
+    }
+    if !resource.isNamespaced { object[metadata: "namespace"] = nil }
+    let identity: [(ArraySlice<String>, String)] = [
+      (["apiVersion"], request.apiVersion), (["kind"], resource.kind), (["metadata", "name"], name.name),
+      (["metadata", "namespace"], name.namespace),
+    ]
+    for (path, expected) in identity where !expected.isEmpty {
+      if let found = object[path: path], found != .string(expected) {
+        throw StatusError(
+          .badRequest, "\(path.joined(separator: ".")) is \(found.compactText), but the URL says \"\(expected)\"")
+      }
+      object[path: path] = .string(expected)
+    }
+    try live?.check(preconditions: object["metadata"] ?? [:], as: resource)
+    object[metadata: "resourceVersion"] = nil
+    object[metadata: "selfLink"] = nil
+    return (resource.isSecret ? object.mergingStringData : object).removing("apiVersion")
+  }
+
+  /// With defaults; a custom resource is also checked against its schema.
+  private mutating func conforming(_ sent: JSONValue) throws -> JSONValue {
+    let object = resource.defaulted(resource.isSecret ? sent.withoutLastAppliedValues : sent, version: request.version)
+    guard let schema = resource.schemas[request.version] else { return object }
+    var findings = CustomSchema.Findings()
+    let typed = MergePatch.apply(["apiVersion": .string(request.apiVersion)], to: object)
+    let pruned = schema.validated(typed, into: &findings).removing("apiVersion")
+    let unknown = findings.unknownFields.map { "unknown field \"\($0)\"" }
+    if request.query["fieldValidation"] == "Strict", !unknown.isEmpty {
+      throw StatusError(.badRequest, "strict decoding error: \(unknown.joined(separator: ", "))")
+    }
+    if request.query["fieldValidation"] != "Ignore" { warnings += unknown }
+    guard findings.causes.isEmpty else { throw StatusError.invalid(resource, name.name, findings.causes) }
+    return pruned
+  }
+}
+
+extension APIObject {
+  /// A version from any node passes as long as the object has not been written since.
+  ///
+  /// - Parameter preconditions: may have `uid` and `resourceVersion`.
+  func check(preconditions: JSONValue, as resource: Resource) throws {
+    let seen = try preconditions["resourceVersion"].map { try ResourceVersion(parsing: $0.plainText).index }
+    let isCurrent = seen.map { resource.view == nil ? $0 == written : $0 >= written } ?? true
+    guard isCurrent, preconditions["uid"]?.string ?? json.uid == json.uid else {
+      throw StatusError.modified(resource, name.name)
+    }
+  }
+}
+
+extension JSONValue {
+  /// Values that are no strings stay, for validation to report.
+  fileprivate var mergingStringData: JSONValue {
+    guard let plain = self["stringData"]?.members, plain.values.allSatisfy({ $0.string != nil }) else { return self }
+    var secret = removing("stringData")
+    for (key, value) in plain { secret[at: "data", key] = .string(Base64.encode(Array(value.plainText.utf8))) }
+    return secret
+  }
+
+  /// The annotation is not sealed. Its keys are enough for kubectl to know which values to remove.
+  fileprivate var withoutLastAppliedValues: JSONValue {
+    var (secret, applied) = (self, lastApplied)
+    for field in ["data", "stringData"] {
+      let blanked = applied?[field]?.members?.mapValues { _ in JSONValue.string("") }
+      applied?[at: field] = blanked.map { .object($0) }
+    }
+    secret[annotation: Self.lastAppliedAnnotation] = applied.map { .string($0.compactText + "\n") }
+    return secret
+  }
+}

@@ -1,0 +1,79 @@
+import MeshObjects
+import Primitives
+
+/// Checks the fields that the configuration's own validation never sees. One value of a wrong type would keep every typed client
+/// from decoding the list that holds it.
+struct ObjectValidation {
+  private var causes: [StatusError.Cause] = []
+
+  static func check(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource, in catalog: Catalog) throws {
+    var validation = ObjectValidation()
+    validation.checkMetadata(object)
+    if let old { validation.checkTransition(from: old, to: object) }
+    if resource.isDefinition { validation.causes += CustomResourceDefinition(object).problems(replacing: old, in: catalog) }
+    if !resource.isCustom, resource.storage == .auxiliary, let schema = ProtobufSchemas.byKind[resource.kind] {
+      validation.check(object.removing("kind", "metadata"), is: .message(schema), at: "")
+    }
+    if resource.isSecret, object["sealed"] != nil || object["data"]?.members?.values.contains("REDACTED") == true {
+      validation.refuse("data", "the values were left out when this was printed; write them, in base64")
+    }
+    if resource.isEvent, object["involvedObject"] == nil { validation.refuse("involvedObject", "required") }
+    guard validation.causes.isEmpty else { throw StatusError.invalid(resource, object.objectName.name, validation.causes) }
+  }
+
+  private mutating func refuse(_ field: String, _ message: String) { causes.append(.init(field: field, message: message)) }
+
+  private mutating func checkMetadata(_ object: JSONValue) {
+    check(object["metadata"] ?? [:], is: .message(ProtobufSchemas.metadata), at: "metadata")
+    let name = object.objectName
+    if !NameForm.isSubdomain(name.name) {
+      refuse("metadata.name", "use 1 to \(ConfigLimits.subdomainBytesMax) lower-case letters, digits, '-' and '.'")
+    }
+    if !name.namespace.isEmpty, !NameForm.isLabel(name.namespace) {
+      refuse("metadata.namespace", "use lower-case letters, digits and '-'")
+    }
+    for (key, value) in object[metadata: "labels"]?.members ?? [:] {
+      if let problem = NameForm.labelProblem(key: key, value: value.plainText) { refuse("metadata.labels", problem) }
+    }
+    for (index, owner) in object.owners.enumerated() {
+      for field in ["apiVersion", "kind", "name", "uid"] where owner.string(at: field).isEmpty {
+        refuse("metadata.ownerReferences[\(index)].\(field)", "required")
+      }
+    }
+  }
+
+  private mutating func checkTransition(from old: JSONValue, to new: JSONValue) {
+    if old.isTerminating, !Set(new.finalizers).isSubset(of: old.finalizers) {
+      refuse("metadata.finalizers", "no finalizer can be added to an object that is being deleted")
+    }
+    guard old["immutable"] == true else { return }
+    for field in ["data", "binaryData", "immutable"] where old[field] != new[field] {
+      refuse(field, "cannot change when immutable is set")
+    }
+  }
+
+  private mutating func check(_ value: JSONValue, is type: ProtobufBody.FieldType, at path: String) {
+    switch (type, value) {
+    case (.message(let schema), .object(let members)):
+      for (name, member) in members.sorted(by: { $0.key < $1.key }) {
+        let place = path.isEmpty ? name : "\(path).\(name)"
+        if let field = schema.values.first(where: { $0.name == name }) {
+          check(member, is: field.type, at: place)
+        } else {
+          refuse(place, "unknown field")
+        }
+      }
+    case (.map(let item), .object(let members)):
+      for (name, member) in members { check(member, is: item, at: "\(path).\(name)") }
+    case (.repeated(let item), .array(let items)):
+      for index in items.indices { check(items[index], is: item, at: "\(path)[\(index)]") }
+    case (.integer, .number(let text)), (.optionalInteger, .number(let text)):
+      if Int32(text) == nil { refuse(path, "must be a whole number") }
+    case (.time, .string), (.microTime, .string):
+      if Timestamp.seconds(value) == nil { refuse(path, "must be a time such as 2026-01-31T12:00:00Z") }
+    case (.string, .string), (.optionalString, .string), (.bool, .bool), (.json, _): break
+    case (.string, _), (.optionalString, _): refuse(path, "must be a string; put it in quotes")
+    default: refuse(path, "has the wrong type")
+    }
+  }
+}

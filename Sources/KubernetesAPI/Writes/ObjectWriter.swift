@@ -1,0 +1,220 @@
+import Cluster
+import Consensus
+import MeshActors
+import MeshObjects
+import Primitives
+import Transport
+
+/// Carries out one writing request: reads, plans, commits on condition that the objects are still as read, and else starts again.
+struct ObjectWriter {
+  let request: ResourceRequest
+  let user: APIUser
+  let catalog: Catalog
+  let store: ObjectStore
+  let node: KubernetesServer.Node
+  private(set) var warnings: [String] = []
+
+  enum Outcome {
+    case created(APIObject)
+    case object(APIObject)
+    /// The Status of a deletion.
+    case status(JSONValue)
+  }
+
+  private var resource: Resource { request.resource }
+
+  mutating func perform() async throws -> Outcome {
+    let isDeletion = request.verb == .delete || request.verb == .deleteCollection
+    let body = isDeletion && !request.hasBody ? [:] : try request.body()
+    // `copy` and `test` read.
+    if request.contentType == PatchType.json.rawValue { try user.authorize(.get, on: resource) }
+    for _ in 0..<KubernetesLimits.writeAttemptsMax {
+      warnings = []
+      if let outcome = try await isDeletion ? delete(options: body.withoutNulls) : write(body) { return outcome }
+    }
+    throw StatusError.modified(resource, request.name ?? "")
+  }
+
+  // MARK: Create, update, patch
+
+  private mutating func write(_ body: JSONValue) async throws -> Outcome? {
+    let name = name(in: body)
+    let reading = try await store.get(resource, name)
+    let live = try base(reading.objects.first, named: name, for: body)
+    if request.isStatus, reading.computed.overlays[name] != nil {
+      throw StatusError(.methodNotAllowed, resource, name.name, "is served by the mesh, which computes its status")
+    }
+    let uid = APIObject.uid(of: TransactionID.random().description)
+    var update = ObjectUpdate(request: request, name: name, live: live, newUID: uid, now: reading.mesh.now)
+    let object = try update.result(of: body)
+    warnings += update.warnings
+    if object.lastApplied?[annotation: MeshView.annotation] != nil { throw readOnly(name) }
+    try ObjectValidation.check(object, replacing: live?.json, as: resource, in: catalog)
+    let isDryRun = try request.isDryRun()
+    let transaction = try await plan(object, reading)
+    guard try await commit(transaction, about: name, isDryRun: isDryRun) else { return nil }
+    let stored =
+      isDryRun || transaction.isEmpty
+      ? nil : try await store.firstWrite(of: resource, name, after: reading.mesh.control.storeRevision)
+    let result =
+      stored ?? APIObject(reading.computed.completing(object), version: live?.version ?? ResourceVersion(.zero), written: .zero)
+    return live == nil ? .created(result) : .object(result)
+  }
+
+  private func name(in body: JSONValue) -> ObjectName {
+    var name = request.objectName
+    if request.verb == .create { name.name = body.objectName.name }
+    if name.name.isEmpty, let prefix = body[metadata: "generateName"]?.string {
+      name.name = prefix + String((0..<5).compactMap { _ in "bcdfghjklmnpqrstvwxz2456789".randomElement() })
+    }
+    return name
+  }
+
+  /// The object that the request changes; nil when it creates one.
+  private func base(_ found: APIObject?, named name: ObjectName, for body: JSONValue) throws -> APIObject? {
+    let isView = found?.isView == true
+    if request.verb != .update, body[annotation: MeshView.annotation] != nil { throw readOnly(name) }
+    if request.verb == .create {
+      guard found == nil || isView && resource.view == .services else {
+        throw StatusError(.alreadyExists, resource, name.name, "already exists")
+      }
+      return nil
+    }
+    guard found != nil || request.isApply && !request.isStatus else {
+      throw StatusError(.notFound, resource, name.name, "not found")
+    }
+    guard !isView || resource.view?.yieldsToWrites == true else { throw readOnly(name) }
+    return isView && request.isApply && resource.view == .services ? nil : found
+  }
+
+  private func readOnly(_ name: ObjectName) -> StatusError {
+    let reason = resource.isDefinition ? "is built in" : "is a view of the mesh's state (annotation \(MeshView.annotation))"
+    return StatusError(.methodNotAllowed, resource, name.name, "\(reason), and cannot be written")
+  }
+
+  private func plan(_ shown: JSONValue, _ reading: ObjectStore.Reading) async throws -> Transaction {
+    let (mesh, name) = (reading.mesh, shown.objectName)
+    if shown.isTerminating, shown.finalizers.isEmpty {
+      var deletion = Deletion(in: mesh, catalog: catalog)
+      try deletion.delete(resource.key(name), isFinalized: true)
+      return deletion.transaction
+    }
+    let old = mesh.control.entry(resource.key(name)).json(as: resource, in: mesh)
+    var object = shown
+    // Clients send computed fields back as they read them.
+    if let computed = reading.computed.overlays[name] ?? reading.computed.views[name] {
+      object[at: "status"] = old?["status"]
+      if object[at: "spec", "clusterIP"] == computed[at: "spec", "clusterIP"] { object[at: "spec", "clusterIP"] = nil }
+    }
+    var transaction = Transaction(on: mesh.control)
+    transaction.put(object, replacing: old, as: resource)
+    if resource.isCustom { transaction.depend(on: Catalog.definitions.key(ObjectName(name: resource.qualifiedName))) }
+    guard old == nil else { return transaction }
+    try checkOwners(of: object, in: mesh)
+    if resource.isEvent { try await expireEvents(in: &transaction) }
+    return transaction
+  }
+
+  /// Dependents are collected when their owner is deleted, so one that came later would stay for ever.
+  private func checkOwners(of object: JSONValue, in mesh: MeshState) throws {
+    func isGone(_ owner: JSONValue) -> Bool {
+      let apiVersion = owner.string(at: "apiVersion")
+      let kind = catalog.resources.first {
+        $0.kind == owner.string(at: "kind") && $0.versions.map($0.apiVersion).contains(apiVersion)
+      }
+      guard let kind else { return false }
+      let name = ObjectName(namespace: kind.isNamespaced ? object.objectName.namespace : "", name: owner.string(at: "name"))
+      let uid = mesh.control.entry(kind.key(name)).json(as: kind, in: mesh)?[metadata: "uid"] ?? mesh.viewUID(kind.kind, name)
+      return uid != owner["uid"]
+    }
+    guard !object.owners.isEmpty, object.owners.allSatisfy(isGone) else { return }
+    throw StatusError.invalid(
+      resource, object.objectName.name, [.init(field: "metadata.ownerReferences", message: "none of the owners exists")])
+  }
+
+  private func expireEvents(in transaction: inout Transaction) async throws {
+    let reading = try await store.list(resource, nil)
+    let surplus = reading.objects.count + 1 - KubernetesLimits.eventsMax
+    for (rank, event) in reading.objects.sorted(by: { $0.written < $1.written }).enumerated() {
+      let times = event.json.items(at: "metadata", "managedFields").compactMap { Timestamp.seconds($0["time"]) }
+      guard rank < surplus || reading.mesh.now - (times.max() ?? 0) > KubernetesLimits.eventSecondsMax else { return }
+      transaction.discardAuxiliary(resource.key(event.name))
+    }
+  }
+
+  // MARK: Delete
+
+  private mutating func delete(options: JSONValue) async throws -> Outcome? {
+    let name = request.objectName
+    let isSingle = request.verb == .delete
+    let reading = try await isSingle ? store.get(resource, name) : store.list(resource, ObjectSelector(request))
+    // An implied namespace goes with its content.
+    let targets = reading.objects.filter { !$0.isView || resource.view == .namespaces }
+    if isSingle, targets.isEmpty {
+      throw reading.objects.isEmpty ? StatusError(.notFound, resource, name.name, "not found") : readOnly(name)
+    }
+    var deletion = Deletion(in: reading.mesh, catalog: catalog)
+    for target in targets {
+      try target.check(preconditions: options["preconditions"] ?? [:], as: resource)
+      try deletion.delete(resource.key(target.name), orphans: try orphans(options))
+    }
+    let isDryRun = try request.isDryRun(options: options)
+    guard try await commit(deletion.transaction, about: name, isDryRun: isDryRun) else { return nil }
+    var status: JSONValue = ["kind": "Status", "apiVersion": "v1", "metadata": [:], "status": "Success"]
+    guard isSingle, let target = targets.first else { return .status(status) }
+    if !target.json.finalizers.isEmpty {
+      let stored = isDryRun ? nil : try await store.firstWrite(of: resource, name, after: target.written)
+      let marked = Deletion.terminating(target.json, at: reading.mesh.now)
+      return .object(stored ?? APIObject(marked, version: target.version, written: target.written))
+    }
+    // Typed clients expect the object for these kinds.
+    if [.service, .serviceAccount].contains(resource.configurationKind) { return .object(target) }
+    status[at: "details"] = .stringMap([
+      "name": name.name, "group": resource.group, "kind": resource.plural, "uid": target.json.uid,
+    ])
+    return .status(status)
+  }
+
+  private func orphans(_ options: JSONValue) throws -> Bool {
+    switch options["propagationPolicy"]?.plainText ?? request.query["propagationPolicy"] {
+    case nil: options["orphanDependents"] == true || request.query.flag("orphanDependents")
+    case "Orphan": true
+    case "Background", "Foreground": false
+    default: throw StatusError(.badRequest, "propagationPolicy is Background, Foreground or Orphan")
+    }
+  }
+
+  // MARK: Commit
+
+  /// False when an object was written meanwhile. Either way, this node then has what was decided.
+  private mutating func commit(_ transaction: Transaction, about name: ObjectName, isDryRun: Bool) async throws -> Bool {
+    guard !transaction.isEmpty else { return true }
+    if transaction.control.auxiliary.revision == .zero {
+      let behind = node.cluster.view.nodes(belowCommandVersion: AuxiliaryStore.commandVersion).map(\.string)
+      guard behind.isEmpty else {
+        throw StatusError(
+          .unavailable, "the first write needs this version on all nodes; start or upgrade \(behind.joined(separator: ", "))")
+      }
+    }
+    let change = try transaction.change(author: "\(user.name) at node \(node.cluster.local.name)", isDryRun: isDryRun)
+    let reply = try await node.configuration.submit(change, deadline: .now + KubernetesLimits.writeTimeout)
+    guard reply.isAccepted || reply.findings.contains(where: { $0.code == Finding.Code.conflict }) else {
+      let errors = reply.findings.filter { $0.severity == .error }
+      throw StatusError.invalid(
+        resource, name.name, errors.map { .init(field: $0.path.description, message: "\($0.text) [\($0.code)]") })
+    }
+    warnings += reply.findings.filter { $0.severity == .warning || $0.code == Finding.Code.notEnforced }.map {
+      "\($0.code) \($0.object) \($0.path): \($0.text)"
+    }
+    if reply.isAccepted, isDryRun { return true }
+    if reply.isAccepted { node.audit(change, reply, user) }
+    do { try await node.catchUp() } catch  where reply.isAccepted {
+      throw StatusError(.timeout, "the change was committed, but has not reached this node in time")
+    }
+    return reply.isAccepted
+  }
+}
+
+extension Finding {
+  fileprivate var text: String { reason + (hint.map { "; \($0)" } ?? "") }
+}

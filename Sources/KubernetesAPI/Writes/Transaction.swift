@@ -1,0 +1,73 @@
+import Consensus
+import MeshActors
+import MeshObjects
+import Primitives
+
+/// The records that one request writes, as one change of the configuration. It puts or deletes configuration objects, never both.
+struct Transaction {
+  let control: ControlState
+  private var sources: [ConfigSource] = []
+  private var deletedObjects: [ConfigChange.ObjectName] = []
+  private var auxiliary = AuxiliaryChange()
+
+  /// Metadata that the configuration leaves out, so that equal objects stay equal.
+  private static let auxiliaryPaths: [ArraySlice<String>] =
+    [
+      "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generateName", "finalizers",
+      "ownerReferences", "managedFields",
+    ].map { ["metadata", $0] } + [["metadata", "annotations", JSONValue.lastAppliedAnnotation], ["status"]]
+
+  init(on control: ControlState) { self.control = control }
+
+  var isEmpty: Bool { sources.isEmpty && deletedObjects.isEmpty && auxiliary.puts.isEmpty && auxiliary.deletes.isEmpty }
+
+  /// The change is refused if this key is written before it.
+  mutating func depend(on key: RecordKey) { auxiliary.preconditions[key] = control.version(of: key) }
+
+  /// - Parameter old: as `StoredEntry.json` gives it.
+  mutating func put(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource) {
+    guard object != old else { return }
+    let key = resource.key(object.objectName)
+    guard let kind = resource.configurationKind else { return putAuxiliary(object, at: key) }
+    var patch: JSONValue = [:]
+    for path in Self.auxiliaryPaths { patch[path: path] = object[path: path] }
+    putAuxiliary(patch, at: key)
+    var document = Self.configuration(of: object)
+    guard document != old.map(Self.configuration) else { return }
+    // A new label does not write the defaults into the object, which would make a new generation.
+    if document["spec"] == old?["spec"] { document[at: "spec"] = control.objects[key]?.json?["spec"] }
+    document[at: "apiVersion"] = .string(kind.apiVersion)
+    sources.append(ConfigSource(name: "", bytes: document.text))
+  }
+
+  private static func configuration(of object: JSONValue) -> JSONValue {
+    auxiliaryPaths.reduce(into: object) { $0[path: $1] = nil }.withoutEmptyMetadata
+  }
+
+  mutating func putAuxiliary(_ record: JSONValue, at key: RecordKey) {
+    depend(on: key)
+    auxiliary.puts.append(ObjectPut(key: key, bytes: record.text))
+  }
+
+  mutating func delete(_ key: RecordKey) {
+    depend(on: key)
+    guard control.objects[key] != nil else { return auxiliary.deletes.append(key) }
+    deletedObjects.append(ConfigChange.ObjectName(kind: key.kind, namespace: key.namespace, name: key.name))
+  }
+
+  /// Whether or not another request changes or deletes the record first.
+  mutating func discardAuxiliary(_ key: RecordKey) { auxiliary.deletes.append(key) }
+
+  func change(author: String, isDryRun: Bool) throws -> ConfigChange {
+    guard auxiliary.isWithinLimits else {
+      throw StatusError(
+        .tooLarge,
+        "a change has at most \(ControlLimits.changesMax) objects, an object at most \(ControlLimits.objectBytesMax) bytes")
+    }
+    var change = ConfigChange(
+      deletedObjects.isEmpty ? .apply(sources, isStrict: false) : .delete(deletedObjects, heldBy: [], ignoresMissing: false),
+      isDryRun: isDryRun, author: author)
+    change.auxiliary = auxiliary
+    return change
+  }
+}

@@ -1,0 +1,113 @@
+import Cluster
+import Consensus
+import Glibc
+import HTTPCodec
+import KubernetesAPI
+import Primitives
+import Telemetry
+import Transport
+
+/// The port of a node's Kubernetes API. Until it is opened there is no socket, thread or task.
+actor KubernetesEndpoint {
+  /// In every node's certificate, so that one kubeconfig fits all nodes, tunnels and load balancers.
+  static let serverName = "mesh-node"
+
+  private var running: (server: LoopBound<SmallHTTPServer>, address: SocketAddress)?
+
+  /// Its presence keeps the port open across restarts.
+  private static func marker(of node: NodeRuntime) -> String { "\(node.parts.directory)/kubernetes-api" }
+
+  func openIfWanted(on node: NodeRuntime) {
+    let listening = node.file.kubernetesAPI.listening
+    guard listening == .node || listening == .onRequest && fileExists(Self.marker(of: node)) else { return }
+    do { _ = try open(on: node) } catch {
+      node.log.warning("no Kubernetes API: \((error as? AdminFailure)?.message ?? "\(error)")")
+    }
+  }
+
+  var address: SocketAddress? { running?.address }
+
+  func open(on node: NodeRuntime) throws -> SocketAddress {
+    if let running { return running.address }
+    let settings = node.file.kubernetesAPI
+    guard settings.listening != .off else {
+      throw AdminFailure(
+        code: .unavailable, message: "\(node.file.path) forbids the Kubernetes API: kubernetesAPI.listen is off")
+    }
+    let host = IPAddress(node.node.address).flatMap { $0.isLoopback || settings.listening == .node ? $0 : nil } ?? .loopback
+    let address = SocketAddress.ip(host, port: settings.port)
+    do throws(SystemError) { running = (try Self.serve(node, host: host, on: Listener(on: address)), address) } catch {
+      throw AdminFailure(code: .unavailable, message: "\(error); set another kubernetesAPI.port in \(node.file.path)")
+    }
+    node.log.info("the Kubernetes API is at https://\(address)")
+    if settings.listening == .onRequest { try replaceFile(Self.marker(of: node), with: [], mode: 0o600) }
+    return address
+  }
+
+  func switchOff(on node: NodeRuntime) throws {
+    guard node.file.kubernetesAPI.listening != .node else {
+      throw AdminFailure(
+        code: .conflict, message: "\(node.file.path) keeps the API open: change kubernetesAPI.listen, and restart")
+    }
+    unlink(Self.marker(of: node))
+    close()
+  }
+
+  func close() {
+    guard let server = running?.server else { return }
+    running = nil
+    server.loop.post {
+      server.value.stop()
+      server.loop.stop()
+    }
+  }
+
+  /// On a loop of its own: handshakes and long lists must not delay gossip and consensus.
+  private static func serve(
+    _ node: NodeRuntime, host: IPAddress, on listener: consuming Listener
+  ) throws(SystemError) -> LoopBound<SmallHTTPServer> {
+    let api = KubernetesServer(
+      node: .init(
+        cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots, domain: node.file.domain,
+        clock: node.parts.clock
+      ) { [audit = node.parts.audit] change, reply, user in
+        audit?.note(change, reply) { line in
+          line.add("user", user.name)
+          line.add("role", user.role.rawValue)
+        }
+      })
+    let loop = try EventLoop(name: "kubernetes")
+    let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: KubernetesLimits.bodyBytesMax) {
+      request, exchange in
+      await api.answer(request, client: exchange.client, on: ChunkedChannel(exchange: exchange))
+    }
+    server.security = KubernetesTLS(node: node, host: host)
+    let bound = LoopBound(server, on: loop)
+    try loop.start()
+    loop.post { [log = node.log] in
+      do throws(SystemError) { try bound.value.start() } catch { log.error("\(error)") }
+    }
+    return bound
+  }
+}
+
+/// Streams in chunks: Python's client hands over nothing else before the connection ends.
+private struct ChunkedChannel: ResponseChannel {
+  let exchange: HTTPExchange
+
+  func respond(_ response: HTTPResponse) { exchange.respond(response) }
+
+  func openStream(onClose: @escaping @Sendable () -> Void) {
+    exchange.openStream(fields: "content-type: application/json\r\ntransfer-encoding: chunked", onClose: onClose)
+  }
+
+  func send(_ bytes: [UInt8]) {
+    let size = Array("\(String(bytes.count, radix: 16))\r\n".utf8)
+    exchange.write(size + bytes + "\r\n".utf8, backlogMax: KubernetesLimits.watchBacklogBytesMax)
+  }
+
+  func endStream() {
+    send([])
+    exchange.end()
+  }
+}

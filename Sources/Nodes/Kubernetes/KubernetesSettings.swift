@@ -1,0 +1,29 @@
+import MeshObjects
+
+/// `kubernetesAPI` of the cluster file.
+public struct KubernetesSettings: Sendable, Hashable {
+  enum Listening: String, CaseIterable {
+    /// On loopback, from the first `mesh-node kubeconfig` on.
+    case onRequest = "on-request"
+    /// On the node's address, always.
+    case node
+    case off
+  }
+
+  var listening = Listening.onRequest
+  var port: UInt16 = 15023
+
+  public init() {}
+
+  init(_ node: YAMLNode, path: String) throws(ClusterFileError) {
+    var object = try ClusterFileObject(node, path: path, what: "kubernetesAPI")
+    if let text = try object.optionalString("listen") {
+      guard let chosen = Listening(rawValue: text) else {
+        throw object.problem("listen", "'\(text)' is not one of \(Listening.allCases.map(\.rawValue).joined(separator: ", "))")
+      }
+      listening = chosen
+    }
+    if let number = try object.optionalNumber("port", in: 1...65535) { port = UInt16(number) }
+    try object.finish()
+  }
+}

@@ -1,0 +1,48 @@
+import Cluster
+import Consensus
+import Primitives
+import Transport
+
+/// The certificate of the Kubernetes API and the authorities of its users, renewed when a connection finds them outdated. Confined to
+/// the server's loop.
+final class KubernetesTLS: ServerSecurity {
+  private let node: NodeRuntime
+  private let host: IPAddress
+  private var current: (context: TLSContext, trust: TrustBundle, renewal: Int64)?
+
+  init(node: NodeRuntime, host: IPAddress) {
+    self.node = node
+    self.host = host
+  }
+
+  func context() -> TLSContext? {
+    let (now, version) = (node.parts.clock.seconds, node.cluster.view.control.trust.version.number)
+    if let current, now < current.renewal, current.trust.version == version { return current.context }
+    do {
+      let (key, lifetime) = (PrivateKey.generate(), node.file.certificates.node)
+      let subject = NamedSubject.server(name: try DNSLabel(KubernetesEndpoint.serverName), addresses: [host])
+      let chain = try node.parts.authority.issue(to: key.publicKey, subject: subject, now: now, lifetime: lifetime)
+      let trust = try TrustBundle(trustDomain: node.file.trustDomain, authorities: node.nodeAuthorities, version: version)
+      // A refused client gets a 401 that says what to do, instead of a TLS alert.
+      let context = try TLSContext.server(
+        identity: TLSIdentity(chain: chain, key: key), trust: .reported(trust), protocols: ["http/1.1"])
+      current = (context, trust, now + Int64(lifetime.inSeconds) / 2)
+      return context
+    } catch {
+      node.log.error("the Kubernetes API has no certificate: \(error)")
+      return nil
+    }
+  }
+
+  func verifiedClient(_ chain: [Certificate]) -> Certificate? {
+    try? current?.trust.verifyClient(chain: chain, at: node.parts.clock.seconds)
+  }
+}
+
+extension NodeRuntime {
+  /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
+  nonisolated var nodeAuthorities: [Certificate] {
+    let own = parts.authority.certificate
+    return [own] + cluster.view.control.trust.anchors.compactMap { try? Certificate(der: $0.certificate) }.filter { $0 != own }
+  }
+}

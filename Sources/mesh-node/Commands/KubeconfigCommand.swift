@@ -1,0 +1,160 @@
+import Cluster
+import Glibc
+import MeshObjects
+import Nodes
+import Primitives
+import Transport
+
+extension Command {
+  static let kubeconfig = Command(
+    "kubeconfig", .configure, summary: "write a kubeconfig for kubectl, Helm and controllers",
+    discussion: """
+      Opens the node's Kubernetes API for this host, and writes a file that only you can read. By default the file holds no key:
+      clients run mesh-node for a short-lived certificate. With --embed it works without mesh-node, until the certificate ends.
+      examples:
+        mesh-node kubeconfig && export KUBECONFIG=$PWD/mesh.kubeconfig
+        mesh-node kubeconfig --embed --lifetime 720h --user flagger --role canary --file flagger.kubeconfig
+      """,
+    options: [
+      .value("file", short: "f", "FILE", "the file to write, or - for standard output (default: mesh.kubeconfig)"),
+      .value("role", "ROLE", "admin, viewer, or canary for Services, routes and custom resources (default: admin)"),
+      .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
+      .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
+      .flag("embed", "put a certificate and its key into the file"),
+      .value("lifetime", "TIME", "of a certificate (default: 1h; 24h with --embed)"),
+      .value("server", "URL", "where clients reach the API, such as a tunnel (default: this node)"),
+      .flag("credential", "print a new certificate as an ExecCredential, as clients ask for it"),
+      .flag("off", "close this node's Kubernetes API again"),
+    ]
+  ) { arguments in
+    let format = try arguments.format
+    let client = try AdminClient(arguments)
+    if arguments.flag("off") {
+      let answer = try client.post("/v1/kubernetes/close", [String](), as: [String: String].self)
+      try show(answer, as: format) { _ in ["the Kubernetes API of \(client.node) is off"] }
+    } else if arguments.flag("credential") {
+      Terminal.line(try Kubeconfig(arguments, client).execCredential)
+    } else if arguments.value("file") == "-" {
+      Terminal.write(try Kubeconfig(arguments, client).text())
+    } else {
+      let path = arguments.value("file") ?? "mesh.kubeconfig"
+      try Kubeconfig.checkReplaceable(path)
+      try Kubeconfig(arguments, client).write(to: path, format: format)
+    }
+    return .done
+  }
+}
+
+/// A new key with its certificate, in the forms that clients of Kubernetes read.
+private struct Kubeconfig {
+  /// The only version that kubectl 1.20 knows; later ones take it, too.
+  private static let execVersion = "client.authentication.k8s.io/v1beta1"
+  private static let header = "# Written by mesh-node kubeconfig, which may replace this file.\n"
+
+  private let arguments: Arguments
+  private let node: String
+  private let key = PrivateKey.generate()
+  private let request: KubernetesAccessRequest
+  private let access: KubernetesAccess
+
+  init(_ arguments: Arguments, _ client: AdminClient) throws {
+    self.arguments = arguments
+    node = client.node
+    let role = arguments.value("role") ?? "admin"
+    guard KubernetesAccessRequest.roles.contains(role) else {
+      throw UsageError(
+        "--role is one of \(KubernetesAccessRequest.roles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
+    }
+    guard arguments.value("server")?.hasPrefix("https://") != false else { throw UsageError("--server begins with https://") }
+    let lifetime = try arguments.duration("lifetime", default: .seconds(arguments.flag("embed") ? 24 * 3600 : 3600))
+    request = KubernetesAccessRequest(
+      publicKey: Base64.encode(key.publicKey.der), user: arguments.value("user"), role: role,
+      readsSecrets: arguments.flag("secrets"),
+      lifetimeSeconds: lifetime.components.seconds, opensPort: !arguments.flag("credential"))
+    access = try client.post("/v1/kubernetes/access", request)
+  }
+
+  /// Another kubeconfig may hold the only keys of other clusters.
+  static func checkReplaceable(_ path: String) throws {
+    var status = stat()
+    guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0,
+      (try? readFile(path, bytesMax: ConfigLimits.sourceBytesMax))?.starts(with: header.utf8) != true
+    else { return }
+    throw CommandFailure("\(path) was written by another program; remove it, or name another file with --file")
+  }
+
+  private var server: String { arguments.value("server") ?? access.server }
+
+  private var keyPEM: String {
+    let (digits, width) = (Base64.encode(key.pkcs8), 64)
+    let lines = stride(from: 0, to: digits.count, by: width).map { digits.dropFirst($0).prefix(width) }
+    return "-----BEGIN PRIVATE KEY-----\n\(lines.joined(separator: "\n"))\n-----END PRIVATE KEY-----\n"
+  }
+
+  var execCredential: String {
+    """
+    {"apiVersion":"\(Self.execVersion)","kind":"ExecCredential","status":{"expirationTimestamp":\(quoted(access.expires)),\
+    "clientCertificateData":\(quoted(access.certificate)),"clientKeyData":\(quoted(keyPEM))}}
+    """
+  }
+
+  func text() throws -> String {
+    let (cluster, user) = (quoted(access.cluster), quoted("\(access.user)@\(access.cluster)"))
+    return """
+      \(Self.header)apiVersion: v1
+      kind: Config
+      current-context: \(cluster)
+      contexts:
+      - name: \(cluster)
+        context: {cluster: \(cluster), user: \(user)}
+      clusters:
+      - name: \(cluster)
+        cluster:
+          server: \(quoted(server))
+          tls-server-name: \(access.serverName)
+          certificate-authority-data: \(base64(access.authorities))
+      users:
+      - name: \(user)
+        user:
+          \(try credentialLines().joined(separator: "\n    "))
+
+      """
+  }
+
+  private func credentialLines() throws -> [String] {
+    if arguments.flag("embed") {
+      return ["client-certificate-data: \(base64(access.certificate))", "client-key-data: \(base64(keyPEM))"]
+    }
+    var words = ["kubeconfig", "--credential", "--config", try absolute(ClusterFile.path(arguments)), "--node", node]
+    words += ["role", "user", "lifetime"].flatMap { name in arguments.value(name).map { ["--\(name)", $0] } ?? [] }
+    if request.readsSecrets { words.append("--secrets") }
+    return [
+      "exec:", "  apiVersion: \(Self.execVersion)", "  interactiveMode: Never",
+      "  command: \(quoted(try resolved("/proc/self/exe")))",
+      "  args: [\(words.map(quoted).joined(separator: ", "))]",
+    ]
+  }
+
+  func write(to path: String, format: OutputFormat) throws {
+    try replaceFile(path, with: Array(try text().utf8), mode: 0o600)
+    let file = try absolute(path)
+    var written = ["file": file, "server": server, "user": access.user, "role": request.role]
+    if arguments.flag("embed") { written["expires"] = access.expires }
+    try show(written, as: format) { written in
+      [
+        "wrote \(path): \(access.user) as \(request.role) at \(server)" + (written["expires"].map { ", until \($0)" } ?? ""),
+        "use it with: export KUBECONFIG='\(file.replacing("'", with: #"'\''"#))'",
+      ]
+    }
+  }
+
+  private func quoted(_ text: String) -> String { String(decoding: JSONValue.string(text).text, as: UTF8.self) }
+  private func base64(_ text: String) -> String { Base64.encode(Array(text.utf8)) }
+  private func absolute(_ path: String) throws -> String { path.hasPrefix("/") ? path : "\(try resolved("."))/\(path)" }
+
+  private func resolved(_ path: String) throws -> String {
+    guard let found = realpath(path, nil) else { throw CommandFailure("\(path): \(errorText(errno))") }
+    defer { free(found) }
+    return String(cString: found)
+  }
+}
