@@ -95,6 +95,7 @@ def off_unless_asked_for(cluster):
     next(watch)
     cluster.command("kubeconfig", "--off", node="n3")
     eventually(lambda: not listens(cluster, "n3"), "the port is closed")
+    cluster.api(node="n3")("GET", "/version")
     other = cluster.write("other.kubeconfig", "clusters: []")
     cluster.command("kubeconfig", "--file", other, check=False)
     assert Path(other).read_text() == "clusters: []"
@@ -124,6 +125,15 @@ def roles_and_secrets(cluster):
     on_disk = b"".join(path.read_bytes() for path in Path(pki).parent.glob("*.db*"))
     assert b"roles" in on_disk and not any(value in written + on_disk for value in (b"plain-value", b"cGxhaW4tdmFsdWU"))
     eventually(lambda: brief.open("GET", "/version").status == 401, "the certificate has ended")
+
+
+def implied_service(cluster):
+    kubectl = cluster.kubectl()
+    kubectl("apply -f -", stdin=service("ratings", {"app": "ratings"}, [80]))
+    kubectl("get service ratings", says=" 80/TCP ")
+    kubectl("delete service ratings")
+    api = cluster.api()
+    eventually(lambda: b"mesh-node.io/view" in api.open("GET", "/api/v1/namespaces/default/services/ratings").read(), "it is implied again")
 
 
 def bookinfo(cluster):
@@ -179,7 +189,8 @@ def kubectl_writes(cluster, name):
     def timeout():
         return api("GET", f"{routes(namespace)}/r")["spec"]["http"][0]["timeout"]
 
-    for what in (f"namespace {namespace}", "serviceaccount a", "configmap a --from-literal=a=b", "secret generic a --from-literal=a=b", "service clusterip a --tcp=80:81"):
+    for what in (f"namespace {namespace}", "serviceaccount a", "configmap a --from-literal=a=b", "secret generic a --from-literal=a=b", "service clusterip a --tcp=80:81",
+                 "ingress a --class=other --rule=a.example/=a:80"):
         kubectl(f"create {what}", says="created")
     kubectl("apply -f -", stdin=route("r"), says="^virtualservice.networking.istio.io/r created")
     watcher = cluster.spawn(name, [*kubectl.words, "get", "vs", "-w", "--output-watch-events"], env=kubectl.environment)
@@ -398,7 +409,7 @@ def without_quorum(cluster):
 
 
 CHECKS = [
-    (off_unless_asked_for,), (roles_and_secrets,), (bookinfo,),
+    (off_unless_asked_for,), (roles_and_secrets,), (implied_service,), (bookinfo,),
     *[(check, name) for name in ("kubectl-1.20", "kubectl-1.37") for check in (kubectl_reads, kubectl_writes)],
     (helm, "helm-3", "secret"), (helm, "helm-4", "secret"), (helm, "helm-4", "configmap"),
     (python_client, "python-22"), (python_client, "python-37"), (every_resource_answers,), (bad_requests_change_nothing,),

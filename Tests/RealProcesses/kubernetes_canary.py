@@ -1,5 +1,7 @@
 """A canary controller with Flagger's resources and order of writes for `targetRef.kind: Service`. It is not Flagger."""
 
+import json
+
 from kubernetes_tools import manifest
 
 GROUP = "/apis/flagger.app/v1beta1"
@@ -34,19 +36,28 @@ class Controller:
         self.name = self.canary["spec"]["targetRef"]["name"]
         self.reference = {"apiVersion": "flagger.app/v1beta1", "kind": "Canary", **{key: self.canary["metadata"][key] for key in ("name", "uid")}}
 
+    def find(self, path):
+        with self.api.open("GET", path) as response:
+            return None if response.status == 404 else json.load(response)
+
     def reconcile(self, path, name, spec):
-        with self.api.open("GET", f"{path}/{name}") as response:
-            exists = response.status == 200
-        if not exists:
+        live = self.find(f"{path}/{name}")
+        if not live:
             metadata = {"name": name, "creationTimestamp": None, "ownerReferences": [{**self.reference, "controller": True}]}
             return self.api("POST", path, {"metadata": metadata, "spec": spec, "status": {}})
-        live = self.api("GET", f"{path}/{name}")
         live["spec"].update(spec)
         return self.api("PUT", f"{path}/{name}", live)
 
     def copy_target(self, role):
-        target = self.api("GET", f"{CORE}/services/{self.name}")["spec"]
-        self.reconcile(f"{CORE}/services", f"{self.name}-{role}", {key: target[key] for key in ("selector", "ports")})
+        """Flagger sends the whole target under another name, even with its uid and managed fields."""
+        copy, name = self.api("GET", f"{CORE}/services/{self.name}"), f"{self.name}-{role}"
+        copy["metadata"].update(name=name, resourceVersion="", annotations={}, ownerReferences=[{**self.reference, "controller": True}])
+        live = self.find(f"{CORE}/services/{name}")
+        copy["spec"]["clusterIP"] = live and live["spec"].get("clusterIP")
+        if not live:
+            return self.api("POST", f"{CORE}/services", copy)
+        copy["metadata"].update({key: live["metadata"][key] for key in ("uid", "resourceVersion")})
+        self.api("PUT", f"{CORE}/services/{name}", copy)
 
     def advance(self, phase, weight):
         split = [{"destination": {"host": f"{self.name}-{role}"}, "weight": share} for role, share in (("primary", 100 - weight), ("canary", weight))]

@@ -16,6 +16,8 @@ enum ProtobufBody {
     case bool, optionalInteger, optionalString
     case bytes, json, time, microTime, intOrString
     case message(Message)
+    /// A message whose members stand in its parent in JSON.
+    case inline(Message)
     case repeated(FieldType)
     case map(FieldType)
     /// Set by the server alone.
@@ -50,6 +52,7 @@ enum ProtobufBody {
       }
       switch type {
       case .repeated(let item): lists[member, default: []].append(try value(field, as: item, named: member) ?? "")
+      case .inline(let inner): object = MergePatch.apply(try decode(field.message, as: inner, named: member), to: object)
       case .map(let item):
         let (key, entry) = try pair(field.message)
         object[at: member, try text(key)] = try entry.flatMap { try value($0, as: item, named: member) } ?? .string("")
@@ -79,7 +82,7 @@ enum ProtobufBody {
       let parts = try decode(field.message, as: ProtobufSchemas.intOrString, named: name)
       return parts["strVal"] ?? parts["intVal"]
     case .message(let schema): return try decode(field.message, as: schema, named: name)
-    case .repeated, .map, .ignored: return nil
+    case .inline, .repeated, .map, .ignored: return nil
     }
   }
 

@@ -4,7 +4,7 @@ enum ProtobufSchemas {
 
   static let byKind: [String: Message] = [
     "Namespace": namespace, "Secret": secret, "ConfigMap": configMap, "ServiceAccount": serviceAccount, "Service": service,
-    "Event": event, "Lease": lease, "SelfSubjectAccessReview": selfSubjectAccessReview,
+    "Event": event, "Lease": lease, "Ingress": ingress, "SelfSubjectAccessReview": selfSubjectAccessReview,
     "SelfSubjectRulesReview": selfSubjectRulesReview, "SelfSubjectReview": selfSubjectReview, "DeleteOptions": deleteOptions,
   ]
   static let intOrString: Message = [1: ("type", .ignored), 2: ("intVal", .integer), 3: ("strVal", .string)]
@@ -86,6 +86,27 @@ enum ProtobufSchemas {
     4: ("renewTime", .microTime), 5: ("leaseTransitions", .optionalInteger), 6: ("strategy", .string),
     7: ("preferredHolder", .string),
   ]
+  private static let ingress: Message = [
+    1: ("metadata", .message(metadata)), 2: ("spec", .message(ingressSpec)),
+    3: ("status", .message([1: ("loadBalancer", .message(loadBalancer))])),
+  ]
+  private static let loadBalancer: Message = [
+    1: ("ingress", .repeated(.message([1: ("ip", .string), 2: ("hostname", .string)])))
+  ]
+  private static let ingressSpec: Message = [
+    1: ("defaultBackend", .message(ingressBackend)), 2: ("tls", .repeated(.message(ingressTLS))),
+    3: ("rules", .repeated(.message(ingressRule))), 4: ("ingressClassName", .string),
+  ]
+  private static let ingressTLS: Message = [1: ("hosts", .repeated(.string)), 2: ("secretName", .string)]
+  private static let ingressRule: Message = [1: ("host", .string), 2: ("rule", .inline([1: ("http", .message(ingressPaths))]))]
+  private static let ingressPaths: Message = [1: ("paths", .repeated(.message(ingressPath)))]
+  private static let ingressPath: Message = [
+    1: ("path", .string), 2: ("backend", .message(ingressBackend)), 3: ("pathType", .string),
+  ]
+  private static let ingressBackend: Message = [
+    4: ("service", .message([1: ("name", .string), 2: ("port", .message(backendPort))]))
+  ]
+  private static let backendPort: Message = [1: ("name", .string), 2: ("number", .integer)]
   private static let accessReviewSpec: Message = [
     1: ("resourceAttributes", .message(resourceAttributes)), 2: ("nonResourceAttributes", .message(nonResourceAttributes)),
   ]

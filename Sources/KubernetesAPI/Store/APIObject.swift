@@ -1,5 +1,6 @@
 import Consensus
 import Primitives
+import Transport
 
 /// An object as clients see it, encoded once for all lists and watchers.
 final class APIObject: Sendable {
@@ -29,7 +30,7 @@ final class APIObject: Sendable {
 
   /// A UUID that is equal on all nodes.
   static func uid(of parts: String...) -> JSONValue {
-    let bytes = Digest(of: Array(parts.joined(separator: "/").utf8)).bytes
+    let bytes = SHA256.hash(Array(parts.joined(separator: "/").utf8))
     return .string([0..<4, 4..<6, 6..<8, 8..<10, 10..<16].map { hexString(Array(bytes[$0])) }.joined(separator: "-"))
   }
 }

@@ -73,9 +73,13 @@ struct ViewBuilder {
   private static func namespaces(_ mesh: MeshState) -> ComputedObjects {
     var names = Set(MeshView.permanentNamespaces + mesh.workloads.map(\.record.namespace))
     for key in mesh.control.objects.keys { names.insert(key.kind == ObjectKind.namespace.rawValue ? key.name : key.namespace) }
-    let active: JSONValue = ["status": ["phase": "Active"]]
-    var computed = ComputedObjects(views: names.subtracting([""]).map { mesh.view("Namespace", ObjectName(name: $0), active) })
-    computed.overlays = computed.views.mapValues { _ in active }
+    var computed = ComputedObjects()
+    for name in names.subtracting([""]).map({ ObjectName(name: $0) }) {
+      let labels = ["kubernetes.io/metadata.name": name.name]
+      let fields: JSONValue = ["metadata": ["labels": .stringMap(labels)], "status": ["phase": "Active"]]
+      computed.views[name] = mesh.view("Namespace", name, labels: labels, fields)
+      computed.overlays[name] = fields
+    }
     return computed
   }
 

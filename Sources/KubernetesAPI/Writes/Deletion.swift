@@ -1,4 +1,5 @@
 import Consensus
+import Glibc
 import MeshObjects
 import Primitives
 import SnapshotModel
@@ -16,10 +17,14 @@ struct Deletion {
   init(in mesh: MeshState, catalog: Catalog) {
     self.mesh = mesh
     self.catalog = catalog
-    let marker = Array("\"ownerReferences\"".utf8)
-    for (key, record) in mesh.control.auxiliary.records where record.bytes.contains(marker) {
+    // Most records have no owner, and are not parsed.
+    for (key, record) in mesh.control.auxiliary.records where Self.mentionsOwners(record.bytes) {
       for owner in record.json?.owners ?? [] { dependents[owner.string(at: "uid"), default: []].append(key) }
     }
+  }
+
+  private static func mentionsOwners(_ json: [UInt8]) -> Bool {
+    strstr(String(decoding: json, as: UTF8.self), #""ownerReferences""#) != nil
   }
 
   var transaction: Transaction {

@@ -17,13 +17,15 @@ struct ObjectUpdate {
   ]
 
   private var resource: Resource { request.resource }
+  private var replacesImpliedService: Bool { live?.isView == true && resource.view == .services }
   private var old: JSONValue { live?.json ?? [:] }
 
   /// In the form of `APIObject.json`.
   mutating func result(of body: JSONValue) throws -> JSONValue {
     var object = request.isApply ? try applied(body) : try updated(request.verb == .patch ? try patched(body) : body)
     for field in Self.serverMetadata { object[metadata: field] = old[metadata: field] }
-    if live == nil { object[metadata: "uid"] = newUID }
+    // kubectl knows by the uid that the Service which is implied after a deletion is another one.
+    if live == nil || replacesImpliedService { object[metadata: "uid"] = newUID }
     if live?.isView != false { object[metadata: "creationTimestamp"] = Timestamp.json(now) }
     if !resource.group.isEmpty, object.desiredState != old.desiredState {
       object[metadata: "generation"] = .integer((old[metadata: "generation"]?.unsigned ?? 0) + 1)
@@ -51,6 +53,8 @@ struct ObjectUpdate {
   private mutating func updated(_ body: JSONValue) throws -> JSONValue {
     let sent = try normalized(body)
     var object = request.isStatus ? old : sent
+    // kubectl's patch would leave the implied ports beside the written ones.
+    if replacesImpliedService, let written = sent.lastApplied?["spec"] { object[at: "spec"] = written.withoutNulls }
     if resource.separatesStatus { object[at: "status"] = (request.isStatus ? sent : old)["status"] }
     object = try conforming(object)
     var managed = managedFields(replacedBy: request.isStatus ? nil : body[metadata: "managedFields"]?.array)
