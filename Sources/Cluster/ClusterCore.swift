@@ -87,6 +87,7 @@ final class ClusterCore: TurnHandler {
       outputs: outputs.membershipOutputs)
     let now = EventLoop.monotonicNow()
     var rows = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
+    rows.keepsPreviousRows = local.isResuming
     rememberedRows?.restore(into: &rows, trust: trust, wallSeconds: clock.seconds, at: now)
     registry = RegistryDriver(
       loop: loop, registry: rows,

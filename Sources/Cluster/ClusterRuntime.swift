@@ -124,6 +124,9 @@ public actor ClusterRuntime {
 
   public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }
 
+  /// Voids the rows of this node's previous process that have not been written again.
+  public func dropPreviousRows() { core.registry.compact() }
+
   /// The row of a local workload as it travels, to show that this node hosts it.
   public func signedRow(namespace: DNSLabel, name: DNSLabel) -> [UInt8]? { core.signedRow(namespace: namespace, name: name) }
 
@@ -174,6 +177,8 @@ public struct ClusterLocal: Sendable {
   public var configuration: ClusterConfiguration
   /// Voters that the cluster should have: 1, 3, 5 or 7.
   public var votersWanted = 3
+  /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.
+  public var isResuming = false
   /// How long a voter may be dead before another node gets its vote.
   public var voterPatience: Duration = .seconds(30)
   public init(

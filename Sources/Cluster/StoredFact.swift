@@ -12,6 +12,8 @@ public enum StoredFact {
   public static let registryRows = "registry-rows"
   /// Which outbound port belongs to which workload.
   public static let outboundPorts = "outbound-ports"
+  /// The workloads that were registered, for a process that resumes their listeners.
+  public static let workloads = "workloads"
 
   public static func bytes(_ number: UInt64) -> [UInt8] {
     var writer = ByteWriter(reserving: 8)

@@ -54,8 +54,10 @@ public enum NodeProcess {
       _ = try ProcessSettings.raiseDescriptorLimit()
       try ProcessSettings.protectMemory()
     } catch { log.warning("\(error)") }
+    DescriptorStore.shared.activate(inheriting: ServiceManager.passedDescriptors())
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     try await runtime.start()
+    ServiceManager.notify("READY=1")
     while await !runtime.isAskedToLeave, await runtime.reasonToEnd == nil {
       if let signal = pending().first(where: isEnd) {
         log.info("stopping (\(signal == SIGINT ? "SIGINT" : "SIGTERM")); a second signal ends it at once")

@@ -75,6 +75,10 @@ final class RegistryDriver: TimerHandler {
     }
   }
 
+  func compact() {
+    try? attempt { (registry, now, effects) throws(PublishError) in try registry.compact(sign: sign, at: now, into: &effects) }
+  }
+
   /// The cluster has removed a node: nothing is kept of it.
   func forget(_ node: NodeName) {
     act { registry, _, effects in registry.forget(node, into: &effects) }
@@ -104,10 +108,7 @@ final class RegistryDriver: TimerHandler {
       case .changed: isChanged = true
       case .rejected(.ownRowAhead(let version), _): raiseIncarnation(to: version.incarnation &+ 1)
       case .rejected(let rejection, let node): outputs.rejected(rejection, node)
-      case .compactionDue:
-        try? attempt { (registry, now, effects) throws(PublishError) in
-          try registry.compact(sign: sign, at: now, into: &effects)
-        }
+      case .compactionDue: compact()
       }
     }
     if registry.digestHash != shownDigest {

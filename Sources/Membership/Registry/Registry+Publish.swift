@@ -7,7 +7,7 @@ extension Registry {
   ) throws(PublishError) {
     let previous = owners[owner]
     var row = node
-    row.floor = max(previous?.floor ?? .zero, RowVersion(incarnation: incarnation, sequence: 1))
+    row.floor = max(previous?.floor ?? .zero, keepsPreviousRows ? .zero : RowVersion(incarnation: incarnation, sequence: 1))
     var written = [try write(.node(row), key: .node(owner), sign: sign, at: now)]
     if let previous, !previous.certificates.isEmpty, previous.certificates != node.certificates {
       written += try rewriteOthers(sign: sign, at: now)

@@ -89,6 +89,8 @@ public struct Registry: Hashable, Sendable {
   public internal(set) var digestHash: UInt64 = 0
   /// Grows with every change of rows.
   public internal(set) var changeCount: UInt64 = 0
+  /// Leaves the rows of this node's previous process in force until `compact`: its workloads still run, and register again.
+  public var keepsPreviousRows = false
   var recent = RecentChanges()
 
   var sequence: UInt64 = 0

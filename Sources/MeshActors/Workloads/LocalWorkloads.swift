@@ -273,6 +273,6 @@ public actor LocalWorkloads {
 
   private static func isFree(_ port: UInt16, on host: String) -> Bool {
     guard let address = try? SocketAddress(parsing: "\(host):\(port)") else { return false }
-    return (try? Listener(on: address, backlog: 1)) != nil
+    return (try? Listener.checkAvailable(address)) != nil
   }
 }

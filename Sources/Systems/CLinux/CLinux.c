@@ -249,6 +249,28 @@ pid_t cl_spawn_as(const cl_command *command, const cl_user *user) {
   return code ? -code : child;
 }
 
+pid_t cl_spawn_successor(const char *program, char *const *arguments, char *const *environment, int channel) {
+  int report[2];
+  if (pipe2(report, O_CLOEXEC) < 0) return -errno;
+  pid_t intermediate = fork();
+  if (intermediate == 0) {
+    pid_t successor = result(_Fork());
+    if (successor != 0) _exit(write(report[1], &successor, sizeof successor) < 0);
+    close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
+    if (dup2(channel, 0) == 0) execvpe(program, arguments, environment);
+    _exit(127);
+  }
+  pid_t successor = result(intermediate);
+  close(report[1]);
+  if (intermediate > 0) {
+    while (waitpid(intermediate, NULL, 0) < 0 && errno == EINTR) {
+    }
+    if (read(report[0], &successor, sizeof successor) != sizeof successor) successor = -ECHILD;
+  }
+  close(report[0]);
+  return successor;
+}
+
 int cl_child_descriptor(pid_t child) { return result((int)syscall(SYS_pidfd_open, child, 0)); }
 
 bool cl_exited(int status) { return WIFEXITED(status); }

@@ -14,11 +14,20 @@ public struct DatagramSocket: ~Copyable {
   public let descriptor: Int32
   /// Where it is bound, with the port the kernel chose when 0 was asked for.
   public let address: SocketAddress
+  /// Its name in the descriptor store.
+  private let storedName: String?
 
   public init(boundTo address: SocketAddress, reusePort: Bool = false) throws(SystemError) {
     if let ip = address.ip, let port = address.port, let inside = PrivateNetworks.at(ip) {
       descriptor = try inside.bound(to: port)
       self.address = address
+      storedName = nil
+      return
+    }
+    if let inherited = StoredSocket.datagram.take(at: address) {
+      descriptor = inherited.descriptor
+      self.address = address
+      storedName = inherited.name
       return
     }
     let socket = Socket(adopting: try SystemError.check(cl_socket_datagram(address.family), "bind \(address)"))
@@ -26,10 +35,14 @@ public struct DatagramSocket: ~Copyable {
     if address.family == AF_INET6 { _ = try SystemError.check(cl_set_ipv6_only(socket.descriptor), "bind \(address)") }
     try Socket.bind(socket.descriptor, to: address)
     self.address = Socket.address(socket.descriptor, getsockname) ?? address
+    storedName = StoredSocket.datagram.keep(socket.descriptor, at: address)
     descriptor = socket.release()
   }
 
-  deinit { close(descriptor) }
+  deinit {
+    if let storedName { DescriptorStore.shared.remove(storedName) }
+    close(descriptor)
+  }
 
   public borrowing func receive(into buffer: UnsafeMutableRawBufferPointer) -> DatagramResult {
     while true {

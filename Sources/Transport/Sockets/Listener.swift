@@ -16,17 +16,26 @@ public struct Listener: ~Copyable {
   public let descriptor: Int32
   /// Where it listens, with the port the kernel chose when 0 was asked for.
   public let address: SocketAddress
+  /// Its name in the descriptor store.
+  private let storedName: String?
 
   /// Listens on an address. `reusePort` lets several listeners share it, the kernel spreading connections (one a worker).
   ///
   /// A Unix socket is created with permission 0600; a path left behind by a dead process is replaced, one that another
-  /// process still serves is refused.
+  /// process still serves is refused. In a node the socket comes from the descriptor store, or goes into it.
   public init(
     on address: SocketAddress, reusePort: Bool = false, backlog: Int32 = SocketLimits.listenerBacklog
   ) throws(SystemError) {
     if let ip = address.ip, let port = address.port, let inside = PrivateNetworks.at(ip) {
       descriptor = try inside.bound(to: port)
       self.address = address
+      storedName = nil
+      return
+    }
+    if let inherited = StoredSocket.stream.take(at: address) {
+      descriptor = inherited.descriptor
+      self.address = address
+      storedName = inherited.name
       return
     }
     let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), "listen on \(address)"))
@@ -44,12 +53,23 @@ public struct Listener: ~Copyable {
     guard listen(socket.descriptor, backlog) == 0 else { throw .last("listen on \(address)") }
     let bound = address.ip == nil ? nil : Socket.address(socket.descriptor, getsockname)
     self.address = bound ?? address
+    storedName = StoredSocket.stream.keep(socket.descriptor, at: address)
     descriptor = socket.release()
   }
 
   deinit {
+    if let storedName { DescriptorStore.shared.remove(storedName) }
     close(descriptor)
-    if case .unix(let path) = address, !address.isAbstract { unlink(path) }
+    if case .unix(let path) = address, !address.isAbstract, !DescriptorStore.shared.isFrozen { unlink(path) }
+  }
+
+  /// Throws the reason why this process could not listen at an IP address. It disturbs no socket of the descriptor store.
+  public static func checkAvailable(_ address: SocketAddress) throws(SystemError) {
+    guard StoredSocket.stream.inheritedCount(at: address) == 0 else { return }
+    let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), "listen on \(address)"))
+    _ = cl_set_reuse_address(socket.descriptor)
+    if address.family == AF_INET6 { _ = cl_set_ipv6_only(socket.descriptor) }
+    try Socket.bind(socket.descriptor, to: address)
   }
 
   /// Takes one connection, nonblocking and, over TCP, without Nagle's delay.

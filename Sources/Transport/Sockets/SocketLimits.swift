@@ -17,6 +17,8 @@ public enum SocketLimits {
   static let privateSocketsKept = 32
   /// How long the process that makes them may take. It does nothing else.
   static let privateNetworkPatience: Duration = .milliseconds(500)
+  /// How long a message waits for room in systemd's queue, which is not read during a `daemon-reload`.
+  static let serviceManagerTimeoutMilliseconds: Int32 = 2_000
   /// Bytes of a Unix socket's path (`sun_path` less its NUL).
   public static let unixPathBytesMax = 107
 }

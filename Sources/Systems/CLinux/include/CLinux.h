@@ -106,6 +106,11 @@ typedef struct {
 /// As `cl_spawn`, with the rights of another user. Only root may do that; null: the caller's.
 pid_t cl_spawn_as(const cl_command *command, const cl_user *user);
 
+/// Starts a program that replaces this process: it has the same process group, blocked signals and standard output, and
+/// `channel` as its standard input. It is no child of this process, so the service manager sees its end. Returns its process
+/// id, or `-errno`; when the program cannot be executed, the channel ends.
+pid_t cl_spawn_successor(const char *program, char *const *arguments, char *const *environment, int channel);
+
 /// A descriptor that becomes readable when a child of this process ends, or `-errno`.
 int cl_child_descriptor(pid_t child);
 
