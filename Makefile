@@ -15,6 +15,7 @@ export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
 say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
 
 .PHONY: help demo test tour rolling clients shared-limit bench counts bench-compile bench-actors bench-cluster chaos conformance build simulate mutations lint format libraries tools clean
+.PHONY: package package-test reload upgrade
 .DEFAULT_GOAL := help
 
 help: ## say what there is to make
@@ -28,6 +29,9 @@ build: libraries ## build the programs into .build/release
 	swift build -c release --static-swift-stdlib --product mesh-node
 	swift build -c release --static-swift-stdlib --product BookinfoDemo
 
+package: build ## the Debian package and its debug symbols, into .build/package
+	scripts/package $(RELEASE)/mesh-node .build/package
+
 test: libraries tools lint ## check the format, build, run all tests, the conformance cases and the tour
 	$(call say,building (debug; warnings are errors))
 	swift build --build-tests $(NO_DEBUG_INFO)
@@ -39,6 +43,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/conformance $(DEBUG)/mesh-node .build/tests.log
 	$(call say,running the tour of three nodes)
 	scripts/run-tour $(DEBUG)/mesh-node
+	$(call say,reloading nodes under load and checking hosts)
+	$(call python) Tests/RealProcesses/reload.py $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
 	$(call say,using the dashboard in a browser)
@@ -80,6 +86,16 @@ rolling: build ## restart workloads 1,000 and nodes 30 times under load and coun
 	swift build -c release --static-swift-stdlib --product rolling
 	$(RELEASE)/rolling --mesh-node $(RELEASE)/mesh-node
 
+reload: build ## replace the processes of two nodes under load, also by programs that fail
+	$(call python) Tests/RealProcesses/reload.py $(RELEASE)/mesh-node
+
+upgrade: build ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
+	$(call python) Tests/RealProcesses/upgrade.py $(RELEASE)/mesh-node $(if $(FROM),--from "$(FROM)")
+
+package-test: build tools ## install, join, upgrade, kill, remove and purge on three Debian hosts with systemd (root)
+	@scripts/install-tools debootstrap
+	$(call python) Tests/RealProcesses/package.py $(RELEASE)/mesh-node
+
 chaos: build tools ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call python) Tests/RealProcesses/chaos.py $(RELEASE)/mesh-node --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED))
 
@@ -108,7 +124,7 @@ lint: ## check the format of all sources, and scripts for mistakes (shellcheck, 
 	$(call say,checking the format and the scripts)
 	swift format lint --strict -r $(FORMATTED)
 	@scripts/install-tools shellcheck ruff
-	$(call where_there,shellcheck) .ci/run scripts/*
+	$(call where_there,shellcheck) .ci/run scripts/* packaging/debian/p*
 	$(call where_there,ruff) check --quiet
 
 format: ## format all sources

@@ -26,6 +26,7 @@ extension NodeRuntime {
   var reasonsNotReady: [String] {
     get async {
       if isStopping { return ["the node is stopping"] }
+      if isResuming { return ["the node waits for its workloads to register again"] }
       var reasons: [String] = []
       guard let serving = await snapshots.serving else { return ["the proxy has no snapshot yet"] }
       let view = cluster.view

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import MeshActors
 import Primitives
 
 /// Keeps on the disk what this node needs to serve alone after a restart: the control state and the others' registry rows.
@@ -15,6 +16,7 @@ actor LastKnownState {
   private var kept: CatchUpMessage.Head
   /// Bytes of entries that may be written before the whole state is written again; none before the first time.
   private var entryBytesLeft = 0
+  private var keptWorkloads: [UInt8]?
   private static let entryBytesMin = 256 << 10
 
   init(cluster: ClusterRuntime, storage: NodeStorage, clock: WallClock, remembered: ControlState?) {
@@ -75,5 +77,8 @@ actor LastKnownState {
 
   private func saveRows() {
     storage.set(StoredFact.registryRows, SavedRows(rows: cluster.view.registry.saved(), savedAt: clock.seconds).bytes)
+    let workloads = PreviousWorkloads(of: cluster.local.name, in: cluster.view.registry).bytes
+    if workloads != keptWorkloads { storage.set(StoredFact.workloads, workloads.isEmpty ? nil : workloads) }
+    keptWorkloads = workloads
   }
 }

@@ -46,6 +46,7 @@ extension NodeParts {
       },
       configuration: ClusterConfiguration(voters: voters, learners: []))
     local.votersWanted = file.voters
+    local.isResuming = isResuming
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
       rememberedRows: rememberedRows, clock: clock, seed: seed)
@@ -81,8 +82,10 @@ extension NodeParts {
   /// Serves nothing until it gets a first snapshot.
   func proxy(_ layout: SnapshotKeeper.Layout, seed: UInt64) throws -> ProxyRuntime {
     let empty = MeshSnapshot.compile(revision: 0, registryVersion: 0, objects: [], workloads: [], settings: layout.settings)
+    // The kernel spreads connections over all inherited sockets, so each needs a worker.
+    let workers = max(options.workers, previousWorkers)
     return try ProxyRuntime(
-      workers: options.workers, serving: ProxyState(snapshot: empty.snapshot, options: layout.options), seed: seed)
+      workers: workers, serving: ProxyState(snapshot: empty.snapshot, options: layout.options), seed: seed)
   }
 
   func snapshots(_ layout: SnapshotKeeper.Layout, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> SnapshotKeeper {

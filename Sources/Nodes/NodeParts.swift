@@ -30,11 +30,16 @@ struct NodeParts {
   let clock: WallClock
   /// nil where there is none.
   let audit: AuditLog?
+  /// Workers of the process whose listeners this one has inherited: each had a socket at the mesh port.
+  let previousWorkers: Int
+  var isResuming: Bool { previousWorkers > 0 }
 
   /// Opens everything that is on the disk. What is wrong is said with the place and the remedy.
   init(file: ClusterFile, node: ClusterFile.Node, options: StartOptions, log: NodeLog, clock: WallClock) throws {
     (self.file, self.node, self.options, self.log, self.clock) = (file, node, options, log, clock)
     directory = file.dataDirectory(of: node)
+    let meshAddress = SocketAddress(endpoint: node.address, port: file.ports.mesh)
+    previousWorkers = meshAddress.map(StoredSocket.stream.inheritedCount) ?? 0
     let pki = "\(directory)/pki"
     do {
       // Nothing is begun without it, unless the node joined with a token.

@@ -2,6 +2,7 @@ import Cluster
 import FoundationEssentials
 import Glibc
 import Primitives
+import Proxy
 import Transport
 
 /// How a node is started, beside what the cluster file says.
@@ -15,6 +16,8 @@ public struct StartOptions: Sendable {
   public var token: JoinTokenText?
   /// The node left for good, and is wanted back.
   public var rejoins: Bool
+  /// The program and arguments that a reload starts.
+  public var reloadCommand: [String] = []
   public init(workers: Int, drain: Duration?, logFile: String?, token: JoinTokenText? = nil, rejoins: Bool = false) {
     self.token = token
     self.rejoins = rejoins
@@ -42,11 +45,18 @@ public struct Departed: Error, CustomStringConvertible {
 
 /// The life of a node process: start, serve until told to stop, leave in order.
 public enum NodeProcess {
-  /// Runs until SIGTERM, SIGINT or `mesh-node leave`. A second signal ends it at once.
-  ///
-  /// - Parameter pending: the signals that have arrived since it was last asked.
+  /// Stops a node that is started again at once: `RestartKillSignal` of its unit.
+  public static let restartSignal = SIGUSR1
+  /// Each look wakes several threads: of nothing that happens at rest there is more.
+  private static let pollInterval: Duration = .milliseconds(200)
+
+  /// Returns the signals that have arrived since it was last called.
+  public typealias PendingSignals = @Sendable () -> [Int32]
+
+  /// Runs until a signal, `mesh-node leave` or `mesh-node reload`. A second signal ends it at once.
   public static func run(
-    file: ClusterFile, node: ClusterFile.Node, options: StartOptions, pending: @escaping @Sendable () -> [Int32]
+    file: ClusterFile, node: ClusterFile.Node, options: StartOptions, replacing predecessor: Predecessor?,
+    pending: @escaping PendingSignals
   ) async throws {
     Allocator.limitArenas(workers: options.workers)
     let log = try NodeLog(node: node.name.string, path: options.logFile)
@@ -54,32 +64,62 @@ public enum NodeProcess {
       _ = try ProcessSettings.raiseDescriptorLimit()
       try ProcessSettings.protectMemory()
     } catch { log.warning("\(error)") }
-    DescriptorStore.shared.activate(inheriting: ServiceManager.passedDescriptors())
+    if let predecessor { try file.checkBeforeReload(of: node, replacing: predecessor) }
+    DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? ServiceManager.passedDescriptors())
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     try await runtime.start()
+    await predecessor?.dismiss()
     ServiceManager.notify("READY=1")
+    try await serve(runtime, pending)
+    log.info("stopped")
+    if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
+  }
+
+  private static func serve(_ runtime: NodeRuntime, _ pending: @escaping PendingSignals) async throws {
     while await !runtime.isAskedToLeave, await runtime.reasonToEnd == nil {
       if let signal = pending().first(where: isEnd) {
-        log.info("stopping (\(signal == SIGINT ? "SIGINT" : "SIGTERM")); a second signal ends it at once")
+        if signal == restartSignal {
+          runtime.log.info("stopping for a restart; the workloads stay published")
+          return await runtime.stopForRestart()
+        }
+        runtime.log.info("stopping (\(signal == SIGINT ? "SIGINT" : "SIGTERM")); a second signal ends it at once")
         break
       }
-      // Each look wakes several threads: of nothing that happens at rest there is more.
-      try? await Task.sleep(for: .milliseconds(200))
+      if case .prepared(let successor, let drain) = await runtime.reload {
+        runtime.log.info("reloading: process \(successor.process) takes over")
+        try await runtime.handOver(to: successor)
+        return await finishConnections(of: runtime, within: drain, pending)
+      }
+      try? await Task.sleep(for: pollInterval)
     }
+    await stop(runtime, pending)
+  }
+
+  private static func stop(_ runtime: NodeRuntime, _ pending: @escaping PendingSignals) async {
     let second = Task {
       while !Task.isCancelled {
         if pending().contains(where: isEnd) {
-          log.warning("ended at once by a second signal")
+          runtime.log.warning("ended at once by a second signal")
           exit(1)
         }
         try? await Task.sleep(for: .milliseconds(50))
       }
     }
-    await runtime.stop(drain: options.drain)
+    await runtime.stop(drain: runtime.options.drain)
     second.cancel()
-    log.info("stopped")
-    if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
   }
 
-  private static func isEnd(_ signal: Int32) -> Bool { signal == SIGTERM || signal == SIGINT }
+  /// A signal cuts it short: systemd starts no process while an old one runs.
+  private static func finishConnections(of runtime: NodeRuntime, within limit: Duration, _ pending: PendingSignals) async {
+    let deadline = ContinuousClock.now + limit
+    var open: Int
+    repeat {
+      try? await Task.sleep(for: pollInterval)
+      open = await runtime.proxy.openConnections()
+    } while open > 0 && ContinuousClock.now < deadline && !pending().contains(where: isEnd)
+    runtime.log.info("the replaced process \(getpid()) ends with \(open) open connections")
+    await runtime.stopProxy()
+  }
+
+  private static func isEnd(_ signal: Int32) -> Bool { [SIGTERM, SIGINT, restartSignal].contains(signal) }
 }

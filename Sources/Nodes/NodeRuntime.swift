@@ -48,7 +48,9 @@ actor NodeRuntime {
   private var workloadAPI: LoopBound<LocalGRPCServer>?
   private var tasks: [Task<Void, Never>] = []
   private(set) var isAskedToLeave = false
-  private(set) var isStopping = false
+  var isStopping = false
+  var isResuming = false
+  var reload = ReloadState.idle
   /// Why this node may not go on.
   private(set) var reasonToEnd: String?
   private(set) var outOfStep: [NodeName] = []
@@ -110,6 +112,7 @@ actor NodeRuntime {
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeReport(self).files(ofPart: part)
     }
+    if parts.isResuming { await holdListeners() }
     do {
       await snapshots.refresh()
       await followBundles()
@@ -136,7 +139,6 @@ actor NodeRuntime {
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
     tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.hurry(source) } })
-    tasks.append(Task { await self.lastKnown.run() })
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
     tasks.append(Task { await self.catchingUp.run(self.configuration) })
@@ -145,7 +147,9 @@ actor NodeRuntime {
     tasks.append(Task { await self.joinSecretKeeper.run() })
     tasks.append(Task { await self.watchCertificates() })
     tasks.append(Task { await MetricsPush(node: self).run() })
-    if node.gateway { tasks.append(Task { await self.publishGateway() }) }
+    if parts.isResuming { await resume() } else if node.gateway { tasks.append(Task { await self.publishGateway() }) }
+    tasks.append(Task { await self.lastKnown.run() })
+    tasks.append(Task { await self.dropLeftovers() })
     if let warning = OpenFiles.warning { log.warning(warning) }
     log.info(
       "node \(node.name) of cluster \(file.cluster) runs at \(node.address), admin socket \(file.adminSocketPath(of: node))")
@@ -221,7 +225,7 @@ actor NodeRuntime {
   }
 
   /// The gateway is a workload like others: it has an identity, a row and routes.
-  private func publishGateway() async {
+  func publishGateway() async {
     do {
       let row = WorkloadRow(
         name: try DNSLabel("istio-ingressgateway"), namespace: try DNSLabel("istio-system"),
@@ -372,6 +376,15 @@ actor NodeRuntime {
     if node.gateway, let gateway = Self.gatewayAccount {
       try? await cluster.withdraw(namespace: gateway.workload.namespace, name: gateway.workload.name)
     }
+    await stopControlPlane()
+    await stopProxy()
+    await closeStorage()
+    loop.stop()
+    system.shutDown()
+  }
+
+  /// Ends everything that only one process of a node may run at a time.
+  func stopControlPlane() async {
     await cluster.leave()
     for task in tasks { task.cancel() }
     await bundles.close()
@@ -380,12 +393,16 @@ actor NodeRuntime {
     await cluster.stop()
     for server in servers { loop.post { server.value.stop() } }
     if let workloadAPI { loop.post { workloadAPI.value.stop() } }
+  }
+
+  func stopProxy() async {
     await proxy.stop()
     await parts.audit?.flush()
+  }
+
+  func closeStorage() async {
     await lastKnown.save()
     await withCheckedContinuation { continuation in parts.storage.close { continuation.resume() } }
-    loop.stop()
-    system.shutDown()
   }
 }
 

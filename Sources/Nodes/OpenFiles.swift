@@ -2,12 +2,12 @@ import Glibc
 import Proxy
 
 /// What the limit of open files means for clients.
-enum OpenFiles {
+public enum OpenFiles {
   /// Enough for a thousand clients and their upstream connections.
   private static let enough = 4_096
 
   /// What to say of the limit that is in force; nil when it is high enough.
-  static var warning: String? {
+  public static var warning: String? {
     var files = rlimit()
     guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files) == 0 else { return nil }
     return warning(limit: Int(clamping: files.rlim_cur), connections: OverloadLimits.ofThisProcess().connections)

@@ -115,6 +115,13 @@ public final class ProxyRuntime: Sendable {
     return ListenerStatus(listener: listener, address: bound)
   }
 
+  /// Stops accepting, but for the calls that this node's workloads make.
+  public func closeIngress() async {
+    await onEachWorker { worker in
+      for (listener, port) in worker.ports where !port.lendsIdentity { worker.close(listener) }
+    }
+  }
+
   /// Stops accepting and lets requests finish, at most until `deadline` has passed. True when all did.
   public func drain(within deadline: Duration) async -> Bool {
     book.withLock { $0.open = [:] }

@@ -73,6 +73,9 @@ struct AdminClient: Sendable {
     }
   }
 
+  /// Whether some process has the socket, answering or not.
+  var isListening: Bool { (try? connected(timeout: .seconds(1))).map { close($0) } != nil }
+
   private func decode<Answer: Decodable>(_ answer: (status: Int, body: [UInt8])) throws -> Answer {
     let data = Data(answer.body)
     if answer.status / 100 == 2 {

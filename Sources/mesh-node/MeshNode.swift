@@ -8,11 +8,12 @@ import Transport
 @main
 struct MeshNode {
   static let commands: [Command] = [
+    .bootstrap, .join,
     .initialize, .start, .demo, .run,
     .dashboard, .members, .roles, .services, .status, .top, .edges, .config, .certificates, .explain, .tap,
     .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy,
     .token, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority,
-    .backup, .restore, .recoverQuorum,
+    .backup, .restore, .recoverQuorum, .reload, .check,
     .leave, .diagnose, .version,
   ]
 
@@ -38,7 +39,8 @@ struct MeshNode {
     let rest = leading + Array(words.dropFirst())
     do {
       // Before any other thread exists, so that all of them leave these signals to the descriptor.
-      if [Command.start, .run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
+      if name == Command.start.name { try Signals.install(adding: [NodeProcess.restartSignal]) }
+      if [Command.run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
     } catch { finish(usage: "\(error)", command: name) }
     Task { @concurrent in await run(command, rest) }
     // An asynchronous `main` would wait with all signals unblocked (dispatch_main on Linux), and be killed by them.

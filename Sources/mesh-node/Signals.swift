@@ -5,8 +5,8 @@ import Glibc
 enum Signals {
   nonisolated(unsafe) private static var descriptor: Int32 = -1
 
-  static func install() throws {
-    let wanted = [SIGTERM, SIGINT, SIGHUP, SIGCHLD, SIGWINCH]
+  static func install(adding others: [Int32] = []) throws {
+    let wanted = [SIGTERM, SIGINT, SIGHUP, SIGCHLD, SIGWINCH] + others
     let result = cl_signal_descriptor(wanted, Int32(wanted.count))
     guard result >= 0 else { throw CommandFailure("cannot watch signals: \(errorText(-result))") }
     descriptor = result

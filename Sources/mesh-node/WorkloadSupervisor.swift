@@ -185,5 +185,5 @@ final class WorkloadSupervisor {
 
 extension AdminClient {
   /// Whether this user may not reach the socket, running node or not.
-  fileprivate var isForbidden: Bool { access(socketPath, W_OK) != 0 && errno == EACCES }
+  var isForbidden: Bool { access(socketPath, W_OK) != 0 && errno == EACCES }
 }

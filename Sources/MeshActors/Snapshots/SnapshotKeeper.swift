@@ -90,6 +90,7 @@ public actor SnapshotKeeper {
   private var isPublishing = false
   private var isStale = false
   private var isDraining = false
+  private var isHolding = false
   private var isClosed = false
   private var reopening: Task<Void, Never>?
   /// Told whenever other ports than before cannot be opened.
@@ -253,6 +254,14 @@ public actor SnapshotKeeper {
 
   public func recordedCalls() async -> CallReport { await runtime.recordedCalls() }
 
+  /// No listener is opened before `openListeners`.
+  public func holdListeners() { isHolding = true }
+
+  public func openListeners() async {
+    isHolding = false
+    await refresh()
+  }
+
   /// From here on no listener is opened. Clients that are still there get each new revision.
   public func drain() async {
     isDraining = true
@@ -298,7 +307,7 @@ public actor SnapshotKeeper {
     let plan = ListenerPlan(snapshot, host: host, meshPort: layout.meshPort, forwards: forwards, captures: captures)
     let result = await runtime.publish(
       ProxyState(
-        snapshot: snapshot, listeners: isDraining ? [] : plan.listeners, identities: identities(snapshot),
+        snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
         keySets: allKeySets, options: layout.options(for: snapshot.settings)))
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }

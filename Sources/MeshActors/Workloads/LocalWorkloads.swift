@@ -58,6 +58,8 @@ public actor LocalWorkloads {
   private var version: UInt64 = 0
   private var nextToken: UInt64 = 0
   private var isClosed = false
+  private var isFrozen = false
+  private var previous = PreviousWorkloads()
 
   public init(
     cluster: ClusterRuntime, loop: EventLoop, ports: OutboundPorts, remember: @escaping Remember, timing: Timing = Timing(),
@@ -133,8 +135,11 @@ public actor LocalWorkloads {
     nextToken &+= 1
     let token = nextToken
     let port = try choosePort(for: registration)
+    // An application that has run all along keeps its traffic until a health check says otherwise.
+    let isStillHealthy = registration.outboundPort != nil && previous.health[registration.key] == .healthy
+    let health: WorkloadHealth = isStillHealthy ? .healthy : .starting
     entries[registration.key] = Entry(
-      registration: registration, token: token, outboundPort: port, health: .starting, createdAt: wallMilliseconds(), sink: sink
+      registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink
     )
     version &+= 1
     do {
@@ -151,6 +156,8 @@ public actor LocalWorkloads {
     }
     let told = outboundAddresses.first { $0 == registration.outboundAddress }
     sink(.registered(outboundAddress: told ?? outboundAddresses[0], outboundPort: port))
+    if isStillHealthy { sink(.healthy) }
+    previous.health[registration.key] = nil
     entries[registration.key]?.watch = Task { await self.watch(registration.key, token: token) }
     return token
   }
@@ -208,13 +215,29 @@ public actor LocalWorkloads {
   }
 
   private func remove(_ key: WorkloadKey, token: UInt64) async {
-    guard let entry = entries[key], entry.token == token else { return }
+    guard !isFrozen, let entry = entries[key], entry.token == token else { return }
     entry.watch?.cancel()
     entries[key] = nil
     version &+= 1
     try? await cluster.withdraw(namespace: key.namespace, name: key.name)
     try? await prepare()
   }
+
+  // MARK: Replacing the process
+
+  /// Leaves the workloads published for the next process, also when their registrations end.
+  public func freeze() {
+    (isClosed, isFrozen) = (true, true)
+    for entry in entries.values { entry.watch?.cancel() }
+  }
+
+  public func expect(_ workloads: PreviousWorkloads) { previous = workloads }
+
+  /// Expected workloads that have not registered.
+  public var missing: [WorkloadKey] { previous.health.keys.sorted() }
+
+  /// No workload has a request to answer.
+  public var areIdle: Bool { entries.keys.allSatisfy { underWay($0) == 0 } }
 
   // MARK: Health
 

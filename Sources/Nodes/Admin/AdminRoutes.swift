@@ -76,6 +76,8 @@ struct AdminRoutes {
     case ("POST", "/v1/policy/check"): try Self.json(await checkPolicies(Self.decode(request)))
     case ("POST", "/v1/workloads/withdraw"): try Self.json(await withdraw(Self.decode(request)))
     case ("POST", "/v1/leave"): try Self.json(await depart())
+    case ("POST", "/v1/reload"): try Self.json(await reload(Self.decode(request)))
+    case ("GET", "/v1/process"): try Self.json(await process())
     case ("POST", "/v1/token/create"): try Self.json(await createToken(Self.decode(request)))
     case ("POST", "/v1/token/revoke"): try Self.json(await revokeToken(Self.decode(request)))
     case ("GET", "/v1/tokens"): try Self.json(tokens())

@@ -1,4 +1,5 @@
 import Cluster
+import FoundationEssentials
 import Membership
 import Primitives
 import Transport
@@ -6,14 +7,13 @@ import Transport
 extension ClusterFile {
   /// The cluster file of a node that joins with a token: itself, whom it asks first, and what the token says of the cluster.
   public static func text(
-    joining token: JoinTokenText, as name: NodeName, address: String, locality: String, isGateway: Bool = false
+    joining token: JoinTokenText, as name: NodeName, address: String, locality: String, isGateway: Bool = false,
+    isInstalled: Bool = false
   ) -> String {
     let contacts = token.contacts.filter { $0.name != name }.map { contact in
       #"    { "name": "\#(contact.name)", "address": "\#(contact.address.host)" }"#
     }
-    let place = locality.isEmpty ? "" : #", "locality": "\#(locality)""#
-    let gateway = isGateway ? #", "gateway": true"# : ""
-    let own = #"    { "name": "\#(name)", "address": "\#(address)"\#(place)\#(gateway) }"#
+    let own = entry(name, address: address, locality: locality, isGateway: isGateway)
     let ports = zip(["link", "mesh", "metrics", "health", "outboundFirst"], token.ports).map { #""\#($0)": \#($1)"# }
     let standard = JoinTokenText.Common()
     let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \"\(token.common.domain)\",\n"
@@ -22,7 +22,7 @@ extension ClusterFile {
       {
         "cluster": "\(token.cluster)",
         "trustDomain": "\(token.trustDomain)",
-      \(domain + policy)\
+      \(domain + policy + (isInstalled ? InstalledNode.settings : ""))\
         "voters": \(token.voters),
         "joined": true,
         "ports": { \(ports.joined(separator: ", ")) },
@@ -32,6 +32,31 @@ extension ClusterFile {
       }
 
       """
+  }
+
+  /// The cluster file of an installed node that begins a cluster alone.
+  public static func text(
+    bootstrapping cluster: DNSLabel, as name: NodeName, address: String, locality: String, isGateway: Bool
+  ) -> String {
+    """
+    {
+      "cluster": "\(cluster)",
+    \(InstalledNode.settings)\
+      "nodes": [
+    \(entry(name, address: address, locality: locality, isGateway: isGateway))
+      ]
+    }
+
+    """
+  }
+
+  private static func entry(_ name: NodeName, address: String, locality: String, isGateway: Bool) -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = .withoutEscapingSlashes
+    func quoted(_ text: String) -> String { String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self) }
+    let place = locality.isEmpty ? "" : #", "locality": \#(quoted(locality))"#
+    let gateway = isGateway ? #", "gateway": true"# : ""
+    return #"    { "name": "\#(name)", "address": \#(quoted(address))\#(place)\#(gateway) }"#
   }
 
   /// A new token for this cluster; `contacts` are the nodes to ask.
@@ -46,7 +71,19 @@ extension ClusterFile {
   }
 }
 
+extension MeshPorts {
+  /// Of the cluster that has made the token.
+  public init(of token: JoinTokenText) {
+    self.init()
+    let fields: [WritableKeyPath<MeshPorts, UInt16>] = [\.link, \.mesh, \.metrics, \.health, \.outboundFirst]
+    for (field, port) in zip(fields, token.ports) { self[keyPath: field] = port }
+  }
+}
+
 extension JoinTokenText {
+  /// The members that it names.
+  public var contactHosts: [(name: String, address: String)] { contacts.map { ($0.name.string, $0.address.host) } }
+
   /// Where a member of that name is, if the token names it.
   public func address(of name: NodeName) -> String? { contacts.first { $0.name == name }?.address.host }
 }

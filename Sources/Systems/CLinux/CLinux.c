@@ -16,6 +16,7 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/syscall.h>
+#include <sys/timex.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -171,6 +172,12 @@ uint64_t cl_monotonic_nanoseconds(void) {
   struct timespec time;
   clock_gettime(CLOCK_BOOTTIME, &time);
   return (uint64_t)time.tv_sec * 1000000000u + (uint64_t)time.tv_nsec;
+}
+
+bool cl_clock_is_synchronized(void) {
+  struct timex state = {0};
+  // The kernel lets the error grow to 16 s while nothing adjusts the clock.
+  return adjtimex(&state) >= 0 && state.maxerror < 16 * 1000 * 1000;
 }
 
 int cl_terminal_columns(int fd) {

@@ -42,11 +42,10 @@ public final class DescriptorStore: Sendable {
 
   /// Makes the caller the owner of an inherited descriptor, which stays stored.
   public func take(_ name: String) -> Int32? {
-    state.withLock { state in
-      guard let descriptor = state.inherited.removeValue(forKey: name) else { return nil }
-      state.kept[name] = descriptor
-      return descriptor
-    }
+    guard let descriptor = state.withLock({ $0.inherited.removeValue(forKey: name) }) else { return nil }
+    // A successor that failed may have removed it. systemd ignores a descriptor that it has.
+    keep(descriptor, as: name)
+    return descriptor
   }
 
   /// Ends the storing of a descriptor. One that was inherited and not taken is closed.

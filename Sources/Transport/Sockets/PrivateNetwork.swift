@@ -160,6 +160,8 @@ public enum PrivateNetworks {
 
   /// Forgets a network whose application is gone.
   public static func leave(_ network: PrivateNetwork) {
+    // A process that is replaced loses its registrations, and still has calls for their applications.
+    guard !DescriptorStore.shared.isFrozen else { return }
     let isKnown = known.withLock { $0.removeValue(forKey: network.address) != nil }
     if isKnown { count.subtract(1, ordering: .relaxed) }
   }

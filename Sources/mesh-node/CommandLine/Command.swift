@@ -59,7 +59,7 @@ struct Command: Sendable {
 
 /// Options that every command takes.
 let commonOptions: [CommandOption] = [
-  .value("config", "FILE", "the cluster file (default: cluster.json, or $MESH_CONFIG)"),
+  .value("config", "FILE", "the cluster file (default: $MESH_CONFIG, cluster.json, /etc/mesh/cluster.json)"),
   .value("node", "NAME", "the node to run or to talk to (default: the one of this host, or $MESH_NODE)"),
   .value("output", short: "o", "FORMAT", "table, json or yaml (default: table)"),
   .flag("help", short: "h", "show this help"),

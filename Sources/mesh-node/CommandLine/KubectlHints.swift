@@ -17,7 +17,8 @@ enum KubectlHints {
     case "stat", "viz": "that is: mesh-node top, and mesh-node edges for who calls whom"
     case "scale", "autoscale", "rollout", "expose": "instances are started by mesh-node run, on as many hosts as you like"
     case "cordon", "uncordon", "taint": "that is: mesh-node drain NODE and mesh-node undrain NODE"
-    case "cluster-info", "check", "check-inject", "precheck": "that is: mesh-node members and mesh-node status"
+    case "precheck": "that is: mesh-node check --pre"
+    case "cluster-info", "check-inject": "that is: mesh-node members and mesh-node status"
     case "api-resources", "api-versions": "mesh-node get all -A shows the objects that are there"
     case "events": "that is: mesh-node history"
     case "install", "uninstall", "upgrade", "manifest", "operator", "kube-inject", "tag", "waypoint":

@@ -1,3 +1,4 @@
+import Cluster
 import Glibc
 import Nodes
 import Primitives
@@ -6,9 +7,11 @@ extension ClusterFile {
   static let standardPath = "cluster.json"
 
   /// What `--config`, `$MESH_CONFIG` or the default names.
-  static func path(_ arguments: Arguments) -> String {
-    arguments.value("config") ?? setting("MESH_CONFIG") ?? standardPath
+  static func path(_ arguments: Arguments, default fallback: String = defaultPath) -> String {
+    arguments.value("config") ?? setting("MESH_CONFIG") ?? fallback
   }
+
+  static var defaultPath: String { [standardPath, InstalledNode.clusterFile].first(where: fileExists) ?? standardPath }
 
   static func load(_ arguments: Arguments) throws -> ClusterFile {
     do { return try ClusterFile(readingFile: path(arguments)) } catch { throw CommandFailure(error.description) }

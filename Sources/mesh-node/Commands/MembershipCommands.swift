@@ -10,7 +10,7 @@ extension Command {
     summary: "make, list and revoke tokens that let nodes join which no cluster file names",
     discussion: """
       create   prints a token; write it to a file on the new host, readable by its owner only, and there:
-               mesh-node start --token @FILE --node NAME --address ADDRESS
+               mesh-node join @FILE, or without the package: mesh-node start --token @FILE --node NAME --address ADDRESS
       list     shows the tokens that are known, how many nodes each may still let in, and whom it has let in
       revoke   lets nobody in with that token any more; nodes that are in stay
       The token is shown once. The cluster keeps only what is derived from it.
@@ -30,6 +30,7 @@ extension Command {
       try show(reply, as: arguments.format) { reply in
         [
           reply.token, "", "Token \(reply.id), good until \(reply.expires). On the new host, with the token in a file:",
+          "  sudo mesh-node join @FILE", "or, without the package:",
           "  mesh-node start --token @FILE --node NAME --address ADDRESS",
         ]
       }
@@ -137,12 +138,18 @@ func tokenLines(_ tokens: [TokenInfo]) -> [String] {
 struct TokenStart {
   let token: JoinTokenText
 
-  /// Reads `--token`, when there is one: `@FILE` that holds it, `-` for standard input, or the token itself.
+  /// Reads `--token`, or the token that `mesh-node join` has left for the service.
   init?(_ arguments: Arguments) throws {
-    guard let text = arguments.value("token") else {
+    let isOffered = ClusterFile.path(arguments) == InstalledNode.clusterFile && fileExists(InstalledNode.tokenFile)
+    guard let text = arguments.value("token") ?? (isOffered ? "@\(InstalledNode.tokenFile)" : nil) else {
       if arguments.value("join") != nil { throw UsageError("--join needs a token: --token @FILE") }
       return nil
     }
+    try self.init(argument: text)
+  }
+
+  /// - Parameter text: `@FILE` that holds the token, `-` for standard input, or the token itself.
+  init(argument text: String) throws {
     do {
       switch text {
       case "-": token = try JoinTokenText(parsing: Self.text(at: "/dev/stdin"))
@@ -170,13 +177,7 @@ struct TokenStart {
     guard let text = arguments.value("node"), let name = try? NodeName(text), let address = arguments.value("address") else {
       throw UsageError("a node that joins says who and where it is: --node NAME --address ADDRESS")
     }
-    if let taken = token.address(of: name), taken != address {
-      throw CommandFailure(
-        """
-        the cluster has a node \(name) already, at \(taken); choose another name, or, when that one is gone for good, \
-        let the cluster forget it and join with a new token: mesh-node forget \(name)
-        """)
-    }
+    try checkIsFree(name, for: address)
     var token = token
     if let first = arguments.value("join") {
       guard token.prefer(contactAt: first) else {
@@ -194,8 +195,18 @@ struct TokenStart {
     Terminal.line("wrote \(path); later starts need no token: mesh-node start --node \(name)")
   }
 
+  func checkIsFree(_ name: NodeName, for address: String) throws {
+    if let taken = token.address(of: name), taken != address {
+      throw CommandFailure(
+        """
+        the cluster has a node \(name) already, at \(taken); choose another name, or, when that one is gone for good, \
+        let the cluster forget it and join with a new token: mesh-node forget \(name)
+        """)
+    }
+  }
+
   /// A token lets nobody into another cluster than its own, and a folder has the file of one node.
-  private func check(_ file: ClusterFile, name: String?) throws {
+  func check(_ file: ClusterFile, name: String?) throws {
     guard file.cluster == token.cluster, file.trustDomain == token.trustDomain else {
       throw CommandFailure(
         """

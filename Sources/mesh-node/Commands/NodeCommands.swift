@@ -42,18 +42,29 @@ extension Command {
       .flag("rejoin", "bring a node back that has left for good"),
     ]
   ) { arguments in
+    let predecessor = Predecessor()
+    do { return try await runNode(arguments, replacing: predecessor) } catch {
+      await predecessor?.report(failure: (error as? CommandFailure)?.message ?? (error as? UsageError)?.message ?? "\(error)")
+      throw error
+    }
+  }
+
+  private static func runNode(_ arguments: Arguments, replacing predecessor: Predecessor?) async throws -> ExitStatus {
     let joining = try TokenStart(arguments)
     try joining?.writeClusterFile(arguments)
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
     let cores = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     let drain = try arguments.value("drain").map { _ in try arguments.duration("drain", default: .zero) }
-    let options = StartOptions(
+    var options = StartOptions(
       workers: Int(try arguments.number("workers", default: cores, in: 1...256)),
       drain: drain, logFile: arguments.value("log"),
       token: joining?.token, rejoins: arguments.flag("rejoin"))
+    // The options for joining hold for one start only.
+    let lasting = ["workers", "drain", "log"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
+    options.reloadCommand = [CommandLine.arguments[0], "start", "--config", file.path, "--node", node.name.string] + lasting
     do {
-      try await NodeProcess.run(file: file, node: node, options: options) { Signals.pending() }
+      try await NodeProcess.run(file: file, node: node, options: options, replacing: predecessor) { Signals.pending() }
     } catch let error as Departed {
       Terminal.errorLine(error.description)
       return .departed

@@ -27,7 +27,8 @@ enum DemoFiles {
   /// The cluster file that the arguments name. Where nobody names one and none is there, it is written with Bookinfo's configuration;
   /// files that are there already stay as they are.
   static func load(_ arguments: Arguments) throws -> ClusterFile {
-    let path = ClusterFile.path(arguments)
+    // Never the file of an installed node.
+    let path = ClusterFile.path(arguments, default: ClusterFile.standardPath)
     if path == ClusterFile.standardPath, !fileExists(path) {
       do {
         try createDirectories("\(folder)/examples")

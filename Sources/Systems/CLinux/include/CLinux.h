@@ -76,6 +76,8 @@ void cl_set_thread_name(const char *name);
 /// Raises the soft limit of open files to the hard limit; returns the limit in force, or `-errno`.
 int64_t cl_raise_descriptor_limit(void);
 uint64_t cl_monotonic_nanoseconds(void);
+/// Whether a time service keeps the wall clock right.
+bool cl_clock_is_synchronized(void);
 /// Columns and rows of the terminal behind `fd`, or 0 when it is not a terminal.
 int cl_terminal_columns(int fd);
 int cl_terminal_rows(int fd);

@@ -1,0 +1,20 @@
+/// Where the Debian package puts a node. The files in `packaging` agree with this.
+public enum InstalledNode {
+  public static let unit = "mesh-node.service"
+  /// Also the name of the admin group.
+  public static let user = "mesh"
+  public static let configurationDirectory = "/etc/mesh"
+  public static let clusterFile = "\(configurationDirectory)/cluster.json"
+  public static let stateDirectory = "/var/lib/mesh"
+  /// Carries the token from `mesh-node join` to the service.
+  public static let tokenFile = "/run/mesh-join-token"
+
+  /// Lines of its cluster file. The journal is too slow for a line of each request.
+  static let settings = """
+      "dataDirectory": "\(stateDirectory)/{node}",
+      "joinSecretFile": "\(stateDirectory)/join-secret",
+      "adminGroup": "\(user)",
+      "accessLog": "off",
+
+    """
+}

@@ -1,0 +1,23 @@
+import Cluster
+import Primitives
+
+extension ClusterFile {
+  /// The settings that a reload cannot change. Different versions compare this text.
+  func placement(of node: Node) -> String {
+    "cluster \(cluster), trust domain \(trustDomain), address \(node.address), "
+      + "ports \([ports.mesh, ports.link, ports.metrics, ports.health]), data directory \(dataDirectory(of: node))"
+  }
+
+  /// Finds the mistakes with which no program would start, while the running process can still go on.
+  func checkBeforeReload(of node: Node, replacing predecessor: Predecessor) throws {
+    guard placement(of: node) == predecessor.placement else {
+      throw StartFailure("\(path) has a change that needs a restart; the node runs with \(predecessor.placement)")
+    }
+    if let adminGroup { _ = try AdminGroup(named: adminGroup) }
+    if !hasJoined { _ = try JoinSecret(path: joinSecretPath) }
+    for case let log? in [accessLog, auditLog?.replacing("{node}", with: node.name.string)]
+    where log != "off" && log != "stdout" {
+      _ = try NodeLog(node: "", path: resolved(log))
+    }
+  }
+}

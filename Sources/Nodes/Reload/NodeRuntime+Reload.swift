@@ -1,0 +1,103 @@
+import Cluster
+import Glibc
+import MeshActors
+import Primitives
+import Proxy
+import Transport
+
+/// How far a reload of this process has come.
+enum ReloadState {
+  case idle
+  case preparing
+  case prepared(Successor, drain: Duration)
+}
+
+/// Replacing a node's process while its workloads keep running.
+extension NodeRuntime {
+  // MARK: The process that ends
+
+  /// Starts the program that is installed now. When that fails, nothing has changed.
+  func prepareReload(drain: Duration) async throws -> pid_t {
+    guard case .idle = reload, !isStopping, !isResuming else {
+      throw AdminFailure(code: .conflict, message: "node \(node.name) is starting, stopping or reloading; try again afterwards")
+    }
+    guard getpid() != 1, let program = options.reloadCommand.first else {
+      throw AdminFailure(code: .invalid, message: "node \(node.name) is process 1 of its container: restart the container")
+    }
+    reload = .preparing
+    do {
+      let successor = try await Successor(program: program, of: parts)
+      reload = .prepared(successor, drain: drain)
+      return successor.process
+    } catch {
+      reload = .idle
+      throw AdminFailure(code: .invalid, message: "\(program) cannot take over, node \(node.name) runs as before: \(error)")
+    }
+  }
+
+  /// Returns when another process accepts on the listeners, and this one has only its open connections.
+  func handOver(to successor: Successor) async throws {
+    let descriptors = await freeze()
+    defer { for descriptor in descriptors.values { close(descriptor) } }
+    do { try await successor.start(with: descriptors) } catch {
+      log.error("the new program did not start, going back to the running one: \(error)")
+      try await Successor(program: Successor.runningProgram, of: parts).start(with: descriptors)
+    }
+    _ = await proxy.drain(within: .zero)
+    DescriptorStore.shared.relinquish()
+  }
+
+  /// Ends quickly: callers wait in the queues of the stored listeners until the next process accepts.
+  func stopForRestart() async {
+    for descriptor in await freeze().values { close(descriptor) }
+    // Applications need their outbound ports to answer the requests that they have.
+    await proxy.closeIngress()
+    await wait(atMost: ReloadLimits.restartDrain) { await workloads.areIdle }
+    _ = await proxy.drain(within: ReloadLimits.keepAliveNotice)
+    await wait(atMost: ReloadLimits.restartDrain) { await proxy.statistics().requestsUnderWay == 0 }
+    await stopProxy()
+  }
+
+  /// Stops all but the proxy, and withdraws nothing. Returns copies of the stored descriptors.
+  private func freeze() async -> [String: Int32] {
+    isStopping = true
+    await workloads.freeze()
+    await snapshots.close()
+    let descriptors = DescriptorStore.shared.freeze()
+    await stopControlPlane()
+    await closeStorage()
+    return descriptors
+  }
+
+  // MARK: The process that continues
+
+  /// Inherited listeners have callers already, who would get errors from a proxy that does not know its workloads yet.
+  func holdListeners() async {
+    isResuming = true
+    await snapshots.holdListeners()
+    await workloads.expect(PreviousWorkloads(bytes: (try? parts.storage.value(StoredFact.workloads)) ?? []))
+  }
+
+  /// Accepts once the workloads of the previous process have registered again.
+  func resume() async {
+    if node.gateway { await publishGateway() }
+    await wait(atMost: ReloadLimits.workloadReturn) { await workloads.missing.isEmpty }
+    for key in await workloads.missing { log.warning("workload \(key) has not registered again") }
+    await workloads.expect(PreviousWorkloads())
+    await snapshots.openListeners()
+    isResuming = false
+  }
+
+  /// Drops the sockets and registry rows of the previous process that nothing has claimed.
+  func dropLeftovers() async {
+    try? await Task.sleep(for: ReloadLimits.cleanupDelay)
+    guard !isStopping else { return }
+    StoredSocket.closeUnclaimed()
+    if parts.isResuming { await cluster.dropPreviousRows() }
+  }
+
+  private func wait(atMost limit: Duration, until condition: () async -> Bool) async {
+    let deadline = ContinuousClock.now + limit
+    while ContinuousClock.now < deadline, await !condition() { try? await Task.sleep(for: .milliseconds(10)) }
+  }
+}

@@ -1,0 +1,35 @@
+import Glibc
+import Transport
+
+/// The process that this one replaces at a reload.
+public struct Predecessor: Sendable {
+  /// Its `ClusterFile.placement`.
+  let placement: String
+  private let channel: HandoverChannel
+
+  /// nil unless a reload has started this process.
+  public init?() {
+    guard let value = getenv(HandoverChannel.environmentVariable) else { return nil }
+    placement = String(cString: value)
+    unsetenv(HandoverChannel.environmentVariable)
+    channel = HandoverChannel(adopting: fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3))
+    let empty = open("/dev/null", O_RDONLY)
+    dup2(empty, STDIN_FILENO)
+    close(empty)
+  }
+
+  /// Has it free the data directory, and returns its descriptors.
+  func takeOver() async throws -> [String: Int32] {
+    try await channel.send(.prepared)
+    return try await channel.expect(.start, within: ReloadLimits.start)
+  }
+
+  /// Tells it to stop accepting connections.
+  func dismiss() async {
+    ServiceManager.notify("MAINPID=\(getpid())")
+    try? await channel.send(.serving)
+  }
+
+  /// Tells it why this process cannot start.
+  public func report(failure: String) async { try? await channel.send(.failed, failure) }
+}

@@ -1,0 +1,23 @@
+/// Times and sizes of replacing a node's process.
+public enum ReloadLimits {
+  /// For the new program to load and read the cluster file. The node works as usual meanwhile.
+  static let preparation: Duration = .seconds(20)
+  /// For it to open the data directory and compile a snapshot: seconds with the largest configuration.
+  static let start: Duration = .seconds(60)
+  /// The longest reload: a start that fails, then one of the previous program.
+  public static let total = (preparation + start) * 2
+  /// How long the replaced process serves its open connections by default: Envoy's parent shutdown time.
+  public static let drain: Duration = .seconds(15 * 60)
+  /// Its connections follow no change of policies, so they must end some time.
+  static let drainMax: Duration = .seconds(24 * 3600)
+  /// For incoming requests to finish at a restart, and again for all others. Other nodes wait three seconds for a connection.
+  static let restartDrain: Duration = .seconds(1)
+  /// Busy clients are told in this time to open another connection.
+  static let keepAliveNotice: Duration = .milliseconds(250)
+  /// Listeners wait so long for the workloads of the previous process. `mesh-node run` tries four times a second.
+  static let workloadReturn: Duration = .seconds(5)
+  /// Until the sockets and rows of workloads that have not returned are dropped. By then the links to other nodes are up.
+  static let cleanupDelay: Duration = .seconds(5)
+  /// Of one message between the two processes: a descriptor's name or an error.
+  static let messageBytesMax = 4_096
+}

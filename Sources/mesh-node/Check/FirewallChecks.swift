@@ -1,0 +1,53 @@
+import FoundationEssentials
+import Nodes
+
+/// Looks for nftables chains that would keep traffic from the node. Whether packets pass shows only on another host.
+enum FirewallChecks {
+  /// Of `nft --json`.
+  private struct Listing: Decodable {
+    struct Item: Decodable { var chain: Chain? }
+    var nftables: [Item]
+  }
+
+  private struct Chain: Decodable {
+    var family: String
+    var table: String
+    var name: String
+    var type: String?
+    var hook: String?
+    var prio: Int?
+    var policy: String?
+    var path: String { "\(family) \(table) \(name)" }
+  }
+
+  private static let capturePriority = -110
+
+  static func all(ports: MeshPorts) -> [CheckResult] {
+    guard let text = try? ChildProcess.output(of: ["nft", "--json", "list", "chains"]),
+      let json = text.split(separator: "\n").first(where: { $0.hasPrefix("{") }),
+      let listing = try? JSONDecoder().decode(Listing.self, from: Data(json.utf8))
+    else { return [.skipped(.firewall, "the packet rules cannot be read", fix: "run this as root, with nftables installed")] }
+    let problems = listing.nftables.compactMap(\.chain).compactMap { dropping($0, ports) ?? translating($0) }
+    return problems.isEmpty ? [.ok(.firewall, "no chain drops the node's ports by default, or precedes capture")] : problems
+  }
+
+  private static func dropping(_ chain: Chain, _ ports: MeshPorts) -> CheckResult? {
+    guard chain.hook == "input", chain.policy == "drop" else { return nil }
+    let rules = (try? ChildProcess.output(of: ["nft", "list", "table", chain.family, chain.table])) ?? ""
+    let numbers = Set(rules.split { !$0.isNumber }.compactMap { UInt16($0) })
+    guard let port = [ports.mesh, ports.link].first(where: { !numbers.contains($0) }) else { return nil }
+    return .warning(
+      .firewall, "chain \(chain.path) drops by default, and no rule names port \(port)",
+      why: "other nodes may not reach this one",
+      fix: "accept TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) from them")
+  }
+
+  private static func translating(_ chain: Chain) -> CheckResult? {
+    guard chain.type == "nat", chain.hook == "output", let priority = chain.prio, priority < capturePriority,
+      !chain.table.hasPrefix("mesh")
+    else { return nil }
+    return .warning(
+      .firewall, "chain \(chain.path) translates addresses at priority \(priority)",
+      why: "calls that it translates are not captured", fix: "give it a priority above \(capturePriority)")
+  }
+}

@@ -1,0 +1,90 @@
+import CLinux
+import Cluster
+import Glibc
+import Nodes
+
+/// Checks of the host, which need neither a cluster file nor a node.
+enum HostChecks {
+  static func all(dataDirectory: String) -> [CheckResult] {
+    [controlGroups, userNamespaces, nameServers, resolver, clock, conntrack, disk(at: dataDirectory)].compactMap(\.self)
+  }
+
+  private static var controlGroups: CheckResult {
+    if fileExists("/sys/fs/cgroup/cgroup.controllers") { return .ok(.kernel, "control groups have the unified hierarchy") }
+    return .warning(
+      .kernel, "/sys/fs/cgroup is not the unified hierarchy", why: "services cannot be captured by their control group",
+      fix: "boot with systemd.unified_cgroup_hierarchy=1")
+  }
+
+  private static var userNamespaces: CheckResult {
+    let switches = [
+      (name: "user/max_user_namespaces", forbidding: 0, allowing: 15_000),
+      (name: "kernel/unprivileged_userns_clone", forbidding: 0, allowing: 1),
+      (name: "kernel/apparmor_restrict_unprivileged_userns", forbidding: 1, allowing: 0),
+    ]
+    guard let obstacle = switches.first(where: { HostFile.number("/proc/sys/\($0.name)") == $0.forbidding }) else {
+      return .ok(.rights, "users may create namespaces")
+    }
+    return .warning(
+      .rights, "users may not create namespaces", why: "only root can use run --capture private",
+      fix: "sysctl \(obstacle.name)=\(obstacle.allowing)")
+  }
+
+  private static var nameServers: CheckResult {
+    let entries = (HostFile.lines("/etc/resolv.conf") ?? []).map { $0.split(whereSeparator: \.isWhitespace) }
+    let servers = entries.filter { $0.count > 1 && $0[0] == "nameserver" }.map { $0[1] }
+    guard servers.isEmpty else { return .ok(.dns, "names outside the mesh go to \(servers.joined(separator: ", "))") }
+    return .warning(
+      .dns, "/etc/resolv.conf has no name server", why: "hosts outside the mesh cannot be called by name",
+      fix: "add a line: nameserver ADDRESS")
+  }
+
+  private static var resolver: CheckResult {
+    let why = "its queries leave from another process, so captured programs may not find the names of the mesh"
+    if fileExists("/run/nscd/socket") {
+      return .warning(.dns, "nscd looks up names", why: why, fix: "in /etc/nscd.conf: enable-cache hosts no")
+    }
+    let sources = HostFile.lines("/etc/nsswitch.conf")?.first { $0.hasPrefix("hosts:") }?.split(whereSeparator: \.isWhitespace)
+    if sources?.contains("resolve") == true, fileExists("/run/systemd/resolve/io.systemd.Resolve") {
+      return .warning(.dns, "systemd-resolved looks up names", why: why, fix: "remove resolve from hosts in /etc/nsswitch.conf")
+    }
+    return .ok(.dns, "programs send their own DNS queries, which can be captured")
+  }
+
+  private static var clock: CheckResult {
+    if cl_clock_is_synchronized() { return .ok(.clock, "the clock follows a time server") }
+    return .warning(
+      .clock, "the clock follows no time server", why: "nodes whose clocks drift apart refuse each other's new certificates",
+      fix: "apt install systemd-timesyncd, or chrony")
+  }
+
+  /// nil while connections are not tracked.
+  private static var conntrack: CheckResult? {
+    guard let used = HostFile.number("/proc/sys/net/netfilter/nf_conntrack_count"),
+      let limit = HostFile.number("/proc/sys/net/netfilter/nf_conntrack_max"), limit > 0
+    else { return nil }
+    let finding = "connection tracking uses \(used) of \(limit) entries"
+    if used * 100 < limit * CheckLimits.conntrackPercentMax { return .ok(.resources, finding) }
+    return .warning(
+      .resources, finding, why: "a full table drops new connections of the whole host",
+      fix: "sysctl net.netfilter.nf_conntrack_max=\(limit * 2)")
+  }
+
+  private static func disk(at directory: String) -> CheckResult? {
+    var status = statvfs()
+    // The directory may not exist yet.
+    let places = [directory] + directory.indices.reversed().filter { directory[$0] == "/" }.map { String(directory[...$0]) }
+    guard places.contains(where: { statvfs($0, &status) == 0 }) else { return nil }
+    let free = Int(status.f_bavail * status.f_frsize / (1 << 20))
+    let finding = "\(free) MiB are free for \(directory)"
+    guard free < CheckLimits.diskMebibytesAdvised else { return .ok(.resources, finding) }
+    return CheckResult(
+      area: .resources, outcome: free < CheckLimits.diskMebibytesMin ? .error : .warning, finding: finding,
+      consequence: "a node with a full disk takes no part in changes", remedy: "make room, or choose another dataDirectory")
+  }
+
+  /// For a node that is started from this shell. A node that runs reports its own limit.
+  static var openFiles: CheckResult {
+    OpenFiles.warning.map { .warning(.resources, $0) } ?? .ok(.resources, "the limit of open files is high enough")
+  }
+}

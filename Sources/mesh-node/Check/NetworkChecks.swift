@@ -1,0 +1,75 @@
+import Glibc
+import Nodes
+import Primitives
+import Transport
+
+/// Checks of this host's ports, and of the way to other nodes.
+enum NetworkChecks {
+  struct Peer {
+    var name: String
+    var address: String
+  }
+
+  /// For a node that does not run.
+  static func freePorts(_ ports: MeshPorts, at ip: IPAddress) -> [CheckResult] {
+    let numbers = [ports.mesh, ports.link, ports.metrics, ports.health]
+    var errors: [SystemError] = []
+    for port in numbers {
+      do throws(SystemError) {
+        try Listener.checkAvailable(.ip(ip, port: port))
+        if port == ports.link { _ = try DatagramSocket(boundTo: .ip(ip, port: port)) }
+      } catch { errors.append(error) }
+    }
+    let why = "the node cannot start"
+    if errors.contains(where: { $0.code == EADDRNOTAVAIL }) {
+      return [.error(.ports, "\(ip) is no address of this host", why: why, fix: "correct the cluster file, or use --node NAME")]
+    }
+    if errors.isEmpty { return [.ok(.ports, "\(numbers.map(String.init).joined(separator: ", ")) are free on \(ip)")] }
+    return errors.map {
+      .error(.ports, "\($0)", why: why, fix: "end the program that has the port (ss -tulpn), or set ports in the cluster file")
+    }
+  }
+
+  /// - Parameter severity: of a node that does not answer.
+  static func reachability(of peers: [Peer], _ ports: MeshPorts, severity: CheckResult.Outcome) -> [CheckResult] {
+    stride(from: 0, to: peers.count, by: CheckLimits.peersAtOnce).flatMap { start -> [CheckResult] in
+      let batch = peers[start...].prefix(CheckLimits.peersAtOnce)
+      let attempts = batch.map { peer in
+        [ports.mesh, ports.link].compactMap { SocketAddress(endpoint: peer.address, port: $0) }.map(ConnectionAttempt.init)
+      }
+      let deadline = ContinuousClock.now + CheckLimits.connectTimeout
+      return zip(batch, attempts).map { peer, attempts in
+        guard let failure = attempts.compactMap({ $0.finish(by: deadline) }).first else {
+          return .ok(.peers, "\(peer.name) at \(peer.address) accepts TCP on \(ports.mesh) and \(ports.link)")
+        }
+        return CheckResult(
+          area: .peers, outcome: severity, finding: "\(peer.name): \(failure)",
+          consequence: "calls and changes do not reach that node",
+          remedy: "start it, or open TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) between the hosts")
+      }
+    }
+  }
+}
+
+private struct ConnectionAttempt {
+  private let address: SocketAddress
+  private let started: Result<Int32, SystemError>
+
+  init(_ address: SocketAddress) {
+    self.address = address
+    started = Result { () throws(SystemError) in try Socket.connect(to: address).release() }
+  }
+
+  /// Waits for the connection and closes it; nil when it was made.
+  func finish(by deadline: ContinuousClock.Instant) -> SystemError? {
+    switch started {
+    case .failure(let error): return error
+    case .success(let descriptor):
+      let socket = Socket(adopting: descriptor)
+      var writable = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+      let milliseconds = Int32(max(0, ContinuousClock.now.duration(to: deadline).inMilliseconds))
+      let code = poll(&writable, 1, milliseconds) > 0 ? socket.pendingError : ETIMEDOUT
+      return code == 0 ? nil : SystemError("connect to \(address)", code: code)
+    }
+  }
+}

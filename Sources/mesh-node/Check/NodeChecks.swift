@@ -1,0 +1,79 @@
+import Nodes
+import Primitives
+
+/// Checks of a running node, by the answers of its admin socket.
+enum NodeChecks {
+  private static let netAdminCapability: UInt64 = 1 << 12
+
+  static func all(_ client: AdminClient, ports: MeshPorts) throws -> [CheckResult] {
+    let status = try client.get("/v1/status", as: NodeStatus.self)
+    let others = try client.get("/v1/members", as: [MemberInfo].self).filter { !$0.isLocal }
+    let peers = others.map { NetworkChecks.Peer(name: $0.name, address: $0.address) }
+    var results = [readiness(status), leader(status), version(status), capabilities(client)].compactMap(\.self)
+    results += notes(status) + listeners(status) + (status.certificates ?? []).map(certificate)
+    return results + membership(others) + NetworkChecks.reachability(of: peers, ports, severity: .error)
+  }
+
+  private static func readiness(_ status: NodeStatus) -> CheckResult {
+    if status.ready { return .ok(.node, "node \(status.node) is ready and serves revision \(status.servedRevision)") }
+    return .error(.node, "node \(status.node) is not ready", why: "it may not carry traffic", fix: "see the warnings below")
+  }
+
+  private static func leader(_ status: NodeStatus) -> CheckResult {
+    let voters = status.consensus.voters.joined(separator: ", ")
+    if let leader = status.consensus.leader { return .ok(.node, "\(leader) leads the voters \(voters)") }
+    return .error(
+      .node, "the voters have no leader", why: "nothing can be changed, and no certificate renewed",
+      fix: "start a majority of the voters \(voters)")
+  }
+
+  private static func version(_ status: NodeStatus) -> CheckResult? {
+    guard status.version != MeshVersion.version else { return nil }
+    return .warning(
+      .node, "the node runs version \(status.version), this program is \(MeshVersion.version)",
+      why: "an upgrade has not taken effect", fix: "mesh-node reload")
+  }
+
+  private static func capabilities(_ client: AdminClient) -> CheckResult? {
+    guard let process = try? client.get("/v1/process", as: NodeProcessInfo.self).process,
+      let line = HostFile.lines("/proc/\(process)/status")?.first(where: { $0.hasPrefix("CapEff:") }),
+      let mask = line.split(whereSeparator: \.isWhitespace).last.flatMap({ UInt64($0, radix: 16) })
+    else { return nil }
+    if mask & netAdminCapability != 0 { return .ok(.rights, "the node has CAP_NET_ADMIN") }
+    return .warning(
+      .rights, "the node lacks CAP_NET_ADMIN", why: "it cannot capture the services of this host",
+      fix: "run it as the package does, with AmbientCapabilities=CAP_NET_ADMIN")
+  }
+
+  /// The node's notes have their own reasons and remedies.
+  private static func notes(_ status: NodeStatus) -> [CheckResult] {
+    let warnings = status.notes.map { CheckResult.warning($0.hasPrefix("the clock of") ? .clock : .node, $0) }
+    guard status.members.alive > 1, !warnings.contains(where: { $0.area == .clock }) else { return warnings }
+    return warnings + [.ok(.clock, "the clocks of the linked nodes agree with this one")]
+  }
+
+  private static func listeners(_ status: NodeStatus) -> [CheckResult] {
+    let errors = status.listeners.compactMap(\.error)
+    if errors.isEmpty { return [.ok(.ports, "all listeners of the proxy are open (\(status.listeners.count))")] }
+    return errors.map {
+      .error(.ports, $0, why: "its clients do not reach the mesh", fix: "end the program that has the port (ss -tlpn)")
+    }
+  }
+
+  private static func membership(_ members: [MemberInfo]) -> [CheckResult] {
+    members.filter { $0.state != "alive" }.map { member in
+      .warning(
+        .peers, "the state of \(member.name) is '\(member.state)'",
+        why: "its workloads are called only when no others are left",
+        fix: "run mesh-node check there; when it is gone for good: mesh-node forget \(member.name)")
+    }
+  }
+
+  private static func certificate(_ info: CertificateInfo) -> CheckResult {
+    let finding = "the first \(info.kind) certificate to end is \(info.state): \(info.notAfter), \(info.name)"
+    guard info.state != "valid" else { return .ok(.certificates, finding) }
+    return CheckResult(
+      area: .certificates, outcome: info.state == "expired" ? .error : .warning, finding: finding,
+      consequence: "peers refuse a certificate after its end", remedy: info.note)
+  }
+}

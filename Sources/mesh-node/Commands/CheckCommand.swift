@@ -1,0 +1,55 @@
+import Cluster
+import Nodes
+import Primitives
+import Transport
+
+extension Command {
+  static let check = Command(
+    "check", .inspect, summary: "check this host and its node: kernel, rights, ports, peers, clock, DNS, firewall, disk",
+    discussion: """
+      Each finding says why it matters and what to do. Nothing is changed. The exit code is 1 when a check fails; warnings pass.
+      On a host without a cluster file it checks whether a node could run, as --pre does.
+      """,
+    options: [
+      .flag("pre", "before a node runs: its ports have to be free"),
+      .value("token", "@FILE", "before joining: try the nodes that this token names; the token is not used up"),
+    ]
+  ) { arguments in
+    let token = try arguments.value("token").map { try TokenStart(argument: $0).token }
+    let path = ClusterFile.path(arguments)
+    let hasFile = path != ClusterFile.standardPath || fileExists(path) || arguments.value("config") != nil
+    let results = try hasFile && token == nil ? checkNode(arguments) : checkNewHost(token)
+    try show(results, as: arguments.format, table: CheckResult.report)
+    return results.contains { $0.outcome == .error } ? .failed : .done
+  }
+
+  private static func checkNewHost(_ token: JoinTokenText?) -> [CheckResult] {
+    let ports = token.map(MeshPorts.init(of:)) ?? MeshPorts()
+    let address = (try? token?.sourceAddress()).flatMap { IPAddress($0) } ?? .any
+    let peers = token?.contactHosts.map { NetworkChecks.Peer(name: $0.name, address: $0.address) } ?? []
+    return HostChecks.all(dataDirectory: InstalledNode.stateDirectory) + FirewallChecks.all(ports: ports)
+      + NetworkChecks.freePorts(ports, at: address) + NetworkChecks.reachability(of: peers, ports, severity: .error)
+  }
+
+  private static func checkNode(_ arguments: Arguments) throws -> [CheckResult] {
+    let file = try ClusterFile.load(arguments)
+    let node = try file.chosenNode(arguments)
+    var results = HostChecks.all(dataDirectory: file.dataDirectory(of: node)) + FirewallChecks.all(ports: file.ports)
+    if !arguments.flag("pre") {
+      let client = try AdminClient(arguments)
+      do { return try results + NodeChecks.all(client, ports: file.ports) } catch let failure as CommandFailure {
+        let finding = String(failure.message.prefix { $0 != "\n" })
+        if client.isForbidden {
+          return results + [.error(.rights, finding, why: "the node cannot be checked", fix: "use sudo")]
+        }
+        let start = file.path == InstalledNode.clusterFile ? "systemctl start mesh-node" : "mesh-node start"
+        results.append(.error(.node, finding, why: "this host's workloads are outside the mesh", fix: start))
+      }
+    }
+    _ = try? ProcessSettings.raiseDescriptorLimit()
+    results += [HostChecks.openFiles] + NetworkChecks.freePorts(file.ports, at: IPAddress(node.address) ?? .any)
+    // The nodes of a new cluster have not been started either.
+    let peers = file.nodes.filter { $0 != node }.map { NetworkChecks.Peer(name: $0.name.string, address: $0.address) }
+    return results + NetworkChecks.reachability(of: peers, file.ports, severity: .warning)
+  }
+}

@@ -1,0 +1,44 @@
+import Nodes
+import Primitives
+
+extension Command {
+  static let reload = Command(
+    "reload", .operate, summary: "replace a node's process by the installed program, without dropping a connection",
+    discussion: """
+      The new process reads the cluster file and takes over the listeners; the old one serves its open connections until they end.
+      When the new program cannot start, the node goes on with the one that it has, and this command fails.
+      Under systemd: systemctl reload mesh-node
+      """,
+    options: [.value("drain", "TIME", "how long the old process may serve its open connections (default: 15m)")]
+  ) { arguments in
+    let client = try AdminClient(arguments)
+    let request = ReloadRequest(drainSeconds: try arguments.duration("drain", default: ReloadLimits.drain).inSeconds)
+    let reply: ReloadReply
+    do {
+      reply = try client.post("/v1/reload", request, timeout: ReloadLimits.total)
+    } catch let failure as AdminFailure where failure.code == .notFound {
+      throw CommandFailure("node \(client.node) runs a version that cannot reload: restart it")
+    }
+    guard try await client.process(after: reply.previousProcess) == reply.process else {
+      throw CommandFailure(
+        "the new program did not start, and node \(client.node) runs the previous one again; its log says why")
+    }
+    try show(reply, as: arguments.format) { reply in
+      ["node \(client.node) is process \(reply.process) now; process \(reply.previousProcess) ends with its last connection"]
+    }
+    return .done
+  }
+}
+
+extension AdminClient {
+  /// Waits until another process serves as this node.
+  fileprivate func process(after previous: Int32) async throws -> Int32 {
+    let deadline = ContinuousClock.now + ReloadLimits.total
+    while ContinuousClock.now < deadline, isListening {
+      let answer = try? get("/v1/process", as: NodeProcessInfo.self)
+      if let answer, answer.process != previous, !answer.resuming { return answer.process }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+    throw CommandFailure("node \(node) has not come back from the reload; its log says why")
+  }
+}

@@ -1,0 +1,85 @@
+import Cluster
+import Glibc
+import Nodes
+import Primitives
+import Transport
+
+/// The node that systemd runs on a host with the package.
+struct SystemService {
+  private let user: HostUser
+  private let timeout: Duration
+  private static let journalLines = 8
+
+  init(_ arguments: Arguments) throws {
+    timeout = try arguments.duration("timeout", default: .seconds(30))
+    guard (arguments.value("config") ?? InstalledNode.clusterFile) == InstalledNode.clusterFile else {
+      throw UsageError("the service reads \(InstalledNode.clusterFile); leave out --config")
+    }
+    guard fileExists("/run/systemd/system"), fileExists(InstalledNode.configurationDirectory) else {
+      throw CommandFailure(
+        """
+        this needs systemd and the package: apt install ./mesh-node.deb
+        to run a node without them, see: mesh-node start --help
+        """)
+    }
+    guard geteuid() == 0 else { throw CommandFailure("only root can set up \(InstalledNode.unit): run this with sudo") }
+    user = try HostUser(InstalledNode.user)
+  }
+
+  /// Puts a token where the service's next start finds it.
+  func offer(_ token: JoinTokenText) throws {
+    try replaceFile(InstalledNode.tokenFile, with: Array(token.text.utf8), mode: 0o600)
+    guard chown(InstalledNode.tokenFile, user.id, user.group) == 0 else {
+      throw CommandFailure("\(InstalledNode.tokenFile): \(errorText(errno))")
+    }
+  }
+
+  /// Starts the node and waits for it. After a failure a new cluster file is removed, so that the command can be repeated.
+  ///
+  /// - Parameter text: nil keeps the file that is there.
+  func setUp(clusterFile text: String?, isDone: (NodeStatus) -> Bool) async throws -> NodeStatus {
+    let path = InstalledNode.clusterFile
+    guard let text else { return try await start(ClusterFile(readingFile: path), isDone) }
+    let file = try ClusterFile(parsing: Array(text.utf8), path: path)
+    let ports = NetworkChecks.freePorts(file.ports, at: IPAddress(file.nodes[0].address) ?? .any)
+    if let obstacle = ports.first(where: { $0.outcome == .error }) {
+      throw CommandFailure("the node could not start: \(obstacle.finding)")
+    }
+    try replaceFile(path, with: Array(text.utf8), mode: 0o644)
+    // Whatever root's umask is.
+    chmod(path, 0o644)
+    do {
+      if !file.hasJoined, !fileExists(file.joinSecretPath) {
+        try ChildProcess.output(of: ["/proc/self/exe", "init", "--config", path], user: user)
+      }
+      return try await start(file, isDone)
+    } catch {
+      try? systemctl("stop")
+      unlink(path)
+      throw error
+    }
+  }
+
+  private func start(_ file: ClusterFile, _ isDone: (NodeStatus) -> Bool) async throws -> NodeStatus {
+    let node = file.nodeOfThisHost
+    let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    Terminal.errorLine("starting node \(node.name) at \(node.address) …")
+    try? systemctl("reset-failed")
+    try systemctl("enable")
+    do { try systemctl("restart") } catch { throw failure("node \(node.name) did not start") }
+    let deadline = ContinuousClock.now + timeout
+    while ContinuousClock.now < deadline {
+      if let status = try? client.get("/v1/status", as: NodeStatus.self), isDone(status) { return status }
+      try await Task.sleep(for: .milliseconds(200))
+    }
+    throw failure("node \(node.name) is no member of the cluster after \(Int(timeout.inSeconds)) s")
+  }
+
+  private func failure(_ summary: String) -> CommandFailure {
+    let command = ["journalctl", "--identifier=mesh-node", "--output=cat", "--lines=\(Self.journalLines)"]
+    let lines = ((try? ChildProcess.output(of: command)) ?? "").split(separator: "\n").map { "  " + Terminal.clean(String($0)) }
+    return CommandFailure((["\(summary); the end of its log:"] + lines + ["see also: mesh-node check"]).joined(separator: "\n"))
+  }
+
+  private func systemctl(_ verb: String) throws { try ChildProcess.output(of: ["systemctl", verb, InstalledNode.unit]) }
+}

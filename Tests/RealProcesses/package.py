@@ -1,0 +1,212 @@
+"""The life of the Debian package on three hosts with systemd. usage: package.py MESH-NODE
+
+n1 has the gateway, n2 the only instance of front, n3 the only one of back.
+"""
+
+import contextlib
+import ctypes
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+import debian
+from mesh import eventually
+from steady_load import APPLICATION, ROUTES, Load, answers, run_steps, unfinished_request
+
+CLONE_NEWNET = 0x40000000
+NETWORK = "192.0.2"
+GATEWAY = f"{NETWORK}.11"
+FRONT = "/usr/bin/python3 /opt/app.py 127.0.0.1 9001 http://back:9002/"
+BACK_UNIT = """
+[Unit]
+Wants=mesh-node.service
+After=mesh-node.service
+[Service]
+User=nobody
+SupplementaryGroups=mesh
+KillMode=mixed
+ExecStart=/usr/bin/mesh-node run --service back --port 9002 --address 127.0.0.1 -- python3 /opt/app.py 127.0.0.1 9002
+"""
+TRACES = "nft list ruleset; ip rule; ip -6 rule; ip route show table all dev lo; ls /sys/class/net; ss -Hltun; pgrep -l mesh-node || true"
+FILES = r"find / /run -xdev -ipath '*mesh*' ! -path '/run/systemd/*' ! -path '/run/log/*'"
+
+
+def show(host, name):
+    return host.run(f"systemctl show --value --property {name} mesh-node").stdout.strip()
+
+
+def ask(host, command):
+    return json.loads(host.run(f"mesh-node {command} -o json").stdout)
+
+
+def refusal(host, command):
+    done = host.run(command, check=False)
+    assert done.returncode != 0, done
+    return done.stdout
+
+
+def settle(hosts):
+    def sees_all(host):
+        return [endpoint["health"] for service in ask(host, "services") for endpoint in service["endpoints"]] == ["healthy"] * 2
+
+    eventually(lambda: all(map(sees_all, hosts)) and answers(GATEWAY), "all nodes see both services", 120)
+    for host in hosts:
+        # The steps together would count as a crash loop.
+        host.run("systemctl reset-failed")
+
+
+def install(hosts):
+    for host in hosts:
+        host.run(f"({TRACES}) >/opt/traces")
+        assert "mesh-node join TOKEN" in host.run("apt-get install -y /opt/1.deb").stdout
+        assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
+    hosts[0].run("mesh-node check; systemd-analyze verify mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
+
+
+def bootstrap(hosts):
+    assert "sudo" in refusal(hosts[0], f"runuser -u nobody -- mesh-node bootstrap shop --address {GATEWAY}")
+    assert "no address of this host" in refusal(hosts[0], f"mesh-node bootstrap typo --address {NETWORK}.99")
+    hosts[0].run(f"mesh-node bootstrap shop --address {GATEWAY} --gateway")
+    assert "has a node already" in refusal(hosts[0], f"mesh-node bootstrap shop --address {GATEWAY}")
+
+
+def check_finds_a_firewall_from_both_sides(hosts):
+    token = ask(hosts[0], "token create")["token"]
+    hosts[0].run("nft 'add table inet wall; add chain inet wall input { type filter hook input priority 0; policy drop; }'")
+    assert "chain inet wall input drops" in hosts[0].run("mesh-node check").stdout
+    assert "timed out" in refusal(hosts[1], f"mesh-node check --token {token}")
+    hosts[0].run("nft delete table inet wall")
+    hosts[1].run(f"mesh-node check --token {token}")
+
+
+def join(hosts):
+    revoked = ask(hosts[0], "token create")
+    hosts[0].run(f"mesh-node token revoke {revoked['id']}")
+    assert "no member" in refusal(hosts[1], f"mesh-node join --timeout 4s {revoked['token']}")
+    for member, host in zip(hosts, hosts[1:]):
+        host.run(f"umask 077; mesh-node join {ask(member, 'token create')['token']}; test ! -e /run/mesh-join-token")
+    eventually(lambda: len(ask(hosts[0], "status")["consensus"]["voters"]) == 3, "all three vote", 120)
+
+
+def run_services(hosts):
+    hosts[1].run(f"systemd-run --unit front mesh-node run --service front --port 9001 --address 127.0.0.1 -- {FRONT}")
+    hosts[2].write("/etc/systemd/system/back.service", BACK_UNIT)
+    hosts[2].run("systemctl start back")
+    hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
+    settle(hosts)
+    print(hosts[1].run("mesh-node check").stdout)
+
+
+def upgrade_under_load(hosts):
+    with Load(GATEWAY) as load:
+        with unfinished_request(GATEWAY):
+            for host in hosts:
+                load.advance()
+                before = show(host, "MainPID")
+                host.run("apt-get install -y /opt/2.deb")
+                assert show(host, "MainPID") != before and show(host, "NRestarts") == "0"
+                host.run(f"test /proc/{show(host, 'MainPID')}/exe -ef /usr/bin/mesh-node")
+        for host in hosts:
+            eventually(lambda: host.run("pgrep -cf '^/usr/bin/mesh-node start'").stdout == "1\n", "the old process ends", 60)
+
+
+def reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing(hosts):
+    host = hosts[1]
+    stored = show(host, "NFileDescriptorStore")
+    with Load(GATEWAY):
+        host.run("systemctl reload mesh-node; systemctl reload mesh-node")
+        before = show(host, "MainPID")
+        host.run("cp /etc/mesh/cluster.json /tmp; echo '}' >>/etc/mesh/cluster.json")
+        refusal(host, "systemctl reload mesh-node")
+        host.run("cp /tmp/cluster.json /etc/mesh")
+        assert show(host, "MainPID") == before
+        eventually(lambda: show(host, "NFileDescriptorStore") == stored, f"{stored} descriptors are stored")
+
+
+def kill(host):
+    pid = show(host, "MainPID")
+    host.run(f"kill -9 {pid}; while [ -e /proc/{pid} ]; do sleep 0.01; done")
+
+
+def a_killed_node_refuses_no_call(hosts):
+    for host in hosts:
+        settle(hosts)
+        kill(host)
+        # Requests that a process has accepted end with it, so the load begins now.
+        with Load(GATEWAY):
+            settle(hosts)
+
+
+def restart_under_load(hosts):
+    for host in hosts:
+        with Load(GATEWAY):
+            host.run("systemctl restart mesh-node")
+            settle(hosts)
+
+
+def a_crash_loop_closes_the_ports(hosts):
+    host = hosts[1]
+    host.run("echo START_OPTIONS=--wrong >>/etc/default/mesh-node")
+    kill(host)
+    eventually(lambda: show(host, "ActiveState") == "failed" and ":15008" not in host.run("ss -ltn").stdout, "systemd gives up", 60)
+    host.run("sed -i /wrong/d /etc/default/mesh-node; systemctl reset-failed; systemctl start mesh-node")
+    settle(hosts)
+
+
+def remove_and_install_again(hosts):
+    host = hosts[0]
+    host.run(f"apt-get remove -y mesh-node; ({TRACES}) | diff /opt/traces -")
+    left = [path for path in host.run(FILES).stdout.split() if not path.startswith(("/etc/", "/var/lib/", "/var/log/"))]
+    assert not left, left
+    host.run("apt-get install -y /opt/2.deb")
+    settle(hosts)
+
+
+def a_node_that_has_left_stays_stopped(hosts):
+    hosts[2].run("systemctl stop back; mesh-node leave")
+    eventually(lambda: show(hosts[2], "ExecMainStatus") == "3" and show(hosts[2], "MainPID") == "0", "the unit stops", 60)
+
+
+def purge(hosts):
+    hosts[1].run("systemctl stop front")
+    for host in hosts:
+        host.run(f"apt-get purge -y mesh-node; ({TRACES}) | diff /opt/traces -")
+        assert not (left := host.run(FILES).stdout), left
+
+
+STEPS = [
+    install, bootstrap, check_finds_a_firewall_from_both_sides, join, run_services, upgrade_under_load,
+    reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing, a_killed_node_refuses_no_call, restart_under_load,
+    a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped, purge,
+]
+
+
+def copy_packages(program, hosts):
+    script = pathlib.Path(__file__).resolve().parents[2] / "scripts/package"
+    for version in "12":
+        with tempfile.TemporaryDirectory() as folder:
+            subprocess.check_output([script, program, folder, version], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
+            for host in hosts:
+                host.copy(f"{folder}/mesh-node.deb", f"/opt/{version}.deb")
+
+
+def main(program):
+    if reason := debian.prepare():
+        return print(f"skipped: {reason}")
+    with contextlib.ExitStack() as stack:
+        hosts = [stack.enter_context(debian.DebianHost(f"n{number}", debian.swift_libraries(program))) for number in (1, 2, 3)]
+        copy_packages(program, hosts)
+        if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+            return print("skipped: no network namespace can be made")
+        subprocess.run(f"ip link add hosts up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
+        for number, host in enumerate(hosts, 11):
+            host.connect("hosts", f"{NETWORK}.{number}/24")
+            host.copy(APPLICATION, "/opt/app.py")
+        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 30 -o short-precise").stdout for host in hosts))
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))

@@ -1,0 +1,73 @@
+"""A cluster whose nodes are started through links, so that each can be given another program."""
+
+import contextlib
+import ctypes
+import json
+import os
+import signal
+import sys
+
+from mesh import Mesh, eventually
+from steady_load import APPLICATION, ROUTES
+
+PR_SET_CHILD_SUBREAPER = 36
+
+
+class ReplaceableMesh(Mesh):
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        self.write_config("routes.yaml", ROUTES)
+        # Successors become children of this process, as they do of systemd.
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+        for node in self.addresses:
+            self.install(node, self.program)
+
+    def __exit__(self, *error):
+        for node in self.addresses:
+            with contextlib.suppress(OSError):
+                if not has_ended(pid := self.pid(node)):
+                    os.kill(pid, signal.SIGKILL)
+        super().__exit__(*error)
+
+    def install(self, node, program):
+        os.symlink(program, f"{self.directory}/link")
+        os.replace(f"{self.directory}/link", f"{self.directory}/mesh-node-{node}")
+
+    def start_node(self, name):
+        program = f"{self.directory}/mesh-node-{name}"
+        return self.spawn(name, [program, "start", "--config", self.cluster_file, "--node", name, "--workers", "2"])
+
+    def stop_node(self, node):
+        os.kill(pid := self.pid(node), signal.SIGTERM)
+        eventually(lambda: has_ended(pid), f"{node} ends", 60)
+
+    def pid(self, node):
+        with open(f"{self.directory}/.mesh/{node}/node.lock") as lock:
+            return int(lock.read())
+
+    def ask(self, *command, node="n1"):
+        return json.loads(self.command(*command, "-o", "json", node=node, timeout=200))
+
+    def run_front(self, node, options=()):
+        command = [sys.executable, APPLICATION, self.addresses[node], "9001", "http://back:9002/"]
+        return self.run("front", 9001, command, node, options)
+
+    def run_back(self, node):
+        return self.run("back", 9002, [sys.executable, APPLICATION, self.addresses[node], "9002"], node)
+
+    def await_endpoints(self, count):
+        def sees_all(node):
+            services = self.ask("services", node=node)
+            return [endpoint["health"] for service in services for endpoint in service["endpoints"]] == ["healthy"] * count
+
+        eventually(lambda: all(self.is_ready(node) and sees_all(node) for node in self.addresses), f"{count} healthy endpoints", 120)
+
+    def logs(self):
+        return "".join(self.log(name) for name in self.processes)
+
+
+def has_ended(child):
+    try:
+        return os.waitid(os.P_PID, child, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+    except ChildProcessError:
+        return True
