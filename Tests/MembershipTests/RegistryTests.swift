@@ -188,6 +188,25 @@ import Testing
     #expect(other.workloads(live: []).map(\.row.name.string) == ["reviews"])
   }
 
+  @Test func `a process that resumes leaves the previous rows in force until it compacts`() throws {
+    let name = try NodeName("a")
+    let sign = Cluster.sign(as: name)
+    var other = try Self.empty()
+    _ = other.merge(try Self.owner("a", workloads: ["details", "reviews"]).1, verify: Cluster.verify, at: .zero)
+    var resumed = Registry(owner: name, incarnation: 6, seed: 1, at: .zero)
+    resumed.keepsPreviousRows = true
+    resumed.peersChanged([other.owner], at: .zero)
+    var effects: [Registry.Effect] = []
+    try resumed.publish(node: NodeRow(certificates: [Cluster.certificate(of: name)]), sign: sign, at: .zero, into: &effects)
+    _ = other.merge(Self.rows(in: effects), verify: Cluster.verify, at: .zero)
+    #expect(other.workloads(live: []).map(\.row.name.string) == ["details", "reviews"])
+    try resumed.publish(workload: Self.workload("reviews"), sign: sign, at: .zero, into: &effects)
+    try resumed.compact(sign: sign, at: .zero, into: &effects)
+    _ = other.merge(Self.rows(in: effects), verify: Cluster.verify, at: .zero)
+    #expect(other.workloads(live: []).map(\.row.name.string) == ["reviews"])
+    #expect(other.digestHash == resumed.digestHash)
+  }
+
   @Test func `an owner's rows above its quota are refused`() throws {
     let name = try NodeName("a")
     var other = try Self.empty()

@@ -61,7 +61,7 @@ def settle(hosts):
 def install(hosts):
     for host in hosts:
         host.run(f"({TRACES}) >/opt/traces")
-        assert "mesh-node join TOKEN" in host.run("apt-get install -y /opt/1.deb").stdout
+        assert "mesh-node join TOKEN" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
         assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
     hosts[0].run("mesh-node check; systemd-analyze verify mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
 
@@ -97,7 +97,7 @@ def run_services(hosts):
     hosts[2].run("systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
-    print(hosts[1].run("mesh-node check").stdout)
+    hosts[1].run("mesh-node check")
 
 
 def upgrade_under_load(hosts):
@@ -106,7 +106,7 @@ def upgrade_under_load(hosts):
             for host in hosts:
                 load.advance()
                 before = show(host, "MainPID")
-                host.run("apt-get install -y /opt/2.deb")
+                host.run("apt-get install -y --no-install-recommends /opt/2.deb")
                 assert show(host, "MainPID") != before and show(host, "NRestarts") == "0"
                 host.run(f"test /proc/{show(host, 'MainPID')}/exe -ef /usr/bin/mesh-node")
         for host in hosts:
@@ -161,17 +161,19 @@ def remove_and_install_again(hosts):
     host.run(f"apt-get remove -y mesh-node; ({TRACES}) | diff /opt/traces -")
     left = [path for path in host.run(FILES).stdout.split() if not path.startswith(("/etc/", "/var/lib/", "/var/log/"))]
     assert not left, left
-    host.run("apt-get install -y /opt/2.deb")
+    host.run("apt-get install -y --no-install-recommends /opt/2.deb")
     settle(hosts)
 
 
-def a_node_that_has_left_stays_stopped(hosts):
+def a_node_that_has_left_stays_stopped_until_it_joins(hosts):
     hosts[2].run("systemctl stop back; mesh-node leave")
     eventually(lambda: show(hosts[2], "ExecMainStatus") == "3" and show(hosts[2], "MainPID") == "0", "the unit stops", 60)
+    hosts[2].run("mesh-node join -; systemctl start back", input=ask(hosts[0], "token create")["token"])
+    settle(hosts)
 
 
 def purge(hosts):
-    hosts[1].run("systemctl stop front")
+    hosts[2].run("systemctl stop back")
     for host in hosts:
         host.run(f"apt-get purge -y mesh-node; ({TRACES}) | diff /opt/traces -")
         assert not (left := host.run(FILES).stdout), left
@@ -180,7 +182,7 @@ def purge(hosts):
 STEPS = [
     install, bootstrap, check_finds_a_firewall_from_both_sides, join, run_services, upgrade_under_load,
     reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing, a_killed_node_refuses_no_call, restart_under_load,
-    a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped, purge,
+    a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped_until_it_joins, purge,
 ]
 
 
@@ -205,7 +207,7 @@ def main(program):
         for number, host in enumerate(hosts, 11):
             host.connect("hosts", f"{NETWORK}.{number}/24")
             host.copy(APPLICATION, "/opt/app.py")
-        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 30 -o short-precise").stdout for host in hosts))
+        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -o short-precise -u 'mesh*' -u front -u back").stdout for host in hosts))
 
 
 if __name__ == "__main__":

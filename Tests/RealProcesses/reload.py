@@ -61,6 +61,20 @@ def reloads_fail_no_request_and_keep_open_connections(mesh):
         eventually(lambda: all(map(has_ended, replaced)), "the replaced processes end", 60)
 
 
+def a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
+    with socket.create_server((mesh.addresses["n1"], 9003)) as server:
+        mesh.run("database", 9003, [], "n1", ["--protocol", "tcp", "--health-exec", "true"])
+        mesh.run("client", 9004, [], "n2", ["--forward", "5432=database:9003", "--health-exec", "true"])
+        mesh.await_endpoints(4)
+        with socket.create_connection((mesh.addresses["n2"], 5432)) as near, server.accept()[0] as far:
+            for node in ("n1", "n2", "n1"):
+                replaced = mesh.ask("reload", node=node)["previousProcess"]
+            eventually(lambda: has_ended(replaced), "the process without connections ends", 60)
+            for sender, receiver in ((near, far), (far, near)):
+                sender.sendall(b"x")
+                assert receiver.recv(1) == b"x"
+
+
 def the_drain_time_ends_the_old_process(mesh):
     assert "24h" in refusal(mesh, "reload", "--drain", "25h")
     with contextlib.closing(connect(mesh.addresses["n1"])) as connection:
@@ -105,7 +119,7 @@ def a_workload_that_does_not_return_is_dropped(mesh):
         mesh.ask("reload", node="n2")
     finally:
         front.kill()
-    mesh.await_endpoints(1)
+    eventually(lambda: "front" not in [service["name"] for service in mesh.ask("services")], "n1 forgets the workload", 60)
     with socket.socket() as caller:
         assert caller.connect_ex((mesh.addresses["n2"], 15100)) != 0, "its outbound port is still open"
 
@@ -127,11 +141,12 @@ def check_names_a_peer_that_is_down(mesh):
 
 STEPS = [
     check_finds_a_port_in_use_and_a_stopped_node, check_passes_on_a_running_cluster,
-    reloads_fail_no_request_and_keep_open_connections, the_drain_time_ends_the_old_process,
+    reloads_fail_no_request_and_keep_open_connections, a_tcp_connection_outlasts_reloads_of_both_nodes, the_drain_time_ends_the_old_process,
     a_bad_cluster_file_or_program_changes_nothing, a_program_that_dies_after_the_handover_is_rolled_back,
     a_workload_that_does_not_return_is_dropped, a_private_network_outlasts_a_reload, check_names_a_peer_that_is_down,
 ]
 
 if __name__ == "__main__":
+    socket.setdefaulttimeout(120)
     with ReplaceableMesh(sys.argv[1]) as cluster:
         sys.exit(run_steps(STEPS, cluster, cluster.logs))
