@@ -83,6 +83,7 @@ let package = Package(
 
     // Input and output.
     .target(name: "Transport", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),
+    .target(name: "Capture", dependencies: ["Primitives", "Transport", "CLinux"], swiftSettings: strict + small),
     .target(
       name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Transport"], swiftSettings: strict + small),
     .target(
@@ -102,7 +103,7 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler",
-        "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux",
+        "JOSE", "Traffic", "Transport", "HTTPClient", "Capture", "Cluster", "Proxy", "CLinux",
       ], swiftSettings: strict + small),
     .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
     .target(
@@ -110,7 +111,7 @@ let package = Package(
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL",
-        "CSQLite",
+        "CSQLite", "Capture",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -118,7 +119,7 @@ let package = Package(
     .executableTarget(
       name: "mesh-node",
       dependencies: [
-        "Primitives", "MeshObjects", "Traffic", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux",
+        "Primitives", "MeshObjects", "Traffic", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux", "Capture",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(

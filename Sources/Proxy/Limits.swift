@@ -148,6 +148,8 @@ public enum ProxyLimits {
   static let tcpReportInterval: Duration = .seconds(5)
   /// Connections by which one application asks for names: programs have one for each thread at most.
   static let nameConnectionsMax = 256
+  /// DNS queries of one workload that a worker answers before its other clients have their turn.
+  static let nameQueriesPerTurn = 128
   static let nameConnectionIdle: Duration = .seconds(30)
   /// How long one of the host's name servers may take until the next one is asked. Programs wait for 5 s in all.
   static let nameServerPatience: Duration = .seconds(2)

@@ -10,6 +10,9 @@ final class ListeningPort: EventHandler, TimerHandler {
   let isMeshInbound: Bool
   /// A Sidecar opens it.
   let isOwn: Bool
+  let isCapturedInbound: Bool
+  /// Of captured inbound connections: the socket lies in the network of one container.
+  let isInContainer: Bool
   /// Where it really listens.
   let address: SocketAddress
   /// Connections have to be asked where they came to.
@@ -26,12 +29,12 @@ final class ListeningPort: EventHandler, TimerHandler {
   var lendsIdentity: Bool {
     switch listener.kind {
     case .outbound, .forward, .captured, .names: true
-    case .gateway, .meshInbound: false
+    case .gateway, .meshInbound, .capturedInbound: false
     case .sidecar: own?.table != nil
     }
   }
   /// Only one application can call it.
-  var isPrivate: Bool { if case .captured = listener.kind { true } else { false } }
+  var isCapturedOutbound: Bool { if case .captured = listener.kind { true } else { false } }
   /// HTTP from the first byte, as far as is known before one has come.
   private(set) var isPlainHTTP = false
   /// A PeerAuthentication lets in only who proves by a certificate of the mesh who it is, which nobody can here.
@@ -50,6 +53,8 @@ final class ListeningPort: EventHandler, TimerHandler {
     self.socket = consume socket
     self.listener = listener
     if case .gateway = listener.kind { isGateway = true } else { isGateway = false }
+    isCapturedInbound = listener.kind == .capturedInbound
+    isInContainer = listener.address.isInPrivateNetwork
     isMeshInbound = listener.kind == .meshInbound
     if case .sidecar = listener.kind { isOwn = true } else { isOwn = false }
     self.worker = worker
@@ -57,6 +62,7 @@ final class ListeningPort: EventHandler, TimerHandler {
 
   func open() throws(SystemError) {
     guard let descriptor = socket?.descriptor else { return }
+    if isCapturedInbound, !isInContainer { try socket?.makeTransparent() }
     registration = try worker.loop.register(descriptor, self)
     acceptAll()
   }
@@ -87,7 +93,7 @@ final class ListeningPort: EventHandler, TimerHandler {
       gateway = index
       localWorkload = state.snapshot.gateways[index].localWorkload
       isPlainHTTP = state.tls.gateways[place]?.isPlainHTTP ?? false
-    case .meshInbound: break
+    case .meshInbound, .capturedInbound: break
     }
   }
 

@@ -38,10 +38,12 @@ public struct ProxyListener: Sendable, Hashable {
     case meshInbound
     /// A port of one local workload whose connections are for a host and port of the mesh, whatever they speak.
     case forward(workload: String, host: String, port: UInt16)
-    /// Where the connections of one local workload arrive that it opens without knowing of a proxy: a port of `PrivateNetwork`.
+    /// Where the connections of one local workload arrive that it opens without knowing of a proxy.
     case captured(workload: String)
     /// Where its questions for names arrive.
     case names(workload: String)
+    /// Where TPROXY delivers connections from outside the mesh to ports of captured workloads.
+    case capturedInbound
     /// A port that a Sidecar opens for one local workload (`LocalWorkload.listeners`).
     case sidecar(workload: String, bind: String, port: UInt16)
   }

@@ -12,7 +12,7 @@ struct UpstreamKey: Hashable {
 
     init(_ security: UpstreamSecurity) {
       switch security {
-      case .plain: self = .plain
+      case .plain, .transparent: self = .plain
       case .unavailable: self = .unavailable
       case .mesh: self = .mesh
       case .origination(let serverName, let tls), .carried(_, let serverName, let tls):

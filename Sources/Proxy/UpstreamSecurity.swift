@@ -8,6 +8,8 @@ import Transport
 /// How the connection of one try is secured.
 enum UpstreamSecurity: Equatable {
   case plain
+  /// Plain text to an application of this node, from the address of its client.
+  case transparent(client: IPAddress)
   /// mTLS to another node's mesh port, with the identity of a local workload (an index into the snapshot's).
   case mesh(Endpoint.MeshRoute, source: Int?)
   /// TLS to a server outside the mesh, which has to prove the name.
@@ -70,8 +72,11 @@ extension UpstreamTLS {
 }
 
 extension Worker {
-  private func connect(to address: SocketAddress) throws(ProxyError.ConnectFailure) -> Socket {
-    do throws(SystemError) { return try Socket.connect(to: address) } catch {
+  private func connect(to address: SocketAddress, _ security: UpstreamSecurity) throws(ProxyError.ConnectFailure) -> Socket {
+    do throws(SystemError) {
+      if case .transparent(let client) = security { return try TransparentProxy.connect(to: address, as: client) }
+      return try Socket.connect(to: address)
+    } catch {
       throw ProxyError.ConnectFailure(errno: error.code)
     }
   }
@@ -82,7 +87,7 @@ extension Worker {
     keepAlive: TCPKeepAlive? = nil
   ) throws(ProxyError.ConnectFailure) -> ByteStream {
     let socket =
-      if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else { try connect(to: address) }
+      if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else { try connect(to: address, security) }
     // Addresses in the configuration must not reach this process's own sockets: a client of those acts as the owner of the node.
     if case .unix = address, state.options.refusesOwnSockets, (try? socket.peerCredentials())?.process == getpid() {
       throw .unreachable
@@ -93,7 +98,7 @@ extension Worker {
     }
     do throws(TLSError) {
       switch security {
-      case .plain: return ByteStream(socket)
+      case .plain, .transparent: return ByteStream(socket)
       case .unavailable: throw TLSError.configuration("ISTIO_MUTUAL is demanded towards an endpoint outside the mesh")
       case .mesh(let route, let source):
         guard let source, state.tls.clients.indices.contains(source), let context = state.tls.clients[source] else {

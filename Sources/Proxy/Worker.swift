@@ -18,9 +18,11 @@ final class Worker: TurnHandler {
 
   private(set) var ports: [ProxyListener: ListeningPort] = [:]
   private var names: [ProxyListener: NameServer] = [:]
+  var nameTables = NameTables()
   var nameServers = HostNameServers()
   /// Questions for names that the host's name servers have not answered yet.
   var forwardedQuestions = 0
+  var nameConnections: [ObjectIdentifier: NameConnection] = [:]
   private var connections: [ObjectIdentifier: any ClientConnection] = [:]
   /// Shared by all workers.
   let overload: OverloadManager
@@ -196,6 +198,7 @@ final class Worker: TurnHandler {
     for connection in Array(connections.values) { connection.close() }
     for connection in upstreams.removeAll() { connection.close() }
     for connection in http2Upstreams.removeAll() { connection.shutDown() }
+    for connection in Array(nameConnections.values) { connection.close() }
     for carrier in Array(carriers.values) { carrier.close() }
     turnEnded()
   }
@@ -209,7 +212,7 @@ final class Worker: TurnHandler {
     guard admits(peer, descriptor: socket.descriptor) else { return }
     let local = port.isOnAnyAddress ? socket.localAddress ?? port.address : port.address
     // An outbound port lends its workload's identity: only programs of this host may use it.
-    if port.lendsIdentity, !port.isPrivate, !Self.isOfThisHost(peer, connectedTo: local) {
+    if port.lendsIdentity, !port.isCapturedOutbound, !Self.isOfThisHost(peer, connectedTo: local) {
       counters.connectionsRefused += 1
       return
     }
@@ -217,6 +220,10 @@ final class Worker: TurnHandler {
     if port.isPlainHTTP {
       let caller = Caller(peer, connectedTo: local, isTLS: false, on: port)
       serveHTTP(ByteStream(socket), from: caller)
+    } else if port.isCapturedOutbound {
+      serveCapturedOutbound(socket, from: peer, on: port)
+    } else if port.isCapturedInbound {
+      serveCapturedInbound(socket, from: peer, on: port)
     } else {
       let connection = AcceptedConnection(socket, from: peer, connectedTo: local, on: port, worker: self)
       add(connection)

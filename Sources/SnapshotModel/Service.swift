@@ -16,6 +16,8 @@ public struct Service: Sendable, Hashable {
   public var isExternal: Bool
   /// Whether it gets a virtual address when none is written.
   public var allocatesAddress = true
+  /// Its name resolves to the addresses of its endpoints (`clusterIP: None`).
+  public var isHeadless = false
 
   public enum Origin: Sendable, Hashable {
     case kubernetesService, serviceEntry

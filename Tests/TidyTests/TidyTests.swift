@@ -113,6 +113,7 @@ import Testing
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
     ("Transport", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization", "Distributed", "Dispatch"]),
+    ("Capture", ["Primitives", "Transport", "CLinux", "Glibc"]),
     ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "Synchronization"]),
     ("Cluster", ["Primitives", "Membership", "Consensus", "Transport", "CSQLite", "Glibc", "Synchronization", "Dispatch"]),
     (
@@ -128,7 +129,7 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Distributed", "Glibc",
-        "Synchronization",
+        "Synchronization", "Capture",
       ]
     ),
     ("Dashboard", []),
@@ -138,14 +139,14 @@ import Testing
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization",
-        "FoundationEssentials",
+        "FoundationEssentials", "Capture",
       ]
     ),
     (
       "mesh-node",
       [
         "Primitives", "MeshObjects", "Transport", "Cluster", "Nodes", "BookinfoConfiguration",
-        "CLinux", "Glibc",
+        "CLinux", "Glibc", "Capture",
         "Synchronization", "FoundationEssentials",
       ]
     ),

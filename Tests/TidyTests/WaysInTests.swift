@@ -4,7 +4,7 @@ import Testing
 /// `WaysInTests` of the proxy, which sends a real call by each.
 @Suite struct WaysInTests {
   /// Ports that calls come by.
-  static let ports = ["outbound", "gateway", "meshInbound", "forward", "captured", "names", "sidecar"]
+  static let ports = ["outbound", "gateway", "meshInbound", "forward", "captured", "names", "capturedInbound", "sidecar"]
 
   /// Who opens connections that carry calls, and where it asks the workload first.
   static let callers = [

@@ -1,113 +1,80 @@
-import Glibc
 import Primitives
-import SnapshotModel
-import Traffic
 import Transport
 
-/// Answers the questions for names of one workload whose calls are captured: those of the mesh by the snapshot, others by the host's name
-/// servers. Confined to its worker.
-final class NameServer: EventHandler {
+/// The sockets at which the DNS queries of one captured workload arrive. Confined to its worker.
+final class NameServer: EventHandler, TimerHandler {
   private let worker: Worker
-  /// Of the workload (`WorkloadFacts.key`).
-  private let key: String
+  private let responder: NameResponder
   private let datagrams: DatagramSocket
   private var registration: Registration?
-  private let acceptor: Acceptor
-  private var connections: [ObjectIdentifier: NameConnection] = [:]
-  private var local: (generation: UInt64, index: Int?) = (.max, nil)
+  /// Only in a private network. On the host, DNS over TCP arrives with the workload's other connections.
+  private var acceptor: Acceptor?
+  private var buffer = [UInt8](repeating: 0, count: 4096)
+  private var isYielding = false
 
-  /// - Parameter address: one of `PrivateNetwork.Port.names`; what comes over TCP has a port beside it.
   init(for key: String, at address: SocketAddress, _ worker: Worker) throws(SystemError) {
     self.worker = worker
-    self.key = key
+    responder = NameResponder(for: key, worker)
     datagrams = try DatagramSocket(boundTo: address)
-    let place = PrivateNetwork.Port.names.firstIndex { $0 == address.port }
-    guard let place, let ip = address.ip else { throw SystemError("answer names at \(address)", code: EINVAL) }
-    let box = Acceptor.Box(try Listener(on: .ip(ip, port: PrivateNetwork.Port.longNames[place])))
-    weak var server: NameServer?
-    acceptor = Acceptor(box, loop: worker.loop) { socket, _ in server?.serve(socket) }
-    server = self
+    if address.isInPrivateNetwork, let ip = address.ip,
+      let family = PrivateNetwork.Port.names.firstIndex(where: { $0 == address.port })
+    {
+      let box = Acceptor.Box(try Listener(on: .ip(ip, port: PrivateNetwork.Port.longNames[family])))
+      acceptor = Acceptor(box, loop: worker.loop) { socket, _ in NameConnection(socket, for: key, worker).open() }
+    }
     registration = try worker.loop.register(datagrams.descriptor, self)
-    try acceptor.start()
+    try acceptor?.start()
   }
 
   func close() {
     if let registration { worker.loop.deregister(registration) }
     registration = nil
-    acceptor.stop()
-    for connection in connections.values { connection.close() }
+    acceptor?.stop()
   }
-
-  private func serve(_ socket: consuming Socket) {
-    guard connections.count < ProxyLimits.nameConnectionsMax else { return }
-    let connection = NameConnection(socket, for: self, worker.loop)
-    connections[ObjectIdentifier(connection)] = connection
-    connection.open()
-  }
-
-  func ended(_ connection: NameConnection) { connections[ObjectIdentifier(connection)] = nil }
 
   func ready(_ readiness: Readiness) {
-    var buffer = [UInt8](repeating: 0, count: 4096)
-    while registration != nil {
-      switch buffer.withUnsafeMutableBytes({ datagrams.receive(into: $0) }) {
-      case .datagram(let count, let sender, _):
-        answer(Array(buffer[..<count]), isDatagram: true) { [weak self] reply in
-          reply.withUnsafeBytes { _ = self?.datagrams.send($0, to: sender) }
-        }
-      case .wouldBlock, .failed: return
+    guard registration != nil, !isYielding else { return }
+    for _ in 0..<ProxyLimits.nameQueriesPerTurn {
+      guard case .datagram(let count, let sender, _) = buffer.withUnsafeMutableBytes({ datagrams.receive(into: $0) })
+      else { return }
+      responder.answer(Array(buffer[..<count]), isDatagram: true) { [weak self] reply in
+        reply.withUnsafeBytes { _ = self?.datagrams.send($0, to: sender) }
       }
     }
+    // More may wait, and no edge will come for those.
+    isYielding = true
+    _ = worker.loop.schedule(after: .zero, self)
   }
 
-  /// `send` is called at most once, perhaps before this returns.
-  func answer(_ message: [UInt8], isDatagram: Bool, _ send: @escaping ([UInt8]) -> Void) {
-    let question: DNSQuestion
-    do throws(DNSQuestion.Problem) { question = try DNSQuestion(message) } catch {
-      if let reply = DNSQuestion.reply(to: message, error) { send(reply) }
-      return
-    }
-    switch known(question.name) {
-    case .addresses(let addresses):
-      send(question.reply(addresses: addresses, seconds: NameLimits.addressSeconds, isDatagram: isDatagram))
-    case .unknown:
-      send(question.reply(.nameError, seconds: NameLimits.unknownSeconds, isDatagram: isDatagram))
-    case .elsewhere:
-      ForwardedQuestion.ask(question, message, isDatagram: isDatagram, worker) { reply in
-        send(reply ?? question.reply(.serverFailure, seconds: 0, isDatagram: isDatagram))
-      }
-    }
-  }
-
-  private func known(_ name: [UInt8]) -> NameAnswer {
-    let state = worker.state
-    if local.generation != state.generation { local = (state.generation, state.localWorkload(key: key)) }
-    guard let index = local.index else { return .elsewhere }
-    let outbound = state.snapshot.localWorkloads[index].outbound
-    guard state.snapshot.tcp.indices.contains(outbound) else { return .elsewhere }
-    return state.snapshot.tcp[outbound].answer(to: name, domain: state.snapshot.settings.domain)
+  func timerFired(_ token: TimerToken) {
+    isYielding = false
+    ready(.readable)
   }
 }
 
 /// A connection with questions, each behind its length (RFC 1035, 4.2.2): some clients send several at once.
 final class NameConnection: EventHandler, TimerHandler {
   private let socket: Socket
-  private let server: NameServer
-  private let loop: EventLoop
+  private let responder: NameResponder
+  private let worker: Worker
+  private var loop: EventLoop { worker.loop }
   private var registration: Registration?
   private var timer = TimerToken.none
   private var input: [UInt8] = []
   private var output: [UInt8] = []
 
-  init(_ socket: consuming Socket, for server: NameServer, _ loop: EventLoop) {
+  init(_ socket: consuming Socket, for workload: String, _ worker: Worker) {
     self.socket = socket
-    self.server = server
-    self.loop = loop
+    self.worker = worker
+    responder = NameResponder(for: workload, worker)
   }
 
   func open() {
+    let others = worker.nameConnections.values.count { $0.responder.workload == responder.workload }
+    guard others < ProxyLimits.nameConnectionsMax else { return }
     registration = try? loop.register(socket.descriptor, self)
-    if registration == nil { return server.ended(self) }
+    guard registration != nil else { return }
+    worker.nameConnections[ObjectIdentifier(self)] = self
     timer = loop.schedule(after: ProxyLimits.nameConnectionIdle, self)
     ready(.readable)
   }
@@ -134,7 +101,7 @@ final class NameConnection: EventHandler, TimerHandler {
       guard input.count >= 2 + length else { return }
       let message = Array(input[2..<(2 + length)])
       input.removeFirst(2 + length)
-      server.answer(message, isDatagram: false) { [weak self] reply in
+      responder.answer(message, isDatagram: false) { [weak self] reply in
         guard let self else { return }
         output += [UInt8(truncatingIfNeeded: reply.count >> 8), UInt8(truncatingIfNeeded: reply.count)] + reply
         flush()
@@ -156,6 +123,6 @@ final class NameConnection: EventHandler, TimerHandler {
     loop.deregister(registration)
     self.registration = nil
     loop.cancel(timer)
-    server.ended(self)
+    worker.nameConnections[ObjectIdentifier(self)] = nil
   }
 }

@@ -37,11 +37,20 @@ extension Exchange {
   func connectToApplication() {
     guard let target = reception?.target else { return }
     if let call = reception?.addressed, !call.isUsual { return connect(as: call) }
+    if caller.port.isCapturedInbound { return connectTransparently() }
     var key = UpstreamKey(source: -1, endpoint: target.endpoint, security: .plain)
     if !attempt.preface.isEmpty { keepForClient(&key) }
     let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
     guard !reuse(&key, http2: http2), let place = reception?.application(in: state) else { return }
     connectAnew(key, place.host, place.port, nil, .plain, http2: http2)
+  }
+
+  /// The same from the address of a client outside the mesh.
+  private func connectTransparently() {
+    guard let reception else { return }
+    var place = EndpointAddress(reception, for: caller, in: state)
+    let http2 = place.speaksHTTP2 || reception.target.declared == .auto && isGRPC
+    if !reuse(&place.key, http2: http2) { connectAnew(place.key, place.host, place.port, nil, place.security, http2: http2) }
   }
 
   /// The same in the way that was written for something outside the mesh.

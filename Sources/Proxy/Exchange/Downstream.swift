@@ -73,6 +73,10 @@ final class Caller {
     var port: UInt16
   }
   var destination: Destination?
+  /// The key of the endpoint whose own address it has called, as clients of a headless service do.
+  var pinnedEndpoint: UInt64?
+  /// It has called an address that no service has, so each request's authority has to name the service.
+  var routesByAuthority = false
   /// It was found inside an opaque connection.
   var isInner = false
   /// Which workload that connection was for, by `WorkloadFacts.key`; what its requests say of that does not count.

@@ -43,6 +43,7 @@ extension Exchange {
     } else {
       let local = caller.port.localWorkload
       guard snapshot.localWorkloads.indices.contains(local) else {
+        if caller.port.isCapturedInbound, identifyCapturedInbound() { return true }
         reply(ProxyReply(LocalReply(status: 503, body: "", flags: .noClusterFound, details: "workload_not_registered")))
         return false
       }
@@ -169,7 +170,7 @@ extension Exchange {
     var context = RequestContext(port: head.port ?? (isHTTPS ? 443 : 80), isHTTPS: isHTTPS)
     if let destination = caller.destination {
       context.port = destination.port
-      context.host = destination.host
+      if !caller.routesByAuthority { context.host = destination.host }
     } else if caller.port.isOwn, case .http = ownListener?.role, let port = ownListener?.port {
       context.port = port
     }
@@ -273,7 +274,9 @@ extension Exchange {
       if policy?.avoidPreviousHosts ?? true { request.tried = retries.tried }
       request.prefersRemote = policy?.remoteLocalities ?? false
     }
+    if let pinned = caller.pinnedEndpoint { request = PickRequest(pinnedTo: pinned) }
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, draws: &worker.draws) else { return nil }
+    if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket
     if routing.facts.hasSession { keepSession(token, at: ticket.key) }
     let endpoints = snapshot.clusters[cluster].endpoints

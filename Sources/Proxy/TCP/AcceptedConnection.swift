@@ -109,14 +109,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
         state.tls.inbound, missing: "no workload of this node has a certificate yet",
         unnamed: state.tls.unnamedInbound(at: caller.localAddress.ip))
     case .forward(_, let host, let number): forward(host, number)
-    case .outbound, .names: serveHTTP()
-    case .captured:
-      // Who calls the port itself asks for nothing that there is.
-      guard let asked = socket?.originalDestination, asked != caller.localAddress, let ip = asked.ip, let number = asked.port
-      else {
-        return close()
-      }
-      forward(ip.unmapped.description, number)
+    case .outbound: serveHTTP()
+    case .captured, .capturedInbound, .names: close()
     case .sidecar: serveOwn()
     case .gateway:
       guard let servers else { return close() }
@@ -263,14 +257,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   private func forward(_ routeInput: TCPRouteInput) {
     guard let stream = release() else { return close() }
-    let end = SocketEnd(stream, address: caller.address, loop: worker.loop)
-    let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: worker)
-    do throws(SystemError) {
-      try end.open()
-    } catch {
-      return end.close(abortively: true)
-    }
-    forwarding.open()
+    worker.forward(stream, from: caller, for: routeInput)
   }
 
   private func serveHTTP() {
@@ -316,6 +303,20 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     stream?.close(orderly: false)
     stream = nil
     socket = nil
+  }
+}
+
+extension Worker {
+  /// Takes a connection that is opaque, or whose first bytes have to tell.
+  func forward(_ stream: consuming ByteStream, from caller: Caller, for routeInput: TCPRouteInput) {
+    let end = SocketEnd(stream, address: caller.address, loop: loop)
+    let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: self)
+    do throws(SystemError) {
+      try end.open()
+    } catch {
+      return end.close(abortively: true)
+    }
+    forwarding.open()
   }
 }
 

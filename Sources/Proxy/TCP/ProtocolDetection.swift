@@ -18,7 +18,7 @@ extension TCPForwarding {
   private var declaration: PortProtocol {
     switch routeInput.way {
     case .inbound(let target): target.declared
-    case .mesh: table.flatMap { TCPRouter.declaration(routeInput.request, in: $0) } ?? .tcp
+    case .mesh: table.flatMap { TCPRouter.declaration(routeInput.request, in: $0) } ?? (caller.routesByAuthority ? .auto : .tcp)
     case .decided: .tcp
     }
   }
@@ -207,6 +207,8 @@ extension TCPForwarding {
       inner.destination = Caller.Destination(host: routeInput.request.host, port: routeInput.request.port)
     }
     inner.isInner = true
+    inner.pinnedEndpoint = caller.pinnedEndpoint
+    inner.routesByAuthority = caller.routesByAuthority
     inner.sourceKey = routeInput.source.map { Array(snapshot.workloads[$0].key.utf8) }
     return inner
   }

@@ -168,13 +168,14 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private func beginTry() {
     attempts += 1
     if case .inbound(let target) = routeInput.way {
-      if enter(target), let reception { connect(EndpointAddress(reception, in: state)) }
+      if enter(target), let reception { connect(EndpointAddress(reception, for: caller, in: state)) }
       return
     }
     guard let cluster, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
-    let request = PickRequest(hash: Self.hash(caller, cluster), tried: tried)
+    let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
     guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, draws: &worker.draws),
+      caller.accepts(chosen, of: cluster),
       let found = cluster.endpoints.first(where: { $0.key == chosen.key }), !tried.contains(chosen.key)
     else { return refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
     guard count(clusterState, cluster) else { return refuse(.overflow) }
@@ -199,14 +200,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard !isCounted else { return true }
     isCounted = clusterState.load.openConnection(cluster.connectionPool, isFirst: false)
     return isCounted
-  }
-
-  /// Of an opaque connection only the source's address can be sticky.
-  private static func hash(_ caller: Caller, _ cluster: Cluster) -> UInt64? {
-    guard case .consistentHash(.sourceAddress, _) = cluster.loadBalancer.algorithm else { return nil }
-    var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-    for byte in caller.address.ip?.bytes ?? [] { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
-    return hash
   }
 
   func connect(_ target: EndpointAddress) {

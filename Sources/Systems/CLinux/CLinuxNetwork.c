@@ -5,16 +5,20 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fib_rules.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <netinet/in.h>
+#include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mount.h>
 #include <sys/random.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 static int write_file(const char *path, const char *text) {
@@ -168,26 +172,135 @@ int cl_make_all_local(const struct sockaddr *own) {
   return code ? code : v6 ? other : 0;
 }
 
-int cl_load_packet_rules(const char *rules, char *text, size_t size) {
-  if (size) text[0] = 0;
+int cl_join_network(int namespace_fd) {
+  int code = open_door();
+  if (code) return code;
+  return setns(namespace_fd, CLONE_NEWNET) < 0 ? -errno : 0;
+}
+
+/// Adds or removes a route or rule. Finding it as wanted is no error.
+static int change_routing(message *message, bool present, unsigned short add, unsigned short remove) {
+  int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+  if (fd < 0) return -errno;
+  int code = ask_kernel(fd, message, present ? add : remove, present ? NLM_F_CREATE | NLM_F_EXCL : 0);
+  close(fd);
+  return (present ? code == -EEXIST : code == -ESRCH || code == -ENOENT) ? 0 : code;
+}
+
+int cl_set_loopback_route(bool present, int family, const uint8_t *prefix, uint8_t bits, uint8_t table) {
+  int lo = if_nametoindex("lo");
+  message message = {0};
+  struct rtmsg *body = NLMSG_DATA(&message.header);
+  message.header.nlmsg_len = NLMSG_LENGTH(sizeof *body);
+  body->rtm_family = family;
+  body->rtm_dst_len = bits;
+  body->rtm_table = table ? table : RT_TABLE_MAIN;
+  body->rtm_protocol = RTPROT_BOOT;
+  body->rtm_scope = table ? RT_SCOPE_HOST : RT_SCOPE_LINK;
+  body->rtm_type = table ? RTN_LOCAL : RTN_UNICAST;
+  add_attribute(&message, RTA_OIF, &lo, sizeof lo);
+  if (bits) add_attribute(&message, RTA_DST, prefix, family == AF_INET ? 4 : 16);
+  return change_routing(&message, present, RTM_NEWROUTE, RTM_DELROUTE);
+}
+
+int cl_set_mark_rule(bool present, int family, uint32_t mark, uint8_t table, uint32_t priority) {
+  message message = {0};
+  struct fib_rule_hdr *body = NLMSG_DATA(&message.header);
+  message.header.nlmsg_len = NLMSG_LENGTH(sizeof *body);
+  body->family = family;
+  body->table = table;
+  body->action = FR_ACT_TO_TBL;
+  add_attribute(&message, FRA_FWMARK, &mark, sizeof mark);
+  add_attribute(&message, FRA_PRIORITY, &priority, sizeof priority);
+  return change_routing(&message, present, RTM_NEWRULE, RTM_DELRULE);
+}
+
+int cl_bind_privately(const char *source, const char *target) {
+  if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0) return -errno;
+  return mount(source, target, NULL, MS_BIND, NULL) < 0 ? -errno : 0;
+}
+
+static struct {
+  bool is_loaded;
+  void *(*ctx_new)(uint32_t);
+  void (*ctx_free)(void *);
+  int (*ctx_buffer_output)(void *);
+  int (*ctx_buffer_error)(void *);
+  const char *(*ctx_get_output_buffer)(void *);
+  const char *(*ctx_get_error_buffer)(void *);
+  int (*run_cmd_from_buffer)(void *, const char *);
+} nft;
+
+static void load_nft(void) {
   void *library = dlopen("libnftables.so.1", RTLD_NOW | RTLD_LOCAL);
-  if (!library) return -ENOENT;
-  void *(*new_context)(uint32_t) = (void *(*)(uint32_t))dlsym(library, "nft_ctx_new");
-  void (*free_context)(void *) = (void (*)(void *))dlsym(library, "nft_ctx_free");
-  int (*buffer_error)(void *) = (int (*)(void *))dlsym(library, "nft_ctx_buffer_error");
-  const char *(*error_text)(void *) = (const char *(*)(void *))dlsym(library, "nft_ctx_get_error_buffer");
-  int (*run)(void *, const char *) = (int (*)(void *, const char *))dlsym(library, "nft_run_cmd_from_buffer");
-  int code = -ENOSYS;
-  void *context = new_context && free_context && buffer_error && error_text && run ? new_context(0) : NULL;
-  if (context) {
-    buffer_error(context);
-    code = run(context, rules) == 0 ? 0 : -EINVAL;
-    const char *said = code ? error_text(context) : NULL;
-    if (said && size) snprintf(text, size, "%s", said);
-    free_context(context);
+#define FIND(name) (nft.name = (__typeof__(nft.name))dlsym(library, "nft_" #name))
+  nft.is_loaded = library && FIND(ctx_new) && FIND(ctx_free) && FIND(ctx_buffer_output) && FIND(ctx_buffer_error) &&
+                  FIND(ctx_get_output_buffer) && FIND(ctx_get_error_buffer) && FIND(run_cmd_from_buffer);
+#undef FIND
+}
+
+static bool has_nft(void) {
+  static pthread_once_t once = PTHREAD_ONCE_INIT;
+  pthread_once(&once, load_nft);
+  return nft.is_loaded;
+}
+
+int cl_nft_open(void **context) {
+  if (!has_nft()) return -ENOENT;
+  // The library ends the process when it gets no such socket.
+  int probe = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
+  if (probe < 0) return -errno;
+  close(probe);
+  *context = nft.ctx_new(0);
+  if (!*context) return -ENOMEM;
+  nft.ctx_buffer_output(*context);
+  nft.ctx_buffer_error(*context);
+  return 0;
+}
+
+void cl_nft_close(void *context) { nft.ctx_free(context); }
+
+bool cl_nft_run(void *context, const char *commands, const char **text) {
+  // Fetching a buffer rewinds it, but leaves the old text in place until something is written.
+  char *stale = (char *)nft.ctx_get_output_buffer(context);
+  if (stale && *stale) *stale = 0;
+  bool succeeded = nft.run_cmd_from_buffer(context, commands) == 0;
+  *text = succeeded ? nft.ctx_get_output_buffer(context) : nft.ctx_get_error_buffer(context);
+  return succeeded;
+}
+
+int cl_nft_try(const char *commands) {
+  enum { REFUSED = 255 };
+  if (!has_nft()) return -ENOENT;
+  pid_t child = fork();
+  if (child < 0) return -errno;
+  if (child == 0) {
+    if (unshare(CLONE_NEWNET) < 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0) _exit(errno);
+    void *context;
+    const char *text;
+    _exit(cl_nft_open(&context) == 0 && cl_nft_run(context, commands, &text) ? 0 : REFUSED);
   }
-  dlclose(library);
-  return code;
+  int result;
+  while (waitpid(child, &result, 0) < 0) {
+    if (errno != EINTR) return -errno;
+  }
+  return !WIFEXITED(result) || WEXITSTATUS(result) == REFUSED ? 1 : -WEXITSTATUS(result);
+}
+
+static bool has_option(int fd, int option, int expected) {
+  int value;
+  socklen_t length = sizeof value;
+  return getsockopt(fd, SOL_SOCKET, option, &value, &length) == 0 && value == expected;
+}
+
+bool cl_is_netfilter_socket(int fd) {
+  return has_option(fd, SO_DOMAIN, AF_NETLINK) && has_option(fd, SO_PROTOCOL, NETLINK_NETFILTER);
+}
+
+int cl_set_transparent(int fd, int family) {
+  int on = 1;
+  bool is_v6 = family == AF_INET6;
+  return setsockopt(fd, is_v6 ? SOL_IPV6 : SOL_IP, is_v6 ? IPV6_TRANSPARENT : IP_TRANSPARENT, &on, sizeof on) < 0 ? -errno : 0;
 }
 
 int cl_set_mark(int fd, uint32_t mark) {

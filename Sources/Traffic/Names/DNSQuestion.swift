@@ -143,6 +143,8 @@ public enum NameLimits {
   static let replyBytesMax = 1_232
   /// Seconds that an address of the mesh is good for: it does not change, but its service may go (Istio).
   public static let addressSeconds: UInt32 = 30
+  /// Seconds that the addresses of a headless service are good for: endpoints come and go.
+  public static let endpointSeconds: UInt32 = 5
   /// Seconds that a name of the mesh is unknown for: its service may come.
   public static let unknownSeconds: UInt32 = 5
   /// Questions to the host's name servers that are under way from one worker.

@@ -13,6 +13,8 @@ public final class PrivateNetwork: Sendable {
     public static let names: [UInt16] = [15_053, 15_054]
     /// Of questions that come over TCP.
     public static let longNames: [UInt16] = [15_055, 15_056]
+    /// Of connections that come from outside, where the network is a container's.
+    public static let inbound: [UInt16] = [15_006, 15_007]
   }
 
   /// Packets of sockets with this mark are not redirected.
@@ -167,4 +169,8 @@ public enum PrivateNetworks {
   /// 127.115.0.1 to 127.115.255.254
   private static let first: UInt32 = 0x7F73_0001
   private static let last: UInt32 = 0x7F73_FFFF
+}
+
+extension SocketAddress {
+  public var isInPrivateNetwork: Bool { ip.flatMap(PrivateNetworks.at) != nil }
 }

@@ -19,6 +19,8 @@ public enum SocketLimits {
   static let privateNetworkPatience: Duration = .milliseconds(500)
   /// How long a message waits for room in systemd's queue, which is not read during a `daemon-reload`.
   static let serviceManagerTimeoutMilliseconds: Int32 = 2_000
+  /// Source ports that a transparent connection tries: a port is taken only by a server of the host or by the same client.
+  static let transparentPortAttempts = 64
   /// Bytes of a Unix socket's path (`sun_path` less its NUL).
   public static let unixPathBytesMax = 107
 }

@@ -5,6 +5,7 @@ extension KubernetesService: FieldDecodable {
     ports = fields.list("ports")
     selector = fields.stringMap("selector", nested: "a Service's labels stand right below selector")
     let addresses = fields.strings("clusterIPs") + [fields.string("clusterIP") ?? ""]
+    isHeadless = addresses.contains("None")
     clusterIPs = Array(Set(addresses.filter { AddressForm.isAddress($0) })).sorted()
     let type = fields.string("type") ?? Self.types[0]
     if !Self.types.contains(type) {

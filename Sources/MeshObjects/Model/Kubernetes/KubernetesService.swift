@@ -5,6 +5,8 @@ public struct KubernetesService: Hashable, Sendable {
   public var selector: [String: String]
   /// Virtual addresses; `None` is left out.
   public var clusterIPs: [String]
+  /// `clusterIP: None`
+  public var isHeadless = false
   /// The name it stands for, of the mesh or outside of it.
   public var externalName: String?
   /// `sessionAffinity: ClientIP`: one client's connections and requests go to one endpoint.

@@ -2,6 +2,7 @@
 #ifndef CLINUX_NETWORK_H
 #define CLINUX_NETWORK_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
@@ -23,9 +24,35 @@ const char *cl_private_network_name(void);
 /// redirected. `own` is also the source of connections of its family. Returns 0 or `-errno`.
 int cl_make_all_local(const struct sockaddr *own);
 
-/// Loads rules in the language of nft(8) by the system's libnftables. Returns 0; `-ENOENT` without that library; or `-EINVAL` with the
-/// reason in `message`.
-int cl_load_packet_rules(const char *rules, char *message, size_t size);
+/// Opens the socket of `cl_private_network_door`, then moves the calling thread into the network namespace behind a descriptor.
+int cl_join_network(int namespace_fd);
+
+/// Adds or removes a route for a prefix through the loopback interface. In a table other than 0 (main) the prefix becomes local.
+/// Returns 0, also where nothing had to change, or `-errno`.
+int cl_set_loopback_route(bool present, int family, const uint8_t *prefix, uint8_t bits, uint8_t table);
+
+/// Adds or removes the policy rule that routes packets with a mark by a table. Returns as above.
+int cl_set_mark_rule(bool present, int family, uint32_t mark, uint8_t table, uint32_t priority);
+
+/// Gives the calling thread, and the programs that it starts, a mount namespace in which `source` covers `target`.
+int cl_bind_privately(const char *source, const char *target);
+
+/// Makes a context of the system's libnftables. Returns 0, `-ENOENT` without that library, or `-errno`.
+int cl_nft_open(void **context);
+void cl_nft_close(void *context);
+
+/// Runs commands of nft(8) as one transaction. `text` is their output or the error, and is valid until the next call.
+bool cl_nft_run(void *context, const char *commands, const char **text);
+
+/// Runs commands in a child process with a network namespace of its own. Returns 0; 1 when they are refused; `-ENOENT` without the
+/// library; or `-errno` when there is no such namespace to be had.
+int cl_nft_try(const char *commands);
+
+/// Whether a descriptor is a netlink socket of netfilter.
+bool cl_is_netfilter_socket(int fd);
+
+/// Lets a socket accept connections from TPROXY, and bind to addresses of other hosts.
+int cl_set_transparent(int fd, int family);
 
 /// Marks a socket, so that rules of the network tell its packets from others.
 int cl_set_mark(int fd, uint32_t mark);

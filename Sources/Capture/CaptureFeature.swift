@@ -1,0 +1,54 @@
+import CLinux
+import Glibc
+import Transport
+
+/// A feature of the kernel that capturing uses.
+public enum CaptureFeature: CaseIterable, Sendable {
+  case redirect, ownedTables, controlGroups, tproxy, conntrackZones
+
+  public enum Support: Hashable, Sendable {
+    case available, missing, noLibrary
+    case unknown(reason: String)
+  }
+
+  public var summary: String {
+    switch self {
+    case .redirect: "nftables REDIRECT"
+    case .ownedTables: "owned nftables tables"
+    case .controlGroups: "matching by control group"
+    case .tproxy: "nftables TPROXY"
+    case .conntrackZones: "conntrack zones"
+    }
+  }
+
+  public var remedy: String {
+    switch self {
+    case .redirect: "modprobe -a nft_chain_nat nft_redir nft_reject_inet"
+    case .ownedTables: "use Linux 5.12 and nftables 0.9.9, or later"
+    case .controlGroups: "use Linux 5.13 or later, and: modprobe nft_socket"
+    case .tproxy: "modprobe -a nft_tproxy nft_fib_inet"
+    case .conntrackZones: "use a kernel with CONFIG_NF_CONNTRACK_ZONES"
+    }
+  }
+
+  /// Loads a rule in a network namespace of its own: it needs no privilege and leaves the host as it is.
+  public func probe() -> Support {
+    let table = Table(name: "probe", isOwned: self == .ownedTables, chains: [chain])
+    return switch cl_nft_try(table.definition) {
+    case 0: .available
+    case 1: .missing
+    case -ENOENT: .noLibrary
+    case let code: .unknown(reason: "no network namespace to try it in: \(SystemError.text(-code))")
+    }
+  }
+
+  private var chain: Chain {
+    switch self {
+    case .redirect: Chain("probe", .redirect, ["tcp dport 1 redirect to :2", "tcp dport 2 \(Rule.reset)"])
+    case .ownedTables: Chain("probe", nil, [])
+    case .controlGroups: Chain("probe", .output, ["socket cgroupv2 level 1 \".\" accept"])
+    case .tproxy: Chain("probe", .prerouting, Rule.tproxy(v4: 1, v6: 1).map { "tcp dport 1 \($0)" })
+    case .conntrackZones: Chain("probe", .beforeConntrack, ["ct original zone set 1"])
+    }
+  }
+}

@@ -1,0 +1,102 @@
+import Glibc
+import Primitives
+import Transport
+
+/// The processes of the host whose traffic is one workload's.
+public enum ProcessSelector: Hashable, Sendable, CustomStringConvertible {
+  case controlGroup(ControlGroup)
+  case user(uid_t)
+
+  public var description: String {
+    switch self {
+    case .controlGroup(let group): "control group \(group)"
+    case .user(let user): "user \(user)"
+    }
+  }
+
+  public var controlGroup: ControlGroup? { if case .controlGroup(let group) = self { group } else { nil } }
+
+  var match: String {
+    switch self {
+    case .controlGroup(let group): group.match
+    case .user(let user): "meta skuid \(user)"
+    }
+  }
+
+  /// Refuses a selector that takes in the node, which is this process, or processes that are not the requester's.
+  public func authorize(for requester: PeerCredentials) throws(CaptureError) {
+    let isRequesters: Bool
+    switch self {
+    case .user(let user):
+      guard user != 0, user != geteuid() else {
+        throw CaptureError("\(self) also runs the node or the host's own services: give the application a user of its own")
+      }
+      isRequesters = user == requester.user
+    case .controlGroup(let group):
+      guard group.id != nil else { throw CaptureError("there is no \(self); see: systemd-cgls") }
+      guard !group.components.isEmpty, ControlGroup(ofProcess: getpid()).map(group.contains) != true else {
+        throw CaptureError("\(self) contains the node itself: name the application's own group")
+      }
+      isRequesters = group.owner == requester.user || group == ControlGroup(ofProcess: requester.process)
+    }
+    guard isRequesters || requester.user == 0 || requester.user == geteuid() else {
+      throw CaptureError("user \(requester.user) may capture only its own processes, not those of \(self): run this as root")
+    }
+  }
+}
+
+/// Traffic that passes the mesh by: a destination port, or the addresses of the other side.
+public enum Exclusion: Hashable, Sendable {
+  case port(UInt16)
+  case addresses(AddressBlock)
+
+  /// - Parameter lists: each with ports and CIDR blocks between commas.
+  public static func parse(_ lists: [String]) throws(CaptureError) -> [Exclusion] {
+    let items = lists.flatMap { $0.split { $0 == "," || $0 == " " } }
+    guard items.count <= CaptureLimits.exclusionsMax else {
+      throw CaptureError("a workload has at most \(CaptureLimits.exclusionsMax) exclusions: join addresses into blocks")
+    }
+    return try items.map { item throws(CaptureError) in
+      if let port = parseDecimal(item.utf8, max: 65_535), port > 0 { return .port(UInt16(port)) }
+      if let block = AddressBlock(String(item)) { return .addresses(block) }
+      throw CaptureError("an exclusion is a port or an address block, like 5432 or 10.1.0.0/16, not '\(item)'")
+    }
+  }
+}
+
+/// The exclusions of one workload.
+public struct Exclusions: Hashable, Sendable {
+  let outbound: [Exclusion]
+  let inbound: [Exclusion]
+
+  public init(outbound: [String], inbound: [String]) throws(CaptureError) {
+    self.outbound = try Exclusion.parse(outbound)
+    self.inbound = try Exclusion.parse(inbound)
+  }
+
+  /// The ports at which connections from other hosts are captured. An application on loopback stays out of their reach.
+  public func capturedPorts(of ports: [UInt16], listeningAt address: IPAddress) -> [UInt16] {
+    address.isLoopback ? [] : Set(ports).filter { !inbound.contains(.port($0)) }.sorted()
+  }
+}
+
+/// How a workload that shares the host's network is captured.
+public struct HostCaptureSettings: Hashable, Sendable {
+  public let selector: ProcessSelector
+  public let inboundPorts: [UInt16]
+  let exclusions: Exclusions
+  /// Without a node its traffic is refused, instead of going direct.
+  let failsClosed: Bool
+
+  public init(selector: ProcessSelector, inboundPorts: [UInt16], exclusions: Exclusions, failsClosed: Bool) {
+    self.selector = selector
+    self.inboundPorts = inboundPorts
+    self.exclusions = exclusions
+    self.failsClosed = failsClosed
+  }
+
+  /// The part that two workloads cannot share; nil when there is none.
+  public func conflict(with other: HostCaptureSettings) -> String? {
+    selector == other.selector ? "\(selector)" : inboundPorts.first(where: other.inboundPorts.contains).map { "port \($0)" }
+  }
+}

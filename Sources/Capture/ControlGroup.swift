@@ -1,0 +1,57 @@
+import Glibc
+
+/// A control group of the unified hierarchy (cgroup v2).
+public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
+  private static let nftablesRoot = "/sys/fs/cgroup"
+  /// nil on a host without the unified hierarchy.
+  public static let mountPoint = [nftablesRoot, "\(nftablesRoot)/unified"].first { access("\($0)/cgroup.controllers", F_OK) == 0 }
+
+  public let components: [String]
+
+  /// - Parameter path: from the hierarchy's root, such as `system.slice/reviews.service`, or from its mount point.
+  public init(_ path: String) throws(CaptureError) {
+    let prefix = "\(Self.mountPoint ?? Self.nftablesRoot)/"
+    components = path.dropFirst(path.hasPrefix(prefix) ? prefix.count : 0).split(separator: "/").map(String.init)
+    // Strings of nftables have no escapes.
+    let isQuotable = path.utf8.allSatisfy { $0 >= UInt8(ascii: " ") && $0 != UInt8(ascii: "\"") }
+    guard isQuotable, path.utf8.count <= CaptureLimits.controlGroupBytesMax, !components.contains(".."), !components.contains(".")
+    else {
+      throw CaptureError(
+        "a control group is a path like system.slice/reviews.service, of at most \(CaptureLimits.controlGroupBytesMax) bytes "
+          + "and without quotes, control characters, '.' and '..'")
+    }
+  }
+
+  public init?(ofProcess process: pid_t) {
+    let unified = "0::"
+    let lines = SystemFile.text("/proc/\(process)/cgroup")?.split(separator: "\n")
+    guard let line = lines?.first(where: { $0.hasPrefix(unified) }) else { return nil }
+    try? self.init(String(line.dropFirst(unified.count)))
+  }
+
+  public var description: String { "/" + components.joined(separator: "/") }
+
+  private var directory: String { (Self.mountPoint ?? Self.nftablesRoot) + description }
+
+  /// The kernel's number for it, by which rules match; nil when it does not exist. A group that is made again has a new one.
+  public var id: UInt64? { Self.mountPoint == nil ? nil : SystemFile.status(directory).map { UInt64($0.st_ino) } }
+
+  var owner: uid_t? { SystemFile.status(directory)?.st_uid }
+
+  /// Matches the sockets of this group and of those below it.
+  var match: String {
+    "socket cgroupv2 level \(components.count) \"\(directory.dropFirst(Self.nftablesRoot.count + 1))\""
+  }
+
+  func contains(_ other: ControlGroup) -> Bool { other.components.starts(with: components) }
+
+  /// Moves this process into the group, which is made if necessary.
+  public func enter() throws(CaptureError) {
+    guard Self.mountPoint != nil else { throw CaptureError("this host has no cgroup v2 hierarchy") }
+    guard mkdir(directory, 0o755) == 0 || errno == EEXIST else { throw CaptureError("create \(directory)", code: errno) }
+    try SystemFile.write("\(getpid())", to: "\(directory)/cgroup.procs")
+  }
+
+  /// A group that has processes stays.
+  public func remove() { rmdir(directory) }
+}

@@ -1,0 +1,73 @@
+import Glibc
+import Transport
+
+/// One node's tables and routes on its host.
+///
+/// The owned table's socket lies in the descriptor store. Under systemd the table therefore outlives a crash, and callers wait in the
+/// stored listeners' queues; it goes by itself when the service has stopped for good.
+public final class HostFirewall {
+  private let nftables: Nftables
+  /// Also the name of its socket in the descriptor store.
+  private let ownedName: String
+
+  /// - Parameter incarnation: tells this process's table from that of the node's previous one.
+  public init(node: String, incarnation: UInt64) throws(CaptureError) {
+    guard Nftables.isPermitted else {
+      throw CaptureError(
+        "node \(node) needs CAP_NET_ADMIN to capture on the host (AmbientCapabilities=CAP_NET_ADMIN in its unit); "
+          + "--capture private needs no privilege")
+    }
+    let nftables = try Nftables()
+    let prefix = "\(HostRules.ownedTablePrefix)\(node)_"
+    if let other = try nftables.tableNames().first(where: { $0.hasPrefix(HostRules.ownedTablePrefix) && !$0.hasPrefix(prefix) }) {
+      throw CaptureError("another node captures on this host (table \(other)): use that node, or --capture private")
+    }
+    self.nftables = nftables
+    ownedName = "\(prefix)\(incarnation)"
+    if let socket = nftables.socket { DescriptorStore.shared.keep(socket, as: ownedName) }
+  }
+
+  deinit { DescriptorStore.shared.remove(ownedName) }
+
+  /// Replaces both tables in one transaction, which disturbs no connection.
+  ///
+  /// - Parameter keepingRefusals: those in the base table stay, for workloads that have not registered again.
+  public func load(_ workloads: [CapturedWorkload], keepingRefusals: Bool) throws(CaptureError) {
+    let rules = HostRules(workloads)
+    let (base, owned) = (rules.baseTable, rules.ownedTable(named: ownedName, nodeUser: geteuid()))
+    do {
+      try nftables.run([keepingRefusals ? "" : base.removal, base.definition, owned.removal, owned.definition].joined())
+    } catch {
+      throw CaptureError("\(error); to find the kernel's missing feature: mesh-node check")
+    }
+    try addRoutes()
+  }
+
+  public func addRoutes() throws(CaptureError) {
+    for routes in Routes.allCases { try routes.add() }
+  }
+
+  public func hasBaseTable() throws(CaptureError) -> Bool { try nftables.tableNames().contains(HostRules.baseTableName) }
+
+  /// Removes the base table and the routes. The owned table goes with this object.
+  public func clear() throws(CaptureError) { try Self.removeLastingParts(nftables) }
+
+  /// Closes the sockets that own the tables of the node's previous processes.
+  public static func dropInheritedTables() {
+    DescriptorStore.shared.inheritedNames(withPrefix: HostRules.ownedTablePrefix).forEach(DescriptorStore.shared.remove)
+  }
+
+  /// Removes everything that a stopped node has left. Returns false, and changes nothing, while a node captures.
+  public static func removeLeftovers() throws(CaptureError) -> Bool {
+    // Without the library or the privilege, as in a container, no node has loaded anything.
+    guard Nftables.isPermitted, let nftables = try? Nftables() else { return true }
+    guard try !nftables.tableNames().contains(where: { $0.hasPrefix(HostRules.ownedTablePrefix) }) else { return false }
+    try removeLastingParts(nftables)
+    return true
+  }
+
+  private static func removeLastingParts(_ nftables: Nftables) throws(CaptureError) {
+    for routes in Routes.allCases { try routes.remove() }
+    try nftables.run(HostRules([]).baseTable.removal)
+  }
+}

@@ -1,0 +1,99 @@
+import Glibc
+import Primitives
+import Transport
+
+/// A workload as the host's packet rules see it.
+public struct CapturedWorkload: Hashable, Sendable {
+  public let settings: HostCaptureSettings
+  /// Its connections and DNS queries are redirected here.
+  public let outboundPort: UInt16
+  /// Those of its inbound ports on which a PeerAuthentication demands mutual TLS.
+  let strictPorts: [UInt16]
+
+  public init(_ settings: HostCaptureSettings, outboundPort: UInt16, strictPorts: [UInt16]) {
+    self.settings = settings
+    self.outboundPort = outboundPort
+    self.strictPorts = strictPorts
+  }
+}
+
+/// The two nftables tables of host mode.
+public struct HostRules: Sendable {
+  /// On loopback: TPROXY delivers inbound connections here.
+  public static let inboundPort: UInt16 = 15_006
+  public static let baseTableName = "mesh_base"
+  public static let ownedTablePrefix = "mesh_capture_"
+  /// Of the node's own DNS queries. One from the port that an application has just used would otherwise follow that application's
+  /// conntrack entry back to the node.
+  private static let resolverZone = 15
+
+  private let workloads: [CapturedWorkload]
+
+  public init(_ workloads: [CapturedWorkload]) {
+    // The first match decides: a group before those that contain it, and groups before users.
+    func rank(_ workload: CapturedWorkload) -> (Int, UInt16) {
+      (-(workload.settings.selector.controlGroup?.components.count ?? 0), workload.outboundPort)
+    }
+    self.workloads = workloads.sorted { rank($0) < rank($1) }
+  }
+
+  /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
+  public func ownedTable(named name: String, nodeUser: uid_t) -> Table {
+    let selection = workloads.map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
+    let tproxy = Rule.tproxy(v4: Self.inboundPort, v6: Self.inboundPort)
+    let hooked = [
+      Chain("outbound", .redirect, selection + ["jump outbound_ports"]),
+      Chain("resolver", .beforeConntrack, ["udp dport 53 meta skuid \(nodeUser) ct original zone set \(Self.resolverZone)"]),
+      Chain("inbound", .prerouting, workloads.flatMap { Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, tproxy) }),
+      Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
+      Chain("replies", .reroute, markReplies),
+    ]
+    return Table(name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked)
+  }
+
+  /// Refusals that have to hold while no node runs.
+  public var baseTable: Table {
+    let closed = workloads.filter(\.settings.failsClosed)
+    let virtual = Routes.virtualBlocks.flatMap { block in
+      ["meta l4proto tcp \(Rule.reset)", "reject"].map { "\(block.family) daddr \(block) \($0)" }
+    }
+    let selection = closed.map { "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)" }
+    let inbound = closed.flatMap {
+      Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, ["tcp flags syn socket transparent 0 \(Rule.reset)"])
+    }
+    let refusals = closed.map {
+      Chain("closed_\($0.outboundPort)", nil, Rule.acceptOutbound($0.settings.exclusions) + ["meta l4proto tcp \(Rule.reset)"])
+    }
+    let hooked = [
+      // Never matches. When the host's last NAT rule goes, the kernel stops translating open connections.
+      Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
+      Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
+      Chain("inbound", .input, workloads.flatMap(Self.refusePlainText) + inbound),
+    ]
+    return Table(name: Self.baseTableName, isOwned: false, chains: refusals + hooked)
+  }
+
+  private func redirection(of workload: CapturedWorkload) -> Chain {
+    let port = workload.outboundPort
+    var rules = ["tcp dport != \(port) jump outbound_ports"] + Rule.acceptOutbound(workload.settings.exclusions)
+    rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback + ["meta l4proto tcp redirect to :\(port)"]
+    return Chain("workload_\(port)", nil, rules)
+  }
+
+  /// A client of an outbound port speaks as its workload, so no other process may connect there.
+  private var outboundPortGuard: Chain {
+    let ports = Rule.set(workloads.map(\.outboundPort))
+    return Chain("outbound_ports", nil, ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports) \(Rule.reset)" })
+  }
+
+  private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {
+    Rule.inbound(to: workload.strictPorts, workload.settings.exclusions, [Rule.reset])
+  }
+
+  /// An application's replies to a transparent connection are addressed to another host: the mark routes them to the node.
+  private var markReplies: [String] {
+    guard workloads.contains(where: { !$0.settings.inboundPorts.isEmpty }) else { return [] }
+    let mark = TransparentProxy.mark
+    return ["meta mark \(mark) ct mark set \(mark)", "ct mark \(mark) ct direction reply meta mark set \(mark)"]
+  }
+}

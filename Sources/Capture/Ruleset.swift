@@ -1,0 +1,74 @@
+import Primitives
+
+/// A table in the language of nft(8).
+public struct Table: Hashable, Sendable {
+  public let name: String
+  /// It belongs to the netlink socket that loads it: nobody else can change it, and it goes with that socket.
+  let isOwned: Bool
+  let chains: [Chain]
+
+  /// Creates the table, or appends to its chains.
+  public var definition: String { "table inet \(name) {\n\(flags)\(chains.map(\.definition).joined())}\n" }
+
+  /// Declaring it first makes the deletion succeed where there is no such table.
+  public var removal: String { "table inet \(name) {\n\(flags)}\ndelete table inet \(name)\n" }
+
+  private var flags: String { isOwned ? "  flags owner;\n" : "" }
+}
+
+struct Chain: Hashable {
+  enum Hook: String {
+    /// Ahead of Docker's and iptables' NAT at -100: the first translation decides.
+    case redirect = "nat hook output priority -110"
+    case beforeConntrack = "filter hook output priority raw"
+    case reroute = "route hook output priority mangle"
+    case output = "filter hook output priority filter"
+    case prerouting = "filter hook prerouting priority mangle"
+    case input = "filter hook input priority filter"
+  }
+
+  let definition: String
+
+  /// A chain without rules is left out, as each hook costs every packet of the host.
+  init(_ name: String, _ hook: Hook? = nil, _ rules: [String]) {
+    let lines = (hook.map { ["type \($0.rawValue); policy accept;"] } ?? []) + rules
+    definition = rules.isEmpty ? "" : "  chain \(name) {\n\(lines.map { "    \($0)\n" }.joined())  }\n"
+  }
+}
+
+/// Rules that the host and other network namespaces have in common.
+enum Rule {
+  static let acceptLoopback = ["ip daddr 127.0.0.0/8 accept", "ip6 daddr ::1 accept"]
+  static let dns = "meta l4proto { tcp, udp } th dport 53"
+  static let reset = "reject with tcp reset"
+
+  static func acceptOutbound(_ exclusions: Exclusions) -> [String] {
+    exclusions.outbound.map { exclusion in
+      switch exclusion {
+      case .port(let port): "meta l4proto { tcp, udp } th dport \(port) accept"
+      case .addresses(let block): "\(block.family) daddr \(block) accept"
+      }
+    }
+  }
+
+  /// Applies statements to packets from other hosts for these ports, unless their source is excluded.
+  static func inbound(to ports: [UInt16], _ exclusions: Exclusions, _ statements: [String]) -> [String] {
+    guard !ports.isEmpty else { return [] }
+    let excluded = exclusions.inbound.compactMap { exclusion -> String? in
+      guard case .addresses(let block) = exclusion else { return nil }
+      return "\(block.family) saddr \(block) accept"
+    }
+    return (excluded + statements).map { "iif != \"lo\" tcp dport \(set(ports)) \($0)" }
+  }
+
+  static func tproxy(v4: UInt16, v6: UInt16) -> [String] {
+    ["ip to 127.0.0.1:\(v4)", "ip6 to [::1]:\(v6)"].map { "fib daddr type local tproxy \($0) accept" }
+  }
+
+  static func set(_ ports: [UInt16]) -> String { "{ \(ports.map(String.init).joined(separator: ", ")) }" }
+}
+
+extension AddressBlock {
+  var isV6: Bool { address.count == 16 }
+  var family: String { isV6 ? "ip6" : "ip" }
+}

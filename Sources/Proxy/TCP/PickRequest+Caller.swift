@@ -1,0 +1,31 @@
+import SnapshotModel
+import Traffic
+import Transport
+
+extension PickRequest {
+  init(pinnedTo endpoint: UInt64) {
+    self.init(hash: nil)
+    preferred = endpoint
+  }
+
+  init(forConnectionOf caller: Caller, to cluster: Cluster, tried: [UInt64]) {
+    self.init(hash: Self.hash(caller, cluster), tried: tried)
+    preferred = caller.pinnedEndpoint
+  }
+
+  /// Of an opaque connection only the source's address can be sticky.
+  private static func hash(_ caller: Caller, _ cluster: Cluster) -> UInt64? {
+    guard case .consistentHash(.sourceAddress, _) = cluster.loadBalancer.algorithm else { return nil }
+    var hash: UInt64 = 0xCBF2_9CE4_8422_2325
+    for byte in caller.address.ip?.bytes ?? [] { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
+    return hash
+  }
+}
+
+extension Caller {
+  /// A caller that named one endpoint gets no other, unless its route leads to a cluster without that endpoint.
+  func accepts(_ ticket: HostTicket, of cluster: Cluster) -> Bool {
+    guard let pinnedEndpoint, ticket.key != pinnedEndpoint else { return true }
+    return !cluster.endpoints.contains { $0.key == pinnedEndpoint }
+  }
+}
