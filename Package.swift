@@ -164,6 +164,7 @@ let package = Package(
     .testTarget(
       name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
       swiftSettings: strict),
+    .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Transport"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(

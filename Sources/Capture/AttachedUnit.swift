@@ -47,6 +47,9 @@ public struct AttachedUnit: Hashable, Sendable {
   /// The drop-in, which puts the others to use, comes last.
   public var paths: [String] { [optionsPath, nameServicePath, workloadDropInPath, dropInPath] }
 
+  private var header: String { "# Written by `mesh-node attach`, removed by `mesh-node detach \(name)`." }
+  public var hasForeignDropIn: Bool { SystemFile.text(dropInPath)?.hasPrefix(header) == false }
+
   public struct Options: Sendable {
     /// The slice that the service is in now.
     public var slice = "system.slice"
@@ -65,7 +68,6 @@ public struct AttachedUnit: Hashable, Sendable {
   public func files(_ options: Options) -> [String: String] {
     let slices = slices(below: options.slice)
     let slice = slices[slices.count - 1]
-    let header = "# Written by `mesh-node attach`, removed by `mesh-node detach \(name)`."
     var dropIn = [
       header, "[Unit]", "\(options.failsClosed ? "Requires" : "Wants")=\(workloadService)", "After=\(workloadService)",
       "Wants=\(withdrawService)", "", "[Service]", "Slice=\(slice)",

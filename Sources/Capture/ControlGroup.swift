@@ -4,7 +4,9 @@ import Glibc
 public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
   private static let nftablesRoot = "/sys/fs/cgroup"
   /// nil on a host without the unified hierarchy.
-  public static let mountPoint = [nftablesRoot, "\(nftablesRoot)/unified"].first { access("\($0)/cgroup.controllers", F_OK) == 0 }
+  public static let mountPoint = [nftablesRoot, "\(nftablesRoot)/unified"].first {
+    access("\($0)/cgroup.controllers", F_OK) == 0
+  }
 
   public let components: [String]
 
@@ -14,7 +16,8 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
     components = path.dropFirst(path.hasPrefix(prefix) ? prefix.count : 0).split(separator: "/").map(String.init)
     // Strings of nftables have no escapes.
     let isQuotable = path.utf8.allSatisfy { $0 >= UInt8(ascii: " ") && $0 != UInt8(ascii: "\"") }
-    guard isQuotable, path.utf8.count <= CaptureLimits.controlGroupBytesMax, !components.contains(".."), !components.contains(".")
+    guard isQuotable, path.utf8.count <= CaptureLimits.controlGroupBytesMax, !components.contains(".."),
+      !components.contains(".")
     else {
       throw CaptureError(
         "a control group is a path like system.slice/reviews.service, of at most \(CaptureLimits.controlGroupBytesMax) bytes "
@@ -43,7 +46,7 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
     "socket cgroupv2 level \(components.count) \"\(directory.dropFirst(Self.nftablesRoot.count + 1))\""
   }
 
-  func contains(_ other: ControlGroup) -> Bool { other.components.starts(with: components) }
+  public func contains(_ other: ControlGroup) -> Bool { other.components.starts(with: components) }
 
   /// Moves this process into the group, which is made if necessary.
   public func enter() throws(CaptureError) {

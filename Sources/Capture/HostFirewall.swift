@@ -19,7 +19,8 @@ public final class HostFirewall {
     }
     let nftables = try Nftables()
     let prefix = "\(HostRules.ownedTablePrefix)\(node)_"
-    if let other = try nftables.tableNames().first(where: { $0.hasPrefix(HostRules.ownedTablePrefix) && !$0.hasPrefix(prefix) }) {
+    if let other = try nftables.tableNames().first(where: { $0.hasPrefix(HostRules.ownedTablePrefix) && !$0.hasPrefix(prefix) })
+    {
       throw CaptureError("another node captures on this host (table \(other)): use that node, or --capture private")
     }
     self.nftables = nftables
@@ -36,7 +37,7 @@ public final class HostFirewall {
     let rules = HostRules(workloads)
     let (base, owned) = (rules.baseTable, rules.ownedTable(named: ownedName, nodeUser: geteuid()))
     do {
-      try nftables.run([keepingRefusals ? "" : base.removal, base.definition, owned.removal, owned.definition].joined())
+      try nftables.run((keepingRefusals ? base.definition : base.replacement) + owned.replacement)
     } catch {
       throw CaptureError("\(error); to find the kernel's missing feature: mesh-node check")
     }

@@ -44,7 +44,9 @@ public struct HostRules: Sendable {
     let hooked = [
       Chain("outbound", .redirect, selection + ["jump outbound_ports"]),
       Chain("resolver", .beforeConntrack, ["udp dport 53 meta skuid \(nodeUser) ct original zone set \(Self.resolverZone)"]),
-      Chain("inbound", .prerouting, workloads.flatMap { Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, tproxy) }),
+      Chain(
+        "inbound", .prerouting, workloads.flatMap { Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, tproxy) }
+      ),
       Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
       Chain("replies", .reroute, markReplies),
     ]
@@ -83,7 +85,8 @@ public struct HostRules: Sendable {
   /// A client of an outbound port speaks as its workload, so no other process may connect there.
   private var outboundPortGuard: Chain {
     let ports = Rule.set(workloads.map(\.outboundPort))
-    return Chain("outbound_ports", nil, ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports) \(Rule.reset)" })
+    return Chain(
+      "outbound_ports", nil, ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports) \(Rule.reset)" })
   }
 
   private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {

@@ -42,7 +42,9 @@ public final class Nftables {
 
   /// Of the family `inet`.
   public func tableNames() throws(CaptureError) -> [String] {
-    try run("list tables inet").split(separator: "\n").compactMap { $0.split(separator: " ").dropFirst(2).first.map(String.init) }
+    try run("list tables inet").split(separator: "\n").compactMap {
+      $0.split(separator: " ").dropFirst(2).first.map(String.init)
+    }
   }
 
   /// Whether this process has CAP_NET_ADMIN.

@@ -10,8 +10,13 @@ public struct Table: Hashable, Sendable {
   /// Creates the table, or appends to its chains.
   public var definition: String { "table inet \(name) {\n\(flags)\(chains.map(\.definition).joined())}\n" }
 
-  /// Declaring it first makes the deletion succeed where there is no such table.
-  public var removal: String { "table inet \(name) {\n\(flags)}\ndelete table inet \(name)\n" }
+  /// The chains stay hooked: a packet meets either the old rules or the new ones, never neither.
+  var replacement: String { "\(declaration)flush table inet \(name)\n\(definition)" }
+
+  var removal: String { "\(declaration)delete table inet \(name)\n" }
+
+  /// Makes commands succeed where there is no such table yet.
+  private var declaration: String { "table inet \(name) {\n\(flags)}\n" }
 
   private var flags: String { isOwned ? "  flags owner;\n" : "" }
 }

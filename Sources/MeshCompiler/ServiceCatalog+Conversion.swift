@@ -17,6 +17,7 @@ extension ServiceCatalog {
           let spoken = ProtocolSelection.select(appProtocol: $0.appProtocol, name: $0.name, number: $0.port)
           return Service.Port(number: $0.port, name: $0.name, protocol: spoken)
         }, addresses: service.clusterIPs)
+      compiled.isHeadless = service.isHeadless
       compiled.isExternal = service.externalName != nil
       return [
         Entry(

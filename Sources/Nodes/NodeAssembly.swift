@@ -87,8 +87,10 @@ extension NodeParts {
 
   func snapshots(_ layout: SnapshotKeeper.Layout, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> SnapshotKeeper {
     let ports = PortLog(log)
+    let capture = HostCapture(node: node.name, incarnation: incarnation, directory: directory) { [log] in log.warning($0) }
     return SnapshotKeeper(
-      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, report: { ports.note($0, open: $1) })
+      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture,
+      report: { ports.note($0, open: $1) })
   }
 
   /// The actors that other nodes call. The system holds them weakly.

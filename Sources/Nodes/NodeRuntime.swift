@@ -364,6 +364,7 @@ actor NodeRuntime {
     let drain = wanted ?? written ?? .seconds(5)
     let plan = DrainPlan(drain, from: .now)
     await workloads.leave(within: plan.workloads)
+    await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.

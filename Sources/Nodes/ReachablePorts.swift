@@ -33,11 +33,12 @@ extension SnapshotKeeper.Serving {
     return strict.flatMap { local -> [ReachablePort] in
       guard let address = IPAddress(local.address), snapshot.workloads.indices.contains(local.workload) else { return [] }
       let facts = snapshot.workloads[local.workload]
-      return local.ports.filter { local.access.mutualTLS.holds(forPort: $0.port) }.compactMap { port in
-        open.reachable(address, port: port.port, besides: own).map {
-          ReachablePort(namespace: facts.namespace, workload: facts.name, address: "\($0)")
+      return local.ports.filter { local.access.mutualTLS.holds(forPort: $0.port) && !capturedPorts.contains($0.port) }
+        .compactMap { port in
+          open.reachable(address, port: port.port, besides: own).map {
+            ReachablePort(namespace: facts.namespace, workload: facts.name, address: "\($0)")
+          }
         }
-      }
     }
   }
 }

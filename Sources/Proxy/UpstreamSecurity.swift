@@ -87,7 +87,9 @@ extension Worker {
     keepAlive: TCPKeepAlive? = nil
   ) throws(ProxyError.ConnectFailure) -> ByteStream {
     let socket =
-      if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else { try connect(to: address, security) }
+      if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else {
+        try connect(to: address, security)
+      }
     // Addresses in the configuration must not reach this process's own sockets: a client of those acts as the owner of the node.
     if case .unix = address, state.options.refusesOwnSockets, (try? socket.peerCredentials())?.process == getpid() {
       throw .unreachable

@@ -8,7 +8,7 @@ import Transport
 @main
 struct MeshNode {
   static let commands: [Command] = [
-    .initialize, .start, .demo, .run,
+    .initialize, .start, .demo, .run, .attach, .detach, .withdraw,
     .dashboard, .members, .roles, .services, .status, .top, .edges, .config, .certificates, .explain, .tap,
     .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy,
     .token, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority,
@@ -38,7 +38,8 @@ struct MeshNode {
     let rest = leading + Array(words.dropFirst())
     do {
       // Before any other thread exists, so that all of them leave these signals to the descriptor.
-      if [Command.start, .run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
+      let supervisesContainer = name == Command.attach.name && rest.contains { $0.hasPrefix("--pid") }
+      if supervisesContainer || [Command.start, .run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
     } catch { finish(usage: "\(error)", command: name) }
     Task { @concurrent in await run(command, rest) }
     // An asynchronous `main` would wait with all signals unblocked (dispatch_main on Linux), and be killed by them.

@@ -1,6 +1,7 @@
 import Glibc
 import Nodes
 import Primitives
+import Transport
 
 /// Keeps one workload registered while its command runs; survives restarts of the node.
 final class WorkloadSupervisor {
@@ -28,12 +29,15 @@ final class WorkloadSupervisor {
   private static let retryInterval: Duration = .milliseconds(250)
 
   private let network: ApplicationNetwork?
+  /// The registration ends with it.
+  private let container: Container?
 
   /// - Parameter network: the application's own.
   init(
     client: AdminClient, request: WorkloadRequest, command: [String], user: HostUser?, stopTimeout: Duration,
-    workloadSocket: String, network: ApplicationNetwork? = nil
+    workloadSocket: String, network: ApplicationNetwork? = nil, container: Container? = nil
   ) {
+    self.container = container
     self.network = network
     self.workloadSocket = workloadSocket
     self.client = client
@@ -53,6 +57,10 @@ final class WorkloadSupervisor {
         try startCommand(registration)
       }
       if child == nil && stopping { return .done }
+      if container?.hasEnded == true {
+        Terminal.errorLine("the container has ended; its workload is withdrawn")
+        return .done
+      }
       if let deadline = stopDeadline, ContinuousClock.now >= deadline {
         child?.signal(SIGKILL)
         stopDeadline = nil
@@ -60,7 +68,8 @@ final class WorkloadSupervisor {
       if stream == nil && !stopping && ContinuousClock.now >= nextAttempt { try register() }
       try readEvents()
       let isHurried = stream == nil || stopping || isRestarting
-      Signals.wait(on: stream.map { [$0.descriptor] } ?? [], timeout: .milliseconds(isHurried ? 100 : 1000))
+      let watched = [stream?.descriptor, container?.exitDescriptor].compactMap { $0 }
+      Signals.wait(on: watched, timeout: .milliseconds(isHurried ? 100 : 1000))
     }
   }
 
@@ -108,7 +117,7 @@ final class WorkloadSupervisor {
     if stopping, event.event == "withdrawn" { return }
     Terminal.errorLine("\(event.workload) on \(event.node): \(event.event)\(event.detail.isEmpty ? "" : ", \(event.detail)")")
     guard event.event == "registered" else { return }
-    guard network == nil || event.isCaptured == true else {
+    guard network == nil && request.hostCapture == nil || event.isCaptured == true else {
       throw CommandFailure("node \(event.node) is of an earlier version that captures no calls: upgrade it first")
     }
     registration = event
@@ -118,6 +127,7 @@ final class WorkloadSupervisor {
     outboundProxy = Self.outboundProxy(event)
     if child == nil {
       if !command.isEmpty { return try startCommand(event) }
+      if event.isCaptured == true { ServiceManager.notify("READY=1") }
       if let told, told != outboundProxy { tellOfNewProxy(told, "set http_proxy anew where it runs") }
     } else if let told, told != outboundProxy, !isRestarting {
       tellOfNewProxy(told, "\(command[0]) is started again with the new one")
@@ -165,12 +175,9 @@ final class WorkloadSupervisor {
     }
     stopping = true
     if let registration, stream != nil {
-      let answer = try? client.post(
-        "/v1/workloads/withdraw", ["workload": registration.workload, "namespace": request.namespace],
-        as: [String: String].self,
-        timeout: .seconds(15))
+      let answer = try? client.withdraw(registration.workload, in: request.namespace)
       Terminal.errorLine(
-        "\(registration.workload) on \(registration.node): \(answer?["message"] ?? "withdrawn without an answer of the node")")
+        "\(registration.workload) on \(registration.node): \(answer ?? "withdrawn without an answer of the node")")
     }
     child?.signal(SIGTERM)
     stopDeadline = .now + stopTimeout
@@ -184,6 +191,12 @@ final class WorkloadSupervisor {
 }
 
 extension AdminClient {
+  /// Returns the node's message, once the workload has answered its requests.
+  func withdraw(_ workload: String, in namespace: String) throws -> String {
+    let body = ["workload": workload, "namespace": namespace]
+    return try post("/v1/workloads/withdraw", body, as: [String: String].self, timeout: .seconds(15))["message"] ?? "withdrawn"
+  }
+
   /// Whether this user may not reach the socket, running node or not.
   fileprivate var isForbidden: Bool { access(socketPath, W_OK) != 0 && errno == EACCES }
 }

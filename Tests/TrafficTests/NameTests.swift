@@ -82,8 +82,9 @@ import Testing
     let table = TCPRouteTable(ports: [
       TCPRouteTable.PortTable(port: 9080, services: [service], hosts: ByteTable(names), serverNames: [])
     ])
-    func answer(_ name: String) -> NameAnswer { table.answer(to: Array(name.utf8), domain: "cluster.local") }
-    for name in names { #expect(table.answer(to: name.key, domain: "cluster.local") == .addresses([[240, 240, 0, 5]])) }
+    let known = NameTable(table, domain: "cluster.local")
+    func answer(_ name: String) -> NameAnswer { known.answer(to: Array(name.utf8)) }
+    for name in names { #expect(known.answer(to: name.key) == .addresses([[240, 240, 0, 5]])) }
     #expect(answer("nobody.default.svc.cluster.local") == .unknown && answer("cluster.local") == .unknown)
     #expect(answer("notcluster.local") == .elsewhere && answer("example.com") == .elsewhere && answer("") == .elsewhere)
   }

@@ -1,3 +1,4 @@
+import Capture
 import Membership
 import Primitives
 import Proxy
@@ -17,11 +18,14 @@ struct ListenerPlan {
 
   init(
     _ snapshot: MeshSnapshot, host: String, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
-    captures: [WorkloadKey: WorkloadRegistration.Capture] = [:]
+    captures: [WorkloadKey: WorkloadRegistration.Capture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
   ) {
     add(.meshInbound, meshPort, on: host)
     // Applications were told these ports: a Gateway that comes later does not get them.
-    for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures) }
+    for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures, hostCaptures) }
+    if hostCaptures.values.contains(where: { !$0.inboundPorts.isEmpty }) {
+      for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
+    }
     var places: Set<GatewayPlace> = []
     for place in snapshot.gateways.map(\.place) where places.insert(place).inserted {
       add(.gateway(port: place.port, bind: place.bind), place.port, on: place.bind ?? host)
@@ -34,14 +38,20 @@ struct ListenerPlan {
 
   private mutating func addOutbound(
     _ workload: LocalWorkload, _ snapshot: MeshSnapshot, _ host: String, _ forwards: [WorkloadKey: [PortForward]],
-    _ captures: [WorkloadKey: WorkloadRegistration.Capture]
+    _ captures: [WorkloadKey: WorkloadRegistration.Capture], _ hostCaptures: [WorkloadKey: HostCaptureSettings]
   ) {
     let facts = snapshot.workloads[workload.workload]
-    if let port = workload.outboundPort {
+    let key = WorkloadKey(facts)
+    if let port = workload.outboundPort, let key, hostCaptures[key] != nil {
+      for address in Self.redirectTargets {
+        add(.captured(workload: facts.key), port, on: "\(address)")
+        // UDP, which collides with none of the others.
+        listeners.append(ProxyListener(.names(workload: facts.key), on: .ip(address, port: port)))
+      }
+    } else if let port = workload.outboundPort {
       for address in OutboundPorts.addresses(ofNodeAt: host) { add(.outbound(workload: facts.key), port, on: address) }
     }
-    guard let namespace = try? DNSLabel(facts.namespace), let name = try? DNSLabel(facts.name) else { return }
-    let key = WorkloadKey(namespace: namespace, name: name)
+    guard let key else { return }
     for forward in forwards[key] ?? [] {
       add(.forward(workload: facts.key, host: forward.host, port: forward.target), forward.port, on: host)
     }
@@ -53,6 +63,12 @@ struct ListenerPlan {
     for port in PrivateNetwork.Port.names where capture.ports.contains(port) {
       add(.names(workload: facts.key), port, on: place)
     }
+    for port in PrivateNetwork.Port.inbound where capture.ports.contains(port) { add(.capturedInbound, port, on: place) }
+  }
+
+  /// The loopback addresses that this host has: IPv6 may be turned off.
+  private static let redirectTargets = [IPAddress.loopback, .v6(high: 0, low: 1)].filter { address in
+    (try? Listener.checkAvailable(.ip(address, port: 0))) != nil
   }
 
   private mutating func add(_ kind: ProxyListener.Kind, _ port: UInt16, on host: String) {
@@ -80,7 +96,7 @@ extension ProxyListener.Kind {
   fileprivate var isTheNodes: Bool {
     switch self {
     case .meshInbound, .outbound: true
-    case .gateway, .forward, .sidecar, .captured, .names: false
+    case .gateway, .forward, .sidecar, .captured, .names, .capturedInbound: false
     }
   }
 
@@ -90,7 +106,8 @@ extension ProxyListener.Kind {
     case .meshInbound: "the mesh port"
     case .outbound(let workload): "the outbound port of \(workload)"
     case .forward(let workload, _, _): "a forwarded port of \(workload)"
-    case .captured(let workload), .names(let workload): "the private network of \(workload)"
+    case .captured(let workload), .names(let workload): "the port for captured calls of \(workload)"
+    case .capturedInbound: "the port for captured inbound connections"
     case .gateway: "a port of a Gateway"
     case .sidecar(let workload, _, _): "a port that the Sidecar of \(workload) opens"
     }

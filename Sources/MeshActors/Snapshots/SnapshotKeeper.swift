@@ -1,3 +1,4 @@
+import Capture
 import Cluster
 import Consensus
 import JOSE
@@ -25,6 +26,8 @@ public actor SnapshotKeeper {
     public var notEnforced: [String]
     /// Ports that could not be opened; they are tried again until they can.
     public var unopened: [UnopenedPort]
+    /// Ports of applications that other hosts reach only through this node.
+    public var capturedPorts: [UInt16]
   }
 
   public typealias Report = @Sendable (_ unopened: [UnopenedPort], _ open: Set<String>) -> Void
@@ -75,6 +78,8 @@ public actor SnapshotKeeper {
   private var outboundPortsVersion: UInt64 = 0
   private var forwards: [WorkloadKey: [PortForward]] = [:]
   private var captures: [WorkloadKey: WorkloadRegistration.Capture] = [:]
+  private var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
+  public nonisolated let hostCapture: HostCapture
   /// What is served while the cluster's own word is not to be had: the last state of an earlier life.
   private var remembered: ControlState?
   public private(set) var serving: Serving?
@@ -98,10 +103,11 @@ public actor SnapshotKeeper {
   private var roundWaiters: [CheckedContinuation<Void, Never>] = []
 
   public init(
-    cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?,
+    cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?, hostCapture: HostCapture,
     report: @escaping Report = { _, _ in }
   ) {
     self.report = report
+    self.hostCapture = hostCapture
     self.cluster = cluster
     self.runtime = runtime
     self.layout = layout
@@ -201,6 +207,7 @@ public actor SnapshotKeeper {
       outboundPorts = local.outboundPorts
       forwards = local.forwards
       captures = local.captures
+      hostCaptures = local.hostCaptures
     }
     await refresh()
   }
@@ -284,6 +291,8 @@ public actor SnapshotKeeper {
   private static let reopeningInterval: Duration = .seconds(2)
 
   private func publish() async {
+    // Registrations may change them while the workers are awaited.
+    let hostCaptures = hostCaptures
     let view = cluster.view
     let control = controlToServe(view)
     feed(control)
@@ -295,7 +304,8 @@ public actor SnapshotKeeper {
       makeMaterial()
     }
     let host = layout.settings.localAddress
-    let plan = ListenerPlan(snapshot, host: host, meshPort: layout.meshPort, forwards: forwards, captures: captures)
+    let plan = ListenerPlan(
+      snapshot, host: host, meshPort: layout.meshPort, forwards: forwards, captures: captures, hostCaptures: hostCaptures)
     let result = await runtime.publish(
       ProxyState(
         snapshot: snapshot, listeners: isDraining ? [] : plan.listeners, identities: identities(snapshot),
@@ -304,6 +314,8 @@ public actor SnapshotKeeper {
       Task { await self?.refresh() }
     }
     let listeners = result.listeners + (isDraining ? [] : plan.refused)
+    // Rules lead only to listeners that are open.
+    if !result.listeners.isEmpty { await hostCapture.apply(hostCaptures, snapshot, listeners) }
     let unopened = listeners.compactMap { UnopenedPort($0, snapshot) }
     if unopened != serving?.unopened ?? [] {
       report(unopened, Set(listeners.filter { $0.error == nil }.map { "\($0.listener.address)" }))
@@ -311,7 +323,7 @@ public actor SnapshotKeeper {
     if !unopened.isEmpty { reopenLater() }
     serving = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
-      notEnforced: decoded.notEnforced, unopened: unopened)
+      notEnforced: decoded.notEnforced, unopened: unopened, capturedPorts: hostCaptures.values.flatMap(\.inboundPorts))
     await cluster.report(revisionServed: snapshot.revision)
     servedRegistry = view.registry
     for (id, waiter) in waiters where isServed(waiter.awaited) {

@@ -91,6 +91,7 @@ public struct WorkloadAPI: Sendable {
     for ancestor in caller.lineage {
       if let known = registrars.first(where: { $0.process == ancestor }) { return known.account }
     }
+    if let account = await workloads.account(ofCapturedProcess: process) { return account }
     guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return nil }
     let accounts = Set(registrars.filter { CallingProcess(id: $0.process).service == service }.map { $0.account })
     return accounts.count == 1 ? accounts.first : nil

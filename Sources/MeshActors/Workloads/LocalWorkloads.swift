@@ -1,3 +1,4 @@
+import Capture
 import Cluster
 import Membership
 import Primitives
@@ -82,6 +83,7 @@ public actor LocalWorkloads {
     public var outboundPorts: [WorkloadKey: UInt16]
     public var forwards: [WorkloadKey: [PortForward]]
     public var captures: [WorkloadKey: WorkloadRegistration.Capture]
+    public var hostCaptures: [WorkloadKey: HostCaptureSettings]
     /// The identities, each with the workload that shows that this node hosts it.
     public var accounts: [AccountKey: WorkloadKey]
   }
@@ -97,7 +99,7 @@ public actor LocalWorkloads {
     return Needs(
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
-      accounts: accounts)
+      hostCaptures: entries.compactMapValues(\.registration.hostCapture), accounts: accounts)
   }
 
   /// Of the workloads that show metrics, in order.
@@ -112,6 +114,16 @@ public actor LocalWorkloads {
       let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
       return registration.process.map { ($0, account) }
     }
+  }
+
+  /// The account of the workload whose captured control group has this process.
+  func account(ofCapturedProcess process: Int32) -> AccountKey? {
+    guard let own = ControlGroup(ofProcess: process) else { return nil }
+    func depth(_ entry: Entry) -> Int {
+      entry.registration.hostCapture?.selector.controlGroup.map { $0.contains(own) ? $0.components.count : 0 } ?? 0
+    }
+    guard let nearest = entries.values.max(by: { depth($0) < depth($1) }), depth(nearest) > 0 else { return nil }
+    return AccountKey(namespace: nearest.registration.namespace, serviceAccount: nearest.registration.serviceAccount)
   }
 
   /// Takes a workload in. It is published as `starting` until its first health check succeeds. The token ends it.
@@ -130,6 +142,7 @@ public actor LocalWorkloads {
       throw MeshError(
         .conflict, "port \(forward.port) of \(cluster.local.address.host) is in use; choose another for --forward")
     }
+    if let capture = registration.hostCapture { try refuseOverlap(with: capture) }
     nextToken &+= 1
     let token = nextToken
     let port = try choosePort(for: registration)
@@ -153,6 +166,13 @@ public actor LocalWorkloads {
     sink(.registered(outboundAddress: told ?? outboundAddresses[0], outboundPort: port))
     entries[registration.key]?.watch = Task { await self.watch(registration.key, token: token) }
     return token
+  }
+
+  private func refuseOverlap(with capture: HostCaptureSettings) throws {
+    for (key, entry) in entries {
+      guard let shared = entry.registration.hostCapture?.conflict(with: capture) else { continue }
+      throw MeshError(.conflict, "\(shared) is captured for \(key) already, and can belong to one workload only")
+    }
   }
 
   /// A workload that is started again at once may find its former registration about to end.
@@ -261,7 +281,7 @@ public actor LocalWorkloads {
 
   private func choosePort(for registration: WorkloadRegistration) throws -> UInt16 {
     let owner = OutboundPorts.Owner(registration.key, serviceAccount: registration.serviceAccount)
-    let addresses = outboundAddresses
+    let addresses = outboundAddresses + (registration.hostCapture == nil ? [] : ["\(IPAddress.loopback)"])
     let port = ports.claim(for: owner, told: registration.outboundPort, held: Set(entries.values.map(\.outboundPort))) { port in
       addresses.allSatisfy { Self.isFree(port, on: $0) }
     }

@@ -1,3 +1,4 @@
+import Capture
 import Membership
 import Primitives
 import Transport
@@ -28,6 +29,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var otherPorts: [WorkloadRow.Port] = []
   /// Where its calls arrive, when it has a network of its own; its address is the one by which this node names that.
   public var capture: Capture?
+  /// Set where its traffic is captured in the host's network.
+  public var hostCapture: HostCaptureSettings?
 
   /// The ports of a private network at which this node takes what an application calls.
   public struct Capture: Sendable, Hashable {

@@ -97,6 +97,7 @@ extension ListenerInfo {
     case .captured(let workload):
       self.init(kind: "captured", address: address, detail: "connections of \(workload)", error: error)
     case .names(let workload): self.init(kind: "names", address: address, detail: "names for \(workload)", error: error)
+    case .capturedInbound: self.init(kind: "inbound", address: address, detail: "plain text to captured ports", error: error)
     case .meshInbound: self.init(kind: "mesh", address: address, detail: "mTLS from other nodes", error: error)
     }
   }

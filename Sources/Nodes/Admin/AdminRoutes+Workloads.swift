@@ -1,3 +1,4 @@
+import Capture
 import Cluster
 import Consensus
 import FoundationEssentials
@@ -27,6 +28,11 @@ extension AdminRoutes {
         code: .invalid,
         message: "port \(node.file.ports.metrics) has the node's own metrics: say where the application shows its own")
     }
+    guard body.network == nil || body.hostCapture == nil else {
+      throw AdminFailure(code: .invalid, message: "a workload has a network of its own or hostCapture, not both")
+    }
+    asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.file.ports)
+    let isCaptured = body.network != nil || body.hostCapture != nil
     let network = try asked.join(body.network)
     let registration = asked
     let name = node.node.name.string
@@ -34,8 +40,9 @@ extension AdminRoutes {
     let workloads = node.workloads
     do {
       let token = try await workloads.register(registration) { event in
-        stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: network.map { _ in true }))
+        stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: isCaptured ? true : nil))
       }
+      try await waitForCapture(of: registration, token: token)
       exchange.openStream {
         Task {
           await workloads.ended(registration.key, token: token)
@@ -47,6 +54,14 @@ extension AdminRoutes {
       throw error
     }
     stream.open()
+  }
+
+  private func waitForCapture(of registration: WorkloadRegistration, token: UInt64) async throws {
+    guard let settings = registration.hostCapture else { return }
+    do { try await node.snapshots.hostCapture.waitUntilLoaded(settings) } catch {
+      await node.workloads.ended(registration.key, token: token)
+      throw error
+    }
   }
 
   /// Takes from a WorkloadGroup what the request leaves open (Istio, WorkloadGroup).
@@ -130,6 +145,15 @@ private final class RegistrationStream: Sendable {
   }
 }
 
+extension WorkloadRequest {
+  public var workloadName: String { name ?? "\(service)-\(version)" }
+
+  /// Throws the mistakes for which any node would refuse it.
+  public func validate(on node: ClusterFile.Node) throws {
+    _ = try WorkloadRegistration(self, nodeAddress: node.address, from: nil)
+  }
+}
+
 extension WorkloadRegistration {
   /// - Parameter peer: who asks for it.
   init(_ request: WorkloadRequest, nodeAddress: String, from peer: PeerCredentials?) throws {
@@ -152,7 +176,7 @@ extension WorkloadRegistration {
       (request.otherPorts ?? [:]).count < RegistryLimits.portsMax
     else { throw AdminFailure(code: .invalid, message: "the locality is too long, or there are too many ports") }
     self.init(
-      name: try label("the workload's name", request.name ?? "\(request.service)-\(request.version)"),
+      name: try label("the workload's name", request.workloadName),
       namespace: try label("the namespace", request.namespace), service: try label("the service", request.service),
       serviceAccount: try label("the service account", request.serviceAccount ?? "default"), labels: labels, address: address,
       port: WorkloadRow.Port(

@@ -281,6 +281,7 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var outboundAddress: String?
   /// The Unix socket of the process that has made a network for it, which hands out sockets inside; the application's calls are captured.
   public var network: String?
+  public var hostCapture: HostCaptureRequest?
   /// Ports that the node opens for it, each leading to a host and port of the mesh.
   public var forwards: [Forward]?
   /// Where the application shows metrics in Prometheus' text: `PORT/PATH`.
@@ -317,7 +318,7 @@ public struct WorkloadEventLine: Codable, Sendable, Hashable {
   public var detail: String
   public var outboundAddress: String?
   public var outboundPort: UInt16?
-  /// Whether the application's calls are captured; nil: it has the host's network.
+  /// Whether the application's calls are captured; nil: it has to use its outbound port.
   public var isCaptured: Bool?
 }
 

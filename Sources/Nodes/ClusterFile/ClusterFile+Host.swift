@@ -13,6 +13,9 @@ extension ClusterFile {
     return candidates.first(where: hasData) ?? candidates[0]
   }
 
+  /// In the network namespace of the calling thread.
+  public static var interfaceAddresses: [String] { addressesOfThisHost().sorted() }
+
   /// The node that runs on this host.
   public var nodeOfThisHost: Node {
     node(onHostWith: Self.addressesOfThisHost()) { access(dataDirectory(of: $0), F_OK) == 0 }

@@ -1,27 +1,44 @@
 import CLinux
+import Capture
 import Glibc
 import Primitives
 import Transport
 
-/// A network for an application that knows no proxy: it has a loopback interface and nothing else, so that every connection the
-/// application opens, and every name it asks for, gets to the node. No privilege is needed.
+/// A network namespace in which every connection of an application, and every DNS query, gets to the node: a container's, or a new
+/// one with nothing but a loopback interface, for which no privilege is needed.
 ///
 /// This process goes into that network, too. It hands the node the sockets at which the calls arrive, and others to call the application
 /// by.
-final class ApplicationNetwork: Sendable {
+final class ApplicationNetwork {
   /// Of the Unix socket at which the node gets them.
   let name: String
   private let maker: BackgroundThread
+  /// Owns the rules in a container, which therefore go with this process.
+  private let nftables: Nftables
 
   /// Begins this program anew where it is in the host's network still.
   ///
   /// - Parameters:
   ///   - own: the host's address, which the application finds here as well.
   ///   - owner: the user that the node runs as.
-  init(with own: IPAddress, for owner: uid_t) throws {
+  convenience init(with own: IPAddress, for owner: uid_t) throws {
     try Self.enter(own)
+    let table = Table.namespace(inboundPorts: [], try Exclusions(outbound: [], inbound: []), isOwned: false)
+    try self.init(table, sockets: Self.listen(takesInbound: false), isV6: own.isV6, for: owner)
+  }
+
+  /// In the container that the calling thread has joined.
+  convenience init(ofContainerAt address: IPAddress, ports: [UInt16], _ exclusions: Exclusions, for owner: uid_t) throws {
+    let table = Table.namespace(inboundPorts: ports, exclusions, isOwned: true)
+    try self.init(table, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: owner)
+    try Routes.virtualAddresses.add()
+  }
+
+  private init(_ table: Table, sockets: [Int32], isV6: Bool, for owner: uid_t) throws {
+    nftables = try Nftables()
+    try nftables.run(table.definition)
     name = String(cString: cl_private_network_name())
-    let maker = SocketMaker(sockets: try Self.listen(), isV6: own.isV6, owner: owner)
+    let maker = SocketMaker(sockets: sockets, isV6: isV6, owner: owner)
     self.maker = BackgroundThread { maker.run() }
   }
 
@@ -38,40 +55,10 @@ final class ApplicationNetwork: Sendable {
     }
     let local = SocketAddress.ip(own, port: 0).withSockaddr { address, _ in cl_make_all_local(address) } ?? -EINVAL
     guard local == 0 else { throw CommandFailure("cannot set up the application's network: \(errorText(-local))") }
-    var message = [CChar](repeating: 0, count: 1024)
-    switch cl_load_packet_rules(rules, &message, message.count) {
-    case 0: return
-    case -ENOENT: throw CommandFailure("capturing needs nftables' library: apt install libnftables1")
-    case -EINVAL:
-      let reason = String(decoding: message.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-      throw CommandFailure("this kernel refuses the rules that capture calls: \(Terminal.clean(reason))")
-    case let code: throw CommandFailure("the rules that capture calls cannot be loaded: \(errorText(-code))")
-    }
-  }
-
-  private static var rules: String {
-    let (calls, names, long) = (PrivateNetwork.Port.calls, PrivateNetwork.Port.names, PrivateNetwork.Port.longNames)
-    return """
-      table inet mesh {
-        chain capture {
-          type nat hook output priority -100; policy accept;
-          meta mark \(PrivateNetwork.mark) return
-          meta nfproto ipv4 udp dport 53 redirect to :\(names[0])
-          meta nfproto ipv6 udp dport 53 redirect to :\(names[1])
-          meta nfproto ipv4 tcp dport 53 redirect to :\(long[0])
-          meta nfproto ipv6 tcp dport 53 redirect to :\(long[1])
-          ip daddr 127.0.0.0/8 return
-          ip6 daddr ::1 return
-          meta nfproto ipv4 meta l4proto tcp redirect to :\(calls[0])
-          meta nfproto ipv6 meta l4proto tcp redirect to :\(calls[1])
-        }
-      }
-
-      """
   }
 
   /// The sockets at which captured calls arrive. Without IPv6 there are half as many.
-  private static func listen() throws -> [Int32] {
+  private static func listen(takesInbound: Bool) throws -> [Int32] {
     var sockets: [Int32] = []
     for (index, address) in [IPAddress.v4(0x7F00_0001), .v6(high: 0, low: 1)].enumerated() {
       do throws(SystemError) {
@@ -81,7 +68,14 @@ final class ApplicationNetwork: Sendable {
         }
         let names = try DatagramSocket(boundTo: .ip(address, port: PrivateNetwork.Port.names[index]))
         sockets.append(fcntl(names.descriptor, F_DUPFD_CLOEXEC, 3))
-      } catch { if index == 0 { throw CommandFailure("the application's network: \(error)") } }
+        guard takesInbound else { continue }
+        let inbound = try Listener(on: .ip(address, port: PrivateNetwork.Port.inbound[index]))
+        try inbound.makeTransparent()
+        sockets.append(fcntl(inbound.descriptor, F_DUPFD_CLOEXEC, 3))
+      } catch {
+        let hint = error.code == EADDRINUSE ? "; is it attached already?" : ""
+        if index == 0 { throw CommandFailure("the application's network: \(error)\(hint)") }
+      }
     }
     return sockets
   }

@@ -1,3 +1,4 @@
+import Capture
 import Glibc
 import Nodes
 import Primitives
@@ -36,8 +37,8 @@ extension Command {
       .value("health-grpc", "SERVICE", "ask by the gRPC health protocol for this service; '' asks for the server"),
       .value("health-exec", "ARGUMENT", "run this command and take exit code 0 for healthy; repeat for each argument"),
       .value(
-        "capture", "private",
-        "give COMMAND a network of its own, in which all its connections are the mesh's: it needs no http_proxy"),
+        "capture", "MODE", "capture its connections, so that it needs no http_proxy: host, or private for a network of its own"),
+      .value("cgroup", "PATH", "with --capture host and no COMMAND: capture this control group (or name a --user)"),
       .value("metrics", "PORT/PATH", "where the application shows Prometheus metrics, which the node's page includes"),
       .value("group", "NAME", "take labels, service account and probe from this WorkloadGroup where nothing else is said"),
       .value("health-delay", "TIME", "before the first health check (default: none)"),
@@ -47,31 +48,44 @@ extension Command {
       .value("health-failures", "N", "bad answers in a row that make it unhealthy (default: 2)"),
       .value("user", "NAME", "run COMMAND as this user of the host (only root can; default: the user who starts it)"),
       .value("stop-timeout", "TIME", "how long COMMAND may take to end after SIGTERM (default: 10s)"),
-    ]
+    ] + CaptureOptions.all
   ) { arguments in
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
     let command = arguments.trailing ?? []
-    let request = try WorkloadRequest(arguments)
+    var request = try WorkloadRequest(arguments)
     let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    let mode = try CaptureMode(arguments)
     // First of all: it may begin this program anew.
-    let network = try network(arguments, for: command, listeningAt: request.address ?? node.address, client)
+    let network =
+      mode == .private
+      ? try ApplicationNetwork(with: applicationAddress(request.address ?? node.address), for: client.owner ?? geteuid()) : nil
+    let user = mode == .host && command.isEmpty ? nil : try user(arguments.value("user"), for: command)
+    var captured: CapturedProcesses?
+    defer { captured?.removeGroup() }
+    if mode == .host {
+      captured = command.isEmpty ? try CapturedProcesses(namedBy: arguments) : CapturedProcesses(startedFor: request, as: user)
+      request.hostCapture = try captured.map { try CaptureOptions(arguments).request(for: $0.selector) }
+    }
+    if mode != nil, !command.isEmpty { bypassNameDaemons() }
     let supervisor = WorkloadSupervisor(
-      client: client, request: request, command: command, user: try user(arguments.value("user"), for: command),
+      client: client, request: request, command: command, user: user,
       stopTimeout: try arguments.duration("stop-timeout", default: .seconds(10)),
       workloadSocket: file.workloadSocketPath(of: node), network: network)
     return try supervisor.run()
   }
 
-  /// The network that `--capture private` gives the application.
-  private static func network(
-    _ arguments: Arguments, for command: [String], listeningAt address: String, _ client: AdminClient
-  ) throws -> ApplicationNetwork? {
-    guard let mode = arguments.value("capture") else { return nil }
-    guard mode == "private" else { throw UsageError("--capture is private, not '\(mode)'") }
-    guard !command.isEmpty else { throw UsageError("--capture is for the COMMAND that is started: -- COMMAND") }
-    guard let own = IPAddress(address) else { throw UsageError("--address is an IP address, not '\(address)'") }
-    return try ApplicationNetwork(with: own, for: client.owner ?? geteuid())
+  static func applicationAddress(_ text: String) throws -> IPAddress {
+    guard let address = IPAddress(text) else { throw UsageError("--address is an IP address, not '\(text)'") }
+    return address
+  }
+
+  private static func bypassNameDaemons() {
+    do { try NameServiceSwitch.bypassDaemons() } catch {
+      Terminal.errorLine(
+        "warning: glibc asks systemd-resolved or nscd here, which know no names of the mesh (\(error)); run this as root with --user"
+      )
+    }
   }
 
   /// Whose rights the application gets; nil: those of this process.
@@ -98,7 +112,7 @@ extension Command {
 }
 
 extension WorkloadRequest {
-  fileprivate init(_ arguments: Arguments) throws {
+  init(_ arguments: Arguments) throws {
     guard let service = arguments.value("service") else { throw UsageError("say which service: --service NAME") }
     let ports = try arguments.allValues("port").map(Self.port)
     guard let first = ports.first else { throw UsageError("say where the application listens: --port PORT") }

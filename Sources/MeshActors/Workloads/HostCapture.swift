@@ -1,0 +1,151 @@
+import Capture
+import Cluster
+import Glibc
+import Primitives
+import Proxy
+import SnapshotModel
+import Transport
+
+/// Keeps the host's packet rules true to the captured workloads and their PeerAuthentication. A node without such workloads never
+/// opens nftables.
+public actor HostCapture {
+  private let node: NodeName
+  private let incarnation: UInt64
+  /// Lists the outbound ports that have rules, for the node's next process.
+  private let recordPath: String
+  private let warn: @Sendable (String) -> Void
+
+  private var firewall: HostFirewall?
+  private var wanted: [CapturedWorkload] = []
+  private var loaded: Loaded?
+  private var failure: String?
+  private var listenerErrors: [UInt16: SystemError] = [:]
+  /// Outbound ports of the previous process's workloads. Its rules stay until all of them are back.
+  private var awaitedPorts: Set<UInt16>
+  private let takeoverDeadline = ContinuousClock.now + CaptureLimits.takeoverTimeout
+  private var repairs: Task<Void, Never>?
+  private var isStopped = false
+
+  private struct Loaded: Equatable {
+    var workloads: [CapturedWorkload]
+    var groupIDs: [UInt64?]
+    var isTakingOver: Bool
+  }
+
+  public init(node: NodeName, incarnation: UInt64, directory: String, warn: @escaping @Sendable (String) -> Void) {
+    self.node = node
+    self.incarnation = incarnation
+    self.warn = warn
+    recordPath = "\(directory)/captured-ports"
+    let record = (try? readFile(recordPath, bytesMax: WorkloadLimits.outboundPortsMax * "65535\n".count)) ?? []
+    awaitedPorts = Set(String(decoding: record, as: UTF8.self).split(separator: "\n").compactMap { UInt16($0) })
+  }
+
+  /// Follows a snapshot that the workers serve.
+  func apply(_ settings: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus]) {
+    guard !settings.isEmpty || !awaitedPorts.isEmpty || repairs != nil else { return }
+    wanted = snapshot.localWorkloads.compactMap { local in
+      guard let own = WorkloadKey(snapshot.workloads[local.workload]).flatMap({ settings[$0] }), let port = local.outboundPort
+      else { return nil }
+      let strict = own.inboundPorts.filter { local.access.mutualTLS.holds(forPort: $0) }
+      return CapturedWorkload(own, outboundPort: port, strictPorts: strict)
+    }
+    listenerErrors = [:]
+    for status in listeners where status.error != nil && status.listener.address.ip?.isLoopback == true {
+      listenerErrors[status.listener.address.port ?? 0] = status.error
+    }
+    if repairs == nil { repairs = Task { await self.repairRegularly() } }
+    reconcile()
+  }
+
+  /// Returns once a workload's traffic is captured: its application must not start earlier.
+  public func waitUntilLoaded(_ settings: HostCaptureSettings) async throws {
+    let deadline = ContinuousClock.now + CaptureLimits.takeoverTimeout
+    while !isStopped, ContinuousClock.now < deadline {
+      if let workload = loaded?.workloads.first(where: { $0.settings == settings }) {
+        let inbound = settings.inboundPorts.isEmpty ? nil : listenerErrors[HostRules.inboundPort]
+        guard let error = listenerErrors[workload.outboundPort] ?? inbound else { return }
+        throw MeshError(.conflict, "capturing needs a port that another program has: \(error)")
+      }
+      if let failure { throw MeshError(.invalid, failure) }
+      try await Task.sleep(for: .milliseconds(20))
+    }
+    throw MeshError(.unavailable, "node \(node) is starting or stopping")
+  }
+
+  /// The node stops for good: applications go direct from here on, as far as the base table lets them.
+  public func stop() {
+    isStopped = true
+    repairs?.cancel()
+    firewall = nil
+    HostFirewall.dropInheritedTables()
+  }
+
+  private func repairRegularly() async {
+    while (try? await Task.sleep(for: CaptureLimits.repairInterval)) != nil, !isStopped, !DescriptorStore.shared.isFrozen {
+      if loaded != nil, let firewall {
+        try? firewall.addRoutes()
+        if (try? firewall.hasBaseTable()) == false {
+          warn("the nftables table \(HostRules.baseTableName) was removed by another program, and is loaded again")
+          loaded = nil
+        }
+      }
+      reconcile()
+    }
+  }
+
+  private func reconcile() {
+    guard !isStopped, !DescriptorStore.shared.isFrozen else { return }
+    awaitedPorts = ContinuousClock.now < takeoverDeadline ? awaitedPorts.subtracting(wanted.map(\.outboundPort)) : []
+    // One group that has gone would make nftables refuse the rules of all.
+    let present = wanted.filter { $0.settings.selector.controlGroup.map { $0.id != nil } ?? true }
+    let next = Loaded(
+      workloads: present, groupIDs: present.map(\.settings.selector.controlGroup?.id), isTakingOver: !awaitedPorts.isEmpty)
+    do {
+      if !present.isEmpty {
+        if next != loaded { try load(next) }
+      } else if !next.isTakingOver {
+        try clear()
+      } else {
+        (firewall, loaded) = (nil, nil)
+      }
+      failure = nil
+    } catch {
+      if failure != "\(error)" { warn("capture: \(error)") }
+      failure = "\(error)"
+    }
+  }
+
+  private func load(_ next: Loaded) throws {
+    let firewall = try self.firewall ?? HostFirewall(node: node.string, incarnation: incarnation)
+    self.firewall = firewall
+    let ports = awaitedPorts.union(next.workloads.map(\.outboundPort)).sorted()
+    // A full disk must not keep a port from becoming STRICT.
+    do { try replaceFile(recordPath, with: Array(ports.map { "\($0)\n" }.joined().utf8), mode: 0o600) } catch {
+      warn("\(error)")
+    }
+    try firewall.load(next.workloads, keepingRefusals: next.isTakingOver)
+    if !next.isTakingOver { HostFirewall.dropInheritedTables() }
+    loaded = next
+  }
+
+  private func clear() throws {
+    HostFirewall.dropInheritedTables()
+    if let firewall { try firewall.clear() } else if fileExists(recordPath) { try removeLeftovers() }
+    (firewall, loaded) = (nil, nil)
+    unlink(recordPath)
+    guard wanted.isEmpty else { return }
+    repairs?.cancel()
+    repairs = nil
+  }
+
+  /// Another node that captures by now has taken them over, and a node without the privilege cannot touch them.
+  private func removeLeftovers() throws { try (try? HostFirewall(node: node.string, incarnation: incarnation))?.clear() }
+}
+
+extension WorkloadKey {
+  init?(_ facts: WorkloadFacts) {
+    guard let namespace = try? DNSLabel(facts.namespace), let name = try? DNSLabel(facts.name) else { return nil }
+    self.init(namespace: namespace, name: name)
+  }
+}

@@ -1,0 +1,56 @@
+import Capture
+import Nodes
+
+/// `run --capture`
+enum CaptureMode: String {
+  case host, `private`
+
+  /// nil without that option. Options that would have no effect are refused.
+  init?(_ arguments: Arguments) throws(UsageError) {
+    let text = arguments.value("capture")
+    let mode = text.flatMap(CaptureMode.init(rawValue:))
+    if let text, mode == nil { throw UsageError("--capture is host or private, not '\(text)'") }
+    let (hasCommand, hasGroup) = (arguments.trailing?.isEmpty == false, arguments.value("cgroup") != nil)
+    if mode == .private, !hasCommand { throw UsageError("--capture private is for the COMMAND that is started: -- COMMAND") }
+    if try !CaptureOptions(arguments).isEmpty || hasGroup, mode != .host {
+      throw UsageError("--cgroup, --exclude, --exclude-inbound and --fail-closed need --capture host")
+    }
+    if hasGroup, hasCommand { throw UsageError("--cgroup is for processes that something else starts: COMMAND gets its own") }
+    if mode == .host, arguments.value("forward") != nil {
+      throw UsageError("a captured application needs no --forward: it calls services by their names")
+    }
+    guard let mode else { return nil }
+    self = mode
+  }
+}
+
+/// The options of `run` and `attach` that say which traffic is captured.
+struct CaptureOptions {
+  static let all: [CommandOption] = [
+    .value("exclude", "PORT|CIDR", "outbound traffic to this port or these addresses is not captured; repeatable"),
+    .value("exclude-inbound", "PORT|CIDR", "inbound traffic to this port or from these addresses is not captured; repeatable"),
+    .flag("fail-closed", "refuse its connections while no node runs (default: they go direct)"),
+  ]
+
+  let exclusions: Exclusions
+  let failsClosed: Bool
+  private let outbound: [String]
+  private let inbound: [String]
+
+  init(_ arguments: Arguments) throws(UsageError) {
+    outbound = arguments.allValues("exclude")
+    inbound = arguments.allValues("exclude-inbound")
+    failsClosed = arguments.flag("fail-closed")
+    do { exclusions = try Exclusions(outbound: outbound, inbound: inbound) } catch { throw UsageError("\(error)") }
+  }
+
+  var isEmpty: Bool { outbound.isEmpty && inbound.isEmpty && !failsClosed }
+
+  func request(for selector: ProcessSelector) -> HostCaptureRequest {
+    var request = HostCaptureRequest(selector)
+    request.excludeOutbound = outbound
+    request.excludeInbound = inbound
+    request.failClosed = failsClosed
+    return request
+  }
+}

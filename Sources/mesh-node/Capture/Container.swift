@@ -1,0 +1,43 @@
+import CLinux
+import Glibc
+import Nodes
+import Transport
+
+/// A container, or any other process with a network namespace of its own.
+final class Container {
+  /// Becomes readable when the process has ended.
+  let exitDescriptor: Int32
+
+  /// Moves the calling thread into the network namespace of a process.
+  init(joining process: pid_t) throws {
+    let namespace = open("/proc/\(process)/ns/net", O_RDONLY | O_CLOEXEC)
+    guard namespace >= 0 else {
+      throw CommandFailure(
+        "process \(process): \(errorText(errno)); a container's id is told by: podman inspect -f '{{.State.Pid}}' NAME")
+    }
+    defer { close(namespace) }
+    var (theirs, ours) = (stat(), stat())
+    guard fstat(namespace, &theirs) == 0, stat("/proc/self/ns/net", &ours) == 0, theirs.st_ino != ours.st_ino else {
+      throw CommandFailure("process \(process) shares the host's network; use: mesh-node run --capture host --cgroup PATH")
+    }
+    let descriptor = cl_child_descriptor(process)
+    let code = descriptor < 0 ? descriptor : cl_join_network(namespace)
+    guard code == 0 else { throw CommandFailure("cannot join the network of process \(process): \(errorText(-code))") }
+    exitDescriptor = descriptor
+  }
+
+  deinit { close(exitDescriptor) }
+
+  /// Its first address other than loopback and link-local ones, IPv4 before IPv6.
+  var address: IPAddress {
+    let own = ClusterFile.interfaceAddresses.filter { !$0.hasPrefix("fe80:") }.compactMap { IPAddress($0) }.filter {
+      !$0.isLoopback
+    }
+    return own.first { !$0.isV6 } ?? own.first ?? .loopback
+  }
+
+  var hasEnded: Bool {
+    var entry = pollfd(fd: exitDescriptor, events: Int16(POLLIN), revents: 0)
+    return poll(&entry, 1, 0) > 0
+  }
+}

@@ -1,0 +1,43 @@
+import Primitives
+import Testing
+
+@testable import Capture
+
+@Suite struct AttachedUnitTests {
+  @Test(arguments: [
+    ("reviews.service", "system.slice", "system-mesh_reviews.slice"), ("reviews", "-.slice", "mesh_reviews.slice"),
+    ("reviews", "system-mesh_reviews.slice", "system-mesh_reviews.slice"),
+    ("db@15-main", "system-db.slice", #"system-db-mesh_db\x4015\x2dmain.slice"#),
+  ])
+  func `a service stays below the slice that it had`(name: String, parent: String, slice: String) throws {
+    let unit = try AttachedUnit(name)
+    var options = AttachedUnit.Options()
+    options.slice = parent
+    #expect(unit.files(options)[unit.dropInPath]?.contains("\nSlice=\(slice)\n") == true)
+  }
+
+  @Test(arguments: ["", "../a", "a/b", "a\nExecStart=x", "%n", "-a", "a@", "mesh-node.service", "mesh-workload@a"])
+  func `other names are refused`(name: String) {
+    #expect(throws: CaptureError.self) { try AttachedUnit(name) }
+  }
+
+  @Test(
+    arguments: [
+      ("hosts: files resolve [!UNAVAIL=return] dns\n", "hosts: files dns\n"),
+      ("group: files\n hosts:resolve [ !UNAVAIL=return ] myhostname # a", "group: files\nhosts: files dns myhostname"),
+      ("hosts: files dns # resolve", nil), ("#hosts: resolve", nil),
+    ] as [(String, String?)])
+  func `glibc asks DNS instead of resolved`(text: String, replacement: String?) {
+    #expect(NameServiceSwitch.replacingResolved(in: text) == replacement)
+  }
+
+  @Test func `any hosts line ends up with DNS, and other lines stay`() {
+    var draws = SeededGenerator(seed: 1)
+    let words = ["resolve", "files", "dns", "[", "]", "[NOTFOUND=return]", "#", "\t", "é"]
+    for _ in 0..<1_000 {
+      let rest = (0..<draws.index(below: 6)).map { _ in words[draws.index(below: words.count)] }.joined(separator: " ")
+      let replaced = NameServiceSwitch.replacingResolved(in: "hosts: resolve \(rest)\npasswd: sss") ?? ""
+      #expect(replaced.contains(" dns") && replaced.hasSuffix("\npasswd: sss"), "\(rest)")
+    }
+  }
+}

@@ -1,0 +1,52 @@
+import CLinux
+import Primitives
+import Testing
+import Transport
+
+@testable import Capture
+
+@Suite struct HostRulesTests {
+  static let hasKernelSupport = CaptureFeature.allCases.allSatisfy { $0.probe() == .available }
+
+  private func workload(
+    _ selector: ProcessSelector, port: UInt16, excluding excluded: [String] = [], isClosed: Bool = false
+  ) throws -> CapturedWorkload {
+    let exclusions = try Exclusions(outbound: excluded, inbound: excluded)
+    let settings = HostCaptureSettings(selector: selector, inboundPorts: [9080], exclusions: exclusions, failsClosed: isClosed)
+    return CapturedWorkload(settings, outboundPort: port, strictPorts: isClosed ? [9080] : [])
+  }
+
+  @Test func `the narrowest selector decides`() throws {
+    let rules = HostRules([
+      try workload(.user(1000), port: 1), try workload(.controlGroup(ControlGroup("a")), port: 2),
+      try workload(.controlGroup(ControlGroup("a/b")), port: 3),
+    ])
+    let lines = rules.ownedTable(named: "t", nodeUser: 990).definition.split(separator: "\n")
+    #expect(lines.filter { $0.contains("goto") }.map(\.last) == ["3", "2", "1"])
+  }
+
+  @Test(arguments: ["a\" accept; #", "a\nflush ruleset", "a/../b", "./", "a\0", String(repeating: "a", count: 2_000)])
+  func `a path that would not stay text is refused`(path: String) {
+    #expect(throws: CaptureError.self) { try ControlGroup(path) }
+  }
+
+  @Test func `an application on loopback is not opened to other hosts`() throws {
+    let exclusions = try Exclusions(outbound: ["80"], inbound: ["81, 10.0.0.0/8"])
+    #expect(exclusions.capturedPorts(of: [80, 81], listeningAt: .loopback) == [])
+    #expect(exclusions.capturedPorts(of: [80, 81], listeningAt: .v4(0xC000_0201)) == [80])
+  }
+
+  @Test(.enabled(if: hasKernelSupport, "no network namespace with nftables can be made here"))
+  func `the kernel takes every exclusion that is accepted`() throws {
+    var draws = SeededGenerator(seed: 1)
+    let pieces = ["10.1.2.3", "fd00::", "::", "ffff:", "/", "/0", "/8", "/33", "0", "53", "65536", ",", ";", "\"", "}", "\n"]
+    let texts = (0..<2_000).map { _ in
+      (0...draws.index(below: 3)).map { _ in pieces[draws.index(below: pieces.count)] }.joined()
+    }
+    let accepted = Set(texts).sorted().filter { (try? Exclusion.parse([$0])) != nil }
+    #expect(accepted.count > 20)
+    let rules = HostRules([try workload(.user(1000), port: 15_100, excluding: accepted, isClosed: true)])
+    #expect(cl_nft_try(rules.baseTable.replacement + rules.ownedTable(named: "t", nodeUser: 990).replacement) == 0)
+    #expect(cl_nft_try("no such command") == 1)
+  }
+}
