@@ -41,6 +41,9 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/run-tour $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
+	$(call say,capturing applications on hosts with systemd)
+	@scripts/install-tools $(CAPTURE_TOOLS)
+	$(call python) Tests/RealProcesses/capture.py $(DEBUG)/mesh-node
 	$(call say,using the dashboard in a browser)
 	@scripts/install-tools chromium
 	$(call python) Tests/RealProcesses/dashboard.py $(DEBUG)/mesh-node
@@ -51,6 +54,17 @@ tour: build ## run the scripted check of routing, faults and failover
 
 clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	$(call python,--or-without grpc websockets) Tests/RealProcesses/clients.py $(RELEASE)/mesh-node
+
+.PHONY: capture bench-capture
+CAPTURE_TOOLS := curl debootstrap dig dnsmasq
+
+capture: build tools ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
+	@scripts/install-tools $(CAPTURE_TOOLS)
+	$(call python,$(if $(FULL),yaml)) Tests/RealProcesses/capture$(if $(FULL),_full).py $(RELEASE)/mesh-node
+
+bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
+	@scripts/install-tools $(CAPTURE_TOOLS) dnsperf nginx wrk
+	$(call python) Tests/RealProcesses/capture_bench.py $(RELEASE)/mesh-node
 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node

@@ -1,0 +1,332 @@
+"""Applications that know no proxy, on Debian hosts with systemd. usage: capture.py MESH-NODE
+
+The unit web runs on n1, the unit api on n2, and the user www-data of n1 is the workload batch.
+"""
+
+import contextlib
+import json
+import shlex
+import shutil
+import sys
+
+import debian
+from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, Lab, as_unit, is_refused, shell
+from mesh import eventually
+from steady_load import run_steps
+
+STRICT = ("PeerAuthentication", "strict", {"mtls": {"mode": "STRICT"}})
+DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/secret"]}}]}]})
+ATTACH_WEB = "mesh-node attach web --service-account web --port 8000 --port tcp=8001 --now"
+BOTH_TABLES = ["mesh_base", "mesh_capture"]
+TRACES = "nft list ruleset; for v in 4 6; do ip -$v rule; ip -$v route show table all dev lo; done"
+
+
+def web_calls(lab, url):
+    return lab.n1.json(as_unit("web", f"{CURL} {url}"))
+
+
+def web_tries(lab, url):
+    return lab.n1.run(as_unit("web", f"{CURL} {url}"), check=False)
+
+
+def outside_calls(url):
+    return json.loads(shell(f"{CURL} {url}").stdout)
+
+
+def outside_tries(url):
+    return shell(f"{CURL} {url}", check=False)
+
+
+def greeting(host, port):
+    return f"timeout 30 bash -c 'cat </dev/tcp/{host}/{port}'"
+
+
+def dig(lab, query):
+    return shell(lab.n1.in_network(f"dig +time=20 {query}")).stdout
+
+
+def start_node(lab):
+    lab.n1.run("systemctl reset-failed; systemctl start mesh-node")
+    eventually(lambda: web_tries(lab, "api:9000").returncode == 0, "web is captured again", 90)
+
+
+@contextlib.contextmanager
+def load(lab, event, failures_max, url="http://api:9000/"):
+    def calls():
+        return [line.split(" ", 1) for line in lab.n1.text("cat /run/load").splitlines()]
+
+    def await_more():
+        count = len(calls())
+        eventually(lambda: len(calls()) > count + 10, "calls go on", 90)
+
+    lab.n1.run(f": >/run/load; systemd-run -q -u load --slice system-mesh_web.slice -p StandardOutput=append:/run/load python3 /opt/load.py {url}")
+    await_more()
+    yield
+    await_more()
+    lab.n1.run("systemctl stop load; systemctl reset-failed")
+    failed = [outcome for _, outcome in calls() if outcome != "200"]
+    print(f"       {event}: {len(calls())} calls, {len(failed)} failed, the slowest took {max(float(time) for time, _ in calls())} s")
+    assert len(failed) <= failures_max, failed
+
+
+def attach_running_services(lab):
+    lab.traces = lab.n1.text(TRACES)
+    lab.n1.add_service("web", 8000)
+    lab.n2.add_service("api", 9000)
+    lab.n1.run(ATTACH_WEB)
+    lab.n2.run("mesh-node attach api.service --port 9000 --port tcp=9001 --now")
+    lab.n1.register("batch", "--port 7 --capture host --user www-data --exclude 81")
+    lab.n1.await_service("api", 2)
+    lab.n2.await_service("web", 2)
+    lab.api_address = dig(lab, "+short api").strip()
+    lab.n1.run("systemd-analyze verify web.service mesh-workload@web.service mesh-withdraw@web.service")
+
+
+def calls_by_name_have_identity_policies_and_metrics(lab):
+    assert lab.n1.json(f"{CURL} localhost:8000/via/api:9000")["identity"] == "web"
+    for name in ("api.default", "api.default.svc", "API.default.svc.cluster.local", lab.api_address):
+        assert web_calls(lab, f"{name}:9000")["identity"] == "web"
+    assert lab.n1.json(f"runuser -u www-data -- {CURL} api:9000")["identity"] == "batch"
+    assert lab.n1.json(as_unit("web", greeting("api", 9001)))["name"] == "api"
+    with lab.applied(DENY_SECRET):
+        assert "403" in web_tries(lab, "api:9000/secret").stdout
+    assert shell(f"{CURL} {N2}:15020/metrics | grep ^istio_requests_total | grep 'source_workload=.web-v1' | grep mutual_tls")
+
+
+def outside_hosts_and_other_programs_are_as_before(lab):
+    assert lab.n1.json(f"runuser -u www-data -- {greeting(OUTSIDE, 81)}")["name"] == "outside"
+    for url in ("www.outside.test", OUTSIDE, f"[{OUTSIDE_V6}]"):
+        assert web_calls(lab, url)["name"] == lab.n1.json(f"{CURL} {url}")["name"] == "outside"
+    passed = shell(f"{CURL} {N1}:15020/metrics | grep PassthroughCluster").stdout
+    assert "web-v1" in passed and "batch-v1" not in passed, "batch has excluded that port"
+    assert web_calls(lab, f"{N2}:9000")["name"] == "api"
+    assert not lab.n1.succeeds("getent hosts api")
+    assert is_refused(lab.n1.run(f"{CURL} {lab.api_address}:9000", check=False))
+
+
+def only_the_workload_uses_its_port(lab):
+    listeners = lab.n1.json("mesh-node config listeners -o json")
+    addresses = [entry["address"] for entry in listeners if entry["kind"] == "captured" and "/web-v1" in entry["detail"]]
+    assert len(addresses) == 2, listeners
+    for address in addresses:
+        command = f"curl -sSf --max-time 30 --proxy http://{address} api:9000"
+        assert lab.n1.json(as_unit("web", command))["identity"] == "web"
+        for user in ("root", "www-data"):
+            assert is_refused(lab.n1.run(f"runuser -u {user} -- {command}", check=False))
+
+
+def permissive_ports_keep_the_client_address(lab):
+    for address, client in ((N1, OUTSIDE), (N1_V6, OUTSIDE_V6)):
+        url = f"[{address}]:8000" if ":" in address else f"{address}:8000"
+        forged = "-H 'x-forwarded-client-cert: URI=spiffe://cluster.local/ns/default/sa/api'"
+        assert outside_calls(f"{forged} {url}") == {"name": "web", "client": client, "identity": ""}
+        assert json.loads(shell(greeting(address, 8001)).stdout)["client"] == client
+        with lab.applied(DENY_SECRET):
+            assert "403" in outside_tries(f"{url}/secret").stderr
+    assert lab.n2.json(f"{CURL} {N1}:8000")["client"] == N2
+
+
+def strict_ports_refuse_plain_text_also_without_a_node(lab):
+    with lab.applied(STRICT):
+        assert is_refused(outside_tries(f"{N1}:8000")) and is_refused(outside_tries(f"[{N1_V6}]:8000"))
+        assert web_calls(lab, "api:9000")["identity"] == "web"
+        assert "STRICT does not hold" not in lab.n1.text("mesh-node status")
+        lab.n1.run("systemctl stop mesh-node")
+        assert lab.n1.tables() == ["mesh_base"]
+        assert is_refused(outside_tries(f"{N1}:8000"))
+        assert web_calls(lab, "www.outside.test")["name"] == "outside"
+        assert is_refused(web_tries(lab, f"{lab.api_address}:9000"))
+        start_node(lab)
+    eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "the port is permissive again", 60)
+
+
+def names(lab):
+    def entry(name, host, **spec):
+        return ("ServiceEntry", name, {"hosts": [host], "ports": [{"number": 80, "name": "http", "protocol": "HTTP"}], **spec})
+
+    static = {"resolution": "STATIC", "endpoints": [{"address": OUTSIDE}]}
+    teapot = ("VirtualService", "teapot", {"hosts": ["*.outside.test"], "http": [{"directResponse": {"status": 418}}]})
+    with lab.applied(entry("shop", "shop.test", **static), entry("wild", "*.wild.test", addresses=["198.51.100.200"], **static),
+                     entry("many", "many.test", addresses=[f"198.51.100.{i}" for i in range(1, 61)], **static),
+                     entry("outside", "*.outside.test", resolution="NONE"), teapot):
+        eventually(lambda: dig(lab, "+short shop.test AAAA").startswith("2001:2::"), "shop.test has an address")
+        for url in ("-4 shop.test", "-6 shop.test", "a.b.wild.test", "many.test"):
+            assert web_calls(lab, url)["name"] == "outside"
+        assert "418" in web_tries(lab, "www.outside.test").stdout
+        assert " tc " in dig(lab, "+noedns +ignore many.test")
+        assert len(dig(lab, "+noedns +short many.test").split()) == 60
+    for kind in ("AAAA", "HTTPS", "SRV"):
+        reply = dig(lab, f"api {kind}")
+        assert all(part in reply for part in ("NOERROR", "ANSWER: 0", "SOA", "EDNS")), reply
+    assert "NXDOMAIN" in dig(lab, "nobody.default.svc.cluster.local")
+    for way in ("+tcp +keepopen", f"@{OUTSIDE_V6}", f"+tcp @{OUTSIDE_V6}", "@127.0.0.53"):
+        assert dig(lab, f"{way} +short api www.outside.test").split() == [lab.api_address, OUTSIDE], way
+    lab.n1.run(f"echo nameserver {N2} >/etc/resolv.conf")
+    eventually(lambda: "SERVFAIL" in dig(lab, "www.outside.test"), "the node asks a server that is down")
+    assert web_calls(lab, "api:9000")["name"] == "api"
+    lab.n1.run(f"echo nameserver {OUTSIDE} >>/etc/resolv.conf")
+    eventually(lambda: OUTSIDE in dig(lab, "+short www.outside.test"), "the node asks the second server")
+
+
+def headless_services_of_started_commands(lab):
+    for host in (lab.n1, lab.n2):
+        host.register("db", f"--name db-{host.name} --port 7000 --port tcp=7001 --capture host --user nobody -- python3 /opt/app.py {host.name} 7000")
+    ports = [{"name": "http", "port": 7000}, {"name": "tcp", "port": 7001}]
+    with lab.applied(("Service", "db", {"clusterIP": "None", "selector": {"app": "db"}, "ports": ports}), STRICT):
+        eventually(lambda: sorted(dig(lab, "+short db").split()) == [N1, N2], "db has both addresses", 90)
+        for name in ["n1"] * 3 + ["n2"] * 3:
+            answer = web_calls(lab, f"db-{name}.db:7000")
+            assert (answer["name"], answer["identity"]) == (name, "web")
+            assert lab.n1.json(as_unit("web", greeting(f"db-{name}.db", 7001)))["name"] == name
+        assert lab.n1.json(f"{CURL} localhost:7000/via/api:9000")["identity"] == "db"
+        lab.n2.run("systemctl stop run-db")
+        eventually(lambda: dig(lab, "+short db").split() == [N1], "db has one address")
+    lab.n1.run("systemctl stop run-db")
+
+
+def a_service_is_drained_before_it_restarts(lab):
+    lab.n2.add_service("api-2", 9100)
+    odd = "it's \"$HOME\" %n \\ `a` ;"
+    lab.n2.run("mesh-node attach api-2 --service api --version v2 --port 9100 --service-port 9000 --now "
+               f"--health-exec true --health-exec {shlex.quote(odd)}")
+    arguments = lab.n2.text("cat /proc/$(systemctl show --value -p MainPID mesh-workload@api-2)/cmdline").split("\0")
+    assert f"--health-exec={odd}" in arguments, arguments
+    eventually(lambda: web_calls(lab, "api:9000")["name"] == "api-2", "api-2 answers")
+    with load(lab, "restart of a service", 0):
+        lab.n2.run("systemctl restart api")
+    journal = lab.n2.text("journalctl -o cat")
+    assert journal.rindex("Stopped mesh-withdraw@api.") < journal.rindex("Stopping api.") < journal.rindex("Stopping mesh-workload@api.")
+    lab.n2.run("mesh-node detach api-2; systemctl is-active api-2; systemctl stop api-2")
+    lab.n1.await_service("api", 2)
+    lab.n1.run("systemctl kill -s KILL web")
+    eventually(lambda: lab.n2.succeeds(as_unit("api", f"{CURL} web:8000/via/api:9000")), "web is back after its crash", 90)
+
+
+def calls_wait_for_the_next_process(lab):
+    # One client has at most one call under way.
+    for command, failures_max in (("kill -s KILL", 1), ("restart", 0), ("reload", 0)):
+        with load(lab, f"systemctl {command}", failures_max):
+            lab.n1.run(f"systemctl {command} mesh-node")
+            assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
+            eventually(lambda: lab.n1.tables() == BOTH_TABLES, "the previous table is gone", 60)
+
+
+def a_flush_is_repaired(lab):
+    with lab.applied(STRICT), load(lab, "nft flush ruleset", 0):
+        lab.n1.run("nft flush ruleset")
+        assert is_refused(outside_tries(f"{N1}:8000"))
+        eventually(lambda: lab.n1.tables() == BOTH_TABLES, "the base table is back")
+    lab.n1.run("ip rule delete priority 115")
+    assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
+
+
+def a_crash_loop_fails_open(lab):
+    eventually(lambda: lab.n1.succeeds("systemctl kill -s KILL mesh-node || true; systemctl is-failed mesh-node"), "systemd gives up", 60)
+    eventually(lambda: lab.n1.tables() == ["mesh_base"], "the owned table is gone")
+    assert web_calls(lab, "www.outside.test")["name"] == "outside"
+    assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
+    start_node(lab)
+
+
+def fail_closed_is_a_choice(lab):
+    lab.n1.run(f"{ATTACH_WEB} --fail-closed --exclude 81,198.51.100.0/24 --exclude-inbound {N2}")
+    eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "web listens")
+    assert web_calls(lab, OUTSIDE)["name"] == "outside"
+    lab.n1.run("systemctl stop mesh-node")
+    assert is_refused(web_tries(lab, OUTSIDE)) and is_refused(outside_tries(f"{N1}:8000"))
+    assert lab.n1.json(as_unit("web", greeting(OUTSIDE, 81)))["name"] == "outside"
+    assert lab.n2.json(f"{CURL} {N1}:8000")["name"] == "web"
+    assert lab.n1.json(f"{CURL} {OUTSIDE}")["name"] == "outside"
+
+
+def at_boot_the_first_process_is_captured(lab):
+    lab.n1.run("systemctl stop web mesh-node system-mesh_web.slice; systemctl reset-failed; nft flush ruleset; ip route delete 240.240.0.0/16")
+    lab.n1.write("/etc/systemd/system/web.service.d/first.conf", f"[Service]\nRestart=no\nExecStartPre={CURL} api:9000\n")
+    lab.n1.run("systemctl daemon-reload; systemctl start web; rm /etc/systemd/system/web.service.d/first.conf; systemctl daemon-reload")
+
+
+def containers_are_joined_by_process_id(lab):
+    lab.n1.run("systemd-run -q -u box -p Type=exec -p PrivateNetwork=yes python3 /opt/app.py box 8000")
+    pid = lab.n1.text("systemctl show --value -p MainPID box")
+    inside = f"nsenter -t {pid} --net"
+    lab.n1.run(f"""ip link add box up type veth peer eth0 netns {pid}; ip address add 203.0.113.1/24 dev box
+        {inside} sh -c 'ip address add 203.0.113.2/24 dev eth0; ip link set eth0 up; ip route add default via 203.0.113.1'""")
+    attach = f"mesh-node attach --pid {pid} --service box --service-account box --port 8000"
+    lab.n1.run(f"systemd-run -q -u attach-box {attach}")
+    lab.n2.await_service("box")
+    lab.n1.refuses(attach, "attached already")
+    with lab.applied(DENY_SECRET):
+        assert lab.n1.json(f"{CURL} 203.0.113.2:8000")["name"] == "box"
+        assert "403" in lab.n1.run(f"{CURL} 203.0.113.2:8000/secret", check=False).stdout
+    with lab.applied(STRICT):
+        assert not lab.n1.succeeds(f"{CURL} 203.0.113.2:8000")
+        assert lab.n2.json(as_unit("api", f"{CURL} box:8000/via/api:9000"))["identity"] == "box"
+    lab.n1.run("systemctl stop attach-box")
+    assert lab.n1.text(f"{inside} nft list ruleset; {inside} ip route show dev lo") == ""
+    lab.n1.run(f"systemd-run -q -u attach-again {attach}")
+    lab.n1.await_service("box")
+    lab.n1.run("systemctl stop box")
+    eventually(lambda: not lab.n1.succeeds("systemctl is-active attach-again"), "attach ends with its container")
+
+
+def a_private_network_needs_no_privilege(lab):
+    command = f"mesh-node run --service own --service-account own --port 8000 --capture private -- {CURL} api:9000"
+    assert '"identity": "own"' in lab.n1.text(f"runuser -u nobody -g mesh -- {command}")
+
+
+def mistakes_are_refused_and_change_nothing(lab):
+    rules = lab.n1.text("nft list ruleset")
+    run = "mesh-node run --service wrong --capture host"
+    for command, words in (
+        (f"{run} --port 1", "needs one of"), (f"{run} --port 1 --user mesh", "a user of its own"),
+        (f"{run} --port 1 --cgroup system.slice", "contains the node"), (f"{run} --port 1 --cgroup nothing", "there is no control group"),
+        (f"{run} --port 1 --user www-data", "captured for default/batch-v1"), (f"{run} --port 8000 --user games", "port 8000 is captured"),
+        (f"{run} --port 15008 --user games", "the node's own"), (f"{run} --port 1 --user games --exclude db", "an exclusion is"),
+        (f"runuser -u nobody -g mesh -- {run} --port 1 --user games", "only its own processes"),
+        ("mesh-node attach nothing --port 1", "no unit nothing.service"), ("mesh-node attach web --port 1 --protocol smtp", "not one of"),
+        ("mesh-node attach --pid 1 --service wrong --port 1", "shares the host's network"), ("mesh-node detach dbus", "not attached"),
+    ):
+        lab.n1.refuses(command, words)
+    assert lab.n1.text("nft list ruleset") == rules
+
+
+def nothing_remains(lab):
+    lab.n1.run("mesh-node detach web; systemctl stop run-batch")
+    lab.n2.run("systemctl stop mesh-node; mesh-node detach --all")
+    for host, port in ((lab.n1, 8000), (lab.n2, 9000)):
+        eventually(lambda: host.text(TRACES) == lab.traces, f"rules and routes of {host.name} are as before", 60)
+        assert host.text("find /etc/systemd /etc/mesh -name 'mesh.*' -o -name 'mesh-w*' -o -name workloads") == ""
+        assert host.json(f"{CURL} localhost:{port}/via/{OUTSIDE}")["name"] == "outside"
+
+
+STEPS = [
+    attach_running_services, calls_by_name_have_identity_policies_and_metrics, outside_hosts_and_other_programs_are_as_before,
+    only_the_workload_uses_its_port, permissive_ports_keep_the_client_address, strict_ports_refuse_plain_text_also_without_a_node,
+    names, headless_services_of_started_commands, a_service_is_drained_before_it_restarts, calls_wait_for_the_next_process,
+    a_flush_is_repaired, a_crash_loop_fails_open, fail_closed_is_a_choice, at_boot_the_first_process_is_captured,
+    containers_are_joined_by_process_id, a_private_network_needs_no_privilege, mistakes_are_refused_and_change_nothing, nothing_remains,
+]
+
+
+def obstacle():
+    """Why this machine cannot run the tests, or None."""
+    if reason := debian.prepare():
+        return reason
+    if missing := [tool for tool in ("curl", "dig", "dnsmasq", "ip", "nft") if not shutil.which(tool)]:
+        return f"missing: {', '.join(missing)}"
+    probe = 'table inet t { flags owner; chain c { type filter hook prerouting priority 0; tcp dport 1 socket cgroupv2 level 1 "." tproxy to :1; }; }'
+    if shell(f"unshare --net sh -c 'ip link set lo up && ip -6 rule add fwmark 1 && nft \"$0\"' '{probe}'", check=False).returncode:
+        return "this kernel lacks IPv6 policy routing, or nftables' owned tables, socket match or TPROXY"
+    return None
+
+
+def main(program):
+    if reason := obstacle():
+        return print(f"skipped: {reason}")
+    with Lab(program) as lab:
+        lab.start()
+        return run_steps(STEPS, lab, lab.logs)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))
