@@ -33,7 +33,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
 
   /// Loads a rule in a network namespace of its own: it needs no privilege and leaves the host as it is.
   public func probe() -> Support {
-    let table = Table(name: "probe", isOwned: self == .ownedTables, chains: [chain])
+    let table = PacketTable(name: "probe", isOwned: self == .ownedTables, chains: [chain])
     return switch cl_nft_try(table.definition) {
     case 0: .available
     case 1: .missing

@@ -38,7 +38,7 @@ public struct HostRules: Sendable {
   }
 
   /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
-  public func ownedTable(named name: String, nodeUser: uid_t) -> Table {
+  public func ownedTable(named name: String, nodeUser: uid_t) -> PacketTable {
     let selection = workloads.map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
     let tproxy = Rule.tproxy(v4: Self.inboundPort, v6: Self.inboundPort)
     let hooked = [
@@ -50,11 +50,11 @@ public struct HostRules: Sendable {
       Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
       Chain("replies", .reroute, markReplies),
     ]
-    return Table(name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked)
+    return PacketTable(name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked)
   }
 
   /// Refusals that have to hold while no node runs.
-  public var baseTable: Table {
+  public var baseTable: PacketTable {
     let closed = workloads.filter(\.settings.failsClosed)
     let virtual = Routes.virtualBlocks.flatMap { block in
       ["meta l4proto tcp \(Rule.reset)", "reject"].map { "\(block.family) daddr \(block) \($0)" }
@@ -72,7 +72,7 @@ public struct HostRules: Sendable {
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
       Chain("inbound", .input, workloads.flatMap(Self.refusePlainText) + inbound),
     ]
-    return Table(name: Self.baseTableName, isOwned: false, chains: refusals + hooked)
+    return PacketTable(name: Self.baseTableName, isOwned: false, chains: refusals + hooked)
   }
 
   private func redirection(of workload: CapturedWorkload) -> Chain {

@@ -1,8 +1,8 @@
 import Transport
 
-extension Table {
+extension PacketTable {
   /// Captures all traffic of a network namespace: a private network, or a container's.
-  public static func namespace(inboundPorts: [UInt16], _ exclusions: Exclusions, isOwned: Bool) -> Table {
+  public static func namespace(inboundPorts: [UInt16], _ exclusions: Exclusions, isOwned: Bool) -> PacketTable {
     typealias Port = PrivateNetwork.Port
     func redirect(_ match: String, to ports: [UInt16]) -> [String] {
       zip(["ipv4", "ipv6"], ports).map { "meta nfproto \($0) \(match) redirect to :\($1)" }
@@ -11,7 +11,7 @@ extension Table {
     outbound += redirect("udp dport 53", to: Port.names) + redirect("tcp dport 53", to: Port.longNames)
     outbound += Rule.acceptLoopback + redirect("meta l4proto tcp", to: Port.calls)
     let inbound = Rule.inbound(to: inboundPorts, exclusions, Rule.tproxy(v4: Port.inbound[0], v6: Port.inbound[1]))
-    return Table(
+    return PacketTable(
       name: "mesh", isOwned: isOwned, chains: [Chain("outbound", .redirect, outbound), Chain("inbound", .prerouting, inbound)])
   }
 }

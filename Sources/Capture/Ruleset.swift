@@ -1,7 +1,7 @@
 import Primitives
 
 /// A table in the language of nft(8).
-public struct Table: Hashable, Sendable {
+public struct PacketTable: Hashable, Sendable {
   public let name: String
   /// It belongs to the netlink socket that loads it: nobody else can change it, and it goes with that socket.
   let isOwned: Bool
