@@ -78,7 +78,7 @@ public struct HostRules: Sendable {
   private func redirection(of workload: CapturedWorkload) -> Chain {
     let port = workload.outboundPort
     var rules = ["tcp dport != \(port) jump outbound_ports"] + Rule.acceptOutbound(workload.settings.exclusions)
-    rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback + ["meta l4proto tcp redirect to :\(port)"]
+    rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback + ["\(Rule.newConnection) redirect to :\(port)"]
     return Chain("workload_\(port)", nil, rules)
   }
 

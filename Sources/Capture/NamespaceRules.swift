@@ -9,7 +9,7 @@ extension PacketTable {
     }
     var outbound = ["meta mark \(PrivateNetwork.mark) accept"] + Rule.acceptOutbound(exclusions)
     outbound += redirect("udp dport 53", to: Port.names) + redirect("tcp dport 53", to: Port.longNames)
-    outbound += Rule.acceptLoopback + redirect("meta l4proto tcp", to: Port.calls)
+    outbound += Rule.acceptLoopback + redirect(Rule.newConnection, to: Port.calls)
     let inbound = Rule.inbound(to: inboundPorts, exclusions, Rule.tproxy(v4: Port.inbound[0], v6: Port.inbound[1]))
     return PacketTable(
       name: "mesh", isOwned: isOwned, chains: [Chain("outbound", .redirect, outbound), Chain("inbound", .prerouting, inbound)])
