@@ -1,6 +1,6 @@
 """The life of the Debian package on three hosts with systemd. usage: package.py MESH-NODE
 
-n1 has the gateway, n2 the only instance of front, n3 the only one of back.
+n1 has the gateway, n2 the only instance of front, which is a captured unit, n3 the only one of back.
 """
 
 import contextlib
@@ -19,7 +19,11 @@ from steady_load import APPLICATION, ROUTES, Load, answers, run_steps, unfinishe
 CLONE_NEWNET = 0x40000000
 NETWORK = "192.0.2"
 GATEWAY = f"{NETWORK}.11"
-FRONT = "/usr/bin/python3 /opt/app.py 127.0.0.1 9001 http://back:9002/"
+FRONT_UNIT = """
+[Service]
+User=nobody
+ExecStart=/usr/bin/python3 /opt/app.py 0.0.0.0 9001 http://back:9002/
+"""
 BACK_UNIT = """
 [Unit]
 Wants=mesh-node.service
@@ -30,7 +34,7 @@ SupplementaryGroups=mesh
 KillMode=mixed
 ExecStart=/usr/bin/mesh-node run --service back --port 9002 --address 127.0.0.1 -- python3 /opt/app.py 127.0.0.1 9002
 """
-TRACES = "nft list ruleset; ip rule; ip -6 rule; ip route show table all dev lo; ls /sys/class/net; ss -Hltun; pgrep -l mesh-node || true"
+TRACES = "nft list ruleset; ip rule; ip -6 rule; ip route show table all dev lo; ls /sys/class/net; ss -Hltun sport != 9001; pgrep -l mesh-node || true"
 FILES = r"find / /run -xdev -ipath '*mesh*' ! -path '/run/systemd/*' ! -path '/run/log/*'"
 
 
@@ -92,12 +96,13 @@ def join(hosts):
 
 
 def run_services(hosts):
-    hosts[1].run(f"systemd-run --unit front mesh-node run --service front --port 9001 --address 127.0.0.1 -- {FRONT}")
+    hosts[1].write("/etc/systemd/system/front.service", FRONT_UNIT)
+    hosts[1].run("systemctl start front; mesh-node attach front --port 9001 --now")
     hosts[2].write("/etc/systemd/system/back.service", BACK_UNIT)
     hosts[2].run("systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
-    hosts[1].run("mesh-node check")
+    assert {line["outcome"] for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")} == {"ok"}
 
 
 def upgrade_under_load(hosts):
@@ -177,6 +182,7 @@ def purge(hosts):
     for host in hosts:
         host.run(f"apt-get purge -y mesh-node; ({TRACES}) | diff /opt/traces -")
         assert not (left := host.run(FILES).stdout), left
+    hosts[1].run("systemctl is-active front")
 
 
 STEPS = [

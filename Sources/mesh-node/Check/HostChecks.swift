@@ -1,18 +1,34 @@
 import CLinux
-import Cluster
+import Capture
 import Glibc
 import Nodes
 
 /// Checks of the host, which need neither a cluster file nor a node.
 enum HostChecks {
   static func all(dataDirectory: String) -> [CheckResult] {
-    [controlGroups, userNamespaces, nameServers, resolver, clock, conntrack, disk(at: dataDirectory)].compactMap(\.self)
+    let others = [controlGroups, userNamespaces, nameServers, clock, conntrack, disk(at: dataDirectory)]
+    return captureFeatures + others.compactMap(\.self)
+  }
+
+  /// Warnings only: applications that use `http_proxy` need none of them.
+  private static var captureFeatures: [CheckResult] {
+    let why = "applications cannot be captured without it"
+    var results: [CheckResult] = []
+    for feature in CaptureFeature.allCases {
+      switch feature.probe() {
+      case .available: results.append(.ok(.kernel, "the kernel has \(feature.summary)"))
+      case .missing: results.append(.warning(.kernel, "the kernel lacks \(feature.summary)", why: why, fix: feature.remedy))
+      case .noLibrary: return [.warning(.kernel, "libnftables is missing", why: why, fix: "apt install libnftables1")]
+      case .unknown(let reason): return [.skipped(.kernel, "capture cannot be tried: \(reason)", fix: "run this as root")]
+      }
+    }
+    return results
   }
 
   private static var controlGroups: CheckResult {
-    if fileExists("/sys/fs/cgroup/cgroup.controllers") { return .ok(.kernel, "control groups have the unified hierarchy") }
+    if ControlGroup.mountPoint != nil { return .ok(.kernel, "control groups have the unified hierarchy") }
     return .warning(
-      .kernel, "/sys/fs/cgroup is not the unified hierarchy", why: "services cannot be captured by their control group",
+      .kernel, "control groups have no unified hierarchy", why: "services cannot be captured by their control group",
       fix: "boot with systemd.unified_cgroup_hierarchy=1")
   }
 
@@ -37,18 +53,6 @@ enum HostChecks {
     return .warning(
       .dns, "/etc/resolv.conf has no name server", why: "hosts outside the mesh cannot be called by name",
       fix: "add a line: nameserver ADDRESS")
-  }
-
-  private static var resolver: CheckResult {
-    let why = "its queries leave from another process, so captured programs may not find the names of the mesh"
-    if fileExists("/run/nscd/socket") {
-      return .warning(.dns, "nscd looks up names", why: why, fix: "in /etc/nscd.conf: enable-cache hosts no")
-    }
-    let sources = HostFile.lines("/etc/nsswitch.conf")?.first { $0.hasPrefix("hosts:") }?.split(whereSeparator: \.isWhitespace)
-    if sources?.contains("resolve") == true, fileExists("/run/systemd/resolve/io.systemd.Resolve") {
-      return .warning(.dns, "systemd-resolved looks up names", why: why, fix: "remove resolve from hosts in /etc/nsswitch.conf")
-    }
-    return .ok(.dns, "programs send their own DNS queries, which can be captured")
   }
 
   private static var clock: CheckResult {
