@@ -276,7 +276,7 @@ actor NodeRuntime {
       if !events.isEmpty { await ownTraffic.note(events) }
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if !change.isDisjoint(with: [.objects, .registry, .members, .trust]) { await snapshots.refresh() }
+      if !change.isDisjoint(with: [.objects, .registry, .members, .trust, .addresses]) { await snapshots.refresh() }
       if change.contains(.objects) {
         await followBundles()
         await followKeySets()

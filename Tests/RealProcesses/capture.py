@@ -105,7 +105,7 @@ def outside_hosts_and_other_programs_are_as_before(lab):
 
 
 def only_the_workload_uses_its_port(lab):
-    listeners = lab.n1.json("mesh-node config listeners -o json")
+    listeners = lab.n1.json("mesh-node status -o json")["listeners"]
     addresses = [entry["address"] for entry in listeners if entry["kind"] == "captured" and "/web-v1" in entry["detail"]]
     assert len(addresses) == 2, listeners
     for address in addresses:

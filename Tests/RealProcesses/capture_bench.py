@@ -39,7 +39,7 @@ def measure(lab, command):
 
 
 def proxy_address(lab):
-    return next((entry["address"] for entry in lab.n1.json("mesh-node config listeners -o json")
+    return next((entry["address"] for entry in lab.n1.json("mesh-node status -o json")["listeners"]
                  if "/client-v1" in entry["detail"] and entry["address"].startswith("127.")), None)
 
 
