@@ -55,6 +55,8 @@ actor NodeRuntime {
   private(set) var reasonToEnd: String?
   private(set) var outOfStep: [NodeName] = []
   private var isSeeding = false
+  /// After a change has been compiled: before that, the snapshot lacks its new services.
+  private let allocationWakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The system holds it weakly.
   private var diagnosis: DiagnosisActor?
 
@@ -281,6 +283,7 @@ actor NodeRuntime {
         await followBundles()
         await followKeySets()
       }
+      if !change.isDisjoint(with: [.objects, .registry, .roles, .addresses]) { allocationWakeups.continuation.yield() }
       if view.heldRoles.contains(.configuration), view.control.revision == .zero, !isSeeding, !isStopping {
         seedConfiguration()
       }
@@ -301,7 +304,7 @@ actor NodeRuntime {
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
-    for await _ in cluster.changes(of: [.objects, .registry, .roles]) {
+    for await _ in allocationWakeups.stream {
       guard cluster.view.heldRoles.contains(.discovery), let snapshot = await snapshots.serving?.snapshot else { continue }
       let hosts = snapshot.services.filter { $0.addresses.isEmpty && $0.blocks.isEmpty && $0.allocatesAddress }.map(\.host)
       do { try await discovery.allocateAddresses(for: hosts) } catch { log.warning("allocating service addresses: \(error)") }

@@ -115,6 +115,13 @@ def only_the_workload_uses_its_port(lab):
             assert is_refused(lab.n1.run(f"runuser -u {user} -- {command}", check=False))
 
 
+def the_workload_api_knows_an_attached_service(lab):
+    lab.n1.write("/opt/audience", "\0\0\0\0\3\n\1a")
+    fetch = (f"{CURL} --http2-prior-knowledge --unix-socket /var/lib/mesh/n1.sock -H 'workload.spiffe.io: true' "
+             "-H 'content-type: application/grpc' --data-binary @/opt/audience localhost/SpiffeWorkloadAPI/FetchJWTSVID | grep -aq /sa/web")
+    assert lab.n1.succeeds(as_unit("web", fetch)) and not lab.n1.succeeds(fetch)
+
+
 def permissive_ports_keep_the_client_address(lab):
     for address, client in ((N1, OUTSIDE), (N1_V6, OUTSIDE_V6)):
         url = f"[{address}]:8000" if ":" in address else f"{address}:8000"
@@ -299,12 +306,24 @@ def nothing_remains(lab):
         assert host.json(f"{CURL} localhost:{port}/via/{OUTSIDE}")["name"] == "outside"
 
 
+def hosts_without_ipv6_or_the_capability(lab):
+    run = f"mesh-node run --service once --port 1 --capture host --user nobody -- {CURL} www.outside.test"
+    shell(lab.n2.in_network("sysctl net.ipv6.conf.all.disable_ipv6=1", user=0))
+    assert '"name": "outside"' in lab.n2.text(f"systemctl start mesh-node; {run}")
+    assert lab.n2.text("find /sys/fs/cgroup -name 'mesh-default-*'") == ""
+    lab.n2.write("/etc/systemd/system/mesh-node.service.d/weak.conf", "[Service]\nAmbientCapabilities=\n")
+    lab.n2.run("systemctl daemon-reload; systemctl stop mesh-node; systemctl start mesh-node")
+    lab.n2.refuses(run, "needs CAP_NET_ADMIN")
+
+
 STEPS = [
     attach_running_services, calls_by_name_have_identity_policies_and_metrics, outside_hosts_and_other_programs_are_as_before,
-    only_the_workload_uses_its_port, permissive_ports_keep_the_client_address, strict_ports_refuse_plain_text_also_without_a_node,
+    only_the_workload_uses_its_port, the_workload_api_knows_an_attached_service,
+    permissive_ports_keep_the_client_address, strict_ports_refuse_plain_text_also_without_a_node,
     names, headless_services_of_started_commands, a_service_is_drained_before_it_restarts, calls_wait_for_the_next_process,
     a_flush_is_repaired, a_crash_loop_fails_open, fail_closed_is_a_choice, at_boot_the_first_process_is_captured,
     containers_are_joined_by_process_id, a_private_network_needs_no_privilege, mistakes_are_refused_and_change_nothing, nothing_remains,
+    hosts_without_ipv6_or_the_capability,
 ]
 
 

@@ -88,9 +88,11 @@ def firewall(lab, name, start, allow, reload, stop):
     install(lab, lab.n1, name)
     lab.n1.run("; ".join([start, *(f"{allow}{port}" for port in ("15008/tcp", "15010/tcp", "15010/udp")), reload]))
     assert outside_tries(f"--connect-timeout 2 {N1}:8000").returncode != 0, "a closed port stays closed"
-    with load(lab, reload, 0):
+    # By address: while firewalld reloads, it drops the new packets of all programs, and only TCP sends them again.
+    with load(lab, reload, 0, f"http://{lab.api_address}:9000/"):
         lab.n1.run(f"{allow}8000/tcp; {reload}")
     assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
+    assert lab.n1.json(as_unit("web", f"{CURL} api:9000"))["identity"] == "web"
     lab.n1.run(stop)
 
 
@@ -105,7 +107,7 @@ def firewalld(lab):
 
 def podman(lab):
     install(lab, lab.n2, "podman")
-    tool = "podman --storage-driver vfs"
+    tool = "podman --storage-driver vfs --root /srv/storage --runroot /run/storage"
     lab.n2.write("/etc/containers/containers.conf", "[containers]\ndefault_sysctls = []\ndefault_ulimits = []\n")
     lab.n2.run(f"""mkdir -p /srv/box/etc; cp -a /bin /lib* /srv/box
         {tool} run -d --name box --network none --cgroups disabled -v /usr:/usr:ro -v /opt:/opt:ro --rootfs /srv/box python3 /opt/app.py box 8000
