@@ -49,11 +49,15 @@ actor NodeRuntime {
   private var workloadAPI: LoopBound<LocalGRPCServer>?
   private var tasks: [Task<Void, Never>] = []
   private(set) var isAskedToLeave = false
-  private(set) var isStopping = false
+  var isStopping = false
+  var isResuming = false
+  var reload = ReloadState.idle
   /// Why this node may not go on.
   private(set) var reasonToEnd: String?
   private(set) var outOfStep: [NodeName] = []
   private var isSeeding = false
+  /// After a change has been compiled: before that, the snapshot lacks its new services.
+  private let allocationWakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The system holds it weakly.
   private var diagnosis: DiagnosisActor?
 
@@ -111,6 +115,7 @@ actor NodeRuntime {
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeReport(self).files(ofPart: part)
     }
+    if parts.isResuming { await holdListeners() }
     do {
       await snapshots.refresh()
       await followBundles()
@@ -137,7 +142,6 @@ actor NodeRuntime {
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
     tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.hurry(source) } })
-    tasks.append(Task { await self.lastKnown.run() })
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
     tasks.append(Task { await self.catchingUp.run(self.configuration) })
@@ -147,7 +151,9 @@ actor NodeRuntime {
     tasks.append(Task { await self.joinSecretKeeper.run() })
     tasks.append(Task { await self.watchCertificates() })
     tasks.append(Task { await MetricsPush(node: self).run() })
-    if node.gateway { tasks.append(Task { await self.publishGateway() }) }
+    if parts.isResuming { await resume() } else if node.gateway { tasks.append(Task { await self.publishGateway() }) }
+    tasks.append(Task { await self.lastKnown.run() })
+    tasks.append(Task { await self.dropLeftovers() })
     if let warning = OpenFiles.warning { log.warning(warning) }
     log.info(
       "node \(node.name) of cluster \(file.cluster) runs at \(node.address), admin socket \(file.adminSocketPath(of: node))")
@@ -223,7 +229,7 @@ actor NodeRuntime {
   }
 
   /// The gateway is a workload like others: it has an identity, a row and routes.
-  private func publishGateway() async {
+  func publishGateway() async {
     do {
       let row = WorkloadRow(
         name: try DNSLabel("istio-ingressgateway"), namespace: try DNSLabel("istio-system"),
@@ -274,11 +280,12 @@ actor NodeRuntime {
       if !events.isEmpty { await ownTraffic.note(events) }
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if !change.isDisjoint(with: [.objects, .registry, .members, .trust]) { await snapshots.refresh() }
+      if !change.isDisjoint(with: [.objects, .registry, .members, .trust, .addresses]) { await snapshots.refresh() }
       if change.contains(.objects) {
         await followBundles()
         await followKeySets()
       }
+      if !change.isDisjoint(with: [.objects, .registry, .roles, .addresses]) { allocationWakeups.continuation.yield() }
       if view.heldRoles.contains(.configuration), view.control.revision == .zero, !isSeeding, !isStopping {
         seedConfiguration()
       }
@@ -299,7 +306,7 @@ actor NodeRuntime {
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
-    for await _ in cluster.changes(of: [.objects, .registry, .roles]) {
+    for await _ in allocationWakeups.stream {
       guard cluster.view.heldRoles.contains(.discovery), let snapshot = await snapshots.serving?.snapshot else { continue }
       let hosts = snapshot.services.filter { $0.addresses.isEmpty && $0.blocks.isEmpty && $0.allocatesAddress }.map(\.host)
       do { try await discovery.allocateAddresses(for: hosts) } catch { log.warning("allocating service addresses: \(error)") }
@@ -366,6 +373,7 @@ actor NodeRuntime {
     let drain = wanted ?? written ?? .seconds(5)
     let plan = DrainPlan(drain, from: .now)
     await workloads.leave(within: plan.workloads)
+    await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
@@ -374,6 +382,15 @@ actor NodeRuntime {
     if node.gateway, let gateway = Self.gatewayAccount {
       try? await cluster.withdraw(namespace: gateway.workload.namespace, name: gateway.workload.name)
     }
+    await stopControlPlane()
+    await stopProxy()
+    await closeStorage()
+    loop.stop()
+    system.shutDown()
+  }
+
+  /// Ends everything that only one process of a node may run at a time.
+  func stopControlPlane() async {
     await cluster.leave()
     for task in tasks { task.cancel() }
     await bundles.close()
@@ -383,12 +400,16 @@ actor NodeRuntime {
     await cluster.stop()
     for server in servers { loop.post { server.value.stop() } }
     if let workloadAPI { loop.post { workloadAPI.value.stop() } }
+  }
+
+  func stopProxy() async {
     await proxy.stop()
     await parts.audit?.flush()
+  }
+
+  func closeStorage() async {
     await lastKnown.save()
     await withCheckedContinuation { continuation in parts.storage.close { continuation.resume() } }
-    loop.stop()
-    system.shutDown()
   }
 }
 

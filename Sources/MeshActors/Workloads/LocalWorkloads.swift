@@ -1,3 +1,4 @@
+import Capture
 import Cluster
 import Membership
 import Primitives
@@ -58,6 +59,8 @@ public actor LocalWorkloads {
   private var version: UInt64 = 0
   private var nextToken: UInt64 = 0
   private var isClosed = false
+  private var isFrozen = false
+  private var previous = PreviousWorkloads()
 
   public init(
     cluster: ClusterRuntime, loop: EventLoop, ports: OutboundPorts, remember: @escaping Remember, timing: Timing = Timing(),
@@ -82,6 +85,7 @@ public actor LocalWorkloads {
     public var outboundPorts: [WorkloadKey: UInt16]
     public var forwards: [WorkloadKey: [PortForward]]
     public var captures: [WorkloadKey: WorkloadRegistration.Capture]
+    public var hostCaptures: [WorkloadKey: HostCaptureSettings]
     /// The identities, each with the workload that shows that this node hosts it.
     public var accounts: [AccountKey: WorkloadKey]
   }
@@ -97,7 +101,7 @@ public actor LocalWorkloads {
     return Needs(
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
-      accounts: accounts)
+      hostCaptures: entries.compactMapValues(\.registration.hostCapture), accounts: accounts)
   }
 
   /// Of the workloads that show metrics, in order.
@@ -112,6 +116,16 @@ public actor LocalWorkloads {
       let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
       return registration.process.map { ($0, account) }
     }
+  }
+
+  /// The account of the workload whose captured control group has this process.
+  func account(ofCapturedProcess process: Int32) -> AccountKey? {
+    guard let own = ControlGroup(ofProcess: process) else { return nil }
+    func depth(_ entry: Entry) -> Int {
+      entry.registration.hostCapture?.selector.controlGroup.map { $0.contains(own) ? $0.components.count : 0 } ?? 0
+    }
+    guard let nearest = entries.values.max(by: { depth($0) < depth($1) }), depth(nearest) > 0 else { return nil }
+    return AccountKey(namespace: nearest.registration.namespace, serviceAccount: nearest.registration.serviceAccount)
   }
 
   /// Takes a workload in. It is published as `starting` until its first health check succeeds. The token ends it.
@@ -130,11 +144,15 @@ public actor LocalWorkloads {
       throw MeshError(
         .conflict, "port \(forward.port) of \(cluster.local.address.host) is in use; choose another for --forward")
     }
+    if let capture = registration.hostCapture { try refuseOverlap(with: capture) }
     nextToken &+= 1
     let token = nextToken
     let port = try choosePort(for: registration)
+    // An application that has run all along keeps its traffic until a health check says otherwise.
+    let isStillHealthy = registration.outboundPort != nil && previous.health[registration.key] == .healthy
+    let health: WorkloadHealth = isStillHealthy ? .healthy : .starting
     entries[registration.key] = Entry(
-      registration: registration, token: token, outboundPort: port, health: .starting, createdAt: wallMilliseconds(), sink: sink
+      registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink
     )
     version &+= 1
     do {
@@ -151,8 +169,17 @@ public actor LocalWorkloads {
     }
     let told = outboundAddresses.first { $0 == registration.outboundAddress }
     sink(.registered(outboundAddress: told ?? outboundAddresses[0], outboundPort: port))
+    if isStillHealthy { sink(.healthy) }
+    previous.health[registration.key] = nil
     entries[registration.key]?.watch = Task { await self.watch(registration.key, token: token) }
     return token
+  }
+
+  private func refuseOverlap(with capture: HostCaptureSettings) throws {
+    for (key, entry) in entries {
+      guard let shared = entry.registration.hostCapture?.conflict(with: capture) else { continue }
+      throw MeshError(.conflict, "\(shared) is captured for \(key) already, and can belong to one workload only")
+    }
   }
 
   /// A workload that is started again at once may find its former registration about to end.
@@ -208,13 +235,29 @@ public actor LocalWorkloads {
   }
 
   private func remove(_ key: WorkloadKey, token: UInt64) async {
-    guard let entry = entries[key], entry.token == token else { return }
+    guard !isFrozen, let entry = entries[key], entry.token == token else { return }
     entry.watch?.cancel()
     entries[key] = nil
     version &+= 1
     try? await cluster.withdraw(namespace: key.namespace, name: key.name)
     try? await prepare()
   }
+
+  // MARK: Replacing the process
+
+  /// Leaves the workloads published for the next process, also when their registrations end.
+  public func freeze() {
+    (isClosed, isFrozen) = (true, true)
+    for entry in entries.values { entry.watch?.cancel() }
+  }
+
+  public func expect(_ workloads: PreviousWorkloads) { previous = workloads }
+
+  /// Expected workloads that have not registered.
+  public var missing: [WorkloadKey] { previous.health.keys.sorted() }
+
+  /// No workload has a request to answer.
+  public var areIdle: Bool { entries.keys.allSatisfy { underWay($0) == 0 } }
 
   // MARK: Health
 
@@ -261,7 +304,7 @@ public actor LocalWorkloads {
 
   private func choosePort(for registration: WorkloadRegistration) throws -> UInt16 {
     let owner = OutboundPorts.Owner(registration.key, serviceAccount: registration.serviceAccount)
-    let addresses = outboundAddresses
+    let addresses = outboundAddresses + (registration.hostCapture == nil ? [] : ["\(IPAddress.loopback)"])
     let port = ports.claim(for: owner, told: registration.outboundPort, held: Set(entries.values.map(\.outboundPort))) { port in
       addresses.allSatisfy { Self.isFree(port, on: $0) }
     }
@@ -273,6 +316,6 @@ public actor LocalWorkloads {
 
   private static func isFree(_ port: UInt16, on host: String) -> Bool {
     guard let address = try? SocketAddress(parsing: "\(host):\(port)") else { return false }
-    return (try? Listener(on: address, backlog: 1)) != nil
+    return (try? Listener.checkAvailable(address)) != nil
   }
 }

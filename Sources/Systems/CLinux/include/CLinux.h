@@ -78,6 +78,8 @@ void cl_set_thread_name(const char *name);
 /// Raises the soft limit of open files to the hard limit; returns the limit in force, or `-errno`.
 int64_t cl_raise_descriptor_limit(void);
 uint64_t cl_monotonic_nanoseconds(void);
+/// Whether a time service keeps the wall clock right.
+bool cl_clock_is_synchronized(void);
 /// Columns and rows of the terminal behind `fd`, or 0 when it is not a terminal.
 int cl_terminal_columns(int fd);
 int cl_terminal_rows(int fd);
@@ -107,6 +109,11 @@ typedef struct {
 
 /// As `cl_spawn`, with the rights of another user. Only root may do that; null: the caller's.
 pid_t cl_spawn_as(const cl_command *command, const cl_user *user);
+
+/// Starts a program that replaces this process: it has the same process group, blocked signals and standard output, and
+/// `channel` as its standard input. It is no child of this process, so the service manager sees its end. Returns its process
+/// id, or `-errno`; when the program cannot be executed, the channel ends.
+pid_t cl_spawn_successor(const char *program, char *const *arguments, char *const *environment, int channel);
 
 /// A descriptor that becomes readable when a child of this process ends, or `-errno`.
 int cl_child_descriptor(pid_t child);
