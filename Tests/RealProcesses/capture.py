@@ -65,7 +65,7 @@ def load(lab, event, failures_max, url="http://api:9000/"):
     await_more()
     lab.n1.run("systemctl stop load; systemctl reset-failed")
     failed = [outcome for _, outcome in calls() if outcome != "200"]
-    print(f"       {event}: {len(calls())} calls, {len(failed)} failed, the slowest took {max(float(time) for time, _ in calls())} s")
+    print(f"       {event}: {len(calls())} calls, {len(failed)} failed, the slowest took {max(float(time) for time, _ in calls())} s", *failed[:1])
     assert len(failed) <= failures_max, failed
 
 
