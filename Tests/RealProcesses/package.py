@@ -1,6 +1,6 @@
 """The life of the Debian package on three hosts with systemd. usage: package.py MESH-NODE
 
-n1 has the gateway, n2 the only instance of front, n3 the only one of back.
+n1 has the gateway, n2 the only instance of front, which is a captured unit, n3 the only one of back.
 """
 
 import contextlib
@@ -19,7 +19,11 @@ from steady_load import APPLICATION, ROUTES, Load, answers, run_steps, unfinishe
 CLONE_NEWNET = 0x40000000
 NETWORK = "192.0.2"
 GATEWAY = f"{NETWORK}.11"
-FRONT = "/usr/bin/python3 /opt/app.py 127.0.0.1 9001 http://back:9002/"
+FRONT_UNIT = """
+[Service]
+User=nobody
+ExecStart=/usr/bin/python3 /opt/app.py 0.0.0.0 9001 http://back:9002/
+"""
 BACK_UNIT = """
 [Unit]
 Wants=mesh-node.service
@@ -30,7 +34,7 @@ SupplementaryGroups=mesh
 KillMode=mixed
 ExecStart=/usr/bin/mesh-node run --service back --port 9002 --address 127.0.0.1 -- python3 /opt/app.py 127.0.0.1 9002
 """
-TRACES = "nft list ruleset; ip rule; ip -6 rule; ip route show table all dev lo; ls /sys/class/net; ss -Hltun; pgrep -l mesh-node || true"
+TRACES = "nft list ruleset; ip rule; ip -6 rule; ip route show table all dev lo; ls /sys/class/net; ss -Hltun sport != 9001; pgrep -l mesh-node || true"
 FILES = r"find / /run -xdev -ipath '*mesh*' ! -path '/run/systemd/*' ! -path '/run/log/*'"
 
 
@@ -61,7 +65,7 @@ def settle(hosts):
 def install(hosts):
     for host in hosts:
         host.run(f"({TRACES}) >/opt/traces")
-        assert "mesh-node join TOKEN" in host.run("apt-get install -y /opt/1.deb").stdout
+        assert "mesh-node join TOKEN" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
         assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
     hosts[0].run("mesh-node check; systemd-analyze verify mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
 
@@ -92,12 +96,13 @@ def join(hosts):
 
 
 def run_services(hosts):
-    hosts[1].run(f"systemd-run --unit front mesh-node run --service front --port 9001 --address 127.0.0.1 -- {FRONT}")
+    hosts[1].write("/etc/systemd/system/front.service", FRONT_UNIT)
+    hosts[1].run("systemctl start front; mesh-node attach front --port 9001 --now")
     hosts[2].write("/etc/systemd/system/back.service", BACK_UNIT)
     hosts[2].run("systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
-    print(hosts[1].run("mesh-node check").stdout)
+    assert {line["outcome"] for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")} == {"ok"}
 
 
 def upgrade_under_load(hosts):
@@ -106,7 +111,7 @@ def upgrade_under_load(hosts):
             for host in hosts:
                 load.advance()
                 before = show(host, "MainPID")
-                host.run("apt-get install -y /opt/2.deb")
+                host.run("apt-get install -y --no-install-recommends /opt/2.deb")
                 assert show(host, "MainPID") != before and show(host, "NRestarts") == "0"
                 host.run(f"test /proc/{show(host, 'MainPID')}/exe -ef /usr/bin/mesh-node")
         for host in hosts:
@@ -161,26 +166,29 @@ def remove_and_install_again(hosts):
     host.run(f"apt-get remove -y mesh-node; ({TRACES}) | diff /opt/traces -")
     left = [path for path in host.run(FILES).stdout.split() if not path.startswith(("/etc/", "/var/lib/", "/var/log/"))]
     assert not left, left
-    host.run("apt-get install -y /opt/2.deb")
+    host.run("apt-get install -y --no-install-recommends /opt/2.deb")
     settle(hosts)
 
 
-def a_node_that_has_left_stays_stopped(hosts):
+def a_node_that_has_left_stays_stopped_until_it_joins(hosts):
     hosts[2].run("systemctl stop back; mesh-node leave")
     eventually(lambda: show(hosts[2], "ExecMainStatus") == "3" and show(hosts[2], "MainPID") == "0", "the unit stops", 60)
+    hosts[2].run("mesh-node join -; systemctl start back", input=ask(hosts[0], "token create")["token"])
+    settle(hosts)
 
 
 def purge(hosts):
-    hosts[1].run("systemctl stop front")
+    hosts[2].run("systemctl stop back")
     for host in hosts:
         host.run(f"apt-get purge -y mesh-node; ({TRACES}) | diff /opt/traces -")
         assert not (left := host.run(FILES).stdout), left
+    hosts[1].run("systemctl is-active front")
 
 
 STEPS = [
     install, bootstrap, check_finds_a_firewall_from_both_sides, join, run_services, upgrade_under_load,
     reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing, a_killed_node_refuses_no_call, restart_under_load,
-    a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped, purge,
+    a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped_until_it_joins, purge,
 ]
 
 
@@ -205,7 +213,7 @@ def main(program):
         for number, host in enumerate(hosts, 11):
             host.connect("hosts", f"{NETWORK}.{number}/24")
             host.copy(APPLICATION, "/opt/app.py")
-        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 30 -o short-precise").stdout for host in hosts))
+        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -o short-precise -u 'mesh*' -u front -u back").stdout for host in hosts))
 
 
 if __name__ == "__main__":
