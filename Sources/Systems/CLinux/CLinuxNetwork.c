@@ -5,6 +5,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ifaddrs.h>
 #include <linux/fib_rules.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
@@ -187,6 +188,17 @@ static int change_routing(message *message, bool present, unsigned short add, un
   return (present ? code == -EEXIST : code == -ESRCH || code == -ENOENT) ? 0 : code;
 }
 
+static bool has_outer_ipv4_address(void) {
+  struct ifaddrs *first;
+  if (getifaddrs(&first) < 0) return false;
+  bool found = false;
+  for (struct ifaddrs *entry = first; entry && !found; entry = entry->ifa_next) {
+    found = entry->ifa_addr && entry->ifa_addr->sa_family == AF_INET && !(entry->ifa_flags & IFF_LOOPBACK);
+  }
+  freeifaddrs(first);
+  return found;
+}
+
 int cl_set_loopback_route(bool present, int family, const uint8_t *prefix, uint8_t bits, uint8_t table) {
   int lo = if_nametoindex("lo");
   message message = {0};
@@ -196,7 +208,9 @@ int cl_set_loopback_route(bool present, int family, const uint8_t *prefix, uint8
   body->rtm_dst_len = bits;
   body->rtm_table = table ? table : RT_TABLE_MAIN;
   body->rtm_protocol = RTPROT_BOOT;
-  body->rtm_scope = table ? RT_SCOPE_HOST : RT_SCOPE_LINK;
+  // Only the host's scope lets 127.0.0.1 be the source, where there is no other address. Removal matches any scope.
+  bool is_link = !table && family == AF_INET && has_outer_ipv4_address();
+  body->rtm_scope = !present ? RT_SCOPE_NOWHERE : is_link ? RT_SCOPE_LINK : RT_SCOPE_HOST;
   body->rtm_type = table ? RTN_LOCAL : RTN_UNICAST;
   add_attribute(&message, RTA_OIF, &lo, sizeof lo);
   if (bits) add_attribute(&message, RTA_DST, prefix, family == AF_INET ? 4 : 16);

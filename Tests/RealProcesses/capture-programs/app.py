@@ -18,6 +18,11 @@ class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
     request_queue_size = 128
 
+    def handle_error(self, *arguments):
+        # Health checks reset their connections.
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(*arguments)
+
 
 def description(handler, **more):
     return json.dumps({"name": sys.argv[1], "client": handler.client_address[0].removeprefix("::ffff:"), **more}).encode()
