@@ -13,7 +13,7 @@ enum KubectlHints {
     case "diff": "that is: mesh-node apply --dry-run -f FILE"
     case "validate", "lint": "that is: mesh-node analyze -f FILE"
     case "wait": "that is: mesh-node apply --wait -f FILE"
-    case "exec", "attach", "cp", "debug", "port-forward": "applications are programs of their host: use them there"
+    case "exec", "cp", "debug", "port-forward": "applications are programs of their host: use them there"
     case "stat", "viz": "that is: mesh-node top, and mesh-node edges for who calls whom"
     case "scale", "autoscale", "rollout", "expose": "instances are started by mesh-node run, on as many hosts as you like"
     case "cordon", "uncordon", "taint": "that is: mesh-node drain NODE and mesh-node undrain NODE"
