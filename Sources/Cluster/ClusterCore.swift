@@ -79,9 +79,11 @@ final class ClusterCore: TurnHandler {
     roles = RoleDriver(
       loop: loop, local: local.name, wallMilliseconds: clock.milliseconds, outputs: outputs.roleOutputs)
     membership = try MembershipDriver(
-      loop: loop, bind: try ClusterCore.socketAddress(local.address),
+      loop: loop,
+      bind: try local.hosts.all.map { try ClusterCore.socketAddress(NodeAddress(host: $0, port: local.address.port)) },
       local: MemberRecord(
-        name: local.name, address: local.address, incarnation: local.incarnation, locality: local.locality),
+        name: local.name, address: local.address, incarnation: local.incarnation, locality: local.locality,
+        metadata: local.hosts.metadata),
       seal: GossipSeal(joinSecret: secrets.joinSecret?.bytes, cluster: local.cluster, life: local.incarnation),
       seed: seeds.next(),
       outputs: outputs.membershipOutputs)
@@ -182,12 +184,12 @@ final class ClusterCore: TurnHandler {
   // MARK: Membership
 
   func sendStream(_ message: [UInt8], to node: NodeName, at address: NodeAddress) {
-    if let target = SocketAddress(address) { links.learn(node, at: target) }
+    if let target = membership.peers.destination(for: address) { links.learn(node, at: target) }
     send(.membership, .urgent, message, to: node)
   }
 
   func memberChanged(_ change: MemberChange) {
-    if let new = change.new, let address = SocketAddress(new.address) { links.learn(new.name, at: address) }
+    if let new = change.new, let address = membership.peers.destination(for: new.address) { links.learn(new.name, at: address) }
     membersChanged()
   }
 

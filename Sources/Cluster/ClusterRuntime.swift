@@ -166,6 +166,9 @@ public struct ClusterLocal: Sendable {
   public var cluster: DNSLabel
   public var trustDomain: String
   public var address: NodeAddress
+  /// Of the other family, on a dual-stack host.
+  public var secondHost: String?
+  public var hosts: NodeHosts { NodeHosts(address.host, second: secondHost) }
   public var locality: String
   public var incarnation: UInt64
   public var meshPort: UInt16

@@ -112,7 +112,8 @@ struct GatewayCompiler {
   private func place(of server: Gateway.Server) -> GatewayPlace {
     if let bind = server.bind, bind.hasPrefix("unix://") { return GatewayPlace(port: 0, bind: bind) }
     return GatewayPlace(
-      port: listeningPort(server.port), bind: server.bind == settings.localAddress ? nil : server.bind)
+      port: listeningPort(server.port),
+      bind: server.bind == settings.localAddress && settings.secondAddress == nil ? nil : server.bind)
   }
 
   /// A server's port is the port of the gateway's Service when one is known: what is opened is the target port.

@@ -13,6 +13,8 @@ public struct MeshSettings: Sendable, Hashable {
   }
   public var rootNamespace = "istio-system"
   public var localAddress: String
+  /// Of the other family, on a dual-stack host.
+  public var secondAddress: String?
   public var localLocality: Locality
   /// Ports that gateways leave alone; nil: nobody says.
   public var nodePorts: NodePorts?

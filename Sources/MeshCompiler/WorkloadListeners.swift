@@ -52,7 +52,8 @@ struct WorkloadListeners {
       findings.append(
         Finding(
           severity: .warning, code: Finding.Code.notEnforced, object: "workload \(workload)", path: .spec,
-          reason: "accepted, not enforced: its Sidecar's listener at \(listener.bind):\(listener.port) is open for \(owner)",
+          reason:
+            "accepted, not enforced: its Sidecar's listener at \(AddressForm.hostPort(listener.bind, listener.port)) is open for \(owner)",
           hint: "bind another address or port"))
       return false
     }

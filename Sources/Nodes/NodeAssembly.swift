@@ -14,9 +14,10 @@ import Transport
 /// How the running parts of a node are made, in this order. Nothing is served yet.
 extension NodeParts {
   func links(on loop: EventLoop, events: @escaping @Sendable (LinkEvent) -> Void) throws -> LinkNetwork {
-    let local = LocalNode(
+    var local = LocalNode(
       name: node.name, cluster: file.cluster, incarnation: incarnation, trustDomain: file.trustDomain,
-      address: try SocketAddress(parsing: "\(node.address):\(file.ports.link)"))
+      address: try node.socketAddress(port: file.ports.link, from: node))
+    local.secondAddress = node.secondAddress.flatMap { SocketAddress(endpoint: $0, port: file.ports.link) }
     return try LinkNetwork(
       loop: loop, local: local, credentials: try linkCredentials(identity, trust), wallSeconds: { [clock] in clock.seconds },
       events: events)
@@ -42,9 +43,10 @@ extension NodeParts {
       address: NodeAddress(host: node.address, port: file.ports.link), locality: node.locality, incarnation: incarnation,
       meshPort: file.ports.mesh,
       seeds: file.nodes.filter { $0.name != node.name }.map {
-        Seed(name: $0.name, address: NodeAddress(host: $0.address, port: file.ports.link))
+        Seed(name: $0.name, address: NodeAddress(host: $0.address, port: file.ports.link), secondHost: $0.secondAddress)
       },
       configuration: ClusterConfiguration(voters: voters, learners: []))
+    local.secondHost = node.secondAddress
     local.votersWanted = file.voters
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
@@ -56,6 +58,7 @@ extension NodeParts {
     var settings = MeshSettings(
       cluster: file.cluster.string, trustDomain: file.trustDomain, localNode: node.name, localAddress: node.address,
       localLocality: Locality(parsing: node.locality))
+    settings.secondAddress = node.secondAddress
     settings.domain = file.domain
     settings.nodePorts = file.nodePorts
     var options = ProxyOptions()
@@ -184,8 +187,12 @@ extension ClusterFile {
 extension StartFailure {
   /// What kept a node from starting, with the likeliest cause.
   init(_ error: any Error, of node: ClusterFile.Node) {
-    let isInUse = (error as? SystemError)?.code == EADDRINUSE
-    let hint = isInUse ? "\nIs node \(node.name) running already? See: mesh-node status --node \(node.name)" : ""
+    let hint =
+      switch (error as? SystemError)?.code {
+      case EADDRINUSE: "\nIs node \(node.name) running already? See: mesh-node status --node \(node.name)"
+      case EADDRNOTAVAIL: "\nThis host does not have that address, or it is still tentative. See: ip address"
+      default: ""
+      }
     self.init("\(error)\(hint)")
   }
 }

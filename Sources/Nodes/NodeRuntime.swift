@@ -129,7 +129,7 @@ actor NodeRuntime {
     links.setPeers(
       Dictionary(
         uniqueKeysWithValues: try file.nodes.filter { $0.name != node.name }.map {
-          ($0.name, try SocketAddress(parsing: "\($0.address):\(file.ports.link)"))
+          ($0.name, try $0.socketAddress(port: file.ports.link, from: node))
         }))
     tasks.append(Task { await self.identities.run() })
     // Below the tasks that answer people: what is compiled now is not what they wait for.
@@ -148,7 +148,8 @@ actor NodeRuntime {
     if node.gateway { tasks.append(Task { await self.publishGateway() }) }
     if let warning = OpenFiles.warning { log.warning(warning) }
     log.info(
-      "node \(node.name) of cluster \(file.cluster) runs at \(node.address), admin socket \(file.adminSocketPath(of: node))")
+      "node \(node.name) of cluster \(file.cluster) runs at \(node.hosts.all.joined(separator: " and ")), admin socket \(file.adminSocketPath(of: node))"
+    )
   }
 
   private func judgeAdmissions() {
@@ -173,13 +174,15 @@ actor NodeRuntime {
       await AdminRoutes(node: self, client: exchange.peer).answer(request, exchange)
     }
     serveWorkloadAPI()
-    try serve(Listener(on: SocketAddress(parsing: "\(node.address):\(file.ports.metrics)")), bodyBytesMax: 0) {
-      [self] request, exchange in
-      exchange.respond(await MetricsPage(node: self).answer(request))
+    for address in node.socketAddresses(port: file.ports.metrics) {
+      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        exchange.respond(await MetricsPage(node: self).answer(request))
+      }
     }
-    try serve(Listener(on: SocketAddress(parsing: "\(node.address):\(file.ports.health)")), bodyBytesMax: 0) {
-      [self] request, exchange in
-      exchange.respond(await HealthPage(node: self).answer(request))
+    for address in node.socketAddresses(port: file.ports.health) {
+      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        exchange.respond(await HealthPage(node: self).answer(request))
+      }
     }
     serveDashboard()
   }

@@ -30,10 +30,7 @@ public struct AddressBlock: Sendable, Hashable {
 extension AddressBlock: CustomStringConvertible {
   /// A single address without its length.
   public var description: String {
-    let groups = stride(from: 0, to: address.count, by: 2).map {
-      String(UInt16(address[$0]) << 8 | UInt16(address[$0 + 1]), radix: 16)
-    }
-    let text = address.count == 4 ? address.map(String.init).joined(separator: ".") : groups.joined(separator: ":")
+    let text = AddressForm.text(of: address) ?? ""
     return bits == address.count * 8 ? text : "\(text)/\(bits)"
   }
 }

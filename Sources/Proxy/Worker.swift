@@ -184,7 +184,7 @@ final class Worker: TurnHandler {
   /// routes of its own: workloads call it like any other server.
   func leadsBack(to address: SocketAddress, from port: ListeningPort) -> Bool {
     ports.values.contains { own in
-      own.address.port == address.port && (own.address.ip == address.ip || own.address.ip == .any)
+      own.address.port == address.port && (own.address.ip == address.ip || own.isOnAnyAddress)
         && (port.isGateway || !own.isGateway)
     }
   }

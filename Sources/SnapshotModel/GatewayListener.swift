@@ -1,3 +1,5 @@
+import Primitives
+
 /// Where a gateway listens: what listeners have in common that share a port.
 public struct GatewayPlace: Sendable, Hashable {
   public var port: UInt16
@@ -11,7 +13,7 @@ public struct GatewayPlace: Sendable, Hashable {
   /// How the place is said to people: the socket, or the port, with its address where it is not the node's.
   public var name: String {
     guard let bind else { return "\(port)" }
-    return bind.hasPrefix("unix://") ? bind : "\(bind):\(port)"
+    return bind.hasPrefix("unix://") ? bind : AddressForm.hostPort(bind, port)
   }
 }
 

@@ -135,7 +135,7 @@ final class WorkloadSupervisor {
   /// Nothing, where its calls are captured.
   private static func outboundProxy(_ event: WorkloadEventLine) -> String? {
     guard event.isCaptured != true, let address = event.outboundAddress, let port = event.outboundPort else { return nil }
-    return "http://\(address):\(port)"
+    return "http://\(AddressForm.hostPort(address, port))"
   }
 
   private func startCommand(_ event: WorkloadEventLine) throws {

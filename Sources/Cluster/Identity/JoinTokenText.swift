@@ -55,9 +55,11 @@ public struct JoinTokenText: Hashable, Sendable {
 
   /// Asks the contact at that address first; false when there is none.
   public mutating func prefer(contactAt address: String) -> Bool {
-    guard let index = contacts.firstIndex(where: { $0.address.host == address || $0.address.description == address }) else {
-      return false
-    }
+    let withPort = try? SocketAddress(parsing: address)
+    guard let ip = withPort?.ip ?? IPAddress(AddressForm.unbracketed(address)),
+      let index = contacts.firstIndex(where: { $0.hosts.all.contains("\(ip)") }),
+      withPort == nil || withPort?.port == contacts[index].address.port
+    else { return false }
     contacts.insert(contacts.remove(at: index), at: 0)
     return true
   }
@@ -79,11 +81,13 @@ public struct JoinTokenText: Hashable, Sendable {
       writer.string(contact.address.host)
       writer.uint16(contact.address.port)
     }
+    let isDualStack = contacts.contains { $0.hosts.second != nil }
     // Left out where it is as everywhere, so that versions before this can read the token.
-    if common != Common() {
+    if common != Common() || isDualStack {
       writer.string(common.domain)
       writer.bool(common.isolatesTenants)
     }
+    for contact in contacts where isDualStack { writer.string(contact.hosts.second ?? "") }
     let check = SHA256.hash(writer.bytes).prefix(4)
     return Self.prefix + hexString(writer.bytes + check)
   }
@@ -139,7 +143,6 @@ public struct JoinTokenText: Hashable, Sendable {
       guard IPAddress(host) != nil else { throw ByteError.malformed }
       contacts.append(Seed(name: name, address: NodeAddress(host: host, port: try reader.uint16())))
     }
-    self.contacts = contacts
     var common = Common()
     if !reader.isAtEnd {
       common.domain = try reader.string(max: 253)
@@ -147,6 +150,14 @@ public struct JoinTokenText: Hashable, Sendable {
       common.isolatesTenants = try reader.bool()
     }
     self.common = common
+    self.contacts =
+      try reader.isAtEnd
+      ? contacts
+      : contacts.map { contact in
+        let host = try reader.string(max: 64)
+        guard host.isEmpty || IPAddress(host) != nil else { throw ByteError.malformed }
+        return Seed(name: contact.name, address: contact.address, secondHost: host.isEmpty ? nil : host)
+      }
     try reader.finish()
   }
 }

@@ -26,35 +26,41 @@ final class MembershipDriver: EventHandler, TimerHandler {
   private var excluded: Set<NodeName> = []
 
   private let loop: EventLoop
-  private let socket: DatagramSocket
+  /// One for each address family of this node.
+  private let ports: [GossipPort]
+  private(set) var peers: PeerAddresses
+  private var seeds: [Seed] = []
   private let seal: GossipSeal
   private let outputs: Outputs
   private var swim: SWIM
-  private var registration: Registration?
+  private var registrations: [Registration] = []
   private var timer: TimerToken?
   private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: ClusterLimits.datagramBytesMax, alignment: 8)
 
   /// Binds the gossip port at once, so that a port in use is told before anything starts.
   init(
-    loop: EventLoop, bind address: SocketAddress, local: MemberRecord, seal: GossipSeal, seed: UInt64, outputs: Outputs
+    loop: EventLoop, bind addresses: [SocketAddress], local: MemberRecord, seal: GossipSeal, seed: UInt64, outputs: Outputs
   ) throws(SystemError) {
     self.loop = loop
     self.seal = seal
     self.outputs = outputs
-    socket = try DatagramSocket(boundTo: address)
+    ports = try addresses.map { address throws(SystemError) in try GossipPort(address) }
+    peers = PeerAddresses(local: local.hosts)
     swim = SWIM(local: local, seed: seed, at: EventLoop.monotonicNow())
   }
 
   deinit { buffer.deallocate() }
 
   func start(seeds: [Seed]) throws(SystemError) {
-    registration = try loop.register(socket.descriptor, self)
+    for port in ports { registrations.append(try loop.register(port.socket.descriptor, self)) }
+    self.seeds = seeds
+    for seed in seeds { peers.update(seed.name, to: seed.hosts) }
     feed(.join(seeds))
   }
 
   func stop() {
-    if let registration { loop.deregister(registration) }
-    registration = nil
+    for registration in registrations { loop.deregister(registration) }
+    registrations = []
     if let timer { loop.cancel(timer) }
     timer = nil
   }
@@ -77,6 +83,9 @@ final class MembershipDriver: EventHandler, TimerHandler {
   func feed(_ input: SWIM.Input) {
     var effects: [SWIM.Effect] = []
     swim.handle(input, at: EventLoop.monotonicNow(), into: &effects)
+    for case .memberChanged(let change) in effects {
+      if let name = change.name { peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts) }
+    }
     for effect in effects { perform(effect) }
     arm()
   }
@@ -103,25 +112,31 @@ final class MembershipDriver: EventHandler, TimerHandler {
   }
 
   private func send(_ message: SWIMMessage, to address: NodeAddress) {
-    guard let target = SocketAddress(address) else { return }
-    seal.seal(message.encoded(), at: EventLoop.monotonicNow())?.withUnsafeBytes { _ = socket.send($0, to: target) }
+    guard let target = peers.destination(for: address),
+      let port = ports.first(where: { $0.socket.address.ip?.isV6 == target.ip?.isV6 })
+    else { return }
+    seal.seal(message.encoded(), at: EventLoop.monotonicNow())?.withUnsafeBytes { _ = port.socket.send($0, to: target) }
   }
 
   func ready(_ readiness: Readiness) {
     guard readiness.contains(.readable) else { return }
+    for port in ports { read(port) }
+  }
+
+  private func read(_ port: GossipPort) {
     // Edge-triggered: read until empty, but let the loop do other work between batches.
     for _ in 0..<ClusterLimits.datagramsPerTurn {
-      switch socket.receive(into: buffer) {
+      switch port.socket.receive(into: buffer) {
       case .datagram(let count, let sender, let truncated): receive(count: count, from: sender, truncated: truncated)
       case .wouldBlock: return
       case .failed: continue
       }
     }
-    loop.schedule(after: .zero) { [weak self] in self?.ready(.readable) }
+    loop.schedule(after: .zero) { [weak self] in self?.read(port) }
   }
 
   private func receive(count: Int, from sender: SocketAddress, truncated: Bool) {
-    guard !truncated, let address = NodeAddress(sender) else {
+    guard !truncated, let address = peers.member(at: sender) else {
       refused.unreadable &+= 1
       return
     }
@@ -139,6 +154,11 @@ final class MembershipDriver: EventHandler, TimerHandler {
     timer = nil
     feed(.tick)
   }
+}
+
+private final class GossipPort {
+  let socket: DatagramSocket
+  init(_ address: SocketAddress) throws(SystemError) { socket = try DatagramSocket(boundTo: address) }
 }
 
 extension SocketAddress {

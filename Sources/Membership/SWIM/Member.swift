@@ -14,7 +14,7 @@ public struct NodeAddress: Hashable, Comparable, Sendable, CustomStringConvertib
     if a.host.utf8.elementsEqual(b.host.utf8) { return a.port < b.port }
     return a.host.utf8.lexicographicallyPrecedes(b.host.utf8)
   }
-  public var description: String { host.utf8.contains(0x3A) ? "[\(host)]:\(port)" : "\(host):\(port)" }
+  public var description: String { AddressForm.hostPort(host, port) }
 }
 
 /// What a node says of itself. Only the owner makes a new one, with a higher incarnation.
@@ -105,6 +105,7 @@ public struct Member: Hashable, Sendable {
 
   public var name: NodeName { record.name }
   public var address: NodeAddress { record.address }
+  public var hosts: NodeHosts { record.hosts }
   public var incarnation: UInt64 { record.incarnation }
   public var locality: String { record.locality }
   public var metadata: [UInt8] { record.metadata }
@@ -127,8 +128,10 @@ public struct MemberChange: Hashable, Sendable {
 public struct Seed: Hashable, Sendable {
   public let name: NodeName
   public let address: NodeAddress
+  public let hosts: NodeHosts
 
-  public init(name: NodeName, address: NodeAddress) {
+  public init(name: NodeName, address: NodeAddress, secondHost: String? = nil) {
+    hosts = NodeHosts(address.host, second: secondHost)
     self.name = name
     self.address = address
   }

@@ -65,7 +65,7 @@ extension SWIM {
       guard record.incarnation > entry.incarnation else { return false }
       if isFar(record.incarnation, for: entry) {
         effects.append(.claimRejected(.farIncarnation(record.name, claimed: record.incarnation)))
-      } else if record.address != entry.member.address, entry.ownIncarnation != nil {
+      } else if record.address != entry.member.address || record.hosts != entry.member.hosts, entry.ownIncarnation != nil {
         effects.append(.claimRejected(.addressMoved(record.name, to: record.address)))
       } else {
         return true

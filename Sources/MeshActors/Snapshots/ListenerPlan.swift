@@ -16,15 +16,16 @@ struct ListenerPlan {
   private var byPort: [UInt16: [ProxyListener]] = [:]
 
   init(
-    _ snapshot: MeshSnapshot, host: String, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
+    _ snapshot: MeshSnapshot, host: String, secondHost: String? = nil, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
     captures: [WorkloadKey: WorkloadRegistration.Capture] = [:]
   ) {
-    add(.meshInbound, meshPort, on: host)
+    let hosts = NodeHosts(host, second: secondHost).all
+    for host in hosts { add(.meshInbound, meshPort, on: host) }
     // Applications were told these ports: a Gateway that comes later does not get them.
     for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures) }
     var places: Set<GatewayPlace> = []
     for place in snapshot.gateways.map(\.place) where places.insert(place).inserted {
-      add(.gateway(port: place.port, bind: place.bind), place.port, on: place.bind ?? host)
+      for host in place.bind.map({ [$0] }) ?? hosts { add(.gateway(port: place.port, bind: place.bind), place.port, on: host) }
     }
     for workload in snapshot.localWorkloads {
       let key = snapshot.workloads[workload.workload].key
@@ -72,7 +73,7 @@ struct ListenerPlan {
   private static func collide(_ a: ProxyListener, _ b: ProxyListener) -> Bool {
     guard a.address != b.address else { return true }
     guard a.address.port != nil, a.kind.isTheNodes || b.kind.isTheNodes else { return false }
-    return [a, b].contains { $0.address.ip == .any || $0.address.ip == .v6(high: 0, low: 0) }
+    return [a, b].contains { $0.address.ip?.isUnspecified == true }
   }
 }
 

@@ -295,7 +295,9 @@ public actor SnapshotKeeper {
       makeMaterial()
     }
     let host = layout.settings.localAddress
-    let plan = ListenerPlan(snapshot, host: host, meshPort: layout.meshPort, forwards: forwards, captures: captures)
+    let plan = ListenerPlan(
+      snapshot, host: host, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort, forwards: forwards,
+      captures: captures)
     let result = await runtime.publish(
       ProxyState(
         snapshot: snapshot, listeners: isDraining ? [] : plan.listeners, identities: identities(snapshot),
@@ -347,10 +349,11 @@ public actor SnapshotKeeper {
   /// Gives the compiler the workloads that have changed.
   private func feed(_ view: ClusterView) {
     // The cluster file tells where a node is that has not been seen in this life.
-    let seeds = cluster.local.seeds.map { ($0.name, $0.address.host) }
+    let seeds = cluster.local.seeds.map { ($0.name, $0.hosts) }
     let surroundings = WorkloadFeed.Surroundings(
       live: Set(view.members.filter { $0.state == .alive }.map(\.name)),
-      addresses: Dictionary(view.members.map { ($0.name, $0.address.host) } + seeds) { first, _ in first },
+      addresses: Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
+        .mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first },
       outboundPorts: outboundPorts)
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)

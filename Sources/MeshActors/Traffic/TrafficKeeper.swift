@@ -120,7 +120,7 @@ public actor TrafficKeeper {
     report.received = receivedRequests(elapsed)
     report.ejected = proxy.ejectedEndpoints().map { service, endpoint in
       MeshHealth.Facts.EjectedEndpoint(
-        service: "\(service.namespace)/\(service.name)", address: "\(endpoint.address):\(endpoint.port)")
+        service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port))
     }
     report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
     report.certificateNotes = certificateNotes

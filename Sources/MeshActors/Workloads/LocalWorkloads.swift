@@ -272,7 +272,7 @@ public actor LocalWorkloads {
   private var outboundAddresses: [String] { OutboundPorts.addresses(ofNodeAt: cluster.local.address.host) }
 
   private static func isFree(_ port: UInt16, on host: String) -> Bool {
-    guard let address = try? SocketAddress(parsing: "\(host):\(port)") else { return false }
+    guard let address = try? SocketAddress(parsing: AddressForm.hostPort(host, port)) else { return false }
     return (try? Listener(on: address, backlog: 1)) != nil
   }
 }

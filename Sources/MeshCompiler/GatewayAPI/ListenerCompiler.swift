@@ -17,7 +17,9 @@ extension GatewayAPI {
     /// And of those the Gateways that ask for no address, or for this node's.
     private func serves(_ gateway: ObjectKey) -> Bool {
       let asked = topology.gateways.first { $0.key == gateway }?.gateway.askedAddresses ?? []
-      guard asked.isEmpty || asked.contains(settings.localAddress) else { return false }
+      guard asked.isEmpty || asked.contains(where: { $0 == settings.localAddress || $0 == settings.secondAddress }) else {
+        return false
+      }
       guard let name = workload.labels[Self.gatewayLabel] else { return true }
       return name == gateway.name && workload.namespace == gateway.namespace
     }

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 import Telemetry
 
@@ -14,16 +15,19 @@ extension GatewayAPI {
     /// - Parameters:
     ///   - services: what requests can be sent to, as a snapshot lists it.
     ///   - address: where this mesh's gateways are reached.
+    ///   - secondAddress: the same in the other address family.
     ///   - nodes: every address that Gateways may ask for; nil: that one alone.
     ///   - times: of the status before this one.
     ///   - seconds: now, since 1970.
     public init(
-      objects: [StoredObject], services: [Service], domain: String, address: String, nodes: Set<String>? = nil,
+      objects: [StoredObject], services: [Service], domain: String, address: String, secondAddress: String? = nil,
+      nodes: Set<String>? = nil,
       after times: ConditionTimes = ConditionTimes(), at seconds: Int64 = 0
     ) {
       let ordered = objects.sorted(by: StoredObject.isOlder)
+      let own = [address, secondAddress].compactMap(\.self)
       var writer = StatusWriter(
-        topology: Topology(objects: ordered, services: services, domain: domain), address: address, nodes: nodes ?? [address],
+        topology: Topology(objects: ordered, services: services, domain: domain), ownAddresses: own, nodes: nodes ?? Set(own),
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
       byKey = writer.all()
@@ -39,7 +43,7 @@ extension GatewayAPI.Address {
 extension GatewayAPI.Gateway {
   /// The IP addresses that it wants to be reached at; empty: any.
   package var askedAddresses: [String] {
-    addresses.filter { $0.type == GatewayAPI.Address.ip && !$0.value.isEmpty }.map(\.value)
+    addresses.filter { $0.type == GatewayAPI.Address.ip && !$0.value.isEmpty }.map { AddressForm.canonical($0.value) }
   }
 }
 
@@ -48,7 +52,7 @@ private struct StatusWriter {
   typealias Condition = GatewayAPI.Condition
 
   let topology: GatewayAPI.Topology
-  let address: String
+  let ownAddresses: [String]
   let nodes: Set<String>
   let stamps: [ObjectKey: ObjectStamp]
   var clock: GatewayAPI.ConditionClock
@@ -87,7 +91,7 @@ private struct StatusWriter {
           "InsecureFrontendValidationMode", true, "ConfigurationChanged",
           "clients without a valid certificate are served, too (AllowInsecureFallback)"))
     }
-    let addresses = asked.isEmpty ? [address] : asked.filter(nodes.contains)
+    let addresses = asked.isEmpty ? ownAddresses : asked.filter(nodes.contains)
     return .map([
       (
         "addresses",

@@ -18,16 +18,17 @@ extension AdminRoutes {
     let view = view
     let now = EventLoop.monotonicNow()
     let served = Dictionary(view.registry.nodes.map { ($0.owner, $0.row.revisionServed) }) { first, _ in first }
-    let workloads = view.registry.workloads(live: [])
+    let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
     // Who left for good is no member any more; who only stopped is shown as left.
     let staying = view.members.filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
     return staying.map { member in
       MemberInfo(
-        name: member.name.string, address: member.address.host, state: "\(member.state)", incarnation: member.incarnation,
+        name: member.name.string, address: member.address.host, secondAddress: member.hosts.second, state: "\(member.state)",
+        incarnation: member.incarnation,
         locality: member.locality, since: (now - member.since).inSeconds, consensus: duty(of: member.name, view),
         roles: view.control.roles.roles(heldBy: member.name).map { "\($0)" },
-        workloads: workloads.filter { $0.owner == member.name && !$0.row.isGateway }.count, revision: served[member.name],
-        gateway: workloads.contains { $0.owner == member.name && $0.row.isGateway }, isLocal: member.name == node.node.name,
+        workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
+        gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.node.name,
         posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))")
     }
   }
@@ -58,7 +59,8 @@ extension AdminRoutes {
     let counts = MemberState.allCases.map { state in view.members.filter { $0.state == state }.count }
     return NodeStatus(
       cluster: node.file.cluster.string, node: node.node.name.string, version: MeshVersion.version, address: node.node.address,
-      uptimeSeconds: node.startedAt.duration(to: .now).inSeconds, ready: reasons.isEmpty,
+      secondAddress: node.node.secondAddress, uptimeSeconds: node.startedAt.duration(to: .now).inSeconds,
+      ready: reasons.isEmpty,
       notes: reasons + (await notes(view, serving)),
       consensus: ConsensusInfo(
         state: view.raft.state.rawValue, term: view.raft.term.number, leader: view.raft.leader?.string,
@@ -96,6 +98,9 @@ extension AdminRoutes {
     for member in view.members where view.control.posture(of: member.name) == .draining {
       notes.append(
         "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node undrain \(member.name)")
+    }
+    for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
+      notes.append("\(member.name) and this node have no address family in common: give one of them a secondAddress")
     }
     if view.localHealthScore > 0 {
       notes.append(

@@ -135,8 +135,8 @@ extension AdminRoutes {
     return node.gatewayConditions.follow { times in
       GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: node.file.domain,
-        address: node.node.address,
-        nodes: Set(node.cluster.view.members.map(\.address.host) + node.cluster.local.seeds.map(\.address.host)),
+        address: node.node.address, secondAddress: node.node.secondAddress,
+        nodes: Set(node.cluster.view.members.flatMap(\.hosts.all) + node.cluster.local.seeds.flatMap(\.hosts.all)),
         after: times, at: node.parts.clock.seconds)
     }
   }

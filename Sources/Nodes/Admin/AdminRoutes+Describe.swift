@@ -91,7 +91,7 @@ extension AdminRoutes {
         workload.map { "\($0.name) on \($0.node)" + ($0.version.isEmpty ? "" : ", version \($0.version)") }
         ?? "outside the mesh"
       let way = endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mTLS"
-      return "\(endpoint.address):\(endpoint.port) \(name), \(endpoint.health.rawValue), \(way)"
+      return "\(AddressForm.hostPort(endpoint.address, endpoint.port)) \(name), \(endpoint.health.rawValue), \(way)"
     }
     let shown = unique(lines.sorted())
     return Array(shown.prefix(AdminLimits.endpointsShownMax))
@@ -152,7 +152,7 @@ extension AdminRoutes {
     }
     let labels = workload.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ", ")
     let own = behind.flatMap(\.endpoints).filter { $0.workload == index }
-    let addresses = Set(own.map { "\($0.address):\($0.port)" }).sorted()
+    let addresses = Set(own.map { AddressForm.hostPort($0.address, $0.port) }).sorted()
     var sections = [
       DescriptionInfo.Section(
         "Workload \(workload.namespace)/\(workload.name) on \(workload.node)",

@@ -64,7 +64,7 @@ extension AdminRoutes {
       else { continue }
       let host = String(cluster.split(separator: "|").last ?? "")
       let service = snapshot.services.firstIndex { $0.host == host }
-      let call = target.call(from: caller, to: String(endpoint.address[..<colon]), port: port)
+      let call = target.call(from: caller, to: AddressForm.unbracketed(endpoint.address[..<colon]), port: port)
       if let workload = endpoint.workload, let node = endpoint.node {
         let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: service)
         places.append((await place(workload, access, call), await rateLimits(of: workload, on: node, call, snapshot)))

@@ -22,7 +22,9 @@ extension AdminRoutes {
     let live = view.members.filter(\.state.isLive)
     // This node first: the others may come and go.
     let local = live.filter { $0.name == node.node.name }
-    let contacts = (local + live.filter { $0.name != node.node.name }).map { Seed(name: $0.name, address: $0.address) }
+    // Then nodes with one address family: a node that lacks that family is refused before it joins.
+    let others = live.filter { $0.name != node.node.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
+    let contacts = (local + others).map { Seed(name: $0.name, address: $0.address, secondHost: $0.hosts.second) }
     let token = node.file.newToken(contacts: contacts)
     // Whoever comes with a token has no join secret, from which the first gossip key is made.
     if view.control.gossipKeys.isEmpty { try await rotateGossipKey() }

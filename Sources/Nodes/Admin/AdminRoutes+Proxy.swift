@@ -1,3 +1,4 @@
+import Membership
 import MeshActors
 import Primitives
 import Proxy
@@ -17,17 +18,19 @@ extension AdminRoutes {
 
   func listenerConfig() async throws -> [ListenerConfigInfo] {
     guard let serving = await node.snapshots.serving else { return [] }
-    let own = [
-      ListenerConfigInfo(
-        address: node.node.address, port: node.file.ports.link, kind: "cluster", detail: "links (TCP) and gossip (UDP)"),
-      ListenerConfigInfo(address: node.node.address, port: node.file.ports.metrics, kind: "metrics", detail: "/metrics"),
-      ListenerConfigInfo(address: node.node.address, port: node.file.ports.health, kind: "health", detail: "/healthz/ready"),
-    ]
+    let own = node.node.hosts.all.flatMap { host in
+      [
+        ListenerConfigInfo(
+          address: host, port: node.file.ports.link, kind: "cluster", detail: "links (TCP) and gossip (UDP)"),
+        ListenerConfigInfo(address: host, port: node.file.ports.metrics, kind: "metrics", detail: "/metrics"),
+        ListenerConfigInfo(address: host, port: node.file.ports.health, kind: "health", detail: "/healthz/ready"),
+      ]
+    }
     let traffic = serving.listeners.map { status in
       let info = ListenerInfo(status)
       let address = status.address ?? status.listener.address
       return ListenerConfigInfo(
-        address: address.port == nil ? "\(address)" : node.node.address, port: address.port ?? 0, kind: info.kind,
+        address: address.ip?.description ?? "\(address)", port: address.port ?? 0, kind: info.kind,
         detail: status.error.map { "error: \($0)" } ?? info.detail)
     }
     return (own + traffic).sorted { ($0.port, $0.kind) < ($1.port, $1.kind) }
@@ -73,9 +76,10 @@ extension AdminRoutes {
     return snapshot.clusters.flatMap { cluster in
       cluster.endpoints.map { endpoint in
         let via =
-          endpoint.isLocal ? "in process" : endpoint.mesh.map { "mTLS \($0.address):\($0.port)" } ?? "direct"
+          endpoint.isLocal
+          ? "in process" : endpoint.mesh.map { "mTLS \(AddressForm.hostPort($0.address, $0.port))" } ?? "direct"
         return EndpointConfigInfo(
-          endpoint: "\(endpoint.address):\(endpoint.port)", via: via, status: endpoint.health.rawValue,
+          endpoint: AddressForm.hostPort(endpoint.address, endpoint.port), via: via, status: endpoint.health.rawValue,
           workload: endpoint.workload.map { snapshot.workloads[$0].key } ?? "", cluster: cluster.name, weight: endpoint.weight,
           locality: endpoint.locality.description)
       }
@@ -91,7 +95,7 @@ extension ListenerInfo {
     case .outbound(let workload): self.init(kind: "outbound", address: address, detail: "calls of \(workload)", error: error)
     case .gateway: self.init(kind: "gateway", address: address, detail: "ingress", error: error)
     case .forward(let workload, let host, let port):
-      self.init(kind: "forward", address: address, detail: "\(workload) to \(host):\(port)", error: error)
+      self.init(kind: "forward", address: address, detail: "\(workload) to \(AddressForm.hostPort(host, port))", error: error)
     case .sidecar(let workload, _, _):
       self.init(kind: "sidecar", address: address, detail: "opened by the Sidecar of \(workload)", error: error)
     case .captured(let workload):

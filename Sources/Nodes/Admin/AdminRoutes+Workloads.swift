@@ -22,7 +22,7 @@ extension AdminRoutes {
     }
     if let group = body.group { try fill(&body, from: group) }
     var asked = try WorkloadRegistration(body, nodeAddress: node.node.address, from: exchange.peer)
-    guard asked.metrics?.port != node.file.ports.metrics || asked.address != node.node.address else {
+    guard asked.metrics?.port != node.file.ports.metrics || !node.node.hosts.all.contains(asked.address) else {
       throw AdminFailure(
         code: .invalid,
         message: "port \(node.file.ports.metrics) has the node's own metrics: say where the application shows its own")
@@ -90,12 +90,12 @@ extension AdminRoutes {
       for endpoint in cluster.endpoints {
         let facts = endpoint.workload.map { snapshot.workloads[$0] }
         // Applications on loopback addresses of several hosts have the same one.
-        let place = "\(facts?.key ?? "") \(endpoint.address):\(endpoint.port)"
+        let place = "\(facts?.key ?? "") \(AddressForm.hostPort(endpoint.address, endpoint.port))"
         guard seen.insert(place).inserted else { continue }
         list.append(
           EndpointInfo(
             workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.node.string ?? "-",
-            address: "\(endpoint.address):\(endpoint.port)", health: endpoint.health.rawValue,
+            address: AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
             locality: endpoint.locality.description))
       }
     }
@@ -139,7 +139,7 @@ extension WorkloadRegistration {
     guard let known = PortProtocol(rawValue: request.protocol) else {
       throw AdminFailure(code: .invalid, message: "protocol '\(request.protocol)' is not one of http, http2, grpc, tcp, auto")
     }
-    let address = request.address ?? nodeAddress
+    let address = AddressForm.canonical(AddressForm.unbracketed(request.address ?? nodeAddress))
     guard IPAddress(address) != nil else { throw AdminFailure(code: .invalid, message: "'\(address)' is not an IP address") }
     for forward in request.forwards ?? [] where forward.port == 0 || forward.target == 0 || forward.host.isEmpty {
       throw AdminFailure(code: .invalid, message: "a forward needs a port, a host and the host's port")
@@ -159,7 +159,9 @@ extension WorkloadRegistration {
         name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,
         appProtocol: known.rawValue),
       weight: request.weight, healthCheck: try HealthCheck(request), outboundPort: request.outboundPort,
-      forwards: (request.forwards ?? []).map { PortForward(port: $0.port, host: $0.host.lowercased(), target: $0.target) })
+      forwards: (request.forwards ?? []).map {
+        PortForward(port: $0.port, host: AddressForm.canonical($0.host.lowercased()), target: $0.target)
+      })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
     outboundAddress = request.outboundAddress
@@ -260,7 +262,7 @@ extension WorkloadEventLine {
     switch event {
     case .registered(let address, let port):
       self.event = "registered"
-      detail = isCaptured == true ? "its calls are captured" : "outbound proxy http://\(address):\(port)"
+      detail = isCaptured == true ? "its calls are captured" : "outbound proxy http://\(AddressForm.hostPort(address, port))"
       outboundAddress = address
       outboundPort = port
     case .healthy: self.event = "healthy"

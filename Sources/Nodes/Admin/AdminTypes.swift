@@ -7,6 +7,8 @@ import Transport
 public struct MemberInfo: Codable, Sendable, Hashable {
   public var name: String
   public var address: String
+  /// Of the other family, on a dual-stack host.
+  public var secondAddress: String?
   /// alive, suspect, dead or left.
   public var state: String
   public var incarnation: UInt64
@@ -61,6 +63,7 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var node: String
   public var version: String
   public var address: String
+  public var secondAddress: String?
   public var uptimeSeconds: Double
   public var ready: Bool
   /// What keeps the node from being ready, or is wrong without stopping it.

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Membership
 import Primitives
 
 extension ClusterFile {
@@ -8,7 +9,7 @@ extension ClusterFile {
   /// Loopback addresses are every host's. Behind a translated address only the data directory tells; where nothing does, it is the
   /// first of the file.
   public func node(onHostWith addresses: Set<String>, hasData: (Node) -> Bool) -> Node {
-    let here = nodes.filter { addresses.contains($0.address) || $0.address.hasPrefix("127.") }
+    let here = nodes.filter { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") }
     let candidates = here.isEmpty ? nodes : here
     return candidates.first(where: hasData) ?? candidates[0]
   }
@@ -18,18 +19,22 @@ extension ClusterFile {
     node(onHostWith: Self.addressesOfThisHost()) { access(dataDirectory(of: $0), F_OK) == 0 }
   }
 
-  /// IPv4 addresses of this host's interfaces.
+  /// IP addresses of this host's interfaces.
   private static func addressesOfThisHost() -> Set<String> {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard getifaddrs(&first) == 0 else { return [] }
     defer { freeifaddrs(first) }
     var addresses: Set<String> = []
     for entry in sequence(first: first, next: { $0?.pointee.ifa_next }) {
-      guard let address = entry?.pointee.ifa_addr, address.pointee.sa_family == sa_family_t(AF_INET) else { continue }
-      let bytes = address.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { socket in
-        withUnsafeBytes(of: socket.pointee.sin_addr) { Array($0) }
-      }
-      addresses.insert(bytes.map(String.init).joined(separator: "."))
+      guard let address = entry?.pointee.ifa_addr else { continue }
+      let raw = UnsafeRawPointer(address)
+      let bytes: [UInt8] =
+        switch Int32(address.pointee.sa_family) {
+        case AF_INET: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in.self).sin_addr) { Array($0) }
+        case AF_INET6: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) { Array($0) }
+        default: []
+        }
+      if let text = AddressForm.text(of: bytes) { addresses.insert(text) }
     }
     return addresses
   }

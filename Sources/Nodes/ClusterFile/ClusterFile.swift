@@ -5,7 +5,6 @@ import Membership
 import MeshObjects
 import Primitives
 import SnapshotModel
-import Transport
 
 /// What is wrong with a cluster file: where, what, and what to do.
 public struct ClusterFileError: Error, CustomStringConvertible {
@@ -18,6 +17,8 @@ public struct ClusterFile: Sendable {
   public struct Node: Sendable, Hashable {
     public var name: NodeName
     public var address: String
+    /// Of the other family, on a dual-stack host.
+    public var secondAddress: String?
     public var locality: String
     /// Runs a gateway workload (labels `istio: ingressgateway`).
     public var gateway: Bool
@@ -120,12 +121,8 @@ public struct ClusterFile: Sendable {
       if let earlier = nodes[..<index].first(where: { $0.name == node.name }) {
         throw ClusterFileError("\(path):\(node.line): node name '\(node.name)' is already used in line \(earlier.line)")
       }
-      if let earlier = nodes[..<index].first(where: { $0.address == node.address }) {
-        throw ClusterFileError(
-          "\(path):\(node.line): address \(node.address) of \(node.name) is already used by \(earlier.name) in line \(earlier.line)"
-        )
-      }
     }
+    try checkAddresses()
   }
 
   /// A path of the file, relative paths starting at the file's directory.
@@ -148,14 +145,13 @@ extension ClusterFile.Node {
   init(_ node: YAMLNode, path: String) throws(ClusterFileError) {
     var object = try ClusterFileObject(node, path: path, what: "a node")
     name = try object.label("name")
-    address = try object.string("address")
-    guard case .v4(let number)? = IPAddress(address) else {
-      throw object.problem("address", "'\(address)' is not an IPv4 address such as 192.0.2.7")
-    }
-    // 0.0.0.0/8 names no host, and all from 224.0.0.0 on is for groups.
-    guard (1..<224).contains(number >> 24) else {
-      throw object.problem(
-        "address", "'\(address)' is no address at which other nodes could reach this one; write the host's own")
+    address = try object.nodeAddress(object.string("address"), key: "address")
+    if let text = try object.optionalString("secondAddress") {
+      secondAddress = try object.nodeAddress(text, key: "secondAddress")
+      guard AddressForm.isIPv6(text) != AddressForm.isIPv6(address) else {
+        throw object.problem(
+          "secondAddress", "a node has at most one IPv4 and one IPv6 address; '\(address)' is of the same family")
+      }
     }
     locality = try object.optionalString("locality") ?? ""
     guard locality.utf8.count <= MembershipLimits.localityBytesMax else {

@@ -6,14 +6,16 @@ import Transport
 extension ClusterFile {
   /// The cluster file of a node that joins with a token: itself, whom it asks first, and what the token says of the cluster.
   public static func text(
-    joining token: JoinTokenText, as name: NodeName, address: String, locality: String, isGateway: Bool = false
+    joining token: JoinTokenText, as name: NodeName, address: String, secondAddress: String? = nil, locality: String,
+    isGateway: Bool = false
   ) -> String {
+    func second(_ address: String?) -> String { address.map { #", "secondAddress": "\#($0)""# } ?? "" }
     let contacts = token.contacts.filter { $0.name != name }.map { contact in
-      #"    { "name": "\#(contact.name)", "address": "\#(contact.address.host)" }"#
+      #"    { "name": "\#(contact.name)", "address": "\#(contact.address.host)"\#(second(contact.hosts.second)) }"#
     }
     let place = locality.isEmpty ? "" : #", "locality": "\#(locality)""#
     let gateway = isGateway ? #", "gateway": true"# : ""
-    let own = #"    { "name": "\#(name)", "address": "\#(address)"\#(place)\#(gateway) }"#
+    let own = #"    { "name": "\#(name)", "address": "\#(address)"\#(second(secondAddress))\#(place)\#(gateway) }"#
     let ports = zip(["link", "mesh", "metrics", "health", "outboundFirst"], token.ports).map { #""\#($0)": \#($1)"# }
     let standard = JoinTokenText.Common()
     let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \"\(token.common.domain)\",\n"

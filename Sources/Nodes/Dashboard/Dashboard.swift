@@ -58,7 +58,7 @@ extension AdminRoutes {
     }
     let code = node.dashboard.code(for: DashboardViewer(client: AuditedClient(client)))
     return DashboardAccess(
-      url: "http://\(address):\(port)/#code=\(code)", address: "\(address)", port: port,
+      url: "http://\(SocketAddress.ip(address, port: port))/#code=\(code)", address: "\(address)", port: port,
       validSeconds: Int(DashboardLimits.codeLifetime.inSeconds))
   }
 }

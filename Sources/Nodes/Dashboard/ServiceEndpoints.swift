@@ -87,7 +87,7 @@ extension ServiceEndpoints.Place {
   fileprivate init(_ endpoint: Endpoint, _ snapshot: MeshSnapshot) {
     let facts = endpoint.workload.map { snapshot.workloads[$0] }
     self.init(
-      address: "\(endpoint.address):\(endpoint.port)", node: facts?.node, workload: facts?.key ?? "",
+      address: AddressForm.hostPort(endpoint.address, endpoint.port), node: facts?.node, workload: facts?.key ?? "",
       version: facts?.version ?? "", health: endpoint.health,
       via: endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mutual TLS")
   }

@@ -15,7 +15,7 @@ struct MetricsPage {
       return HTTPResponse(status: 404, text: "metrics are at /metrics, and the nodes that have some at /targets\n")
     }
     guard request.method == "GET" || request.method == "HEAD" else { return HTTPResponse(status: 405, text: "use GET\n") }
-    if request.path == "/targets" { return targets }
+    if request.path == "/targets" { return targets(askedAt: request.header("host") ?? "") }
     // Nodes that take each other for an application would ask for ever.
     let isNode = request.header("user-agent") == ApplicationMetricsReader.userAgent
     return await metrics(ExpositionFormat(accept: (request.header("accept") ?? "").utf8), withApplications: !isNode)
@@ -34,10 +34,13 @@ struct MetricsPage {
   }
 
   /// Prometheus' HTTP service discovery: all nodes of the mesh, also those that do not answer, so that an alert can say it.
-  private var targets: HTTPResponse {
+  ///
+  /// Dual-stack nodes are named in the family of the address that Prometheus asked at.
+  private func targets(askedAt authority: String) -> HTTPResponse {
+    let scraper = NodeHosts((try? SocketAddress(parsing: authority))?.ip?.description ?? node.node.address)
     let groups = node.cluster.view.members.filter { $0.state != .left }.sorted { $0.name < $1.name }.map { member in
       ScrapeTargets(
-        targets: ["\(NodeAddress(host: member.address.host, port: node.file.ports.metrics))"],
+        targets: [AddressForm.hostPort(member.hosts.reached(from: scraper) ?? member.address.host, node.file.ports.metrics)],
         labels: ["app": "mesh-node", "cluster": node.file.cluster.string, "node": member.name.string])
     }
     do { return try AdminRoutes.json(groups) } catch { return HTTPResponse(status: 500, text: "\(error)\n") }

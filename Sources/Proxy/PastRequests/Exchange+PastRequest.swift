@@ -100,7 +100,9 @@ extension Exchange {
     request.requestBytes = UInt64(head.receivedBytes) + info.requestBodyBytes
     request.responseBytes = info.responseHeadBytes + info.responseBodyBytes
     request.tries = retries.failures?.tries ?? []
-    if let application = reception?.application(in: state) { request.application = "\(application.host):\(application.port)" }
+    if let application = reception?.application(in: state) {
+      request.application = AddressForm.hostPort(application.host, application.port)
+    }
     return request
   }
 
@@ -172,7 +174,7 @@ extension Exchange {
       }
     failures.tries.append(
       PastRequest.Try(
-        endpoint: attempt.endpoint.map { "\($0.address):\($0.port)" } ?? "",
+        endpoint: attempt.endpoint.map { AddressForm.hostPort($0.address, $0.port) } ?? "",
         workload: snapshot.name(ofWorkload: attempt.endpoint?.workload), failure: failure,
         duration: (now.nanoseconds &- attempt.began.nanoseconds) / 1000))
   }

@@ -10,7 +10,7 @@ extension Worker {
   func forwardTarget(at address: IPAddress, port: UInt16) -> Caller.Destination? {
     for open in ports.values where open.address.port == port {
       guard case .forward(_, let host, let number) = open.listener.kind, let own = open.address.ip,
-        own == address || own == .any
+        own == address || own.isUnspecified
       else { continue }
       return Caller.Destination(host: Array(host.utf8), port: number)
     }
@@ -22,8 +22,9 @@ extension Exchange {
   /// Where no rule is for the request: whether it is for a forwarded port, and then has the plan of what stands behind that.
   func goesBehindForwardedPort() -> Bool {
     // Most strangers are asked for by name.
-    guard !isGateway, let table = routeTable, !head.host.isEmpty, ASCII.isDigit(head.headers.bytes[head.host.lowerBound]),
-      let address = IPAddress(head.headers.text(head.host)),
+    guard !isGateway, let table = routeTable, !head.host.isEmpty, case let first = head.headers.bytes[head.host.lowerBound],
+      ASCII.isDigit(first) || first == UInt8(ascii: "["),
+      let address = IPAddress(AddressForm.unbracketed(head.headers.text(head.host))),
       let target = worker.forwardTarget(at: address.unmapped, port: head.port ?? 80)
     else { return false }
     var context = RequestContext(port: target.port)

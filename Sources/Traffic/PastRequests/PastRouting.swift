@@ -65,14 +65,14 @@ extension PastRequest.Routing {
           : endpoint.health.rawValue
     }
     obstacles = zip(cluster.endpoints, states).compactMap { endpoint, state in
-      state.map { "\(endpoint.address):\(endpoint.port)\(Self.place(of: endpoint, snapshot)) \($0)" }
+      state.map { "\(AddressForm.hostPort(endpoint.address, endpoint.port))\(Self.place(of: endpoint, snapshot)) \($0)" }
     }
     if obstacles.count > PastRequestLimits.obstaclesMax {
       obstacles =
         obstacles.prefix(PastRequestLimits.obstaclesMax) + ["\(obstacles.count - PastRequestLimits.obstaclesMax) more"]
     }
     guard let endpoint else { return }
-    self.endpoint = "\(endpoint.address):\(endpoint.port)"
+    self.endpoint = AddressForm.hostPort(endpoint.address, endpoint.port)
     node = endpoint.workload.flatMap { snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0].node.string : nil }
     let fit = states.count { $0 == nil }
     var words: [String] = []

@@ -56,7 +56,8 @@ extension LinkDriver {
     }
     guard let address = shared.address(node) else { return dialFailed(node, "no address is known", nil) }
     do throws(SystemError) {
-      let socket = try Socket.connect(to: address, from: local.address.sourceForDialling)
+      let source = address.family == local.address.family ? local.address : local.secondAddress
+      let socket = try Socket.connect(to: address, from: source?.sourceForDialling)
       let link = Link(
         owner: self, descriptor: socket.release(), address: address, dialled: node,
         local: handshakeLocal(dialled: node, isReplacement: isReplacement), security: security)
@@ -104,7 +105,7 @@ extension LinkDriver {
 extension SocketAddress {
   /// The address to dial from, so that peers see where the node lives; nil for a wildcard.
   var sourceForDialling: IPAddress? {
-    guard let ip, ip != .any, ip != .v6(high: 0, low: 0) else { return nil }
+    guard let ip, !ip.isUnspecified else { return nil }
     return ip
   }
 }

@@ -15,7 +15,7 @@ final class LinkDriver: LinkOwner {
   /// Which cluster of its name this node belongs to, once it is known.
   var clusterID: ClusterID?
 
-  private var listener: Acceptor?
+  private var listeners: [Acceptor] = []
   var peers: [NodeName: PeerLinks] = [:]
   /// Connections whose handshake is not finished, by identity.
   var handshaking: [ObjectIdentifier: Link] = [:]
@@ -69,7 +69,7 @@ final class LinkDriver: LinkOwner {
     let listener = Acceptor(box, loop: loop) { [unowned self] socket, address in accept(socket.release(), address) }
     do throws(SystemError) {
       try listener.start()
-      self.listener = listener
+      listeners.append(listener)
     } catch {
       events(.failed(node: nil, address: local.address, text: "links are not accepted: \(error)"))
     }
@@ -356,8 +356,8 @@ final class LinkDriver: LinkOwner {
     isClosing = true
     closed = done
     shared.close()
-    listener?.stop()
-    listener = nil
+    for listener in listeners { listener.stop() }
+    listeners = []
     let notice = LinkNotice(code: LinkNotice.leaving, text: reason).body
     for peer in peers.values {
       loop.cancel(peer.redial)

@@ -11,6 +11,8 @@ public struct LocalNode: Hashable, Sendable {
   public var trustDomain: String
   /// Where links are accepted, and the address links are dialled from.
   public var address: SocketAddress
+  /// The same in the other address family, on a dual-stack host.
+  public var secondAddress: SocketAddress?
 
   public init(name: NodeName, cluster: DNSLabel, incarnation: UInt64, trustDomain: String, address: SocketAddress) {
     self.name = name

@@ -46,6 +46,10 @@ public final class LinkNetwork: FrameCarrier {
     let socket = Acceptor.Box(try Listener(on: local.address))
     let address = socket.listener.address
     loop.post { [driver] in driver.value.accept(on: socket) }
+    if let second = local.secondAddress {
+      let socket = Acceptor.Box(try Listener(on: second))
+      loop.post { [driver] in driver.value.accept(on: socket) }
+    }
     return address
   }
 

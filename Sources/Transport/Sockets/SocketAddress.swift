@@ -53,6 +53,9 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
     return .v4(UInt32(truncatingIfNeeded: low))
   }
 
+  /// `0.0.0.0` or `::`.
+  public var isUnspecified: Bool { self == .any || self == .v6(high: 0, low: 0) }
+
   public var isLoopback: Bool {
     switch unmapped {
     case .v4(let bits): bits >> 24 == 127

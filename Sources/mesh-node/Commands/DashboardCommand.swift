@@ -1,5 +1,6 @@
 import Glibc
 import Nodes
+import Primitives
 
 extension Command {
   static let dashboard = Command(
@@ -16,7 +17,8 @@ extension Command {
     try show(access, as: arguments.format) { access in
       var lines = [access.url, "good for \(access.validSeconds / 60) minutes, once"]
       if getenv("SSH_CONNECTION") != nil {
-        lines.append("from your own machine, first: ssh -L \(access.port):\(access.address):\(access.port) HOST")
+        lines.append(
+          "from your own machine, first: ssh -L \(access.port):\(AddressForm.hostPort(access.address, access.port)) HOST")
         if access.address != "127.0.0.1" { lines.append("and open it with 127.0.0.1 instead of \(access.address)") }
       }
       return lines

@@ -94,7 +94,8 @@ func memberLines(_ members: [MemberInfo]) -> [String] {
     "NODE", "ADDRESS", "STATE", "SINCE", "CONSENSUS", "ROLES", "WORKLOADS", "REVISION", "INCARNATION", "LOCALITY", states: [2])
   for member in members {
     table.row(
-      member.isLocal ? member.name + "*" : member.name, member.address,
+      member.isLocal ? member.name + "*" : member.name,
+      [member.address, member.secondAddress].compactMap(\.self).joined(separator: ","),
       member.state == "alive" ? member.posture ?? member.state : member.state, age(member.since), member.consensus,
       member.roles.joined(separator: ","), "\(member.workloads)", member.revision.map { "\($0)" } ?? "-",
       "\(member.incarnation)", member.locality)
@@ -133,7 +134,7 @@ func serviceLines(_ services: [ServiceInfo]) -> [String] {
 func statusLines(_ status: NodeStatus) -> [String] {
   let consensus = status.consensus
   var lines = [
-    "\(Terminal.styled(status.node, .bold)) at \(status.address), cluster \(status.cluster), version \(status.version)",
+    "\(Terminal.styled(status.node, .bold)) at \(status.address)\(status.secondAddress.map { " and " + $0 } ?? ""), cluster \(status.cluster), version \(status.version)",
     "  ready        \(status.ready ? Terminal.state("ready") : Terminal.styled("not ready", .red)), up \(age(status.uptimeSeconds))",
     "  consensus    \(consensus.state), term \(consensus.term), leader \(consensus.leader ?? "none"), commit \(consensus.commitIndex), "
       + "voters \(consensus.voters.joined(separator: " "))",

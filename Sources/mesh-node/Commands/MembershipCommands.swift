@@ -170,7 +170,7 @@ struct TokenStart {
     guard let text = arguments.value("node"), let name = try? NodeName(text), let address = arguments.value("address") else {
       throw UsageError("a node that joins says who and where it is: --node NAME --address ADDRESS")
     }
-    if let taken = token.address(of: name), taken != address {
+    if let taken = token.address(of: name), taken != AddressForm.canonical(address) {
       throw CommandFailure(
         """
         the cluster has a node \(name) already, at \(taken); choose another name, or, when that one is gone for good, \
@@ -184,7 +184,8 @@ struct TokenStart {
       }
     }
     let file = ClusterFile.text(
-      joining: token, as: name, address: address, locality: arguments.value("locality") ?? "",
+      joining: token, as: name, address: address, secondAddress: arguments.value("second-address"),
+      locality: arguments.value("locality") ?? "",
       isGateway: arguments.flag("gateway"))
     do {
       // A mistake in the arguments is told before anything is written.

@@ -37,6 +37,7 @@ extension Command {
       .value("token", "@FILE", "join with the token in FILE; - reads it from standard input: mesh-node token create"),
       .value("join", "ADDRESS", "which of the nodes that the token names to ask first"),
       .value("address", "ADDRESS", "the address of a node that joins with a token"),
+      .value("second-address", "ADDRESS", "its address of the other family, on a host with IPv4 and IPv6"),
       .value("locality", "REGION/ZONE", "where a node that joins with a token stands"),
       .flag("gateway", "a node that joins with a token runs a gateway"),
       .flag("rejoin", "bring a node back that has left for good"),

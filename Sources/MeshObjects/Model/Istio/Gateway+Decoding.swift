@@ -21,7 +21,7 @@ extension Gateway.Server: FieldDecodable {
   init(_ fields: inout Fields) {
     let port: Port? = fields.required("port")
     hosts = fields.strings("hosts")
-    bind = fields.text("bind")
+    bind = fields.text("bind").map(AddressForm.canonical)
     tls = fields.object("tls")
     name = fields.string("name") ?? ""
     if !name.isEmpty { fields.report.notEnforced(fields.path / "name", "metrics and lists name the port instead") }

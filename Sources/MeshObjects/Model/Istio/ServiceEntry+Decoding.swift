@@ -1,7 +1,9 @@
+import Primitives
+
 extension ServiceEntry: FieldDecodable {
   init(_ fields: inout Fields) {
     hosts = fields.strings("hosts")
-    addresses = fields.strings("addresses")
+    addresses = fields.strings("addresses").map(AddressForm.canonical)
     ports = fields.list("ports")
     location = fields.name("location") ?? .meshExternal
     resolution = fields.name("resolution") ?? .none
@@ -28,7 +30,7 @@ extension WorkloadEntry: FieldDecodable {
 
   /// A template's address comes with each workload.
   init(_ fields: inout Fields, needsAddress: Bool) {
-    address = fields.string("address") ?? ""
+    address = AddressForm.canonical(fields.string("address") ?? "")
     ports = fields.intMap("ports", in: 1...65535)
     labels = fields.stringMap("labels")
     locality = fields.string("locality") ?? ""

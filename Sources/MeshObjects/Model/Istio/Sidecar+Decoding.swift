@@ -56,7 +56,7 @@ extension Sidecar.Port: FieldDecodable {
 extension Sidecar.Egress: FieldDecodable {
   init(_ fields: inout Fields) {
     port = fields.object("port")
-    bind = fields.text("bind")
+    bind = fields.text("bind").map(AddressForm.canonical)
     captureMode = fields.name("captureMode") ?? .byDefault
     let written = fields.strings("hosts")
     if written.isEmpty && !fields.report.hasErrors { fields.error("hosts", "sidecar: missing hosts: required") }
@@ -111,7 +111,7 @@ extension Sidecar.Host {
 extension Sidecar.Ingress: FieldDecodable {
   init(_ fields: inout Fields) {
     port = fields.required("port") ?? Sidecar.Port(number: 0, name: "", protocol: "")
-    bind = fields.text("bind")
+    bind = fields.text("bind").map(AddressForm.canonical)
     captureMode = fields.name("captureMode") ?? .byDefault
     defaultEndpoint = fields.text("defaultEndpoint")
     tls = fields.object("tls")

@@ -9,8 +9,12 @@ struct EndpointsFields: FieldDecodable {
     value = KubernetesEndpoints(
       serviceName: nil,
       groups: subsets.map { subset in
-        let ready = subset.addresses.map { KubernetesEndpoints.Address(address: $0.ip, isReady: true, zone: "") }
-        let waiting = subset.notReady.map { KubernetesEndpoints.Address(address: $0.ip, isReady: false, zone: "") }
+        let ready = subset.addresses.map {
+          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: true, zone: "")
+        }
+        let waiting = subset.notReady.map {
+          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: false, zone: "")
+        }
         return KubernetesEndpoints.Group(addresses: ready + waiting, ports: subset.ports)
       })
   }
@@ -66,7 +70,7 @@ struct EndpointSliceFields: FieldDecodable {
     let isReady: Bool
     let zone: String
     init(_ fields: inout Fields) {
-      addresses = fields.strings("addresses")
+      addresses = fields.strings("addresses").map(AddressForm.canonical)
       let conditions: Conditions? = fields.object("conditions")
       isReady = conditions?.isReady ?? true
       zone = fields.string("zone") ?? ""

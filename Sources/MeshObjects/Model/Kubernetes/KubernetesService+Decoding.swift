@@ -5,7 +5,7 @@ extension KubernetesService: FieldDecodable {
     ports = fields.list("ports")
     selector = fields.stringMap("selector", nested: "a Service's labels stand right below selector")
     let addresses = fields.strings("clusterIPs") + [fields.string("clusterIP") ?? ""]
-    clusterIPs = Array(Set(addresses.filter { AddressForm.isAddress($0) })).sorted()
+    clusterIPs = Array(Set(addresses.filter { AddressForm.isAddress($0) }.map(AddressForm.canonical))).sorted()
     let type = fields.string("type") ?? Self.types[0]
     if !Self.types.contains(type) {
       let nearest = Spelling.nearest(to: type, among: Self.types).map { "did you mean '\($0)'?" }

@@ -1,0 +1,58 @@
+import Membership
+import Primitives
+import Transport
+
+extension ClusterFile.Node {
+  public var hosts: NodeHosts { NodeHosts(address, second: secondAddress) }
+
+  /// A port at each address of the node.
+  public func socketAddresses(port: UInt16) -> [SocketAddress] {
+    hosts.all.compactMap { SocketAddress(endpoint: $0, port: port) }
+  }
+
+  /// A port of the node, at the address that `peer` reaches it at.
+  public func socketAddress(port: UInt16, from peer: Self) throws(NameError) -> SocketAddress {
+    try SocketAddress(parsing: AddressForm.hostPort(hosts.reached(from: peer.hosts) ?? address, port))
+  }
+}
+
+extension ClusterFile {
+  /// No two nodes have one address, and every two have a family in common.
+  func checkAddresses() throws(ClusterFileError) {
+    var owners: [String: Node] = [:]
+    for node in nodes {
+      for address in node.hosts.all {
+        guard let earlier = owners.updateValue(node, forKey: address) else { continue }
+        throw ClusterFileError(
+          "\(path):\(node.line): address \(address) of \(node.name) is already used by \(earlier.name) in line \(earlier.line)")
+      }
+    }
+    let single = nodes.filter { $0.secondAddress == nil }
+    guard let one = single.first, let other = single.first(where: { $0.hosts.reached(from: one.hosts) == nil }) else { return }
+    throw ClusterFileError(
+      """
+      \(path):\(other.line): \(one.name) at \(one.address) and \(other.name) at \(other.address) have no address family in common; \
+      give one of them a secondAddress (with a token: --second-address)
+      """)
+  }
+}
+
+extension ClusterFileObject {
+  /// The canonical text of an address that a node can have.
+  func nodeAddress(_ text: String, key: String) throws(ClusterFileError) -> String {
+    guard let ip = IPAddress(text) else {
+      let hint = text.contains(where: "[%/".contains) ? "; write it without brackets, port, zone or prefix length" : ""
+      throw problem(key, "'\(text)' is not an IPv4 address such as 192.0.2.7 or an IPv6 address such as 2001:db8::7\(hint)")
+    }
+    func isIn(_ blocks: String...) -> Bool { blocks.contains { AddressBlock($0)?.contains(ip.bytes) == true } }
+    if ip.unmapped != ip { throw problem(key, "'\(text)' is an IPv4 address mapped into IPv6; write \(ip.unmapped)") }
+    if isIn("fe80::/10") {
+      throw problem(key, "'\(text)' is link-local; write a global or unique local address: ip -6 address show scope global")
+    }
+    // Unspecified, multicast or reserved.
+    if !ip.isLoopback, isIn("0.0.0.0/8", "224.0.0.0/3", "::/96", "ff00::/8") {
+      throw problem(key, "'\(text)' is no address at which other nodes could reach this one; write the host's own")
+    }
+    return "\(ip)"
+  }
+}
