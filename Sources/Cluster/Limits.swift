@@ -14,6 +14,8 @@ public enum ClusterLimits {
   static let roomIntervals: ClosedRange<Duration> = .milliseconds(250) ... .seconds(4)
   /// Entries applied since the last snapshot that cause the next: keeps the log, and a restart, short.
   static let entriesBetweenSnapshots = 2_000
+  /// Bytes of a snapshot that is written into the log's database, which takes no entry meanwhile; a larger one gets a file.
+  static let inlineSnapshotBytesMax = 256 << 10
   /// Proposals that wait for their entry to be applied; more are refused as overloaded.
   static let proposalsWaitingMax = 4_096
   /// Between two looks for a leader while there is none: well below an election.

@@ -370,9 +370,9 @@ final class RaftDriver: TimerHandler, TurnHandler {
     else { return }
     snapshotIndex = applied
     let (state, done) = (state, LoopBound(self, on: loop))
-    Task(priority: .utility) {
-      let bytes = state.snapshot()
-      let digest = Digest(bytes: SHA256.hash(bytes))
+    storage.stageSnapshot(at: applied) {
+      state.snapshot()
+    } completion: { bytes, digest in
       done.loop.post {
         guard !done.value.isStopped else { return }
         done.value.feed(.compact(through: applied, state: bytes, digest: digest))

@@ -2,13 +2,13 @@ import Consensus
 import Glibc
 import Primitives
 import Synchronization
+import Transport
 
-/// Everything a node keeps on disk, in one locked data directory, behind the storage thread.
+/// Everything a node keeps on disk, in one locked data directory, behind two threads: the log has one of its own.
 public final class NodeStorage: Sendable {
   private struct Stores {
     let lock: DirectoryLock
     let raft: RaftStore
-    let local: LocalStore
   }
 
   /// What the Raft server had promised before this start.
@@ -18,6 +18,10 @@ public final class NodeStorage: Sendable {
   /// Nil once closed. Locked by the storage thread, and before it has work.
   private let stores: Mutex<Stores?>
   private let executor: StorageExecutor
+  private let local: Mutex<LocalStore?>
+  private let snapshotFiles: SnapshotFiles
+  /// For writes that grow with the mesh, which no entry of the log is to wait for.
+  private let background: StorageExecutor
 
   /// Opens or creates the stores of `node` in an existing directory and verifies them; blocks while it reads.
   public init(directory: String, cluster: String, node: NodeName) throws(StorageError) {
@@ -26,16 +30,41 @@ public final class NodeStorage: Sendable {
     let lock = try DirectoryLock(directory: directory)
     let raft = try RaftStore(directory: directory, cluster: cluster, node: node)
     recovered = try raft.load()
-    let local = try LocalStore(directory: directory)
+    let kept = recovered.snapshot?.position.index
+    snapshotFiles = raft.snapshotFiles
+    snapshotFiles.remove { $0 != kept }
+    local = Mutex(try LocalStore(directory: directory))
     notes = raft.notes
-    stores = Mutex(Stores(lock: lock, raft: raft, local: local))
+    stores = Mutex(Stores(lock: lock, raft: raft))
+    background = StorageExecutor()
     executor = StorageExecutor()
   }
 
   /// Writes on the storage thread; `completion` runs there when the write is on the disk, or cannot be. Writes are done
   /// in the order of the calls.
   public func write(_ persistence: Persistence, completion: @escaping @Sendable ((any Error)?) -> Void) {
-    executor.run { completion(self.attempt { (stores) throws(StorageError) in try stores.raft.write(persistence) }) }
+    executor.run {
+      let error = self.stores.withLock { stores in Self.attempt(stores) { try $0.raft.write(persistence) } }
+      if error == nil, let index = persistence.snapshot?.position.index {
+        self.background.run { self.snapshotFiles.remove { $0 < index } }
+      }
+      completion(error)
+    }
+  }
+
+  /// Encodes the state of a snapshot and, if it is large, writes it ahead, so that `write` only has to refer to it.
+  func stageSnapshot(
+    at index: LogIndex, encode: @escaping @Sendable () -> [UInt8], completion: @escaping @Sendable ([UInt8], Digest) -> Void
+  ) {
+    background.run {
+      let state = encode()
+      let digest = Digest(bytes: SHA256.hash(state)) ?? Digest(of: state)
+      // Without a file the state goes into the database, whose write reports a full or failing disk.
+      if state.count > ClusterLimits.inlineSnapshotBytesMax, (try? self.snapshotFiles.write(state, at: index)) != nil {
+        self.stores.withLock { $0?.raft.staged = (index, digest) }
+      }
+      completion(state, digest)
+    }
   }
 
   /// After a write that found the disk full: what the Raft server has promised, once there is room again; nil while there is none.
@@ -52,14 +81,14 @@ public final class NodeStorage: Sendable {
 
   /// Stores a node-local fact, or removes it with nil, like `write`.
   public func set(_ key: String, _ value: [UInt8]?, completion: @escaping @Sendable ((any Error)?) -> Void = { _ in }) {
-    executor.run { completion(self.attempt { (stores) throws(StorageError) in try stores.local.set(key, value) }) }
+    background.run { completion(self.withLocalStore { try $0.set(key, value) }) }
   }
 
   /// Keeps a whole control state (`ControlState.snapshot`) to serve from after a restart; false when the disk does not take it.
   public func keep(_ state: [UInt8]) async -> Bool {
     await withCheckedContinuation { done in
-      executor.run {
-        done.resume(returning: self.attempt { (stores) throws(StorageError) in try stores.local.keep(state) } == nil)
+      background.run {
+        done.resume(returning: self.withLocalStore { try $0.keep(state) } == nil)
       }
     }
   }
@@ -67,15 +96,15 @@ public final class NodeStorage: Sendable {
   /// Keeps what was applied since the state that was kept; false when the disk does not take it.
   public func keep(_ entries: [LogEntry]) async -> Bool {
     await withCheckedContinuation { done in
-      executor.run {
-        done.resume(returning: self.attempt { (stores) throws(StorageError) in try stores.local.keep(entries) } == nil)
+      background.run {
+        done.resume(returning: self.withLocalStore { try $0.keep(entries) } == nil)
       }
     }
   }
 
   /// The control state as last kept; blocks, so it is for starting up.
   public func controlState() throws(StorageError) -> ControlState? {
-    try stores.withLock { (stores) throws(StorageError) in try stores?.local.controlState() }
+    try local.withLock { (store) throws(StorageError) in try store?.controlState() }
   }
 
   /// Runs `body` on the Raft store, between two writes; nil once closed. Blocks.
@@ -90,23 +119,33 @@ public final class NodeStorage: Sendable {
 
   /// Reads a node-local fact; blocks, so it is for starting up.
   public func value(_ key: String) throws(StorageError) -> [UInt8]? {
-    try stores.withLock { (stores) throws(StorageError) in try stores?.local.value(key) }
+    try local.withLock { (store) throws(StorageError) in try store?.value(key) }
   }
 
   /// Closes the files and frees the directory after the writes handed over before; later ones fail.
   public func close(completion: @escaping @Sendable () -> Void = {}) {
     executor.run {
-      self.stores.withLock { $0 = nil }
-      completion()
+      self.background.run {
+        self.local.withLock { $0 = nil }
+        self.stores.withLock { stores in
+          // Where this fails the file stays, as after a crash.
+          try? stores?.raft.inlineSnapshot()
+          stores = nil
+        }
+        completion()
+      }
+      self.background.stop()
     }
     executor.stop()
   }
 
-  private func attempt(_ body: (Stores) throws(StorageError) -> Void) -> (any Error)? {
-    stores.withLock { stores in
-      guard let stores else { return StorageError.io(file: "the data directory", detail: "it is closed") }
-      do { try body(stores) } catch { return error }
-      return nil
-    }
+  private func withLocalStore(_ body: @Sendable (LocalStore) throws -> Void) -> (any Error)? {
+    local.withLock { Self.attempt($0, body) }
+  }
+
+  private static func attempt<Store>(_ store: Store?, _ body: @Sendable (Store) throws -> Void) -> (any Error)? {
+    guard let store else { return StorageError.io(file: "the data directory", detail: "it is closed") }
+    do { try body(store) } catch { return error }
+    return nil
   }
 }

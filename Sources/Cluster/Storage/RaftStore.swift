@@ -9,6 +9,11 @@ import Transport
 /// than it was. Confined to whoever opened it.
 final class RaftStore {
   private static let format: UInt64 = 1
+  /// While the state of the snapshot is in a file of its own.
+  private static let formatWithSnapshotFile: UInt64 = 2
+  let snapshotFiles: SnapshotFiles
+  /// The snapshot whose file was written last.
+  var staged: (index: LogIndex, digest: Digest)?
   let database: Database
   private let marks: WatermarkFile
   /// How far everything written goes.
@@ -25,6 +30,7 @@ final class RaftStore {
     // SQLite takes an empty file for a new database; a server that forgot its vote could vote twice.
     if isUsed && Self.byteCount(of: file) == 0 { throw .missing(file: file) }
     database = try Database(file: file)
+    snapshotFiles = SnapshotFiles(directory: directory)
     marks = try WatermarkFile(directory: directory)
     try createTables()
     try checkIdentity(isNew: !isUsed, cluster: cluster, node: node)
@@ -76,7 +82,7 @@ final class RaftStore {
     guard let version = found["format"].flatMap({ parseDecimal($0) }) else {
       throw .corrupt(file: file, detail: "its format number is missing")
     }
-    guard version <= Self.format else { throw .newerFormat(file: file, found: version) }
+    guard version <= Self.formatWithSnapshotFile else { throw .newerFormat(file: file, found: version) }
     for (key, value) in expected where found[key] != Array(value.utf8) {
       let text = String(decoding: found[key] ?? [], as: UTF8.self)
       throw .foreign(file: file, what: key, found: text, expected: value)
@@ -84,7 +90,7 @@ final class RaftStore {
   }
 
   private func keep(_ key: String, _ value: String) throws(StorageError) {
-    try database.execute("INSERT INTO meta(key, value) VALUES(?, ?)", [.text(key), .blob(Array(value.utf8))])
+    try database.execute("INSERT OR REPLACE INTO meta(key, value) VALUES(?, ?)", [.text(key), .blob(Array(value.utf8))])
   }
 
   // MARK: Writing
@@ -135,14 +141,25 @@ final class RaftStore {
     head.uint64(snapshot.position.term.number)
     head.raw(snapshot.digest.bytes)
     LogEntry.Payload.configuration(snapshot.configuration).encode(to: &head)
+    let isInFile = staged?.index == snapshot.position.index && staged?.digest == snapshot.digest
+    try keep("format", "\(isInFile ? Self.formatWithSnapshotFile : Self.format)")
     try database.execute(
       "INSERT OR REPLACE INTO snapshot(id, head, crc, state) VALUES(1, ?, ?, ?)",
-      [.blob(head.bytes), checksum(head.bytes), .blob(snapshot.state)])
+      [.blob(head.bytes), checksum(head.bytes), isInFile ? .integer(snapshot.position.index.number) : .blob(snapshot.state)])
     if resetsLog {
       try database.execute("DELETE FROM entries")
     } else {
       try database.execute("DELETE FROM entries WHERE idx <= ?", [.integer(snapshot.position.index.number)])
     }
+  }
+
+  /// Moves the snapshot from its file into the database, which earlier versions can then open.
+  func inlineSnapshot() throws(StorageError) {
+    staged = nil
+    var isInFile = false
+    try database.execute("SELECT 1 FROM snapshot WHERE typeof(state) = 'integer'") { _ in isInFile = true }
+    if isInFile { try commit(Persistence(snapshot: try loadSnapshot())) }
+    snapshotFiles.remove { _ in true }
   }
 
   private func checksum(_ bytes: [UInt8]) -> Database.Value { .integer(UInt64(CRC32C.checksum(of: bytes))) }
@@ -237,7 +254,8 @@ final class RaftStore {
     try database.execute("SELECT head, crc, state FROM snapshot") { (row) throws(StorageError) in
       rows.append((try verified(row[0], row[1], what: "the snapshot"), row[2]))
     }
-    guard let row = rows.first else { return nil }
+    guard var row = rows.first else { return nil }
+    if case .integer(let index) = row.state { row.state = .blob(try snapshotFiles.read(at: LogIndex(index))) }
     guard case .blob(let state) = row.state, let snapshot = Self.snapshot(head: row.head, state: state), snapshot.isIntact
     else { throw .corrupt(file: file, detail: "the snapshot does not match its checksum") }
     return snapshot

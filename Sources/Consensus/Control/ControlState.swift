@@ -47,7 +47,7 @@ public struct ControlState: Sendable, Equatable {
 
   /// Objects in key order.
   public var sortedObjects: [(key: RecordKey, object: ObjectRecord)] {
-    objects.sorted { $0.key < $1.key }.map { (key: $0.key, object: $0.value) }
+    objects.inKeyOrder { _ in true }
   }
 
   /// Applies the entry after `applied`. On an error nothing is changed and nothing more may be applied: this node's

@@ -30,6 +30,28 @@ public struct ObjectTable: Sendable, Equatable, Sequence {
 
   private static func part(of key: RecordKey) -> Int { key.digest & (partsCount - 1) }
 
+  /// The objects whose keys are wanted, in the order of keys.
+  public func inKeyOrder(where isWanted: (RecordKey) -> Bool) -> [(key: RecordKey, object: ObjectRecord)] {
+    var found: [(key: RecordKey, object: ObjectRecord)] = []
+    var words: [UInt64] = []
+    var starts = [0]
+    for part in parts {
+      for (key, object) in part where isWanted(key) {
+        found.append((key, object))
+        key.appendSortKey(to: &words)
+        starts.append(words.count)
+      }
+    }
+    // Indices and integers are sorted: comparing and moving the strings themselves is mostly reference counting.
+    let order = found.indices.sorted { a, b in
+      var (left, right) = (starts[a], starts[b])
+      // No sort key is the beginning of another.
+      while left + 1 < starts[a + 1], words[left] == words[right] { (left, right) = (left + 1, right + 1) }
+      return words[left] < words[right]
+    }
+    return order.map { found[$0] }
+  }
+
   /// In no order.
   public var keys: some Sequence<RecordKey> { lazy.map(\.key) }
   public var values: some Sequence<ObjectRecord> { lazy.map(\.value) }

@@ -52,6 +52,21 @@ public struct RecordKey: Hashable, Comparable, Sendable, CustomStringConvertible
 
   private var fields: [String] { [group, kind, namespace, name] }
 
+  /// Appends words that are ordered as keys are. Each byte counts one more, which UTF-8 has room for, so that zero can end a field.
+  func appendSortKey(to words: inout [UInt64]) {
+    for field in fields {
+      var (word, shift) = (UInt64(0), 56)
+      for byte in field.utf8 {
+        word |= (UInt64(byte) + 1) << shift
+        shift -= 8
+        guard shift < 0 else { continue }
+        words.append(word)
+        (word, shift) = (0, 56)
+      }
+      words.append(word)
+    }
+  }
+
   /// By bytes, as every node orders them.
   private static func compare(_ a: String, _ b: String) -> Int {
     var (own, its) = (a.utf8.makeIterator(), b.utf8.makeIterator())

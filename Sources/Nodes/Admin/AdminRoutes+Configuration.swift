@@ -72,9 +72,7 @@ extension AdminRoutes {
   private typealias Stored = (key: RecordKey, object: ObjectRecord)
 
   private static func asked(_ filter: ObjectFilter, in control: ControlState) -> [Stored] {
-    var asked: [Stored] = []
-    for (key, object) in control.objects where filter.admits(key) { asked.append((key, object)) }
-    return asked.sorted { $0.key < $1.key }
+    control.objects.inKeyOrder(where: filter.admits)
   }
 
   /// Every object as YAML that can be applied again. There may be tens of thousands: each core writes a part of them.
@@ -90,7 +88,11 @@ extension AdminRoutes {
       for await (index, text) in group { texts[index] = text }
       return texts
     }
-    let body = Array(texts.filter { !$0.isEmpty }.joined(separator: "---\n".utf8))
+    var body = Allocator.room(of: texts.reduce(0) { $0 + $1.count + "---\n".utf8.count })
+    for text in texts where !text.isEmpty {
+      if !body.isEmpty { body += "---\n".utf8 }
+      body += text
+    }
     return HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/yaml")], body: body)
   }
 

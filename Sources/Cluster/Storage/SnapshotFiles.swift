@@ -1,0 +1,34 @@
+import Consensus
+import Glibc
+import Primitives
+
+/// The states of large snapshots, each in a file beside `raft.db`: the log takes entries while one is written.
+///
+/// A file is on the disk before the database refers to it, and is removed only when the database refers to a later snapshot.
+struct SnapshotFiles: Sendable {
+  let directory: String
+  private static let prefix = "raft.snapshot."
+
+  private func path(_ index: LogIndex) -> String { "\(directory)/\(Self.prefix)\(index.number)" }
+
+  func write(_ state: [UInt8], at index: LogIndex) throws { try replaceFile(path(index), with: state, mode: 0o600) }
+
+  func read(at index: LogIndex) throws(StorageError) -> [UInt8] {
+    do { return try readFile(path(index), bytesMax: RaftLimits.snapshotBytesMax) } catch {
+      throw .corrupt(file: path(index), detail: "the snapshot cannot be read: \(error)")
+    }
+  }
+
+  /// Removes files by the index of their snapshots, half-written ones too.
+  func remove(where isObsolete: (LogIndex) -> Bool) {
+    guard let folder = opendir(directory) else { return }
+    defer { closedir(folder) }
+    while let entry = readdir(folder), let start = entry.pointer(to: \.d_name) {
+      let name = String(cString: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
+      guard name.hasPrefix(Self.prefix),
+        let number = parseDecimal(name.utf8.dropFirst(Self.prefix.utf8.count).prefix(while: ASCII.isDigit))
+      else { continue }
+      if isObsolete(LogIndex(number)) { unlink("\(directory)/\(name)") }
+    }
+  }
+}
