@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// The virtual hosts of one port and the table made of them.
@@ -26,7 +27,7 @@ struct CachedPortTable {
 
   /// Puts a virtual host in the place of the one that has its name and domains. False when it is there already.
   mutating func replace(_ virtualHost: CachedVirtualHost) -> Bool {
-    guard let index = virtualHosts.firstIndex(where: virtualHost.isCalled), virtualHosts[index] !== virtualHost,
+    guard let index = index(of: virtualHost), virtualHosts[index] !== virtualHost,
       virtualHosts[index].domains == virtualHost.domains
     else {
       return false
@@ -34,8 +35,15 @@ struct CachedPortTable {
     let isReported = !virtualHost.findings.isEmpty || !virtualHosts[index].findings.isEmpty
     virtualHosts[index] = virtualHost
     if isReported { findings = virtualHosts.flatMap(\.findings) }
-    if let place = places[index] { table.virtualHosts[place].content = virtualHost.content }
+    if let place = places[index] { table.replaceRoutes(at: place, with: virtualHost) }
     return true
+  }
+
+  private func index(of virtualHost: CachedVirtualHost) -> Int? {
+    // It stands at its place in the table, or after it by as many as have no place.
+    let start = table.exact[Array(virtualHost.host.utf8)] ?? 0
+    return virtualHosts[start...].firstIndex(where: virtualHost.isCalled)
+      ?? virtualHosts[..<start].firstIndex(where: virtualHost.isCalled)
   }
 
   /// This table with the routes of `virtualHosts`, when their names and domains are the same; nil otherwise.
@@ -46,8 +54,16 @@ struct CachedPortTable {
       guard virtualHost.isCalled(self.virtualHosts[index]), virtualHost.domains == self.virtualHosts[index].domains else {
         return nil
       }
-      if let place = places[index] { table.virtualHosts[place].content = virtualHost.content }
+      if let place = places[index] { table.replaceRoutes(at: place, with: virtualHost) }
     }
     return CachedPortTable(virtualHosts: virtualHosts, places: places, table: table)
+  }
+}
+
+extension RouteTable.PortTable {
+  fileprivate mutating func replaceRoutes(at place: Int, with cached: CachedVirtualHost) {
+    var virtualHost = virtualHosts[place]
+    virtualHost.content = cached.content
+    virtualHosts.replace(at: place, with: virtualHost)
   }
 }

@@ -42,7 +42,7 @@ extension ClusterPool {
   /// Adds the clusters that are missing and removes those that nothing needs. The last ones move into the gaps; one that only has
   /// another rule in force keeps its index. Returns the hosts of those that moved: what leads there is resolved again.
   mutating func reconcile() -> Set<String> {
-    defer { (reconciling, used, missing) = ([], [], []) }
+    defer { (reconciling, used, missing, departed) = ([], [], [], []) }
     var stale = unused()
     for desired in missing where byKey[desired.key] == nil {
       let like = byService[desired.key.service]?.first { index in
@@ -63,7 +63,8 @@ extension ClusterPool {
 
   private func unused() -> Set<ClusterIndex> {
     guard let reconciling else { return used.count == clusters.count ? [] : Set(clusters.indices).subtracting(used) }
-    let affected = byService.filter { reconciling.contains($0.key.host) }.flatMap(\.value)
+    let present = reconciling.flatMap { catalog.byHost[$0] ?? 0..<0 }.map { catalog.entries[$0].id }
+    let affected = departed.union(present).flatMap { byService[$0] ?? [] }
     return Set(affected).subtracting(used)
   }
 

@@ -43,6 +43,9 @@ struct ClusterPool {
   private(set) var built = 0
   private(set) var warmed = 0
   var destinationQueries = 0
+  private(set) var servicesIndexed = 0
+  /// Services that have left the catalog and still have clusters, until those are reconciled.
+  var departed: Set<ServiceID> = []
 
   struct Key: Hashable {
     let service: ServiceID
@@ -177,16 +180,28 @@ struct ClusterPool {
     let changes = catalog.changes(since: self.catalog)
     self.catalog = catalog
     forgetAnswers()
+    servicesIndexed += catalog.entries.count
     if changes.ofNames { renumberServices() }
     return changes
+  }
+
+  /// Takes services that differ only in their endpoints. Returns their hosts, and every name for them.
+  mutating func use(revised entries: [ServiceCatalog.Entry]) -> Set<String> {
+    for entry in entries { catalog.replace(entry) }
+    servicesIndexed += entries.count
+    forgetAnswers()
+    return catalog.withAliases(Set(entries.map(\.service.host)))
   }
 
   /// Other services came before some, or are gone.
   private mutating func renumberServices() {
     for index in clusters.indices {
-      guard let input = inputs[index], let service = catalog.index(of: input.key.service), input.service != service else {
+      guard let input = inputs[index] else { continue }
+      guard let service = catalog.index(of: input.key.service) else {
+        departed.insert(input.key.service)
         continue
       }
+      if input.service == service { continue }
       let moved = input.moved(to: service)
       clusters.renumber(at: index, service: service, moved)
       inputs[index] = moved

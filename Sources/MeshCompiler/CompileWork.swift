@@ -9,6 +9,10 @@ public struct CompileWork: Sendable, Hashable {
   public var hostsWarmed = 0
   /// Destinations of rules that were resolved, from memory or anew.
   public var destinationQueries = 0
+  /// Virtual hosts that were looked at, changed or not.
+  public var hostsVisited = 0
+  /// Services that were put into the catalog's indexes.
+  public var servicesIndexed = 0
 
   public init() {}
 
@@ -18,6 +22,8 @@ public struct CompileWork: Sendable, Hashable {
     hostsCompiled = routes.hostsCompiled
     hostsWarmed = routes.hostsWarmed
     destinationQueries = pool.destinationQueries
+    hostsVisited = routes.hostsVisited
+    servicesIndexed = pool.servicesIndexed
   }
 
   func since(_ earlier: CompileWork) -> CompileWork {
@@ -28,6 +34,8 @@ public struct CompileWork: Sendable, Hashable {
     work.hostsCompiled = max(0, hostsCompiled - earlier.hostsCompiled)
     work.hostsWarmed = max(0, hostsWarmed - earlier.hostsWarmed)
     work.destinationQueries = destinationQueries - earlier.destinationQueries
+    work.hostsVisited = max(0, hostsVisited - earlier.hostsVisited)
+    work.servicesIndexed = servicesIndexed - earlier.servicesIndexed
     return work
   }
 }

@@ -38,6 +38,7 @@ struct CompiledRoutes {
   /// Virtual hosts made so far, and those of them that were compiled at once.
   var hostsCompiled: Int { formerly.compiled + allCaches.reduce(0) { $0 + $1.compiled } }
   var hostsWarmed: Int { formerly.warmed + allCaches.reduce(0) { $0 + $1.warmed } }
+  var hostsVisited: Int { allCaches.reduce(0) { $0 + $1.visited } }
   private var allCaches: [VirtualHostCache] { Array(caches.values) + Array(gatewayCaches.values) }
   /// The same of clients that are gone.
   private var formerly = (compiled: 0, warmed: 0)
@@ -71,7 +72,8 @@ struct CompiledRoutes {
     }
     if !isSame { forget(caches.filter { !clients.contains($0.key) }) }
     if invalidation.gateways || !isSame || hosts?.isEmpty != true || edited.contains(where: \.isForGateways) {
-      compileGateways(local, hosts, sources, &pool)
+      let delta = invalidation.gateways || !isSame ? nil : hosts.map { GatewayCompiler.Delta(edited: edited, invalidated: $0) }
+      compileGateways(local, hosts, delta, sources, &pool)
     }
   }
 
@@ -153,7 +155,8 @@ struct CompiledRoutes {
 
   /// - Parameter invalidated: hosts that may lead elsewhere than before; nil: all.
   private mutating func compileGateways(
-    _ local: [LocalClient], _ invalidated: Set<String>?, _ sources: RouteSources, _ pool: inout ClusterPool
+    _ local: [LocalClient], _ invalidated: Set<String>?, _ delta: GatewayCompiler.Delta?, _ sources: RouteSources,
+    _ pool: inout ClusterPool
   ) {
     gateways = []
     gatewayFindings = []
@@ -166,7 +169,8 @@ struct CompiledRoutes {
       let compiler = GatewayCompiler(
         catalog: pool.catalog, virtualServices: sources.virtualServices, settings: sources.settings, compiler: sources.compiler,
         objects: sources.gatewayObjects,
-        workload: pool.workloads.entries[workload].record, client: gateway.scope, localWorkload: index)
+        workload: pool.workloads.entries[workload].record, client: gateway.scope, localWorkload: index,
+        delta: gatewayCaches[client]?.knowsAllTables == true ? delta : nil)
       var found = gatewayCaches[client, default: VirtualHostCache()].sharing(with: nil, invalidated: invalidated) { cache in
         compiler.compile(&cache, pool: &pool, findings: &gatewayFindings)
       }

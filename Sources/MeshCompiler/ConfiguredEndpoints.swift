@@ -19,32 +19,65 @@ struct ConfiguredEndpoint: Sendable, Hashable {
 
 /// WorkloadEntries, Endpoints and EndpointSlices of a configuration, by the services they stand behind.
 struct ConfiguredEndpoints {
-  private var entries: [String: [(labels: [String: String], endpoint: ConfiguredEndpoint)]] = [:]
-  private var byService: [String: [ConfiguredEndpoint]] = [:]
+  /// The key by which services find an object: a Service's name, or a label of a WorkloadEntry.
+  enum Group: Hashable {
+    case service(WorkloadStore.ServiceName)
+    case label(WorkloadStore.LabelValue)
+  }
 
-  init(_ objects: [VersionedObject]) {
-    for held in objects {
-      let key = held.stored.key
-      switch held.stored.object.spec {
-      case .workloadEntry(let entry): add(entry, namespace: key.namespace)
-      case .endpoints(let written):
-        let labels = held.stored.object.meta.labels
-        let service = key.kind == .endpoints ? key.name : labels["kubernetes.io/service-name"]
-        if let service { byService["\(key.namespace)/\(service)", default: []] += Self.endpoints(written) }
-      default: break
-      }
+  private struct Source {
+    let object: VersionedObject
+    let groups: [Group]
+    var labels: [String: String] = [:]
+    let endpoints: [ConfiguredEndpoint]
+  }
+
+  private var sources: [ObjectKey: Source] = [:]
+  private var members: [Group: Set<ObjectKey>] = [:]
+
+  /// Takes an object as it is now, nil when it is gone. Returns the groups that it was or is in.
+  mutating func update(_ key: ObjectKey, to object: VersionedObject?) -> [Group] {
+    let before = sources[key]?.groups ?? []
+    for group in before {
+      members[group]?.remove(key)
+      if members[group]?.isEmpty == true { members[group] = nil }
+    }
+    sources[key] = object.flatMap(Self.source)
+    let now = sources[key]?.groups ?? []
+    for group in now { members[group, default: []].insert(key) }
+    return before + now
+  }
+
+  private static func source(_ held: VersionedObject) -> Source? {
+    let key = held.stored.key
+    switch held.stored.object.spec {
+    case .workloadEntry(let entry) where !entry.address.isEmpty:
+      return Source(
+        object: held, groups: groups(entry.labels, in: key.namespace), labels: entry.labels, endpoints: [endpoint(entry)])
+    case .endpoints(let written):
+      let labels = held.stored.object.meta.labels
+      guard let name = key.kind == .endpoints ? key.name : labels["kubernetes.io/service-name"] else { return nil }
+      let service = WorkloadStore.ServiceName(namespace: key.namespace, name: name)
+      return Source(object: held, groups: [.service(service)], endpoints: endpoints(written))
+    default: return nil
     }
   }
 
-  private mutating func add(_ entry: WorkloadEntry, namespace: String) {
-    guard !entry.address.isEmpty else { return }
+  private static func groups(_ labels: [String: String], in namespace: String) -> [Group] {
+    labels.map { .label(WorkloadStore.LabelValue(namespace: namespace, key: $0.key, value: $0.value)) }
+  }
+
+  private func oldestFirst(_ keys: Set<ObjectKey>?) -> [Source] {
+    (keys ?? []).compactMap { sources[$0] }.sorted { VersionedObject.isOlder($0.object, $1.object) }
+  }
+
+  private static func endpoint(_ entry: WorkloadEntry) -> ConfiguredEndpoint {
     var ports: [String: UInt16] = [:]
     for port in entry.ports { ports[port.key] = UInt16(clamping: port.value) }
-    let endpoint = ConfiguredEndpoint(
+    return ConfiguredEndpoint(
       address: entry.address, ports: ports, usesTargetPorts: true, labels: entry.endpointLabels,
       locality: Locality(parsing: entry.locality), weight: UInt32(clamping: max(1, entry.weight)), isReady: true,
       serviceAccount: entry.serviceAccount)
-    entries[namespace, default: []].append((entry.labels, endpoint))
   }
 
   private static func endpoints(_ written: KubernetesEndpoints) -> [ConfiguredEndpoint] {
@@ -60,11 +93,15 @@ struct ConfiguredEndpoints {
 
   /// The same entry when nothing stands behind it, else one of its own.
   func adding(to entry: ServiceCatalog.Entry) -> ServiceCatalog.Entry {
+    if sources.isEmpty { return entry }
     let service = entry.service
     let selector = entry.selector
-    var found =
-      selector.isEmpty ? [] : (entries[service.namespace] ?? []).filter { Labels.match(selector, $0.labels) }.map(\.endpoint)
-    if service.origin == .kubernetesService { found += byService["\(service.namespace)/\(service.name)"] ?? [] }
+    let candidates = Self.groups(selector, in: service.namespace).map { members[$0] ?? [] }.min { $0.count < $1.count }
+    var found = oldestFirst(candidates).filter { Labels.match(selector, $0.labels) }.flatMap(\.endpoints)
+    if service.origin == .kubernetesService {
+      let name = WorkloadStore.ServiceName(namespace: service.namespace, name: service.name)
+      found += oldestFirst(members[.service(name)]).flatMap(\.endpoints)
+    }
     if found.isEmpty { return entry }
     return ServiceCatalog.Entry(entry, written: found)
   }

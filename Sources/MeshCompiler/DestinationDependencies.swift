@@ -32,5 +32,28 @@ struct DestinationDependencies: Sendable {
     }
   }
 
-  func contain(anyOf hosts: Set<String>) -> Bool { known.contains { hosts.contains($0.query.host) } }
+  fileprivate var hosts: some Sequence<String> { known.lazy.map(\.query.host) }
+}
+
+/// The reverse of `DestinationDependencies`: for each destination host, the hosts whose routes lead there.
+struct DependentHosts {
+  /// Counted, since a host has routes on several ports.
+  private var byDestination: [String: [String: Int]] = [:]
+
+  /// - Parameter isService: every service leads to itself, which is not recorded.
+  mutating func replace(_ old: DestinationDependencies?, with new: DestinationDependencies?, of host: String, isService: Bool) {
+    func count(_ dependencies: DestinationDependencies, by step: Int) {
+      for destination in dependencies.hosts where !isService || destination != host {
+        let count = (byDestination[destination]?[host] ?? 0) + step
+        byDestination[destination, default: [:]][host] = count > 0 ? count : nil
+        if byDestination[destination]?.isEmpty == true { byDestination[destination] = nil }
+      }
+    }
+    if let new { count(new, by: 1) }
+    if let old { count(old, by: -1) }
+  }
+
+  func hosts(leadingTo destinations: Set<String>) -> Set<String> {
+    Set(destinations.lazy.compactMap { byDestination[$0]?.keys }.joined())
+  }
 }

@@ -13,6 +13,15 @@ struct GatewayCompiler {
   let client: ClientScope
   /// Index into `MeshSnapshot.localWorkloads`.
   let localWorkload: Int
+  /// Set where the servers are those of the last compilation: their tables are changed only where this says.
+  var delta: Delta?
+
+  struct Delta {
+    /// Old entries and new ones.
+    let edited: [VirtualServiceIndex.Entry]
+    /// Hosts that may lead elsewhere than before.
+    let invalidated: Set<String>
+  }
 
   /// Servers that share a port: of one kind.
   struct Listener {
@@ -30,7 +39,7 @@ struct GatewayCompiler {
   }
 
   func compile(_ cache: inout VirtualHostCache, pool: inout ClusterPool, findings: inout [Finding]) -> [GatewayListener] {
-    cache.begin()
+    if delta == nil { cache.begin() }
     defer { cache.end() }
     var listeners: [GatewayPlace: Listener] = [:]
     for stored in objects {
@@ -138,7 +147,7 @@ struct GatewayCompiler {
     let port = opened.port
     var rules: [String: [VirtualServiceIndex.Entry]] = [:]
     let servers = listener.servers.map(ServerHosts.init)
-    for entry in entries(on: listener.gateways) {
+    for entry in delta?.edited ?? entries(on: listener.gateways) {
       for host in hosts(of: entry, on: servers) { rules[host, default: []].append(entry) }
     }
     // Every rule set sees the port it was written for: the number in the Gateway.
@@ -146,18 +155,55 @@ struct GatewayCompiler {
     let place = RouteCompiler.Place(client: client, gateways: Set(listener.gateways), port: written)
     let names = listener.kind == .http ? "" : listener.servers.map(\.server.portName).joined(separator: ",")
     let scope = "\(opened.name) \(written) \(listener.gateways.joined(separator: ",")) \(names)"
-    let found = rules.keys.sorted(by: HostName.isMoreSpecific).map { host in
-      let entries = rules[host] ?? []
-      let virtualHost = cache.virtualHost(
-        host, port: port, domains: [host], scope: scope, rules: entries, client: client, pool: &pool,
-        queries: { entries.flatMap { compiler.queries($0.http, at: place) } },
-        compile: { [compiler] answers in
-          Self.catchAllsLast(entries.flatMap { compiler.routes($0.http, at: place) { answers[$0] } })
-        })
-      findings += virtualHost.findings
-      return virtualHost
+    let site = TableSite(port: port, scope: scope, place: place)
+    if let delta {
+      for host in cache.hosts(dependingOn: delta.invalidated) where rules[host] == nil { rules[host] = [] }
+      let revised = revise(site, edited: rules, &cache, &pool)
+      findings += revised.findings
+      return RouteTable(ports: [revised.table], fallback: .notFound)
     }
+    let found = rules.keys.sorted(by: HostName.isMoreSpecific).map { virtualHost($0, rules[$0] ?? [], site, &cache, &pool) }
+    findings += found.flatMap(\.findings)
     return RouteTable(ports: [cache.table(port, found, scope: scope)], fallback: .notFound)
+  }
+
+  /// The key of a table in the cache, and the place that its rules are matched against.
+  private struct TableSite {
+    let port: UInt16
+    let scope: String
+    let place: RouteCompiler.Place
+  }
+
+  private func virtualHost(
+    _ host: String, _ entries: [VirtualServiceIndex.Entry], _ site: TableSite, _ cache: inout VirtualHostCache,
+    _ pool: inout ClusterPool
+  ) -> CachedVirtualHost {
+    let place = site.place
+    return cache.virtualHost(
+      host, port: site.port, domains: [host], scope: site.scope, rules: entries, client: client, pool: &pool,
+      queries: { entries.flatMap { compiler.queries($0.http, at: place) } },
+      compile: { [compiler] answers in
+        Self.catchAllsLast(entries.flatMap { compiler.routes($0.http, at: place) { answers[$0] } })
+      })
+  }
+
+  /// Compiles these hosts again, within a table that stays as it is otherwise.
+  private func revise(
+    _ site: TableSite, edited: [String: [VirtualServiceIndex.Entry]], _ cache: inout VirtualHostCache, _ pool: inout ClusterPool
+  ) -> CachedPortTable {
+    var added: [CachedVirtualHost] = []
+    var removed: Set<String> = []
+    for (host, entries) in edited.sorted(by: { $0.key < $1.key }) {
+      let before = cache.rules(of: host, port: site.port, scope: site.scope)
+      let now = (before + entries).filter(virtualServices.isCurrent).sorted(by: VirtualServiceIndex.Entry.isOlder)
+      if !now.isEmpty {
+        let made = virtualHost(host, now, site, &cache, &pool)
+        if before.isEmpty { added.append(made) } else { _ = cache.replace(made, port: site.port, scope: site.scope) }
+      } else if !before.isEmpty {
+        removed.insert(host)
+      }
+    }
+    return cache.table(site.port, scope: site.scope, adding: added, removing: removed)
   }
 
   /// Rules that name one of these gateways, oldest first.

@@ -23,8 +23,11 @@ struct HostIndex<Value: Sendable>: Sendable {
 
   func value(covering host: String) -> Value? { first(covering: host) { $0 } }
 
-  /// Every pattern, exact names first, the more specific before the less.
-  var patterns: [String] { exact.keys.sorted() + wildcards.keys.sorted(by: HostName.isMoreSpecific) }
+  /// Every other pattern, exact names first, the more specific before the less.
+  func patterns(besides known: Set<String>) -> [String] {
+    exact.keys.filter { !known.contains($0) }.sorted()
+      + wildcards.keys.filter { !known.contains($0) }.sorted(by: HostName.isMoreSpecific)
+  }
   var isEmpty: Bool { exact.isEmpty && wildcards.isEmpty }
   var hasWildcards: Bool { !wildcards.isEmpty }
 }

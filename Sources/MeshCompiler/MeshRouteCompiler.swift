@@ -10,7 +10,7 @@ struct VisibleService {
 }
 
 /// The outbound route table of one kind of client workload (Istio, VirtualService).
-struct MeshRouteCompiler {
+final class MeshRouteCompiler {
   let catalog: ServiceCatalog
   let settings: MeshSettings
   let client: ClientScope
@@ -55,7 +55,7 @@ struct MeshRouteCompiler {
   func services(decidedBy entries: [VirtualServiceIndex.Entry], leadingTo hosts: Set<String>, _ cache: VirtualHostCache)
     -> [VisibleService]?
   {
-    var found: Set<Int> = []
+    var found = Set(hosts.compactMap(service))
     for entry in entries where entry.isForMesh {
       // Server names are looked at on whole ports, whatever a Sidecar lets the client see.
       guard !entry.routesConnections else { return nil }
@@ -141,7 +141,7 @@ struct MeshRouteCompiler {
     let seen = target.ports.filter { $0.protocol.isHTTP && isVisible(target, on: $0.number) }
     return seen.map { port in
       if let virtualHost = gatewayAPIHost(target, port.number, domains, &pool) { return (port.number, virtualHost) }
-      let place = place(port.number)
+      let place = self.place(port.number)
       let own = DestinationQuery(host: target.host, subset: nil, port: port.number, listenerPort: port.number)
       let virtualHost = cache.virtualHost(
         target.host, port: port.number, domains: domains, rules: virtualService.map { [$0] } ?? [], client: client, pool: &pool,
@@ -207,7 +207,7 @@ struct MeshRouteCompiler {
     let place = place(Self.unregisteredPort)
     let known = Set(visible.map { catalog.entries[$0.index].service.host })
     let covering = virtualServices.hasWildcards ? Set(known.flatMap(HostName.wildcards)) : []
-    for host in virtualServices.patterns where !known.contains(host) && !covering.contains(host) {
+    for host in virtualServices.patterns(besides: known.union(covering)) {
       guard let entry = virtualServices[host],
         scope?.admits(host, namespace: entry.key.namespace, port: Self.unregisteredPort) ?? true
       else { continue }

@@ -63,6 +63,9 @@ extension ServiceCatalog {
       aliasTarget == other.aliasTarget && created == other.created && exportTo == other.exportTo && service == other.service
     }
 
+    /// Whether the two select the same workloads on the same ports, too.
+    func canReplace(_ other: Entry) -> Bool { isNamedAlike(other) && selector == other.selector && targets == other.targets }
+
     private var aliasTarget: String? { if case .alias(let host) = source { host } else { nil } }
   }
   enum Source: Sendable {

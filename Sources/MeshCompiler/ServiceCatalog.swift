@@ -10,15 +10,15 @@ struct ServiceID: Hashable {
 /// Every service of the mesh with what stands behind it, from Services, ServiceEntries and registrations (Istio, protocol selection).
 struct ServiceCatalog {
   /// Sorted by host, then namespace; one entry a pair.
-  let entries: [Entry]
+  private(set) var entries: [Entry]
   let byHost: [String: Range<Int>]
   private let byName: [WorkloadStore.ServiceName: [Int]]
   /// By the first label of the selector.
   private let bySelector: [WorkloadStore.LabelValue: [Int]]
   /// Services whose endpoints are the addresses of a name.
-  let byResolvedName: [String: [ServiceID]]
+  private(set) var byResolvedName: [String: [ServiceID]]
   /// Services with written endpoints that may be workloads of the mesh, by address.
-  let byMemberAddress: [String: [ServiceID]]
+  private(set) var byMemberAddress: [String: [ServiceID]]
   /// Services that are another name for one of the mesh, by the host of that one.
   let aliases: [String: [Int]]
   /// Services whose workloads may stand behind another one as well.
@@ -30,6 +30,7 @@ struct ServiceCatalog {
     entries = kept
     sharing = Self.sharing(kept)
     var ranges: [String: Range<Int>] = [:]
+    ranges.reserveCapacity(kept.count)
     var start = 0
     while start < kept.count {
       let host = kept[start].service.host
@@ -66,6 +67,31 @@ struct ServiceCatalog {
     byMemberAddress = members
     byResolvedName = resolved
     self.aliases = aliases
+  }
+
+  /// Puts an entry in the place of one that differs only in its endpoints.
+  mutating func replace(_ entry: Entry) {
+    guard let index = index(of: entry.id) else { return }
+    let old = entries[index]
+    entries[index] = entry
+    if isAlias(index) { return }
+    func move(from before: Set<String>, to now: Set<String>, in table: inout [String: [ServiceID]]) {
+      for key in now.subtracting(before) { table[key, default: []].append(entry.id) }
+      for key in before.subtracting(now) {
+        table[key]?.removeAll { $0 == entry.id }
+        if table[key]?.isEmpty == true { table[key] = nil }
+      }
+    }
+    move(from: old.resolvedNames, to: entry.resolvedNames, in: &byResolvedName)
+    move(from: old.memberAddresses, to: entry.memberAddresses, in: &byMemberAddress)
+  }
+
+  /// Services that may have the endpoints of a group.
+  func services(for group: ConfiguredEndpoints.Group) -> [Int] {
+    switch group {
+    case .service(let name): byName[name] ?? []
+    case .label(let label): bySelector[label] ?? []
+    }
   }
 
   /// Whether an entry is only another name for a service of the mesh.

@@ -7,10 +7,14 @@ import SnapshotModel
 /// Entries are compared by identity, so each stays the same one as long as all that it comes from does.
 struct ServiceDefinitions {
   typealias Entry = ServiceCatalog.Entry
+  static let kinds: Set<ObjectKind> = [.service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice]
 
   /// Virtual addresses that were allocated, by host.
   var allocated: [String: String] = [:]
-  private var byObject: [ObjectKey: (version: UInt64, entries: [Entry])] = [:]
+  private var byObject: [ObjectKey: [Entry]] = [:]
+  private var written = ConfiguredEndpoints()
+  /// Services that several objects define.
+  private var contested: Set<ServiceID> = []
   private var implied: [WorkloadStore.ServiceName: Entry] = [:]
   /// Entries that several definitions were joined to.
   private var joined: [ServiceID: Entry] = [:]
@@ -29,38 +33,57 @@ struct ServiceDefinitions {
     return true
   }
 
-  /// One entry for each host and namespace, in no order.
-  mutating func entries(of objects: inout ConfigStore, _ settings: MeshSettings) -> [Entry] {
-    var next: [ObjectKey: (version: UInt64, entries: [Entry])] = [:]
-    for held in objects.oldestFirst([.service, .serviceEntry]) {
-      let key = held.stored.key
-      let known = byObject[key].flatMap { $0.version == held.version ? $0.entries : nil }
-      let entries = known ?? ServiceCatalog.entries(of: held.stored, settings)
-      next[key] = (held.version, entries.map { $0.withAddress(allocated[$0.service.host]) })
+  /// Takes changed objects. Returns the entries that replace some of the catalog; nil when more than endpoints has changed, and the
+  /// catalog has to be made anew.
+  mutating func update(_ keys: Set<ObjectKey>, _ objects: ConfigStore, _ catalog: ServiceCatalog, _ settings: MeshSettings)
+    -> [Entry]?
+  {
+    var bare: [ServiceID: Entry] = [:]
+    var groups: Set<ConfiguredEndpoints.Group> = []
+    var fitsCatalog = true
+    for key in keys {
+      groups.formUnion(written.update(key, to: objects[key]))
+      let made = addressed(objects[key].map { ServiceCatalog.entries(of: $0.stored, settings) } ?? [])
+      if !made.elementsEqual(byObject[key] ?? [], by: { $0.canReplace($1) && !contested.contains($0.id) }) {
+        fitsCatalog = false
+      }
+      byObject[key] = made.isEmpty ? nil : made
+      for entry in made { bare[entry.id] = entry }
     }
-    byObject = next
-    for (name, entry) in implied { implied[name] = entry.withAddress(allocated[entry.service.host]) }
-    let written = ConfiguredEndpoints(objects.oldestFirst([.workloadEntry, .endpoints, .endpointSlice]))
-    return extend(join(next.values.flatMap(\.entries) + implied.values), with: written)
+    guard fitsCatalog else { return nil }
+    for index in groups.flatMap(catalog.services(for:)) {
+      let entry = catalog.entries[index]
+      if bare[entry.id] == nil { bare[entry.id] = extended[entry.id]?.bare ?? entry }
+    }
+    return bare.values.map { extend($0, after: extended[$0.id]) }.filter { entry in
+      catalog.index(of: entry.id).map { catalog.entries[$0] } !== entry
+    }
   }
 
-  private mutating func extend(_ entries: [Entry], with written: ConfiguredEndpoints) -> [Entry] {
-    var now: [ServiceID: (bare: Entry, entry: Entry)] = [:]
-    let result = entries.map { bare in
-      let entry = written.adding(to: bare)
-      if entry === bare { return bare }
-      let known = extended[bare.id].flatMap { $0.bare === bare && $0.entry.written == entry.written ? $0.entry : nil }
-      now[bare.id] = (bare, known ?? entry)
-      return known ?? entry
-    }
-    extended = now
-    return result
+  /// One entry for each host and namespace; those that the last catalog had come first and in its order, which is quick to sort.
+  mutating func entries(after catalog: ServiceCatalog) -> [Entry] {
+    byObject = byObject.mapValues(addressed)
+    for (name, entry) in implied { implied[name] = entry.withAddress(allocated[entry.service.host]) }
+    var all = join(byObject.values.flatMap { $0 } + implied.values)
+    let staying = catalog.entries.compactMap { all.removeValue(forKey: $0.id) }
+    let before = extended
+    extended = [:]
+    return (staying + all.values).map { extend($0, after: before[$0.id]) }
+  }
+
+  private func addressed(_ entries: [Entry]) -> [Entry] { entries.map { $0.withAddress(allocated[$0.service.host]) } }
+
+  private mutating func extend(_ bare: Entry, after known: (bare: Entry, entry: Entry)?) -> Entry {
+    var entry = written.adding(to: bare)
+    if let known, known.bare === bare, known.entry.written == entry.written { entry = known.entry }
+    extended[bare.id] = entry === bare ? nil : (bare, entry)
+    return entry
   }
 
   // MARK: Several definitions of one host
 
-  private mutating func join(_ all: [Entry]) -> [Entry] {
-    var first: [ServiceID: Entry] = [:]
+  private mutating func join(_ all: [Entry]) -> [ServiceID: Entry] {
+    var first = [ServiceID: Entry](minimumCapacity: all.count)
     var rivals: [ServiceID: [Entry]] = [:]
     for entry in all {
       guard let known = first[entry.id] else {
@@ -84,8 +107,9 @@ struct ServiceDefinitions {
       }
     }
     joined = now
+    contested = Set(rivals.filter { $0.value.count { $0.definition != nil } > 1 }.keys)
     findings = found.sorted { Entry.precedes($0.0, $1.0) }.map(\.1)
-    return Array(first.values)
+    return first
   }
 
   /// The definition that counts, with those that add to it, and all that have no effect.

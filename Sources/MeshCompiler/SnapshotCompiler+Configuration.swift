@@ -71,6 +71,7 @@ extension SnapshotCompiler {
     fresh.ingressesAreStale = !madeOfIngresses.isEmpty
     fresh.changedVirtualServices = Set(objects.keys.filter { $0.kind == .virtualService })
     fresh.changedDestinationRules = Set(objects.keys.filter { $0.kind == .destinationRule })
+    fresh.changedDefinitions = Set(objects.keys.filter { ServiceDefinitions.kinds.contains($0.kind) })
     fresh.changedPolicies = Set(
       objects.keys.filter { [.peerAuthentication, .authorizationPolicy, .requestAuthentication].contains($0.kind) })
     // What follows is no sequence to what went before.
@@ -117,7 +118,7 @@ extension SnapshotCompiler {
     switch key.kind {
     case .virtualService: changedVirtualServices.insert(key)
     case .destinationRule: changedDestinationRules.insert(key)
-    case .service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice: changed.insert(.catalog)
+    case .service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice: changedDefinitions.insert(key)
     case .sidecar: changed.insert(.sidecars)
     case .gateway: changed.insert(.gateways)
     case .secret: changed.insert(.secrets)

@@ -17,11 +17,7 @@ extension SnapshotCompiler {
     defer { (changed, changedDestinationRules) = ([], []) }
     var invalidation = Invalidation.nothing
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
-    if changed.contains(.catalog) {
-      let other = updateCatalog()
-      invalidation.add(hosts: other.hosts)
-      invalidation.names = other.ofNames
-    }
+    if changed.contains(.catalog) || !changedDefinitions.isEmpty { updateCatalog(&invalidation) }
     // Rules may be for services that come with them.
     if !patterns.isEmpty { invalidation.add(hosts: pool.catalog.hosts(coveredBy: patterns)) }
     if changed.contains(.sidecars) { updateSidecars(&invalidation) }
@@ -72,9 +68,16 @@ extension SnapshotCompiler {
     return true
   }
 
-  private mutating func updateCatalog() -> (hosts: Set<String>, ofNames: Bool) {
-    let other = pool.use(catalog: ServiceCatalog(definitions.entries(of: &objects, settings)))
+  private mutating func updateCatalog(_ invalidation: inout Invalidation) {
+    let revised = definitions.update(changedDefinitions, objects, pool.catalog, settings)
+    changedDefinitions = []
+    defer { changed.insert(.catalog) }
+    if let revised, !changed.contains(.catalog) { return invalidation.add(hosts: pool.use(revised: revised)) }
+    let other = pool.use(catalog: ServiceCatalog(definitions.entries(after: pool.catalog)))
     if other.ofNames { services = pool.catalog.entries.map(\.service) }
-    return other
+    invalidation.add(hosts: other.hosts)
+    invalidation.names = other.ofNames
+    // The Service of a gateway says which ports it opens.
+    invalidation.gateways = true
   }
 }

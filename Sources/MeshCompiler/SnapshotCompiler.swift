@@ -37,6 +37,8 @@ public struct SnapshotCompiler: Sendable {
   var ingressesAreStale = false
   var changedVirtualServices: Set<ObjectKey> = []
   var changedDestinationRules: Set<ObjectKey> = []
+  /// Objects that define services or put endpoints behind them.
+  var changedDefinitions: Set<ObjectKey> = []
   /// Objects that say who may call whom.
   var changedPolicies: Set<ObjectKey> = []
 

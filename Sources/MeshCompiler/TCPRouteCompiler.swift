@@ -3,7 +3,9 @@ import Primitives
 import SnapshotModel
 
 /// Compiles `tcp[]` and `tls[]` rules for one client of the mesh (Istio, VirtualService).
-struct TCPRouteCompiler {
+///
+/// A class, because a struct of this size is copied field by field for each service.
+final class TCPRouteCompiler {
   let catalog: ServiceCatalog
   let virtualServices: VirtualServiceIndex
   let settings: MeshSettings
@@ -29,7 +31,7 @@ struct TCPRouteCompiler {
   }
 
   /// For the same client as a compiler of requests.
-  init(_ other: MeshRouteCompiler, _ sources: RouteSources) {
+  convenience init(_ other: MeshRouteCompiler, _ sources: RouteSources) {
     self.init(
       catalog: other.catalog, virtualServices: sources.virtualServices, settings: sources.settings, compiler: sources.compiler,
       client: other.client, scope: other.scope, gatewayAPI: sources.gatewayAPI)
@@ -57,7 +59,7 @@ struct TCPRouteCompiler {
   }
 
   /// Whether all that stands on ports is services, so that they can be compiled alone.
-  var hasOnlyServices: Bool { gatewayAPI == nil && !virtualServices.entries.contains { !$0.tls.isEmpty && $0.isForMesh } }
+  var hasOnlyServices: Bool { gatewayAPI == nil && virtualServices.meshTLSCount == 0 }
 
   /// Compiles these services again, within a table that stays as it is otherwise.
   func revise(

@@ -8,6 +8,7 @@ struct TCPServiceCache {
     let port: UInt16
   }
   private(set) var known: [Key: CachedTCPService] = [:]
+  private(set) var dependents = DependentHosts()
   private var next: [Key: CachedTCPService] = [:]
   private(set) var tables: [UInt16: (services: [CachedTCPService], table: TCPRouteTable.PortTable)] = [:]
   /// Of another client: what is alike is kept once.
@@ -19,12 +20,16 @@ struct TCPServiceCache {
   var invalidated: Set<String>? = []
 
   mutating func begin() {
-    next = [:]
+    next = Dictionary(minimumCapacity: known.count)
     nextTables = [:]
   }
 
   mutating func end() {
     known = next
+    dependents = DependentHosts()
+    for (key, cached) in known where cached.rules != nil {
+      dependents.replace(nil, with: cached.dependencies, of: key.host, isService: true)
+    }
     tables = nextTables
     next = [:]
     nextTables = [:]
@@ -66,7 +71,9 @@ struct TCPServiceCache {
   mutating func replace(_ services: [CachedTCPService], port: UInt16) -> TCPRouteTable.PortTable? {
     var isOther = false
     for cached in services {
-      known[Key(host: cached.service.host, port: port)] = cached
+      let old = known.updateValue(cached, forKey: Key(host: cached.service.host, port: port))
+      if old === cached { continue }
+      dependents.replace(old?.dependencies, with: cached.dependencies, of: cached.service.host, isService: true)
       guard let index = tables[port]?.services.firstIndex(where: { $0.service.host == cached.service.host }),
         tables[port]?.services[index] !== cached
       else { continue }

@@ -24,6 +24,11 @@ struct VirtualHostCache {
   /// Virtual hosts made since the beginning, and those of them that were compiled at once.
   private(set) var compiled = 0
   private(set) var warmed = 0
+  /// Virtual hosts that were asked for, whether they had changed or not.
+  private(set) var visited = 0
+  private var dependents = DependentHosts()
+  /// False before the first compilation, and where two tables have one scope and port, so that only the second is known.
+  private(set) var knowsAllTables = false
   var tcp = TCPServiceCache()
   /// Hosts that may lead elsewhere than they did for the virtual hosts that are known; nil: all.
   private var invalidated: Set<String>? = []
@@ -31,7 +36,9 @@ struct VirtualHostCache {
   /// Begins a compilation of all virtual hosts: those that are not used until `end` are forgotten.
   mutating func begin() {
     (last, lastTables) = (known, tables)
-    (known, tables) = ([:], [:])
+    (known, tables) = (Dictionary(minimumCapacity: last.count), [:])
+    dependents = DependentHosts()
+    knowsAllTables = true
   }
 
   mutating func end() { (last, lastTables) = ([:], [:]) }
@@ -55,12 +62,33 @@ struct VirtualHostCache {
     return body(&self)
   }
 
-  /// Names of the virtual hosts that lead to one of these hosts.
+  /// Names of the virtual hosts that lead to one of these hosts, besides the services of those hosts themselves.
   func hosts(dependingOn hosts: Set<String>) -> Set<String> {
-    if hosts.isEmpty { return [] }
-    var found = Set(tcp.known.values.filter { $0.dependencies.contain(anyOf: hosts) }.map(\.service.host))
-    for virtualHost in known.values where virtualHost.dependencies.contain(anyOf: hosts) { found.insert(virtualHost.host) }
-    return found
+    dependents.hosts(leadingTo: hosts).union(tcp.dependents.hosts(leadingTo: hosts))
+  }
+
+  private mutating func keep(_ virtualHost: CachedVirtualHost?, as key: Key) {
+    let old = if let virtualHost { known.updateValue(virtualHost, forKey: key) } else { known.removeValue(forKey: key) }
+    guard old !== virtualHost else { return }
+    dependents.replace(old?.dependencies, with: virtualHost?.dependencies, of: key.host, isService: key.scope.isEmpty)
+  }
+
+  /// The rules that a virtual host was compiled from; none when there is no such host.
+  func rules(of host: String, port: UInt16, scope: String) -> [VirtualServiceIndex.Entry] {
+    known[Key(scope: scope, host: host, port: port)]?.rules ?? []
+  }
+
+  /// The table of a gateway's port with some virtual hosts more or less.
+  mutating func table(_ port: UInt16, scope: String, adding added: [CachedVirtualHost], removing removed: Set<String>)
+    -> CachedPortTable
+  {
+    let key = TableKey(scope: scope, port: port)
+    if added.isEmpty, removed.isEmpty, let same = tables[key] { return same }
+    for host in removed { keep(nil, as: Key(scope: scope, host: host, port: port)) }
+    let all = (tables[key]?.virtualHosts ?? []).filter { !removed.contains($0.host) } + added
+    let made = CachedPortTable(port: port, virtualHosts: all.sorted { HostName.isMoreSpecific($0.host, $1.host) })
+    tables[key] = made
+    return made
   }
 
   /// Of the virtual hosts in tables, by port.
@@ -74,7 +102,7 @@ struct VirtualHostCache {
     let made =
       lastTables[key]?.adopting(virtualHosts) ?? peerTables[key]?.adopting(virtualHosts)
       ?? CachedPortTable(port: port, virtualHosts: virtualHosts)
-    tables[key] = made
+    if tables.updateValue(made, forKey: key) != nil { knowsAllTables = false }
     return made.table
   }
 
@@ -97,18 +125,19 @@ struct VirtualHostCache {
     compile: @escaping @Sendable (DestinationDependencies) -> [Route]
   ) -> CachedVirtualHost {
     let key = Key(scope: scope, host: host, port: port)
+    visited += 1
     let earlier = last[key] ?? known[key]
     if let virtualHost = earlier, virtualHost.rules.elementsEqual(rules, by: ===), virtualHost.domains == domains,
       virtualHost.dependencies.areValid(for: client, &pool, invalidated: invalidated)
     {
-      known[key] = virtualHost
+      keep(virtualHost, as: key)
       return virtualHost
     }
     if let virtualHost = peers[key], virtualHost.rules.elementsEqual(rules, by: ===), !rules.contains(where: \.dependsOnClient),
       virtualHost.dependencies.areValid(for: client, &pool, invalidated: nil)
     {
       let same = virtualHost.domains == domains ? virtualHost : CachedVirtualHost(virtualHost, domains: domains)
-      known[key] = same
+      keep(same, as: key)
       return same
     }
     compiled += 1
@@ -121,7 +150,7 @@ struct VirtualHostCache {
     }
     let virtualHost = CachedVirtualHost(
       host, port: port, domains: domains, content: content, rules: rules, dependencies: dependencies)
-    known[key] = virtualHost
+    keep(virtualHost, as: key)
     return virtualHost
   }
 }

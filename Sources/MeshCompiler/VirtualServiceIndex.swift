@@ -14,6 +14,8 @@ struct VirtualServiceIndex: Sendable {
   private var reporting: [ObjectKey: Entry] = [:]
   /// Hosts that more than one object names.
   private(set) var conflictingHosts: Set<String> = []
+  /// Entries of the mesh that have `tls` rules.
+  private(set) var meshTLSCount = 0
   private var byKey: [ObjectKey: Entry] = [:]
   /// Who takes rules from an object.
   private var users: [ObjectKey: Set<ObjectKey>] = [:]
@@ -23,6 +25,8 @@ struct VirtualServiceIndex: Sendable {
 
   var clientLabelKeys: Set<String> { Set(labelKeys.keys) }
   var findings: [Finding] { reporting.values.sorted(by: Entry.isOlder).flatMap(\.findings) }
+
+  func isCurrent(_ entry: Entry) -> Bool { byKey[entry.key] === entry }
 
   /// Takes these objects as they are now, and what takes rules from them. Returns every entry that was or is made of them.
   mutating func update(_ changed: Set<ObjectKey>, _ objects: ConfigStore) -> [Entry] {
@@ -70,6 +74,7 @@ struct VirtualServiceIndex: Sendable {
     }
     for entry in gone {
       reporting[entry.key] = nil
+      if entry.isForMesh, !entry.tls.isEmpty { meshTLSCount -= 1 }
       for key in entry.clientLabelKeys {
         let count = (labelKeys[key] ?? 1) - 1
         labelKeys[key] = count > 0 ? count : nil
@@ -98,6 +103,7 @@ struct VirtualServiceIndex: Sendable {
       if !entry.findings.isEmpty { reporting[entry.key] = entry }
       for key in entry.clientLabelKeys { labelKeys[key, default: 0] += 1 }
       if entry.isForMesh {
+        if !entry.tls.isEmpty { meshTLSCount += 1 }
         for host in Set(entry.hosts) {
           let known = byHost[host]?.entries ?? []
           byHost[host] = HostRules(host: host, entries: (known + [entry]).sorted(by: Entry.isOlder))

@@ -1,11 +1,17 @@
 import MeshObjects
 
 /// The rules of the mesh as one client sees them: of several objects for one host the oldest has it.
-struct VisibleVirtualServices {
+final class VisibleVirtualServices {
   let index: VirtualServiceIndex
   let client: ClientScope
   /// What a Sidecar lets the client see; nil: everything that is exported.
   let scope: SidecarIndex.Scope?
+
+  init(index: VirtualServiceIndex, client: ClientScope, scope: SidecarIndex.Scope?) {
+    self.index = index
+    self.client = client
+    self.scope = scope
+  }
 
   /// The rules written for just this host or wildcard.
   subscript(_ pattern: String) -> VirtualServiceIndex.Entry? { index.byHost[pattern].flatMap(first) }
@@ -13,8 +19,8 @@ struct VisibleVirtualServices {
   /// The rules for a host: its own, else those of the most specific wildcard.
   func value(covering host: String) -> VirtualServiceIndex.Entry? { index.byHost.first(covering: host, first) }
 
-  /// Every host and wildcard that has rules, exact names first, the more specific before the less.
-  var patterns: [String] { index.byHost.patterns.filter { self[$0] != nil } }
+  /// Every other host and wildcard that has rules, exact names first, the more specific before the less.
+  func patterns(besides known: Set<String>) -> [String] { index.byHost.patterns(besides: known).filter { self[$0] != nil } }
   var isEmpty: Bool { index.byHost.isEmpty }
   var hasWildcards: Bool { index.byHost.hasWildcards }
 

@@ -275,7 +275,11 @@ actor NodeRuntime {
       if !events.isEmpty { await ownTraffic.note(events) }
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if !change.isDisjoint(with: [.objects, .registry, .members, .trust]) { await snapshots.refresh() }
+      if !change.isDisjoint(with: [.objects, .members, .trust, .addresses]) {
+        await snapshots.refresh()
+      } else if change.contains(.registry) {
+        await snapshots.registryChanged()
+      }
       if change.contains(.objects) {
         await followBundles()
         await followKeySets()
@@ -300,9 +304,13 @@ actor NodeRuntime {
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
-    for await _ in cluster.changes(of: [.objects, .registry, .roles]) {
+    var complete: [Service] = []
+    for await _ in cluster.changes(of: [.objects, .registry, .roles, .addresses]) {
       guard cluster.view.heldRoles.contains(.discovery), let snapshot = await snapshots.serving?.snapshot else { continue }
+      // Snapshots share the array until a service changes, so that this compares no element.
+      guard snapshot.services != complete else { continue }
       let hosts = snapshot.services.filter { $0.addresses.isEmpty && $0.blocks.isEmpty && $0.allocatesAddress }.map(\.host)
+      complete = hosts.isEmpty ? snapshot.services : []
       do { try await discovery.allocateAddresses(for: hosts) } catch { log.warning("allocating service addresses: \(error)") }
     }
   }
@@ -320,9 +328,13 @@ actor NodeRuntime {
 
   /// What a change, a handshake storm or a burst of traffic has left free goes back to the system.
   private static func returnMemory() async {
+    var stall = Duration.zero
     while !Task.isCancelled {
-      try? await Task.sleep(for: .seconds(5))
+      // The allocator is locked while it walks the heap: a large heap is walked less often.
+      try? await Task.sleep(for: min(max(.seconds(5), stall * 1_000), .seconds(60)))
+      let start = ContinuousClock.now
       Allocator.returnFreePages()
+      stall = start.duration(to: .now)
     }
   }
 

@@ -9,14 +9,22 @@ public enum AddressForm {
   public static func isBlock(_ text: String) -> Bool { AddressBlock(text) != nil }
 
   private static func ipv4(_ text: Substring) -> [UInt8]? {
-    let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-    guard parts.count == 4 else { return nil }
     var bytes: [UInt8] = []
-    for part in parts {
-      guard part.utf8.count <= 3, part.utf8.count == 1 || part.utf8.first != 0x30 else { return nil }
-      guard let value = parseDecimal(part.utf8, max: 255) else { return nil }
-      bytes.append(UInt8(truncatingIfNeeded: value))
+    bytes.reserveCapacity(4)
+    var octet: Int?
+    for byte in text.utf8 {
+      if byte == 0x2E, let whole = octet, bytes.count < 3 {
+        bytes.append(UInt8(whole))
+        octet = nil
+        continue
+      }
+      let value = (octet ?? 0) * 10 + Int(byte) - 0x30
+      // No digit follows a leading zero: some programs read that as octal.
+      guard ASCII.isDigit(byte), octet != 0, value <= 255 else { return nil }
+      octet = value
     }
+    guard let octet, bytes.count == 3 else { return nil }
+    bytes.append(UInt8(octet))
     return bytes
   }
 

@@ -19,7 +19,10 @@ public struct ByteTable<Value: Sendable>: Sendable {
     keys.reserveCapacity(pairs.count)
     values = []
     values.reserveCapacity(pairs.count)
-    for pair in pairs { insert(pair.key.map(ASCII.lowercased), pair.value) }
+    for pair in pairs {
+      let isLowercase = pair.key.allSatisfy { ASCII.lowercased($0) == $0 }
+      insert(isLowercase ? pair.key : pair.key.map(ASCII.lowercased), pair.value)
+    }
   }
 
   private mutating func insert(_ key: [UInt8], _ value: Value) {

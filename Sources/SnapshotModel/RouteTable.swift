@@ -18,7 +18,7 @@ public struct RouteTable: Sendable {
 
   public struct PortTable: Sendable {
     public var port: UInt16
-    public var virtualHosts: [VirtualHost]
+    public var virtualHosts: ChunkedArray<VirtualHost>
     /// Exact host names (without port) → index into `virtualHosts`.
     public var exact: ByteTable<Int>
     /// Wildcard suffixes such as `.example.com`, longest first; the bare `*` has an empty suffix and comes last.
@@ -30,7 +30,7 @@ public struct RouteTable: Sendable {
       port: UInt16, virtualHosts: [VirtualHost], exact: ByteTable<Int>, wildcards: [(suffix: [UInt8], virtualHost: Int)]
     ) {
       self.port = port
-      self.virtualHosts = virtualHosts
+      self.virtualHosts = ChunkedArray(virtualHosts)
       self.exact = exact
       self.wildcards = wildcards
       suffixes = SuffixIndex(wildcards.map { (suffix: $0.suffix, value: $0.virtualHost) })

@@ -32,7 +32,7 @@ public struct LoadTable: Sendable {
     init(_ known: Entry? = nil) { if let known { _ = entry.storeIfNil(known) } }
   }
 
-  private var cells: [Cell] = []
+  private var cells = ChunkedArray<Cell>()
   private let now: Instant
   /// Clusters that were looked at to make this table.
   public let clustersVisited: Int
@@ -44,15 +44,15 @@ public struct LoadTable: Sendable {
     let visited = old == nil ? Array(clusters.indices) : changed ?? Array(clusters.indices)
     clustersVisited = visited.count
     self.now = now
-    cells = Array((old?.cells ?? []).prefix(clusters.count))
-    cells.reserveCapacity(clusters.count)
-    var leftOver = LeftOver(old?.cells ?? [], visited: visited, count: clusters.count)
+    if let old { cells = old.cells }
+    var leftOver = LeftOver(cells, visited: visited, count: clusters.count)
+    while cells.count > clusters.count { cells.removeLast() }
     // Clusters that stay in place go first: several rules can be in force for different clients of one destination, so names repeat.
     let known = visited.map { index in leftOver.isEmpty ? nil : leftOver.take(index, clusters.name(index)) }
     for (place, index) in visited.enumerated() {
       let old = known[place] ?? (leftOver.isEmpty ? nil : leftOver.take(clusters.name(index)))
       let cell = Self.cell(of: index, clusters, after: old, now: now)
-      if index < cells.count { cells[index] = cell } else { cells.append(cell) }
+      if index < cells.count { cells.replace(at: index, with: cell) } else { cells.append(cell) }
     }
   }
 
@@ -85,7 +85,7 @@ public struct LoadTable: Sendable {
     private var byIndex: [ClusterIndex: Entry] = [:]
     private var byName: [String: [ClusterIndex]] = [:]
 
-    init(_ cells: [Cell], visited: [ClusterIndex], count: Int) {
+    init(_ cells: ChunkedArray<Cell>, visited: [ClusterIndex], count: Int) {
       if cells.isEmpty { return }
       let gone = count < cells.count ? Array(count..<cells.count) : []
       for index in visited.filter({ $0 < min(count, cells.count) }) + gone {

@@ -26,7 +26,7 @@ public distributed actor ConfigActor: MeshActor {
   private var decoded = DecodedObjects()
   /// What `decoded` holds, as validation looks it up.
   private var configuration: ConfigurationIndex
-  private var registered: (version: UInt64, settings: ReferenceRules.Settings)?
+  private var registered: (mark: UInt64, settings: ReferenceRules.Settings)?
   private var order = SubmissionQueue()
   private var pending = PendingConfiguration()
 
@@ -107,6 +107,8 @@ public distributed actor ConfigActor: MeshActor {
       let isForeseen = revision == placed.proposal.place || !placed.decision.changesAnything
       if isForeseen { pending.settle(placed.generation) } else { startAfresh() }
       await reach(revision)
+      // Or the next change, however small, would pay for decoding this one.
+      if placed.decision.puts.count > 1 { updateIndex(to: pending.base(cluster.view.control)) }
       return placed.decision.reply(at: revision.number)
     } catch let error as MeshError where error.code == .conflict {
       startAfresh()
@@ -144,13 +146,17 @@ public distributed actor ConfigActor: MeshActor {
   }
 
   private func decide(_ change: ConfigChange, on state: ControlState) -> ConfigurationDecision {
+    updateIndex(to: state)
+    return .decide(change, state, &configuration, references(), cluster.secrets, now: wallSeconds())
+  }
+
+  private func updateIndex(to state: ControlState) {
     switch decoded.change(to: state, secrets: cluster.secrets) {
     case .everything(let objects): configuration = ConfigurationIndex(objects, domain: domain)
     case .some(let gone, let put):
       for key in gone { configuration.remove(key) }
       for object in put { configuration.put(object) }
     }
-    return .decide(change, state, &configuration, references(), cluster.secrets, now: wallSeconds())
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.
@@ -185,7 +191,12 @@ public distributed actor ConfigActor: MeshActor {
   /// What the registry says, looked at again when it has changed, not for each change of the configuration.
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
-    if let registered, registered.version == view.registryVersion { return registered.settings }
+    // Every node writes its own row after each revision.
+    if let known = registered, view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
+    {
+      registered?.mark = view.registry.changeMark
+      return known.settings
+    }
     var settings = ReferenceRules.Settings(domain: domain)
     settings.isolatesTenants = isolatesTenants
     var workloads: [NodeName: Int] = [:]
@@ -203,7 +214,7 @@ public distributed actor ConfigActor: MeshActor {
     }
     settings.nodePorts = nodePorts
     settings.nodePorts?.outboundCount = workloads.values.max() ?? 0
-    registered = (view.registryVersion, settings)
+    registered = (view.registry.changeMark, settings)
     return settings
   }
 

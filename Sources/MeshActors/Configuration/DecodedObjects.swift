@@ -28,8 +28,12 @@ public struct DecodedObjects: Sendable {
   ///
   /// - Parameter secrets: opens the values of Secrets.
   public mutating func objects(of control: ControlState, secrets: SecretSeal) -> [StoredObject] {
-    if revision != control.revision || hadKey != secrets.isShared { _ = change(to: control, secrets: secrets) }
+    if !isCurrent(control, secrets: secrets) { _ = change(to: control, secrets: secrets) }
     return decoded.keys.sorted().compactMap { decoded[$0]?.object }
+  }
+
+  func isCurrent(_ control: ControlState, secrets: SecretSeal) -> Bool {
+    revision == control.revision && hadKey == secrets.isShared
   }
 
   /// Takes a state and says what is new in it; what its history tells of is all that is looked at.

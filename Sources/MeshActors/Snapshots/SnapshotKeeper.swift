@@ -226,6 +226,13 @@ public actor SnapshotKeeper {
     isPublishing = false
   }
 
+  /// Refreshes unless no workload has changed: after each revision every node writes its own row, which no snapshot depends on.
+  public func registryChanged() async {
+    let view = cluster.view
+    let isSettled = !isPublishing && !isClosed && decoded.isCurrent(view.control, secrets: cluster.secrets)
+    if isSettled, !feed(view) { markServed(view.registry) } else { await refresh() }
+  }
+
   private func nextRound() async {
     await withCheckedContinuation { roundWaiters.append($0) }
   }
@@ -315,7 +322,11 @@ public actor SnapshotKeeper {
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
       notEnforced: decoded.notEnforced, unopened: unopened)
     await cluster.report(revisionServed: snapshot.revision)
-    servedRegistry = view.registry
+    markServed(view.registry)
+  }
+
+  private func markServed(_ registry: Registry) {
+    servedRegistry = registry
     for (id, waiter) in waiters where isServed(waiter.awaited) {
       waiters[id] = nil
       waiter.continuation.resume()
@@ -346,8 +357,8 @@ public actor SnapshotKeeper {
     }
   }
 
-  /// Gives the compiler the workloads that have changed.
-  private func feed(_ view: ClusterView) {
+  /// Gives the compiler the workloads that have changed; false when there are none.
+  @discardableResult private func feed(_ view: ClusterView) -> Bool {
     // The cluster file tells where a node is that has not been seen in this life.
     let seeds = cluster.local.seeds.map { ($0.name, $0.hosts) }
     let surroundings = WorkloadFeed.Surroundings(
@@ -358,9 +369,11 @@ public actor SnapshotKeeper {
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)
     case .some(let gone, let put):
+      if gone.isEmpty, put.isEmpty { return false }
       for key in gone { compiler.removeWorkload(key) }
       for record in put { compiler.put(record) }
     }
+    return true
   }
 
   private func identities(_ snapshot: MeshSnapshot) -> ProxyIdentities {
