@@ -41,6 +41,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/run-tour $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
+	$(call say,running nodes on IPv6 and dual-stack hosts)
+	$(call python) Tests/RealProcesses/dual_stack.py $(DEBUG)/mesh-node
 	$(call say,using the dashboard in a browser)
 	@scripts/install-tools chromium
 	$(call python) Tests/RealProcesses/dashboard.py $(DEBUG)/mesh-node
@@ -67,6 +69,13 @@ counts: build ## check what a request costs in instructions, system calls and al
 bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 endpoints cost until they are served
 	swift build -c release --static-swift-stdlib --product bench-compile
 	$(RELEASE)/bench-compile
+
+.PHONY: bench-changes dual-stack
+bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
+	$(call python) Tests/RealProcesses/changes.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
+
+dual-stack: build tools ## nodes on IPv6-only and dual-stack hosts (root)
+	$(call python) Tests/RealProcesses/dual_stack.py $(RELEASE)/mesh-node
 
 bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1, ONLY=name, OUTPUT=json, WRITE=file
 	swift build -c release --static-swift-stdlib --product bench-actors
