@@ -135,7 +135,7 @@ actor NodeRuntime {
     links.setPeers(
       Dictionary(
         uniqueKeysWithValues: try file.nodes.filter { $0.name != node.name }.map {
-          ($0.name, try SocketAddress(parsing: "\($0.address):\(file.ports.link)"))
+          ($0.name, try $0.socketAddress(port: file.ports.link, from: node))
         }))
     tasks.append(Task { await self.identities.run() })
     // Below the tasks that answer people: what is compiled now is not what they wait for.
@@ -156,7 +156,8 @@ actor NodeRuntime {
     tasks.append(Task { await self.dropLeftovers() })
     if let warning = OpenFiles.warning { log.warning(warning) }
     log.info(
-      "node \(node.name) of cluster \(file.cluster) runs at \(node.address), admin socket \(file.adminSocketPath(of: node))")
+      "node \(node.name) of cluster \(file.cluster) runs at \(node.hosts.all.joined(separator: " and ")), admin socket \(file.adminSocketPath(of: node))"
+    )
   }
 
   private func judgeAdmissions() {
@@ -181,13 +182,15 @@ actor NodeRuntime {
       await AdminRoutes(node: self, client: exchange.peer).answer(request, exchange)
     }
     serveWorkloadAPI()
-    try serve(Listener(on: SocketAddress(parsing: "\(node.address):\(file.ports.metrics)")), bodyBytesMax: 0) {
-      [self] request, exchange in
-      exchange.respond(await MetricsPage(node: self).answer(request))
+    for address in node.socketAddresses(port: file.ports.metrics) {
+      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        exchange.respond(await MetricsPage(node: self).answer(request))
+      }
     }
-    try serve(Listener(on: SocketAddress(parsing: "\(node.address):\(file.ports.health)")), bodyBytesMax: 0) {
-      [self] request, exchange in
-      exchange.respond(await HealthPage(node: self).answer(request))
+    for address in node.socketAddresses(port: file.ports.health) {
+      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        exchange.respond(await HealthPage(node: self).answer(request))
+      }
     }
     serveDashboard()
   }
@@ -280,7 +283,11 @@ actor NodeRuntime {
       if !events.isEmpty { await ownTraffic.note(events) }
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if !change.isDisjoint(with: [.objects, .registry, .members, .trust, .addresses]) { await snapshots.refresh() }
+      if !change.isDisjoint(with: [.objects, .members, .trust, .addresses]) {
+        await snapshots.refresh()
+      } else if change.contains(.registry) {
+        await snapshots.registryChanged()
+      }
       if change.contains(.objects) {
         await followBundles()
         await followKeySets()
@@ -306,9 +313,13 @@ actor NodeRuntime {
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
+    var complete: [Service] = []
     for await _ in allocationWakeups.stream {
       guard cluster.view.heldRoles.contains(.discovery), let snapshot = await snapshots.serving?.snapshot else { continue }
+      // Snapshots share the array until a service changes, so that this compares no element.
+      guard snapshot.services != complete else { continue }
       let hosts = snapshot.services.filter { $0.addresses.isEmpty && $0.blocks.isEmpty && $0.allocatesAddress }.map(\.host)
+      complete = hosts.isEmpty ? snapshot.services : []
       do { try await discovery.allocateAddresses(for: hosts) } catch { log.warning("allocating service addresses: \(error)") }
     }
   }
@@ -326,9 +337,13 @@ actor NodeRuntime {
 
   /// What a change, a handshake storm or a burst of traffic has left free goes back to the system.
   private static func returnMemory() async {
+    var stall = Duration.zero
     while !Task.isCancelled {
-      try? await Task.sleep(for: .seconds(5))
+      // The allocator is locked while it walks the heap: a large heap is walked less often.
+      try? await Task.sleep(for: min(max(.seconds(5), stall * 1_000), .seconds(60)))
+      let start = ContinuousClock.now
       Allocator.returnFreePages()
+      stall = start.duration(to: .now)
     }
   }
 

@@ -234,6 +234,13 @@ public actor SnapshotKeeper {
     isPublishing = false
   }
 
+  /// Refreshes unless no workload has changed: after each revision every node writes its own row, which no snapshot depends on.
+  public func registryChanged() async {
+    let view = cluster.view
+    let isSettled = !isPublishing && !isClosed && decoded.isCurrent(view.control, secrets: cluster.secrets)
+    if isSettled, !feed(view) { markServed(view.registry) } else { await refresh() }
+  }
+
   private func nextRound() async {
     await withCheckedContinuation { roundWaiters.append($0) }
   }
@@ -314,7 +321,8 @@ public actor SnapshotKeeper {
     }
     let host = layout.settings.localAddress
     let plan = ListenerPlan(
-      snapshot, host: host, meshPort: layout.meshPort, forwards: forwards, captures: captures, hostCaptures: hostCaptures)
+      snapshot, host: host, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort, forwards: forwards,
+      captures: captures, hostCaptures: hostCaptures)
     let result = await runtime.publish(
       ProxyState(
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
@@ -334,7 +342,11 @@ public actor SnapshotKeeper {
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
       notEnforced: decoded.notEnforced, unopened: unopened, capturedPorts: hostCaptures.values.flatMap(\.inboundPorts))
     await cluster.report(revisionServed: snapshot.revision)
-    servedRegistry = view.registry
+    markServed(view.registry)
+  }
+
+  private func markServed(_ registry: Registry) {
+    servedRegistry = registry
     for (id, waiter) in waiters where isServed(waiter.awaited) {
       waiters[id] = nil
       waiter.continuation.resume()
@@ -365,20 +377,23 @@ public actor SnapshotKeeper {
     }
   }
 
-  /// Gives the compiler the workloads that have changed.
-  private func feed(_ view: ClusterView) {
+  /// Gives the compiler the workloads that have changed; false when there are none.
+  @discardableResult private func feed(_ view: ClusterView) -> Bool {
     // The cluster file tells where a node is that has not been seen in this life.
-    let seeds = cluster.local.seeds.map { ($0.name, $0.address.host) }
+    let seeds = cluster.local.seeds.map { ($0.name, $0.hosts) }
     let surroundings = WorkloadFeed.Surroundings(
       live: Set(view.members.filter { $0.state == .alive }.map(\.name)),
-      addresses: Dictionary(view.members.map { ($0.name, $0.address.host) } + seeds) { first, _ in first },
+      addresses: Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
+        .mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first },
       outboundPorts: outboundPorts)
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)
     case .some(let gone, let put):
+      if gone.isEmpty, put.isEmpty { return false }
       for key in gone { compiler.removeWorkload(key) }
       for record in put { compiler.put(record) }
     }
+    return true
   }
 
   private func identities(_ snapshot: MeshSnapshot) -> ProxyIdentities {

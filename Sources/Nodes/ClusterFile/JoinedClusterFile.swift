@@ -7,13 +7,13 @@ import Transport
 extension ClusterFile {
   /// The cluster file of a node that joins with a token: itself, whom it asks first, and what the token says of the cluster.
   public static func text(
-    joining token: JoinTokenText, as name: NodeName, address: String, locality: String, isGateway: Bool = false,
-    isInstalled: Bool = false
+    joining token: JoinTokenText, as name: NodeName, address: String, secondAddress: String? = nil, locality: String,
+    isGateway: Bool = false, isInstalled: Bool = false
   ) -> String {
     let contacts = token.contacts.filter { $0.name != name }.map { contact in
-      #"    { "name": "\#(contact.name)", "address": "\#(contact.address.host)" }"#
+      entry(contact.name, address: contact.address.host, secondAddress: contact.hosts.second, locality: "", isGateway: false)
     }
-    let own = entry(name, address: address, locality: locality, isGateway: isGateway)
+    let own = entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway)
     let ports = zip(["link", "mesh", "metrics", "health", "outboundFirst"], token.ports).map { #""\#($0)": \#($1)"# }
     let standard = JoinTokenText.Common()
     let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \"\(token.common.domain)\",\n"
@@ -50,13 +50,14 @@ extension ClusterFile {
     """
   }
 
-  private static func entry(_ name: NodeName, address: String, locality: String, isGateway: Bool) -> String {
+  private static func entry(_ name: NodeName, address: String, secondAddress: String? = nil, locality: String, isGateway: Bool) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = .withoutEscapingSlashes
     func quoted(_ text: String) -> String { String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self) }
+    let second = secondAddress.map { #", "secondAddress": \#(quoted($0))"# } ?? ""
     let place = locality.isEmpty ? "" : #", "locality": \#(quoted(locality))"#
     let gateway = isGateway ? #", "gateway": true"# : ""
-    return #"    { "name": "\#(name)", "address": \#(quoted(address))\#(place)\#(gateway) }"#
+    return #"    { "name": "\#(name)", "address": \#(quoted(address))\#(second)\#(place)\#(gateway) }"#
   }
 
   /// A new token for this cluster; `contacts` are the nodes to ask.

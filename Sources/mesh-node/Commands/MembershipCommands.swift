@@ -185,7 +185,8 @@ struct TokenStart {
       }
     }
     let file = ClusterFile.text(
-      joining: token, as: name, address: address, locality: arguments.value("locality") ?? "",
+      joining: token, as: name, address: address, secondAddress: arguments.value("second-address"),
+      locality: arguments.value("locality") ?? "",
       isGateway: arguments.flag("gateway"))
     do {
       // A mistake in the arguments is told before anything is written.
@@ -196,7 +197,7 @@ struct TokenStart {
   }
 
   func checkIsFree(_ name: NodeName, for address: String) throws {
-    if let taken = token.address(of: name), taken != address {
+    if let taken = token.address(of: name), taken != AddressForm.canonical(address) {
       throw CommandFailure(
         """
         the cluster has a node \(name) already, at \(taken); choose another name, or, when that one is gone for good, \
