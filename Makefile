@@ -41,6 +41,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/run-tour $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
+	$(call say,configuring Envoy and gRPC by xDS)
+	scripts/with-xds-clients Tests/RealProcesses/xds.py $(DEBUG)/mesh-node
 	$(call say,using the dashboard in a browser)
 	@scripts/install-tools chromium
 	$(call python) Tests/RealProcesses/dashboard.py $(DEBUG)/mesh-node
@@ -51,6 +53,17 @@ tour: build ## run the scripted check of routing, faults and failover
 
 clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	$(call python,--or-without grpc websockets) Tests/RealProcesses/clients.py $(RELEASE)/mesh-node
+
+.PHONY: xds bench-xds xds-schema
+xds: build ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
+	scripts/with-xds-clients Tests/RealProcesses/xds.py $(RELEASE)/mesh-node
+
+bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
+	scripts/with-xds-clients Tests/RealProcesses/xds_bench.py $(RELEASE)/mesh-node
+
+xds-schema: ## generate the field numbers of the Envoy messages that Sources/EnvoyAPI names
+	scripts/with-xds-clients Tests/RealProcesses/xds_schema.py
+	swift format -i -r Sources/EnvoyAPI/Messages/V3
 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node

@@ -104,6 +104,11 @@ let package = Package(
         "MeshCompiler",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux",
       ], swiftSettings: strict + small),
+    .target(
+      name: "EnvoyAPI",
+      dependencies: [
+        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors",
+      ], swiftSettings: strict + small),
     .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
     .target(
       name: "Nodes",
@@ -111,6 +116,7 @@ let package = Package(
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL",
         "CSQLite",
+        "EnvoyAPI",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -119,6 +125,7 @@ let package = Package(
       name: "mesh-node",
       dependencies: [
         "Primitives", "MeshObjects", "Traffic", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux",
+        "SnapshotModel", "EnvoyAPI",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(
@@ -214,6 +221,7 @@ let package = Package(
         "mesh-node", "BookinfoDemo", "TestSupport",
       ],
       swiftSettings: strict),
+    .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(name: "TidyTests", swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]

@@ -173,6 +173,11 @@ struct CompiledRoutes {
       if let gatewayAPI = sources.gatewayAPI {
         found += compiler.compile(gatewayAPI, beside: found, pool: &pool, findings: &gatewayFindings)
       }
+      // An Envoy opens its ports on an address of its own.
+      if XDSRole(labels: gateway.labels) == .envoyGateway {
+        gateways += found
+        continue
+      }
       gateways += found.filter { !opened.contains($0.port) }
       opened.formUnion(found.map(\.port))
     }

@@ -14,12 +14,13 @@ struct WorkloadStore {
       self.record = record
       self.identity = identity
       places = record.ports.map { port in
+        let own = record.ownMeshListener(for: port)
         let mesh = Endpoint.MeshRoute(
-          address: record.meshAddress, port: record.meshPort,
+          address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
           serverName: "\(port.port).\(record.name).\(record.namespace).workload.mesh", identity: identity)
         return Endpoint.Place(
           key: EndpointCompiler.key("\(record.node)/\(record.namespace)/\(record.name):\(port.port)"), address: address,
-          port: port.port, workload: index, isLocal: isLocal, mesh: mesh, locality: record.locality)
+          port: port.port, workload: index, isLocal: isLocal && own == nil, mesh: mesh, locality: record.locality)
       }
     }
   }

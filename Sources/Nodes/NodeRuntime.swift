@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import EnvoyAPI
 import HTTPClient
 import Membership
 import MeshActors
@@ -32,6 +33,7 @@ actor NodeRuntime {
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: BundleKeeper
   nonisolated let keySets: KeySetKeeper
+  nonisolated let xds: XDSServer
   nonisolated let startedAt = ContinuousClock.now
   private nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
@@ -45,7 +47,7 @@ actor NodeRuntime {
   nonisolated var log: NodeLog { parts.log }
 
   private var servers: [LoopBound<SmallHTTPServer>] = []
-  private var workloadAPI: LoopBound<LocalGRPCServer>?
+  private var grpcServers: [LoopBound<LocalGRPCServer>] = []
   private var tasks: [Task<Void, Never>] = []
   private(set) var isAskedToLeave = false
   private(set) var isStopping = false
@@ -91,6 +93,8 @@ actor NodeRuntime {
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
+    xds = XDSServer(
+      workloads: workloads, identities: identities, snapshots: snapshots, traffic: ownTraffic, nodeAddress: node.address)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
     tasks.append(Task { [cluster] in await Self.follow(linkEvents, cluster, LinkLog(log)) })
   }
@@ -173,6 +177,7 @@ actor NodeRuntime {
       await AdminRoutes(node: self, client: exchange.peer).answer(request, exchange)
     }
     serveWorkloadAPI()
+    serveXDS()
     try serve(Listener(on: SocketAddress(parsing: "\(node.address):\(file.ports.metrics)")), bodyBytesMax: 0) {
       [self] request, exchange in
       exchange.respond(await MetricsPage(node: self).answer(request))
@@ -210,14 +215,30 @@ actor NodeRuntime {
   private func serveWorkloadAPI() {
     let api = WorkloadAPI(
       workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority, clock: parts.clock)
-    let path = file.workloadSocketPath(of: node)
+    serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") { await api.answer($0) }
+  }
+
+  private func serveXDS() {
+    tasks.append(
+      Task(priority: .medium) {
+        if self.parts.remembered != nil {
+          try? await Task.sleep(for: XDSServer.restartDelay)
+        }
+        await self.xds.run()
+      })
+    serveGRPC(on: file.xdsSocketPath(of: node), XDSServer.socketOptions, or: "xDS is not served") { [xds] in await xds.answer($0) }
+  }
+
+  private func serveGRPC(
+    on path: String, _ options: LocalGRPCServer.Options = .init(), or consequence: String, _ handler: @escaping LocalGRPCServer.Handler
+  ) {
     do throws(SystemError) {
-      let made = try LocalGRPCServer(on: path, loop: loop) { await api.answer($0) }
+      let made = try LocalGRPCServer(on: path, loop: loop, options: options, handler: handler)
       let server = LoopBound(made, on: loop)
-      workloadAPI = server
+      grpcServers.append(server)
       let log = log
       loop.post { do throws(SystemError) { try server.value.start() } catch { log.error("\(error)") } }
-    } catch { log.warning("applications get no certificates of their own: \(error)") }
+    } catch { log.warning("\(consequence): \(error)") }
   }
 
   /// The gateway is a workload like others: it has an identity, a row and routes.
@@ -379,7 +400,7 @@ actor NodeRuntime {
     await links.close(reason: "stopping")
     await cluster.stop()
     for server in servers { loop.post { server.value.stop() } }
-    if let workloadAPI { loop.post { workloadAPI.value.stop() } }
+    for server in grpcServers { loop.post { server.value.stop() } }
     await proxy.stop()
     await parts.audit?.flush()
     await lastKnown.save()

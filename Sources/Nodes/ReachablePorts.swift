@@ -34,7 +34,9 @@ extension SnapshotKeeper.Serving {
       guard let address = IPAddress(local.address), snapshot.workloads.indices.contains(local.workload) else { return [] }
       let facts = snapshot.workloads[local.workload]
       return local.ports.filter { local.access.mutualTLS.holds(forPort: $0.port) }.compactMap { port in
-        open.reachable(address, port: port.port, besides: own).map {
+        // A gRPC server without a proxy demands mutual TLS itself.
+        if XDSRole(labels: facts.labels) == .grpcServer, port.protocol == .grpc { return nil }
+        return open.reachable(address, port: port.port, besides: own).map {
           ReachablePort(namespace: facts.namespace, workload: facts.name, address: "\($0)")
         }
       }

@@ -22,6 +22,11 @@ public struct ClusterTable: Sendable {
   /// The cluster for who only looks.
   public func peek(_ index: Int) -> Cluster { cells[index].peek }
 
+  /// Whether both tables share the cluster at an index, which is so while nothing of it changes.
+  public func shares(_ index: Int, with other: ClusterTable) -> Bool {
+    index < cells.count && index < other.cells.count && cells[index] === other.cells[index]
+  }
+
   /// The name of a cluster, called or not.
   public func name(_ index: Int) -> String { cells[index].name }
 

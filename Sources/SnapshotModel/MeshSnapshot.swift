@@ -28,6 +28,8 @@ public final class MeshSnapshot: Sendable {
   public let inbound: [Cluster]
   /// Ports this node opens as a gateway, sorted by port.
   public let gateways: [GatewayListener]
+  /// Ports that Envoy gateways of this node open.
+  public let envoyGateways: [GatewayListener]
   /// Who may call services from here when the call leaves the mesh: by index into `services`, or `AccessPolicies.otherServices`.
   public let leaving: [Int: AccessPolicies]
   /// What differs from the snapshot that was compiled before this one; nil: anything may.
@@ -60,6 +62,13 @@ public final class MeshSnapshot: Sendable {
     self.tcp = tcp
     self.localWorkloads = localWorkloads
     self.inbound = inbound
+    func isOfEnvoy(_ listener: GatewayListener) -> Bool {
+      guard localWorkloads.indices.contains(listener.localWorkload) else { return false }
+      let index = localWorkloads[listener.localWorkload].workload
+      return workloads.indices.contains(index) && XDSRole(labels: workloads[index].labels) == .envoyGateway
+    }
+    envoyGateways = gateways.filter(isOfEnvoy)
+    let gateways = gateways.filter { !isOfEnvoy($0) }
     // In front of every gateway stands something that begins connections with a PROXY header (`gatewayTopology`).
     self.gateways =
       settings.proxy.expectsProxyProtocol

@@ -13,6 +13,10 @@ package enum RetryWords {
 
   package static var names: [String] { conditions.map(\.name) }
 
+  package static func words(for wanted: RetryConditions) -> [String] {
+    conditions.filter { !$0.condition.isDisjoint(with: wanted) }.map(\.name)
+  }
+
   /// Conditions and status codes of a comma-separated list; words that are neither are returned as unknown.
   package static func parse(_ text: String) -> (conditions: RetryConditions, statusCodes: [UInt16], unknown: [String]) {
     var result: RetryConditions = []

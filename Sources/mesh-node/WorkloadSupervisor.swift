@@ -22,6 +22,8 @@ final class WorkloadSupervisor {
   private var stopDeadline: ContinuousClock.Instant?
   private var nextAttempt = ContinuousClock.now
   private var saidNodeIsAway = false
+  /// Where the workload has a data plane of its own.
+  var xds: XDSLauncher?
 
   /// Between two attempts to register. A node that has forgotten who had which outbound port waits four of them for those who
   /// come back (`LocalWorkloads.Timing.homecoming`).
@@ -45,6 +47,7 @@ final class WorkloadSupervisor {
   }
 
   func run() throws -> ExitStatus {
+    defer { xds?.stop() }
     while true {
       for signal in Signals.pending() where signal == SIGTERM || signal == SIGINT || signal == SIGHUP { beginStop() }
       if let reason = child?.poll() {
@@ -59,9 +62,17 @@ final class WorkloadSupervisor {
       }
       if stream == nil && !stopping && ContinuousClock.now >= nextAttempt { try register() }
       try readEvents()
-      let isHurried = stream == nil || stopping || isRestarting
+      try maintainDataPlane()
+      let isHurried = stream == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
       Signals.wait(on: stream.map { [$0.descriptor] } ?? [], timeout: .milliseconds(isHurried ? 100 : 1000))
     }
+  }
+
+  /// The command starts once its data plane is ready.
+  private func maintainDataPlane() throws {
+    guard let xds, let registration, !stopping else { return }
+    try xds.maintain(registration, namespace: request.namespace)
+    if child == nil, !command.isEmpty, xds.isReady(registration) { try startCommand(registration) }
   }
 
   private func register() throws {
@@ -117,6 +128,7 @@ final class WorkloadSupervisor {
     let told = outboundProxy
     outboundProxy = Self.outboundProxy(event)
     if child == nil {
+      if xds != nil { return }
       if !command.isEmpty { return try startCommand(event) }
       if let told, told != outboundProxy { tellOfNewProxy(told, "set http_proxy anew where it runs") }
     } else if let told, told != outboundProxy, !isRestarting {
@@ -146,6 +158,7 @@ final class WorkloadSupervisor {
       environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(String(cString: path))"
       free(path)
     }
+    environment.merge(xds?.environment(event) ?? [:]) { $1 }
     environment["HOSTNAME"] = "\(event.workload)-\(event.node)"
     environment["MESH_NODE"] = event.node
     environment["MESH_WORKLOAD"] = event.workload

@@ -1,10 +1,11 @@
 """The Gateway API's request cases against a running node, with echo backends of our own.
 
-  $(scripts/find-python yaml grpc h2) Tests/RealProcesses/gateway_api.py PATH/mesh-node PATH/gateway-api [TEST ...]
+  $(scripts/find-python yaml grpc h2) Tests/RealProcesses/gateway_api.py PATH/mesh-node PATH/gateway-api [--envoy] [TEST ...]
 
 Every Gateway of the suite has an address of its own there; here a node has one. So a test is run once for each Gateway it sends
 requests to, with that Gateway alone. Prints `SUITE name-of-the-folder passed failed skipped` and what failed.
 gateway-cases has cases of our own in the same form.
+With --envoy (and scripts/with-xds-clients) the gateway and the sidecars are Envoys that the node configures.
 """
 
 import concurrent.futures
@@ -42,9 +43,10 @@ class Skip(Exception):
 
 
 class Runner:
-    def __init__(self, program, data):
+    def __init__(self, program, data, uses_envoy=False):
+        self.client_options = ["--xds", "envoy"] if uses_envoy else []
         self.data = os.path.abspath(data)
-        self.mesh = processes.Mesh(program, nodes=1)
+        self.mesh = processes.Mesh(program, nodes=1, gateways=() if uses_envoy else ("n1",))
         self.network = self.mesh.addresses["n1"].rsplit(".", 1)[0]
         self.directory = tempfile.mkdtemp(prefix="gateway-api-")
         self.certificates = Certificates(self.directory)
@@ -102,7 +104,7 @@ class Runner:
             server = Server((address, port), TCPEcho)
             threading.Thread(target=server.serve_forever, daemon=True).start()
             self.mesh.run(f"client{len(self.proxies)}", port, ["sh", "-c", f'echo "$http_proxy" > {path}; exec sleep 100000'], node="n1",
-                          options=["--namespace", namespace, "--address", address])
+                          options=["--namespace", namespace, "--address", address, *self.client_options])
             processes.eventually(lambda: os.path.exists(path) and os.path.getsize(path) > 0, "a client has its outbound port")
             with open(path) as file:
                 self.proxies[namespace] = urllib.parse.urlparse(file.read().strip())
@@ -539,12 +541,15 @@ def identity(document):
 
 def main():
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    runner = Runner(sys.argv[1], sys.argv[2])
+    uses_envoy = "--envoy" in sys.argv
+    runner = Runner(sys.argv[1], sys.argv[2], uses_envoy)
     with runner.mesh:
         runner.mesh.start()
-        failed = runner.run(sys.argv[3:])
+        if uses_envoy:
+            runner.mesh.run("gateway", 15121, None, node="n1", options=["--xds", "envoy-gateway", "--namespace", "istio-system"])
+        failed = runner.run([name for name in sys.argv[3:] if name != "--envoy"])
         if failed and os.environ.get("MESH_LOGS"):
-            print(runner.mesh.log("n1", 60))
+            print("".join(runner.mesh.log(name, 60) for name in runner.mesh.processes))
     return 1 if failed else 0
 
 

@@ -131,12 +131,16 @@ import Testing
         "Synchronization",
       ]
     ),
+    (
+      "EnvoyAPI",
+      ["Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors", "Glibc"]
+    ),
     ("Dashboard", []),
     (
       "Nodes",
       [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-        "Traffic", "Transport", "HTTPClient", "Cluster",
+        "Traffic", "Transport", "HTTPClient", "Cluster", "EnvoyAPI",
         "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization",
         "FoundationEssentials",
       ]
@@ -144,7 +148,7 @@ import Testing
     (
       "mesh-node",
       [
-        "Primitives", "MeshObjects", "Transport", "Cluster", "Nodes", "BookinfoConfiguration",
+        "Primitives", "MeshObjects", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel", "EnvoyAPI",
         "CLinux", "Glibc",
         "Synchronization", "FoundationEssentials",
       ]

@@ -78,6 +78,8 @@ public actor SnapshotKeeper {
   /// What is served while the cluster's own word is not to be had: the last state of an earlier life.
   private var remembered: ControlState?
   public private(set) var serving: Serving?
+  /// Has an element after each new `serving`, for one reader.
+  public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The registry that `serving` was compiled from.
   private var servedRegistry: Registry?
   private var waiters: [UInt64: (awaited: Awaited, continuation: CheckedContinuation<Void, Never>)] = [:]
@@ -244,7 +246,7 @@ public actor SnapshotKeeper {
   public func tokenKeys(for rules: [TokenRule]) -> TokenKeys { TokenKeys(for: rules, fetched: allKeySets) }
 
   /// Those that were fetched, and those of trust domains.
-  private var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
+  public var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
     keySets.sets.merging(trustedDomains?.keySets ?? [:]) { fetched, _ in fetched }
   }
 
@@ -312,6 +314,7 @@ public actor SnapshotKeeper {
     serving = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
       notEnforced: decoded.notEnforced, unopened: unopened)
+    publications.continuation.yield()
     await cluster.report(revisionServed: snapshot.revision)
     servedRegistry = view.registry
     for (id, waiter) in waiters where isServed(waiter.awaited) {

@@ -47,6 +47,18 @@ public actor TrafficKeeper {
   public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
 
+  /// Counts calls that did not pass this node's workers.
+  public func count(_ reported: [ReportedCall]) {
+    for call in reported {
+      switch call.side {
+      case .sent(let sent):
+        let fault = call.numbers.failures > 0 ? CallFault(flags: call.flags, status: call.status) : nil
+        calls.add(call.numbers, to: sent, fault: fault)
+      case .received(let workload): received.add(call.numbers, to: workload)
+      }
+    }
+  }
+
   // MARK: Reading
 
   /// What several ask at once is read once.

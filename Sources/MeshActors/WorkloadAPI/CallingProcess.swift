@@ -44,3 +44,23 @@ struct CallingProcess {
     return String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
   }
 }
+
+/// The process that has registered a workload.
+public struct Registrar: Sendable, Hashable {
+  public let process: pid_t
+  public let workload: WorkloadKey
+  public let account: AccountKey
+}
+
+extension [Registrar] {
+  /// The registrar that a process descends from, or else those in its systemd service.
+  public func owning(_ process: pid_t) -> [Registrar] {
+    guard process > 0, !isEmpty else { return [] }
+    let caller = CallingProcess(id: process)
+    for ancestor in caller.lineage {
+      if let known = first(where: { $0.process == ancestor }) { return [known] }
+    }
+    guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return [] }
+    return filter { CallingProcess(id: $0.process).service == service }
+  }
+}

@@ -10,13 +10,27 @@ import Transport
 public final class LocalGRPCServer {
   public typealias Handler = @Sendable (GRPCExchange) async -> Void
 
+  /// The defaults are those of the Workload API.
+  public struct Options: Sendable {
+    /// Calls begin with their head and have any number of request messages (`GRPCExchange.receive`).
+    public var streamsRequests = false
+    public var connectionsMax = WorkloadLimits.apiConnectionsMax
+    public var connectionsPerUserMax = WorkloadLimits.apiConnectionsPerUserMax
+    /// Of one request message, and of all that wait to be read.
+    public var requestBytesMax = WorkloadLimits.apiRequestBytesMax
+    public var outputBytesMax = WorkloadLimits.apiOutputBytesMax
+    public init() {}
+  }
+
+  private let options: Options
   private let loop: EventLoop
   private let socket: Acceptor.Box
   private var acceptor: Acceptor?
   private let handler: Handler
   private var connections: [ObjectIdentifier: GRPCConnection] = [:]
 
-  public init(on path: String, loop: EventLoop, handler: @escaping Handler) throws(SystemError) {
+  public init(on path: String, loop: EventLoop, options: Options = Options(), handler: @escaping Handler) throws(SystemError) {
+    self.options = options
     self.loop = loop
     self.handler = handler
     socket = Acceptor.Box(try Listener(on: .unix(path: path)))
@@ -40,10 +54,10 @@ public final class LocalGRPCServer {
 
   private func admit(_ socket: consuming Socket) {
     guard let peer = try? socket.peerCredentials(),
-      connections.count < WorkloadLimits.apiConnectionsMax,
-      connections.values.count(where: { $0.peer.user == peer.user }) < WorkloadLimits.apiConnectionsPerUserMax
+      connections.count < options.connectionsMax,
+      connections.values.count(where: { $0.peer.user == peer.user }) < options.connectionsPerUserMax
     else { return }
-    let connection = GRPCConnection(socket, from: peer, loop: loop, handler: handler) { [weak self] ended in
+    let connection = GRPCConnection(socket, from: peer, loop: loop, options: options, handler: handler) { [weak self] ended in
       self?.connections[ObjectIdentifier(ended)] = nil
     }
     connections[ObjectIdentifier(connection)] = connection
@@ -51,15 +65,18 @@ public final class LocalGRPCServer {
   }
 }
 
-/// One call, from its only request message to its status.
+/// One call, from its request to its status.
 public final class GRPCExchange: Sendable {
   /// `/Service/Method`.
   public let method: String
   public let metadata: [HTTPField]
+  /// Empty where requests are streamed.
   public let request: [UInt8]
   public let peer: PeerCredentials
   private let stream: LoopBound<GRPCStream>
   private let open = Atomic<Bool>(true)
+  private let incoming = AsyncStream.makeStream(of: [UInt8].self)
+  private let unreadBytes = Atomic<Int>(0)
 
   fileprivate init(_ stream: GRPCStream, from peer: PeerCredentials, request: [UInt8], on loop: EventLoop) {
     (method, metadata) = (stream.method, stream.metadata)
@@ -77,7 +94,27 @@ public final class GRPCExchange: Sendable {
     stream.loop.post { [stream] in stream.value.end(status, words) }
   }
 
-  fileprivate func closed() { open.store(false, ordering: .relaxed) }
+  /// The next message of a streamed request; nil after the last one.
+  public func receive() async -> [UInt8]? {
+    for await message in incoming.stream {
+      unreadBytes.subtract(message.count + GRPCStream.prefixBytes, ordering: .relaxed)
+      return isOpen ? message : nil
+    }
+    return nil
+  }
+
+  /// - Returns: the bytes that were waiting to be read before it.
+  fileprivate func deliver(_ message: [UInt8]) -> Int {
+    defer { incoming.continuation.yield(message) }
+    return unreadBytes.add(message.count + GRPCStream.prefixBytes, ordering: .relaxed).oldValue
+  }
+
+  fileprivate func requestEnded() { incoming.continuation.finish() }
+
+  fileprivate func closed() {
+    open.store(false, ordering: .relaxed)
+    requestEnded()
+  }
 }
 
 /// gRPC's status codes that this server gives.
@@ -85,34 +122,50 @@ public enum GRPCCode: Int, Sendable {
   case ok = 0
   case invalidArgument = 3
   case permissionDenied = 7
+  case resourceExhausted = 8
   case unimplemented = 12
   case unavailable = 14
 }
 
 /// A stream of a connection. Confined to its loop.
 private final class GRPCStream {
+  /// The flag and the length before each message.
+  static let prefixBytes = 5
   let method: String
   let metadata: [HTTPField]
   private weak var connection: GRPCConnection?
   private var stream: HTTP2Stream?
-  private var messages = GRPCMessages(limit: WorkloadLimits.apiRequestBytesMax)
+  private var messages: GRPCMessages
   private var hasBegun = false
   var exchange: GRPCExchange?
 
   init(_ stream: HTTP2Stream, of connection: GRPCConnection) {
     self.stream = stream
     self.connection = connection
+    messages = GRPCMessages(limit: connection.options.requestBytesMax)
     method = stream.request.headers.text(stream.request.path)
     metadata = stream.request.headers.plainFields
   }
 
   func receive(_ bytes: UnsafeBufferPointer<UInt8>) {
+    guard stream != nil, let options = connection?.options else { return }
     messages.append(bytes)
+    if options.streamsRequests { return deliverMessages(limit: options.requestBytesMax) }
     // A request has a few bytes: who sends more is not listened to.
     received += bytes.count
-    if received > WorkloadLimits.apiRequestBytesMax + 5 { end(.invalidArgument, "the request is too long") }
+    if received > options.requestBytesMax + Self.prefixBytes { end(.invalidArgument, "the request is too long") }
   }
   private var received = 0
+
+  private func deliverMessages(limit: Int) {
+    do throws(GRPCMessages.Failure) {
+      while let exchange, let message = try messages.next() {
+        if exchange.deliver(message) > limit { return end(.resourceExhausted, "more than \(limit) bytes wait to be read") }
+      }
+    } catch {
+      end(.invalidArgument, "a request message is compressed, or has more than \(limit) bytes")
+    }
+  }
 
   /// The request, once it is whole; nil where it cannot be read.
   func takeRequest() -> [UInt8]? { try? messages.next() ?? [] }
@@ -125,12 +178,13 @@ private final class GRPCStream {
     }
     _ = GRPCMessages.framed(message).withUnsafeBufferPointer { connection.session.write(stream, $0) }
     connection.flush()
-    if stream.pending > WorkloadLimits.apiOutputBytesMax { connection.close() }
+    if stream.pending > connection.options.outputBytesMax { connection.close() }
   }
 
   func end(_ status: GRPCCode, _ words: String) {
     guard let stream, let connection else { return }
     self.stream = nil
+    exchange?.closed()
     var fields = HeaderBlock()
     if let name = HeaderName(.grpcStatus) { _ = fields.add(name, "\(status.rawValue)") }
     if !words.isEmpty, let name = HeaderName(.grpcMessage) { _ = fields.add(name, words) }
@@ -161,6 +215,7 @@ private final class GRPCStream {
 /// One client's HTTP/2 connection. Confined to its loop.
 private final class GRPCConnection: EventHandler, HTTP2Events {
   let peer: PeerCredentials
+  let options: LocalGRPCServer.Options
   let session = HTTP2Session(.server, allowsExtendedConnect: false)
   private let loop: EventLoop
   private let socket: Socket
@@ -173,11 +228,12 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
   private var isReceiving = false
 
   init(
-    _ socket: consuming Socket, from peer: PeerCredentials, loop: EventLoop, handler: @escaping LocalGRPCServer.Handler,
-    ended: @escaping (GRPCConnection) -> Void
+    _ socket: consuming Socket, from peer: PeerCredentials, loop: EventLoop, options: LocalGRPCServer.Options,
+    handler: @escaping LocalGRPCServer.Handler, ended: @escaping (GRPCConnection) -> Void
   ) {
     self.socket = socket
     self.peer = peer
+    self.options = options
     self.loop = loop
     self.handler = handler
     self.ended = ended
@@ -215,7 +271,7 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
   func flush() {
     while registration != nil, !isReceiving {
       if written == output.count {
-        output.removeAll(keepingCapacity: true)
+        output = []
         written = 0
         guard session.wantsWrite else { break }
         session.send(into: &output)
@@ -244,7 +300,9 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
   private func call(of stream: HTTP2Stream) -> GRPCStream? { stream.owner as? GRPCStream }
 
   func requestArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {
-    stream.owner = GRPCStream(stream, of: self)
+    let call = GRPCStream(stream, of: self)
+    stream.owner = call
+    if options.streamsRequests { begin(call, request: []) }
     if ends { messageEnded(stream, hasTrailers: false, on: session) }
   }
 
@@ -259,7 +317,12 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
 
   func messageEnded(_ stream: HTTP2Stream, hasTrailers: Bool, on session: HTTP2Session) {
     guard let call = call(of: stream) else { return }
+    if let exchange = call.exchange { return exchange.requestEnded() }
     guard let request = call.takeRequest() else { return call.end(.invalidArgument, "the request cannot be read") }
+    begin(call, request: request)
+  }
+
+  private func begin(_ call: GRPCStream, request: [UInt8]) {
     let exchange = GRPCExchange(call, from: peer, request: request, on: loop)
     call.exchange = exchange
     Task { [handler] in await handler(exchange) }

@@ -85,14 +85,7 @@ public struct WorkloadAPI: Sendable {
 
   /// The account of the workload that a process belongs to.
   private func account(of process: pid_t) async -> AccountKey? {
-    let registrars = await workloads.registrars
-    guard process > 0, !registrars.isEmpty else { return nil }
-    let caller = CallingProcess(id: process)
-    for ancestor in caller.lineage {
-      if let known = registrars.first(where: { $0.process == ancestor }) { return known.account }
-    }
-    guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return nil }
-    let accounts = Set(registrars.filter { CallingProcess(id: $0.process).service == service }.map { $0.account })
+    let accounts = Set(await workloads.registrars.owning(process).map(\.account))
     return accounts.count == 1 ? accounts.first : nil
   }
 

@@ -106,11 +106,11 @@ public actor LocalWorkloads {
   }
 
   /// The processes that registered workloads, each with the account of its workload.
-  var registrars: [(process: Int32, account: AccountKey)] {
+  public var registrars: [Registrar] {
     entries.values.compactMap { entry in
       let registration = entry.registration
       let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
-      return registration.process.map { ($0, account) }
+      return registration.process.map { Registrar(process: $0, workload: registration.key, account: account) }
     }
   }
 
@@ -254,7 +254,7 @@ public actor LocalWorkloads {
         serviceAccount: registration.serviceAccount, labels: registration.labels, address: registration.address,
         ports: [registration.port] + registration.otherPorts,
         locality: registration.locality ?? cluster.local.locality, weight: registration.weight, health: entry.health,
-        createdAtMilliseconds: entry.createdAt))
+        isGateway: registration.isGateway, createdAtMilliseconds: entry.createdAt))
   }
 
   // MARK: Ports

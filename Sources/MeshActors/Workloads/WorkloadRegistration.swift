@@ -24,6 +24,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var locality: String?
   /// The process that asks for it: the application descends from it, or shares its systemd service.
   public var process: Int32?
+  /// An Envoy that serves Gateways.
+  public var isGateway = false
   /// Further ports on which it listens, each with a name of its own.
   public var otherPorts: [WorkloadRow.Port] = []
   /// Where its calls arrive, when it has a network of its own; its address is the one by which this node names that.

@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import EnvoyAPI
 import FoundationEssentials
 import Membership
 import MeshActors
@@ -72,7 +73,7 @@ extension AdminRoutes {
       requests: RequestCount(
         total: statistics.counters.requests, serverErrors: Self.serverErrors(statistics.metrics),
         active: UInt64(statistics.requestsUnderWay)),
-      links: await links(), notEnforced: serving?.notEnforced ?? [])
+      links: await links(), notEnforced: serving?.notEnforced ?? [], xdsClients: await node.xds.status)
   }
 
   /// What is wrong without keeping the node from carrying traffic.

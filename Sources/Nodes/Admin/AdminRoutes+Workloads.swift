@@ -162,6 +162,7 @@ extension WorkloadRegistration {
       forwards: (request.forwards ?? []).map { PortForward(port: $0.port, host: $0.host.lowercased(), target: $0.target) })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
+    isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     if let text = request.metrics {
       guard let place = MetricsPath(text, port: request.port) else {

@@ -74,6 +74,7 @@ struct AdminRoutes {
     case ("POST", "/v1/delete"): try Self.json(await delete(Self.decode(request)))
     case ("POST", "/v1/explain"): try Self.json(await explain(Self.decode(request)))
     case ("POST", "/v1/policy/check"): try Self.json(await checkPolicies(Self.decode(request)))
+    case ("GET", "/v1/workloads/credentials"): try Self.json(await workloadCredentials())
     case ("POST", "/v1/workloads/withdraw"): try Self.json(await withdraw(Self.decode(request)))
     case ("POST", "/v1/leave"): try Self.json(await depart())
     case ("POST", "/v1/token/create"): try Self.json(await createToken(Self.decode(request)))

@@ -1,3 +1,5 @@
+import EnvoyAPI
+
 /// What the admin socket answers and accepts, as JSON. The command line and other tools read these.
 
 import MeshObjects
@@ -78,6 +80,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var links: [LinkInfo]
   /// Accepted objects that are not in force, each with the reason.
   public var notEnforced: [String]
+  /// nil from nodes that serve no xDS.
+  public var xdsClients: [XDSClientStatus]?
 }
 
 public struct ConsensusInfo: Codable, Sendable, Hashable {

@@ -136,6 +136,7 @@ public struct ClusterFile: Sendable {
   public func adminSocketPath(of node: Node) -> String { dataDirectory(of: node) + "/admin.sock" }
   /// Beside the data directory, which is closed to other users.
   public func workloadSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".sock" }
+  public func xdsSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".xds.sock" }
   public var joinSecretPath: String { resolved(joinSecretFile) }
   /// The first `voters` nodes of the file hold the Raft log; fewer nodes make fewer voters, kept odd.
   public var initialVoters: [NodeName] {

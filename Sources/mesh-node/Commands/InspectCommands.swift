@@ -157,6 +157,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     }
     lines += [""] + links.lines
   }
+  lines += xdsClientLines(status.xdsClients ?? [])
   if !status.notEnforced.isEmpty {
     let shown = 20
     lines += ["", "Accepted, not enforced:"] + status.notEnforced.prefix(shown).map { "  \(Terminal.clean($0))" }

@@ -1,6 +1,7 @@
 import Glibc
 import Nodes
 import Primitives
+import SnapshotModel
 import Transport
 
 extension Command {
@@ -39,6 +40,10 @@ extension Command {
         "capture", "private",
         "give COMMAND a network of its own, in which all its connections are the mesh's: it needs no http_proxy"),
       .value("metrics", "PORT/PATH", "where the application shows Prometheus metrics, which the node's page includes"),
+      .value("xds", "CLIENT", "configure its own data plane by xDS: grpc, grpc-server, envoy (a sidecar) or envoy-gateway"),
+      .value("envoy", "ARGUMENT", "the Envoy program (default: envoy); repeat for each further argument"),
+      .value("mesh-port", "PORT", "where the Envoy sidecar takes calls of the mesh (default: a free port)"),
+      .flag("xds-sotw", "send Envoy the state of the world instead of deltas"),
       .value("group", "NAME", "take labels, service account and probe from this WorkloadGroup where nothing else is said"),
       .value("health-delay", "TIME", "before the first health check (default: none)"),
       .value("health-period", "TIME", "between two health checks (default: 1s)"),
@@ -52,14 +57,18 @@ extension Command {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
     let command = arguments.trailing ?? []
-    let request = try WorkloadRequest(arguments)
+    var request = try WorkloadRequest(arguments)
+    let xds = try XDSLauncher.Options(arguments, request, nodeAddress: node.address, socket: file.xdsSocketPath(of: node))
+    request.labels.merge(xds?.role.labels ?? [:]) { $1 }
     let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
     // First of all: it may begin this program anew.
     let network = try network(arguments, for: command, listeningAt: request.address ?? node.address, client)
+    let user = try Command.user(arguments.value("user"), for: command.isEmpty ? xds?.envoy ?? [] : command)
     let supervisor = WorkloadSupervisor(
-      client: client, request: request, command: command, user: try user(arguments.value("user"), for: command),
+      client: client, request: request, command: command, user: user,
       stopTimeout: try arguments.duration("stop-timeout", default: .seconds(10)),
       workloadSocket: file.workloadSocketPath(of: node), network: network)
+    supervisor.xds = xds.map { XDSLauncher($0, client: client, user: user) }
     return try supervisor.run()
   }
 

@@ -1,0 +1,62 @@
+import Primitives
+import Transport
+
+/// The kinds of xDS resources, in the order in which changes are sent: nothing is named before it is there.
+enum ResourceType: String, CaseIterable, Sendable {
+  case secret = "SDS"
+  case cluster = "CDS"
+  case endpoints = "EDS"
+  case listener = "LDS"
+  case routes = "RDS"
+
+  init?(url: String) {
+    guard let known = Self.allCases.first(where: { $0.url == url }) else { return nil }
+    self = known
+  }
+
+  var url: String {
+    switch self {
+    case .secret: V3.Secret.url
+    case .cluster: V3.Cluster.url
+    case .endpoints: V3.ClusterLoadAssignment.url
+    case .listener: V3.Listener.url
+    case .routes: V3.RouteConfiguration.url
+    }
+  }
+
+  /// Clients may subscribe to all of them, and a state-of-the-world response deletes those that it leaves out.
+  var isListedInFull: Bool { self == .cluster || self == .listener }
+}
+
+/// An encoded resource, shared by all clients that have it.
+final class Resource: Sendable {
+  let name: String
+  /// A hash of the content, so that it means the same after a restart of the node.
+  let version: String
+  /// nil for one that a client reported from an earlier stream.
+  let body: V3.AnyMessage?
+  /// It carries policies: a client that rejects it must not go on with an older version.
+  let failsClosed: Bool
+
+  private static let versionBytes = 12
+
+  init<Schema>(_ name: String, _ message: Message<Schema>, failsClosed: Bool = false) {
+    let body = message.packed
+    (self.name, self.body, self.failsClosed) = (name, body, failsClosed)
+    version = hexString(Array(SHA256.hash(body.value).prefix(Self.versionBytes)))
+  }
+
+  init(reported name: String, version: String) {
+    (self.name, self.version, body, failsClosed) = (name, version, nil, false)
+  }
+}
+
+/// The resources that one workload may have, at one snapshot.
+protocol ResourceSource: AnyObject {
+  var revision: UInt64 { get }
+  /// The resources of a wildcard subscription.
+  func all(_ type: ResourceType) -> [Resource]
+  func resource(_ type: ResourceType, named name: String) -> Resource?
+  /// Configuration that the client cannot be given, and the consequence.
+  var limitations: Set<String> { get }
+}

@@ -1,0 +1,144 @@
+/// The resources of one type that a stream has asked for, and those that it has been sent.
+struct Subscription {
+  struct Update {
+    var changed: [Resource] = []
+    var removed: [String] = []
+  }
+
+  let type: ResourceType
+  private var isWildcard = false
+  private var isNew = true
+  private var names: Set<String> = []
+  /// Names that the next response has to say something about.
+  private var unanswered: Set<String> = []
+  private(set) var held: [String: Resource] = [:]
+  /// Rejected versions of resources that fail closed: they are taken away until there is another version.
+  private var withheld: [String: String] = [:]
+  /// The response that is neither acknowledged nor rejected yet.
+  private var outstanding: (nonce: String, revision: UInt64, changed: [Resource])?
+  private var rejection: (reason: String, names: Set<String>)?
+  private var acceptedRevision: UInt64?
+  /// The client waits for a response, even for one without news.
+  private var owesResponse = true
+  /// The source may differ from `held`.
+  var isStale = true
+
+  init(_ type: ResourceType) { self.type = type }
+
+  var isAwaitingReply: Bool { outstanding != nil }
+  var isSettled: Bool { !isStale && outstanding == nil }
+  var isWithinLimits: Bool { max(names.count, held.count) <= XDSLimits.namesMax }
+
+  // MARK: Requests
+
+  mutating func receive(_ request: DiscoveryRequest) {
+    if let sent = outstanding, sent.nonce == request.nonce {
+      outstanding = nil
+      if let reason = request.error { reject(sent.changed, reason) } else { accept(sent.changed, sent.revision) }
+    }
+    switch request.names {
+    case .all(let list):
+      // No names mean all only as long as there have never been any.
+      if list.isEmpty, isNew || isWildcard && names.isEmpty {
+        isWildcard = type.isListedInFull
+      } else {
+        let (wanted, current) = (Set(list), isWildcard ? names.union(["*"]) : names)
+        if wanted != current { change(adding: wanted.subtracting(current), dropping: current.subtracting(wanted)) }
+      }
+    case .changes(let subscribe, let unsubscribe, let known):
+      if isNew, subscribe.isEmpty { isWildcard = type.isListedInFull }
+      change(adding: Set(subscribe), dropping: Set(unsubscribe))
+      if isNew { for (name, version) in known { held[name] = Resource(reported: name, version: version) } }
+    }
+    isNew = false
+    // Clients do not reply to responses of a type that they no longer watch.
+    if !isWildcard, names.isEmpty { (outstanding, owesResponse, held) = (nil, false, [:]) }
+  }
+
+  private mutating func change(adding added: Set<String>, dropping dropped: Set<String>) {
+    if dropped.contains("*") { isWildcard = false }
+    if added.contains("*") { isWildcard = type.isListedInFull }
+    for name in dropped {
+      names.remove(name)
+      unanswered.remove(name)
+      held[name] = nil
+    }
+    for name in added where name != "*" && name.utf8.count <= XDSLimits.nameBytesMax {
+      names.insert(name)
+      unanswered.insert(name)
+      held[name] = nil
+    }
+    if !added.isEmpty { (owesResponse, isStale) = (true, true) }
+  }
+
+  private mutating func accept(_ resources: [Resource], _ revision: UInt64) {
+    acceptedRevision = revision
+    if let rejected = rejection?.names, resources.contains(where: { rejected.contains($0.name) }) { rejection = nil }
+  }
+
+  private mutating func reject(_ resources: [Resource], _ reason: String) {
+    let named = resources.filter { reason.contains($0.name) }
+    let culprits = named.isEmpty ? resources : named
+    let earlier: Set<String> = rejection?.names.filter { held[$0] != nil || withheld[$0] != nil } ?? []
+    rejection = (String(reason.prefix(XDSLimits.textMax)), earlier.union(culprits.map(\.name)))
+    for resource in culprits where resource.failsClosed {
+      withheld[resource.name] = resource.version
+      isStale = true
+    }
+  }
+
+  // MARK: Responses
+
+  /// Has the resource sent again, though it may be unchanged.
+  mutating func resend(_ name: String) {
+    if held.removeValue(forKey: name) != nil { isStale = true }
+  }
+
+  /// The next response, if one is due. A client that has not replied to the last one gets only answers to its questions.
+  ///
+  /// - Parameter mayRemove: otherwise resources that are gone stay, and the subscription remains stale.
+  mutating func update(from source: some ResourceSource, nonce: String, isDelta: Bool, mayRemove: Bool) -> Update? {
+    guard isStale, outstanding == nil || owesResponse else { return nil }
+    let wanted = wanted(from: source)
+    var update = Update()
+    for resource in wanted {
+      if held.updateValue(resource, forKey: resource.name)?.version != resource.version { update.changed.append(resource) }
+    }
+    let gone = held.count == wanted.count ? [] : Set(held.keys).subtracting(wanted.map(\.name)).sorted()
+    isStale = !mayRemove && !gone.isEmpty
+    if mayRemove {
+      for name in gone { held[name] = nil }
+      if isDelta || type.isListedInFull { update.removed = gone }
+    }
+    if isDelta { update.removed += unanswered.filter { held[$0] == nil }.subtracting(gone).sorted() }
+    guard owesResponse || !update.changed.isEmpty || !update.removed.isEmpty else { return nil }
+    // Equal names are kept once for all clients.
+    for name in unanswered { if let shared = held[name]?.name { names.update(with: shared) } }
+    (owesResponse, unanswered) = (false, [])
+    outstanding = (nonce, source.revision, update.changed)
+    return update
+  }
+
+  private mutating func wanted(from source: some ResourceSource) -> [Resource] {
+    var found = isWildcard ? source.all(type) : []
+    let further = isWildcard && !names.isEmpty ? names.subtracting(found.map(\.name)) : names
+    found += further.compactMap { source.resource(type, named: $0) ?? substitute(for: $0) }
+    if withheld.isEmpty { return found }
+    let rejected = withheld.filter { name, version in found.contains { $0.name == name && $0.version == version } }
+    withheld = rejected
+    return found.filter { rejected[$0.name] == nil }
+  }
+
+  /// A cluster on its way out keeps its endpoints. An unknown one gets none at once: clients would wait 15 s for them.
+  private func substitute(for name: String) -> Resource? {
+    guard type == .endpoints else { return nil }
+    return held[name] ?? Resource(name, V3.ClusterLoadAssignment { $0.clusterName = name })
+  }
+
+  var status: XDSClientStatus.Resources {
+    let isRejected = rejection?.names.contains { held[$0] != nil || withheld[$0] != nil } ?? false
+    return XDSClientStatus.Resources(
+      type: type.rawValue, count: held.count, state: isRejected ? .rejected : isSettled ? .synced : .stale,
+      revision: acceptedRevision, error: isRejected ? rejection?.reason : nil)
+  }
+}

@@ -1,0 +1,109 @@
+import Primitives
+import SnapshotModel
+
+extension EnvoyListeners {
+  /// A filter chain, and the server names that lead to it.
+  private typealias Server = (names: [String], chain: V3.FilterChain)
+
+  mutating func addGateway(_ servers: [GatewayListener]) {
+    if let port = workload.ports.first?.port { addReadiness(port: port) }
+    for (place, own) in Dictionary(grouping: servers, by: \.place) { addPort(place, own) }
+  }
+
+  /// Answers health checks of the node and of load balancers.
+  private mutating func addReadiness(port: UInt16) {
+    var manager = V3.HttpConnectionManager()
+    manager.statPrefix = "readiness"
+    manager.routeConfig = V3.RouteConfiguration("readiness", routes: [V3.Route(answering: 200)])
+    manager.httpFilters = [.router()]
+    let chain = V3.FilterChain { $0.filters = [V3.Filter(http: manager)] }
+    listeners.append(Resource("readiness", Self.listener("readiness", on: V3.Address(workload.address, port: port), [chain])))
+  }
+
+  private mutating func addPort(_ place: GatewayPlace, _ own: [GatewayListener]) {
+    let host = place.bind ?? workload.address
+    let name = "gateway[\(authority(host, place.port))]"
+    let servers = own.flatMap { server in
+      self.servers(server, on: name, neighbours: own.filter { $0.server != server.server }.flatMap(\.serverNames))
+    }
+    var listener = Self.listener(name, on: V3.Address(host, port: place.port), Self.chains(servers))
+    if listener.filterChains.isEmpty { listener.filterChains = [V3.FilterChain()] }
+    if snapshot.settings.proxy.expectsProxyProtocol || own.contains(where: \.expectsProxyProtocol) {
+      listener.listenerFilters = [V3.ListenerFilter("envoy.filters.listener.proxy_protocol", V3.ProxyProtocol().packed)]
+    }
+    if own.contains(where: \.role.isTLS) { listener.listenerFilters.append(Self.tlsInspector) }
+    listeners.append(Resource(name, listener, failsClosed: true))
+  }
+
+  /// Envoy rejects chains with the same name: the first server keeps it.
+  private static func chains(_ servers: [Server]) -> [V3.FilterChain] {
+    var taken: Set<String> = []
+    return servers.flatMap { server -> [V3.FilterChain] in
+      let names = server.names.filter { taken.insert($0).inserted }
+      var named = server.chain
+      named.filterChainMatch.serverNames = names.filter { $0 != "*" }
+      return (names.contains("*") ? [server.chain] : []) + (names.contains { $0 != "*" } ? [named] : [])
+    }
+  }
+
+  private mutating func servers(_ server: GatewayListener, on port: String, neighbours: [ServerNamePattern]) -> [Server] {
+    let name = server.role.isTLS ? "\(port)/\(server.server)" : port
+    let names = server.serverNames.map(\.text)
+    switch server.role {
+    case .http: return [(["*"], requests(at: server, named: name, neighbours: []))]
+    case .tcp(let routes): return [(["*"], connections(at: server, routes))]
+    case .https(let tls):
+      let chain = requests(at: server, named: name, neighbours: neighbours)
+      return [(names, secured(chain, tls, named: name, protocols: ["h2", "http/1.1"]))]
+    case .tls(let tls, let routes): return [(names, secured(connections(at: server, routes), tls, named: name, protocols: []))]
+    case .passthrough(let routes):
+      // Names of the server that no route has must not fall to another server.
+      return routes.map { ([$0.pattern.text], connections(at: server, [$0.route])) } + [(names, V3.FilterChain())]
+    }
+  }
+
+  /// A chain without filters closes its connections.
+  private mutating func secured(_ plain: V3.FilterChain, _ tls: ServerTLS, named name: String, protocols: [String]) -> V3.FilterChain {
+    let clients = tls.subjectAltNames.isEmpty ? meshClients : tls.subjectAltNames.map { V3.StringMatcher(equalTo: $0) }
+    let made =
+      tls.sources == [.workload]
+      ? EnvoyTLS.meshServer(clients: clients, protocols: []) : EnvoyTLS.server(tls, named: name, secrets: &secrets)
+    guard var context = made else {
+      translation.note("\(name) lacks a certificate or authorities: its connections are closed")
+      return V3.FilterChain()
+    }
+    context.commonTlsContext.alpnProtocols = tls.offered(protocols)
+    var chain = plain
+    chain.transportSocket = V3.TransportSocket(tls: context.packed)
+    return chain
+  }
+
+  private mutating func requests(at server: GatewayListener, named name: String, neighbours: [ServerNamePattern]) -> V3.FilterChain {
+    routes.append(EnvoyRouteTables(translation: translation).gateway(server, named: name, neighbours: neighbours))
+    var filters = PolicyFilters(server, of: workload, translation).envoy(keySets: inputs.keySets)
+    if server.translatesGRPCWeb { filters.append(V3.HttpFilter("envoy.filters.http.grpc_web", V3.GrpcWeb().packed)) }
+    let defaults = snapshot.settings.proxy
+    var manager = routingManager(name, filters: filters)
+    manager.useRemoteAddress = true
+    manager.xffNumTrustedHops = defaults.trustedProxies ?? 0
+    manager.appendXForwardedPort = defaults.headers.tellsPort
+    if defaults.underscores != .allow {
+      manager.commonHttpProtocolOptions.headersWithUnderscoresAction = defaults.underscores == .drop ? .dropHeader : .rejectRequest
+    }
+    // Envoy would tell of a certificate that it could not verify like of any other.
+    let isVerified = if case .https(let tls) = server.role { !tls.acceptsUnverified } else { true }
+    if isVerified { forwardClientCertificate(defaults.gatewayClientCertificate ?? .sanitizeSet, in: &manager) }
+    return V3.FilterChain { $0.filters = [V3.Filter(http: manager)] }
+  }
+
+  private func connections(at server: GatewayListener, _ routes: [TCPRoute]) -> V3.FilterChain {
+    let address = AddressForm.parse(server.bind ?? workload.address) ?? []
+    guard let route = routes.first(where: { $0.subnets.isEmpty || $0.subnets.contains { $0.contains(address) } }) else {
+      return V3.FilterChain()
+    }
+    let destinations = route.destinations.map { destination in
+      (destination.cluster.map { translation.use($0, as: .connections) } ?? "UnknownService", Int(destination.weight))
+    }
+    return V3.FilterChain { $0.filters = PolicyFilters(server, of: workload, translation).network + [V3.Filter(forwardingTo: destinations)] }
+  }
+}

@@ -1,0 +1,98 @@
+import MeshActors
+import Primitives
+import SnapshotModel
+
+extension EnvoyListeners {
+  mutating func addSidecar(meshPort: UInt16, outboundPort: UInt16) {
+    addOutbound(port: outboundPort)
+    let chains = workload.ports.indices.flatMap { inboundChains(port: $0) }
+    var listener = Self.listener("inbound", on: V3.Address(inputs.nodeAddress, port: meshPort), chains)
+    listener.listenerFilters = [Self.tlsInspector]
+    listener.trafficDirection = .inbound
+    listeners.append(Resource(listener.name, listener, failsClosed: true))
+  }
+
+  /// The application's `http_proxy`.
+  private mutating func addOutbound(port: UInt16) {
+    let host = OutboundPorts.addresses(ofNodeAt: inputs.nodeAddress)[0]
+    let node = V3.Address(host, port: workload.outboundPort ?? 0)
+    clusters.append(V3.Cluster(EnvoyRouteTables.nodeCluster, at: node, speaking: .likeClient))
+    let manager = routingManager(EnvoyRouteTables.outboundName, filters: [Self.loopGuard(port: port)])
+    let chain = V3.FilterChain { $0.filters = [V3.Filter(http: manager)] }
+    var listener = Self.listener(EnvoyRouteTables.outboundName, on: V3.Address(host, port: port), [chain])
+    listener.trafficDirection = .outbound
+    listeners.append(Resource(listener.name, listener))
+  }
+
+  /// The node would pass a request for this very port back, for ever.
+  private static func loopGuard(port: UInt16) -> V3.HttpFilter {
+    let ownPort = V3.HeaderMatcher(":authority", value: V3.StringMatcher(matching: ".*:0*\(port)"))
+    var policy = V3.Policy()
+    policy.permissions = [V3.Permission { $0.header = ownPort }]
+    policy.principals = [V3.Principal { $0.any = true }]
+    var filter = V3.RBACFilter()
+    filter.rules.action = .deny
+    filter.rules.policies = ["own-port": policy]
+    return V3.HttpFilter("loop-guard", filter.packed)
+  }
+
+  /// Speaks as a node's mesh port does. An HTTP port takes no tunnels, whose requests would pass its policies unseen.
+  private mutating func inboundChains(port position: Int) -> [V3.FilterChain] {
+    let port = workload.ports[position]
+    let declared = workload.declaration(ofPort: position, behind: snapshot.services)
+    let policies = PolicyFilters(port: position, of: workload, at: .sidecar, translation)
+    let application = addApplication(port: position, speaking: port.protocol.isHTTP2 ? .http2 : .http1)
+    guard declared.isHTTP else {
+      var tunnel = V3.Route(V3.RouteMatch { $0.connectMatcher = .init() }, to: application)
+      var upgrade = V3.RouteUpgradeConfig()
+      upgrade.upgradeType = "CONNECT"
+      upgrade.connectConfig = .init()
+      tunnel.route.upgradeConfigs = [upgrade]
+      var opaque = inboundChain(port.port, EnvoyTLS.opaqueProtocol, policies.network + [V3.Filter(forwardingTo: [(application, 1)])])
+      opaque.filterChainMatch.applicationProtocols = [EnvoyTLS.opaqueProtocol]
+      return [opaque, inboundChain(port.port, "h2", [inboundManager([tunnel], policies.tunnel)])]
+    }
+    var routes = [inboundRoute(to: application)]
+    if declared == .auto, !port.protocol.isHTTP2 {
+      routes.insert(inboundRoute(to: addApplication(port: position, speaking: .http2)), at: 0)
+      routes[0].match.grpc = .init()
+    }
+    return [inboundChain(port.port, "h2", [inboundManager(routes, policies.envoy(keySets: inputs.keySets))])]
+  }
+
+  /// - Returns: the name of the cluster.
+  private mutating func addApplication(port position: Int, speaking spoken: UpstreamProtocol) -> String {
+    let port = workload.ports[position].port
+    let written = (workload.inbound.indices.contains(position) ? workload.inbound[position] : nil).map { snapshot.inbound[$0] }
+    let place = written?.endpoints.first
+    let name = "\(Self.inboundPrefix)\(port)||\(spoken == .http2 ? "h2" : "")"
+    let address = V3.Address(place?.address ?? workload.address, port: place?.port ?? port)
+    clusters.append(V3.Cluster(name, at: address, speaking: spoken, within: written?.connectionPool ?? .init()))
+    return name
+  }
+
+  private func inboundRoute(to cluster: String) -> V3.Route {
+    var route = V3.Route(.everything, to: cluster)
+    if let retries = V3.RetryPolicy(retrying: snapshot.settings.inboundRetry) { route.route.retryPolicy = retries }
+    // Nodes take this field for the promise that a request may be sent again.
+    route.responseHeadersToRemove = ["x-mesh-not-processed"]
+    return route
+  }
+
+  private func inboundManager(_ routes: [V3.Route], _ policies: [V3.HttpFilter]) -> V3.Filter {
+    var manager = manager("inbound", filters: policies, telemetry: workload.telemetry?.server)
+    manager.routeConfig = V3.RouteConfiguration("inbound", routes: routes)
+    manager.routeConfig.validateClusters = false
+    forwardClientCertificate(snapshot.settings.proxy.headers.clientCertificate ?? .appendForward, in: &manager)
+    return V3.Filter(http: manager)
+  }
+
+  private func inboundChain(_ port: UInt16, _ applicationProtocol: String, _ filters: [V3.Filter]) -> V3.FilterChain {
+    let facts = snapshot.workloads[workload.workload]
+    var chain = V3.FilterChain()
+    chain.filterChainMatch.serverNames = ["\(port).\(facts.name).\(facts.namespace).workload.mesh"]
+    chain.transportSocket = V3.TransportSocket(tls: EnvoyTLS.meshServer(clients: meshClients, protocols: [applicationProtocol]).packed)
+    chain.filters = filters
+    return chain
+  }
+}

@@ -1,0 +1,100 @@
+import JOSE
+import Primitives
+import SnapshotModel
+import Transport
+
+/// RequestAuthentication as Envoy's `jwt_authn` filter, with the keys that the node has fetched.
+struct TokenFilter {
+  let rules: [TokenRule]
+  let keySets: [TokenRule.KeySource: JSONWebKeySet]
+
+  private static let name = "envoy.filters.http.jwt_authn"
+  private static let payloadKey = "payload"
+
+  /// Matches a claim of the verified token, or an item of it where it is a list.
+  static func claim(_ path: [String], _ text: V3.StringMatcher) -> V3.MetadataMatcher {
+    let value = V3.ValueMatcher { $0.stringMatch = text }
+    var matcher = V3.MetadataMatcher(filter: name, path: [payloadKey] + path)
+    matcher.value.orMatch.valueMatchers = [value, V3.ValueMatcher { $0.listMatch.oneOf = value }]
+    return matcher
+  }
+
+  var filters: [V3.HttpFilter] {
+    if rules.isEmpty { return [] }
+    var filter = V3.JwtAuthentication()
+    var alternatives: [V3.JwtRequirement] = []
+    for (index, rule) in rules.enumerated() {
+      filter.providers["origins-\(index)"] = provider(rule)
+      alternatives.append(V3.JwtRequirement { $0.providerName = "origins-\(index)" })
+    }
+    if !rules.contains(where: \.isRequired) { alternatives.append(V3.JwtRequirement { $0.allowMissing = .init() }) }
+    var requirement = V3.RequirementRule()
+    requirement.match = .everything
+    requirement.requires = alternatives.count == 1 ? alternatives[0] : V3.JwtRequirement { $0.requiresAny.requirements = alternatives }
+    filter.rules = [requirement]
+    filter.bypassCorsPreflight = true
+    // Applications trust these fields, so clients must not set them.
+    let outputs = rules.flatMap { [$0.payloadField].compactMap(\.self) + $0.claimFields.map(\.name) }
+    return [V3.HttpFilter("claim-headers", removing: outputs.map(\.decoded)), V3.HttpFilter(Self.name, filter.packed)]
+  }
+
+  private func provider(_ rule: TokenRule) -> V3.JwtProvider {
+    var provider = V3.JwtProvider()
+    provider.issuer = rule.issuer ?? ""
+    provider.audiences = rule.audiences
+    provider.localJwks = V3.DataSource(inline: keys(rule.keys).decoded)
+    provider.forward = rule.forwardsToken
+    provider.payloadInMetadata = Self.payloadKey
+    provider.normalizePayloadInMetadata.spaceDelimitedClaims = Set(rule.spaceDelimitedClaims + ["scope", "permission"]).sorted()
+    provider.clearRouteCache = true
+    provider.forwardPayloadHeader = rule.payloadField?.decoded ?? ""
+    provider.claimToHeaders = rule.claimFields.map { field in
+      V3.JwtClaimToHeader {
+        $0.headerName = field.name.decoded
+        $0.claimName = field.claim.joined(separator: ".")
+      }
+    }
+    for location in rule.locations {
+      switch location {
+      case .query(let name): provider.fromParams.append(name.decoded)
+      case .cookie(let name): provider.fromCookies.append(name.decoded)
+      case .header(let name, let prefix):
+        var header = V3.JwtHeader()
+        header.name = name.decoded
+        header.valuePrefix = prefix.decoded
+        provider.fromHeaders.append(header)
+      }
+    }
+    return provider
+  }
+
+  private func keys(_ source: TokenRule.KeySource) -> [UInt8] {
+    if case .inline(let text) = source { return text }
+    let fetched = keySets[source].flatMap { try? JSONValue(parsing: $0.bundle, limits: JSONWebKeySet.limits) }
+    // A symmetric key that anybody can fetch proves nothing.
+    let keys = (fetched?["keys"]?.array ?? []).filter { $0["kty"]?.string != "oct" }
+    return JSONValue.object(["keys": .array(keys.isEmpty ? [Self.unusableKey] : keys)]).text
+  }
+
+  /// Envoy rejects an empty key set. This public key is a hash, so nobody has its private key and every token fails.
+  private static var unusableKey: JSONValue {
+    let key: String = Base64.encode(SHA256.hash(Array("no key set".utf8)), .url)
+    return .object(["kty": .string("OKP"), "crv": .string("Ed25519"), "x": .string(key)])
+  }
+}
+
+extension V3.MetadataMatcher {
+  init(filter: String, path: [String]) {
+    self.init()
+    self.filter = filter
+    self.path = path.map { key in V3.PathSegment { $0.key = key } }
+  }
+}
+
+extension V3.HttpFilter {
+  init(_ name: String, removing headers: [String]) {
+    var filter = V3.HeaderMutationFilter()
+    filter.mutations.requestMutations = headers.map { header in V3.HeaderMutation { $0.remove = header } }
+    self.init(name, filter.packed)
+  }
+}

@@ -1,0 +1,135 @@
+import Cluster
+import EnvoyAPI
+import Glibc
+import Nodes
+import Primitives
+import SnapshotModel
+import Transport
+
+/// The part of `run --xds` beside the application: the bootstrap file, gRPC's certificate files, and the Envoy process.
+final class XDSLauncher {
+  struct Options {
+    var role: XDSRole
+    /// The program, and further arguments for it.
+    var envoy: [String]
+    var isDelta: Bool
+    var socket: String
+  }
+
+  private let options: Options
+  private let client: AdminClient
+  private let user: HostUser?
+  /// Only this process writes there.
+  private var directory: String?
+  private var written: [String: [UInt8]] = [:]
+  private var envoy: ChildProcess?
+  private var nextRenewal = ContinuousClock.now
+
+  private static let renewalInterval: Duration = .seconds(1)
+  private static let grpcFile = "grpc-bootstrap.json"
+  private static let envoyFile = "envoy-bootstrap.pb"
+  /// Belongs to Envoy's user.
+  private static let adminDirectory = "admin"
+  private static let adminSocket = "\(adminDirectory)/envoy.sock"
+  /// Envoy takes each option once, so those that the user names are left out. The drain time is Istio's.
+  private static let envoyDefaults = [
+    ["--disable-hot-restart"], ["--concurrency", "2"], ["--log-level", "warn"], ["--drain-time-s", "45"],
+    ["--drain-strategy", "immediate"],
+  ]
+
+  init(_ options: Options, client: AdminClient, user: HostUser?) { (self.options, self.client, self.user) = (options, client, user) }
+
+  /// Starts the data plane at the first call, and keeps it supplied at later ones.
+  func maintain(_ registration: WorkloadEventLine, namespace: String) throws {
+    if directory == nil { try start(registration, namespace: namespace) }
+    if let reason = envoy?.poll() { throw CommandFailure("\(options.envoy[0]) ended (\(reason)); its workload is withdrawn") }
+    guard !options.role.isEnvoy, ContinuousClock.now >= nextRenewal else { return }
+    defer { nextRenewal = .now + Self.renewalInterval }
+    // While the node is away, the files stay as they are.
+    let credentials = try? client.get("/v1/workloads/credentials", as: WorkloadCredentials.self, timeout: Self.renewalInterval)
+    for (name, text) in credentials?.files ?? [:] { try write(name, Array(text.utf8)) }
+  }
+
+  /// Whether the application's first call would work.
+  func isReady(_ registration: WorkloadEventLine) -> Bool {
+    guard let proxy = sidecarProxy(registration) else { return written.keys.contains { $0 != Self.grpcFile } }
+    let descriptor = blockingSocket(proxy.ip?.isV6 == true ? AF_INET6 : AF_INET)
+    defer { close(descriptor) }
+    return proxy.withSockaddr { connect(descriptor, $0, $1) } == 0
+  }
+
+  /// Variables of the application.
+  func environment(_ registration: WorkloadEventLine) -> [String: String] {
+    if let proxy = sidecarProxy(registration) { return ["http_proxy": "http://\(proxy)"] }
+    // An empty `grpc_proxy` keeps gRPC from using `http_proxy`.
+    return ["GRPC_XDS_BOOTSTRAP": path(Self.grpcFile), "GRPC_EXPERIMENTAL_XDS_SNI": "true", "grpc_proxy": ""]
+  }
+
+  func stop() {
+    if let envoy, envoy.poll() == nil {
+      envoy.signal(SIGTERM)
+      let deadline = ContinuousClock.now + .seconds(2)
+      while envoy.poll() == nil, ContinuousClock.now < deadline {
+        _ = Signals.pending()
+        Signals.wait(on: [], timeout: .milliseconds(50))
+      }
+    }
+    guard let directory else { return }
+    for name in Array(written.keys) + [Self.adminSocket] { unlink(path(name)) }
+    rmdir(path(Self.adminDirectory))
+    rmdir(directory)
+  }
+
+  private func sidecarProxy(_ registration: WorkloadEventLine) -> SocketAddress? {
+    guard case .envoySidecar(_, let port) = options.role, let host = registration.outboundAddress else { return nil }
+    return SocketAddress(endpoint: host, port: port)
+  }
+
+  private func start(_ registration: WorkloadEventLine, namespace: String) throws {
+    guard let socket = realpath(options.socket, nil) else {
+      throw CommandFailure("node \(client.node) serves no xDS at \(options.socket): see its log, or upgrade it")
+    }
+    defer { free(socket) }
+    let made = try Self.makeDirectory()
+    directory = made
+    let bootstrap = Bootstrap(socket: String(cString: socket), directory: made, id: "\(registration.workload).\(namespace)")
+    guard options.role.isEnvoy else { return try write(Self.grpcFile, bootstrap.grpc) }
+    try write(Self.envoyFile, bootstrap.envoy(isDelta: options.isDelta, adminSocket: path(Self.adminSocket)))
+    try createDirectories(path(Self.adminDirectory))
+    try handOver(path(Self.adminDirectory))
+    var environment = currentEnvironment()
+    environment[Bootstrap.workloadVariable] = "\(namespace)/\(registration.workload)@\(registration.node)"
+    let defaults = Self.envoyDefaults.filter { !options.envoy.contains($0[0]) }.flatMap(\.self)
+    envoy = try ChildProcess(
+      options.envoy + defaults + ["--config-path", path(Self.envoyFile)], environment: environment, diesWithParent: true, user: user)
+    Terminal.errorLine("\(registration.workload) on \(registration.node): Envoy's admin socket is \(path(Self.adminSocket))")
+  }
+
+  // MARK: Files
+
+  private func path(_ name: String) -> String { "\(directory ?? "")/\(name)" }
+
+  private static func makeDirectory() throws -> String {
+    let parent = currentEnvironment()["TMPDIR"] ?? "/tmp"
+    let path = "\(parent)/mesh-xds-\(hexString(secureRandom(count: 8)))"
+    guard mkdir(path, 0o700) == 0, chmod(path, 0o711) == 0 else {
+      throw CommandFailure("cannot make a directory in \(parent): \(errorText(errno)); name another in TMPDIR")
+    }
+    return path
+  }
+
+  /// The file is the application's before it has its name.
+  private func write(_ name: String, _ bytes: [UInt8]) throws {
+    guard written[name] != bytes else { return }
+    let draft = path("\(name).new")
+    try replaceFile(draft, with: bytes, mode: 0o400)
+    try handOver(draft)
+    guard rename(draft, path(name)) == 0 else { throw CommandFailure("cannot write \(path(name)): \(errorText(errno))") }
+    written[name] = bytes
+  }
+
+  private func handOver(_ path: String) throws {
+    guard let user, chown(path, user.id, user.group) != 0 else { return }
+    throw CommandFailure("cannot give \(path) to \(user.name): \(errorText(errno))")
+  }
+}

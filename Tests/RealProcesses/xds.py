@@ -1,0 +1,345 @@
+"""Real Envoys and grpcio as members of a mesh of three nodes.
+
+usage: scripts/with-xds-clients Tests/RealProcesses/xds.py PATH/mesh-node [TEST ...]
+"""
+
+import collections
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import re
+import socket
+import ssl
+import subprocess
+import sys
+import threading
+import time
+import traceback
+
+import xds_apps
+import xds_cases as cases
+import yaml
+from xds_mesh import HERE, ONE_THREAD, SIDECAR, XDSMesh, becomes, document, request
+
+SECRET = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret"
+ACCOUNT = "spiffe://cluster.local/ns/default/sa/"
+SUBSETS = [{"name": version, "labels": {"version": version}} for version in ("v1", "v2", "v3", "v9")]
+PROVIDERS = """
+extensionProviders:
+- {name: collector, opentelemetry: {service: collector.default.svc.cluster.local, port: 9080}}
+- {name: authorizer, envoyExtAuthzGrpc: {service: authorizer.default.svc.cluster.local, port: 9080}}
+"""
+TESTS = []
+
+
+def test(function):
+    TESTS.append(function)
+    return function
+
+
+def start(mesh):
+    """Clients are on n1, and most of what they call is on n2 and n3."""
+    def bookinfo(service, version):
+        program = os.path.join(os.path.dirname(mesh.program), "BookinfoDemo")
+        return lambda address, port: [program, service, "--version", version, "--address", address, "--port", port]
+
+    mesh.start()
+    mesh.envoy_gateway = mesh.addresses["n1"].rsplit(".", 1)[0] + ".9"
+    mesh.workload("edge", "n1", "--xds", "envoy-gateway", *ONE_THREAD, "--xds-sotw", "--address", mesh.envoy_gateway,
+                  "--label", "istio=ingressgateway", command=lambda *_: [])
+    mesh.workload("plain", "n1")
+    mesh.workload("sidecar", "n1", *SIDECAR, "--label", "guarded=yes")
+    mesh.workload("proxyless", "n1", "--xds", "grpc")
+    mesh.workload("twin", "n2", "--label", "guarded=yes")
+    mesh.workload("opaque", "n3", *SIDECAR, "--protocol", "tcp")
+    mesh.workload("server", "n1", "--xds", "grpc-server", kind="grpc-xds")
+    for version, node in (("v1", "n2"), ("v2", "n2"), ("v3", "n3")):
+        mesh.workload("web", node, version=version)
+        mesh.workload("echo", node, version=version, kind="grpc")
+    mesh.workload("productpage", "n2", *SIDECAR, command=bookinfo("productpage", "v1"))
+    for service, version, node in (("details", "v1", "n2"), ("reviews", "v2", "n3"), ("ratings", "v1", "n2")):
+        mesh.workload(service, node, version=version, command=bookinfo(service, version))
+    mesh.workload("collector", "n3", kind="grpc", command=lambda *place: [sys.executable, f"{HERE}/collector.py", *place, "spans"])
+    mesh.workload("authorizer", "n3", kind="grpc", command=lambda *place: [sys.executable, f"{HERE}/authorizers.py", "grpc", *place])
+    mesh.await_workloads(but=["edge-v1"])
+    mesh.change("apply", [
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "istio", "namespace": "istio-system"}, "data": {"mesh": PROVIDERS}},
+        *(document("DestinationRule", host, {"host": host, "subsets": SUBSETS}) for host in ("web", "echo")),
+        document("Gateway", "entrance", """{selector: {istio: ingressgateway}, servers: [
+            {port: {number: 8080, name: http, protocol: HTTP}, hosts: ["*"]}, {port: {number: 8081, name: tcp, protocol: TCP}, hosts: ["*"]}]}"""),
+    ])
+
+
+def call(mesh, service, count=1, **options):
+    return mesh.do("proxyless", "call", target=f"xds:///{service}:9080", count=count, **options)
+
+
+def policy(name, labels, action, rules, **more):
+    return document("AuthorizationPolicy", name, {"selector": {"matchLabels": labels}, "action": action, "rules": yaml.safe_load(rules), **more})
+
+
+def outcome(place, target, headers, method, hidden=()):
+    """The parts of an answer, and of the request that the application got, that configuration decides."""
+    def chosen(fields):
+        return {name: value for name, value in fields.items() if re.match("x-test|x-mesh|access-control|location|host|authorization", name)}
+
+    status, fields, body = request(place, target, headers, method)
+    seen = json.loads(body) if body.startswith("{") else {"body": body if status != 401 else ""}
+    seen.update(chosen(seen.pop("headers", {})))
+    return status, chosen(fields), {name: value for name, value in seen.items() if name not in hidden}
+
+
+def compare(requests, by_node, by_envoy):
+    for method, path, headers, status in requests:
+        wanted = by_node(path, headers, method)
+        assert wanted[0] == status, f"the node answers {method} {path} {headers} with {wanted}"
+        becomes(lambda: by_envoy(path, headers, method), wanted, f"{method} {path} {headers}")
+
+
+@test
+def grpc_reaches_all_endpoints_by_mutual_tls(mesh):
+    becomes(lambda: set(call(mesh, "echo", 60)), {"echo-v1", "echo-v2", "echo-v3"})
+    assert call(mesh, "echo", method="Caller") == {ACCOUNT + "proxyless": 1}
+    assert call(mesh, "nobody") == {"UNAVAILABLE": 1}
+
+
+@test
+def grpc_follows_routes_weights_faults_and_timeouts(mesh):
+    with mesh.applied(document("VirtualService", "echo", """{hosts: [echo], http: [
+      {match: [{headers: {user: {exact: jason}}, withoutHeaders: {plan: {exact: free}}}], route: &v3 [{destination: {host: echo, subset: v3}}]},
+      {match: [{headers: {user: {exact: broken}}}], fault: {abort: {grpcStatus: NOT_FOUND, percentage: {value: 100}}}, route: *v3},
+      {match: [{headers: {user: {exact: banned}}}], directResponse: {status: 403}},
+      {match: [{uri: {exact: /test.Echo/Slow}}], timeout: 2s, route: *v3},
+      {route: [{destination: {host: echo, subset: v1}, weight: 80}, {destination: {host: echo, subset: v2}, weight: 20}]}]}""")):
+        becomes(lambda: call(mesh, "echo", metadata={"user": "broken"}), {"NOT_FOUND": 1})
+        assert call(mesh, "echo", metadata={"user": "banned"}) == {"PERMISSION_DENIED": 1}
+        assert call(mesh, "echo", 10, metadata={"user": "jason"}) == {"echo-v3": 10}
+        assert call(mesh, "echo", method="Slow") == {"DEADLINE_EXCEEDED": 1}
+        shares = call(mesh, "echo", 300, metadata={"user": "jason", "plan": "free"})
+        assert set(shares) == {"echo-v1", "echo-v2"} and 20 < shares["echo-v2"] < 105, shares
+
+
+@test
+def grpc_server_knows_its_callers_and_enforces_policies(mesh):
+    def callers():
+        proxied = [mesh.do(name, "call", target="server:9080", method="Caller") for name in ("plain", "twin", "sidecar")]
+        return [answer.removeprefix(ACCOUNT) for answers in (call(mesh, "server", method="Caller"), *proxied) for answer in answers]
+
+    becomes(callers, ["proxyless", "plain", "twin", "sidecar"])
+    with mesh.applied(policy("some", {"app": "server"}, "ALLOW", '[{from: [{source: {principals: ["*/proxyless", "*/twin"]}}]}]'),
+                      policy("guests", {"app": "server"}, "DENY", cases.DENY)):
+        becomes(callers, ["proxyless", "PERMISSION_DENIED", "twin", "PERMISSION_DENIED"])
+        assert call(mesh, "server", metadata={"x-test-role": "a, guest"}) == {"PERMISSION_DENIED": 1}
+
+
+@test
+def policies_that_grpc_cannot_enforce_deny(mesh):
+    labels = {"app": "server"}
+    for written in (policy("asked", labels, "CUSTOM", "[{}]", provider={"name": "authorizer"}),
+                    policy("name", labels, "DENY", "[{when: [{key: connection.sni, values: [a.example]}]}]"),
+                    document("RequestAuthentication", "tokens", {"selector": {"matchLabels": labels}, "jwtRules": cases.TOKEN_RULES})):
+        becomes(lambda: call(mesh, "server"), {"server-v1": 1})
+        with mesh.applied(written):
+            becomes(lambda: call(mesh, "server"), {"PERMISSION_DENIED": 1})
+            assert re.search("default/server-v1: .*the client cannot", mesh.command("status"))
+
+
+@test
+def envoy_routes_like_a_node(mesh):
+    def by_proxy(place):
+        return lambda path, headers, method: outcome(place, f"http://web:9080{path}", headers, method)
+
+    def by_gateway(address):
+        return lambda path, headers, method: outcome((address, 8080), path, {"host": "web.default.svc.cluster.local", **headers}, method)
+
+    with mesh.applied(document("VirtualService", "web", cases.ROUTES)):
+        compare(cases.ROUTED_REQUESTS, by_proxy(mesh.proxy("plain")), by_proxy(mesh.proxy("sidecar")))
+        compare(cases.ROUTED_REQUESTS, by_gateway(mesh.addresses["n1"]), by_gateway(mesh.envoy_gateway))
+
+
+@test
+def envoy_authorizes_like_a_node(mesh):
+    def at(service):
+        return lambda path, headers, method: outcome(proxy, f"http://{service}:9080{path}", headers, method, hidden=("name", "host"))
+
+    labels, proxy = {"guarded": "yes"}, mesh.proxy("plain")
+    with mesh.applied(policy("allow", labels, "ALLOW", cases.ALLOW), policy("deny", labels, "DENY", cases.DENY),
+                      policy("custom", labels, "CUSTOM", cases.CUSTOM, provider={"name": "authorizer"}),
+                      document("RequestAuthentication", "tokens", {"selector": {"matchLabels": labels}, "jwtRules": cases.TOKEN_RULES})):
+        compare(cases.GUARDED_REQUESTS, at("twin"), at("sidecar"))
+    with mesh.applied(document("EnvoyFilter", "limit", cases.LOCAL_RATE_LIMIT)):
+        becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 429)
+
+
+@test
+def envoy_balances_by_destination_rules(mesh):
+    def names():
+        return {outcome(proxy, "http://web:9080/", {"user": "a"}, "GET")[2].get("name") for _ in range(20)}
+
+    proxy = mesh.proxy("sidecar")
+    for balancer, count in (("{consistentHash: {httpHeaderName: user}}", 1), ("{simple: ROUND_ROBIN, warmup: {duration: 1s}}", 3)):
+        rules = yaml.safe_load(f"""{{loadBalancer: {balancer}, connectionPool: {{http: {{http2MaxRequests: 50}}}},
+                                    outlierDetection: {{consecutive5xxErrors: 50}}}}""")
+        mesh.change("apply", [document("DestinationRule", "web", {"host": "web", "subsets": SUBSETS, "trafficPolicy": rules})])
+        becomes(lambda: len(names() - {None}), count)
+    mesh.change("apply", [document("DestinationRule", "web", {"host": "web", "subsets": SUBSETS})])
+
+
+@test
+def envoy_carries_and_guards_opaque_connections(mesh):
+    def answer(place, tunnel=None):
+        with contextlib.closing(http.client.HTTPConnection(*place, timeout=20)) as connection, contextlib.suppress(OSError):
+            if tunnel:
+                connection.set_tunnel(tunnel, headers={"host": tunnel})
+            connection.request("GET", "/")
+            return json.load(connection.getresponse())["name"]
+
+    def answers():
+        return [answer((mesh.envoy_gateway, 8081)), answer((mesh.addresses["n1"], 8081)), answer(mesh.proxy("sidecar"), "opaque:9080")]
+
+    with mesh.applied(document("VirtualService", "tcp", '{hosts: ["*"], gateways: [entrance], tcp: [{route: [{destination: {host: opaque}}]}]}')):
+        becomes(answers, ["opaque-v1"] * 3)
+        with mesh.applied(policy("one", {"app": "opaque"}, "ALLOW", '[{from: [{source: {principals: ["*/sidecar"]}}]}]')):
+            becomes(answers, [None, None, "opaque-v1"])
+
+
+@test
+def policies_hold_for_calls_that_leave_the_mesh(mesh):
+    address, proxy = mesh.addresses["n3"], mesh.proxy("sidecar")
+    mesh.spawn("outside", [sys.executable, f"{HERE}/xds_apps.py", "grpc", address, "9099"])
+    entry = f"{{hosts: [out.example], ports: [{{number: 9080, name: grpc, protocol: GRPC, targetPort: 9099}}], resolution: STATIC, endpoints: [{{address: {address}}}]}}"
+    guard = "{targetRefs: [{group: networking.istio.io, kind: ServiceEntry, name: out}], action: DENY, rules: [{}]}"
+
+    def answers():
+        return [*call(mesh, "out.example"), *mesh.do("sidecar", "call", target="out.example:9080")]
+
+    with mesh.applied(document("ServiceEntry", "out", entry)):
+        becomes(answers, ["outside", "outside"])
+        with mesh.applied(document("AuthorizationPolicy", "out", guard)):
+            becomes(answers, ["UNAVAILABLE", "PERMISSION_DENIED"])
+    assert request(proxy, f"http://{xds_apps.authority(*proxy)}/")[0] == 403
+
+
+@test
+def clients_get_only_their_own_secrets(mesh):
+    question = {"path": mesh.socket, "type_url": SECRET, "names": ["default"], "node": "edge-v1.default"}
+    [secret] = mesh.do("sidecar", "discover", **question)
+    leaf = re.search("-----BEGIN CERTIFICATE.*?END CERTIFICATE-----", secret, re.DOTALL).group()
+    assert (ACCOUNT + "sidecar").encode() in ssl.PEM_cert_to_DER_cert(leaf)
+    assert mesh.do("proxyless", "discover", **question) == []
+    assert mesh.do("plain", "discover", **question) == "PERMISSION_DENIED"
+    assert xds_apps.discover(**question) == "PERMISSION_DENIED"
+    assert mesh.do("sidecar", "discover", **{**question, "node": "x" * 5_000_000}) == "INVALID_ARGUMENT"
+
+
+@test
+def status_shows_what_clients_have_and_reject(mesh):
+    becomes(mesh.unsynced, [])
+    assert re.search(r"default/sidecar-v1 .* envoy 1\.40.* delta( +\d+ synced){5}", mesh.command("status"))
+    assert any("sidecar-v1.default" in client for client in xds_apps.discover(mesh.socket, "istio.io/debug/syncz"))
+    taken = f"{{selector: {{app: edge}}, servers: [{{bind: {mesh.addresses['n1']}0, port: {{number: 8090, name: http, protocol: HTTP}}, hosts: ['*']}}]}}"
+    with socket.create_server((mesh.addresses["n1"] + "0", 8090)), mesh.applied(document("Gateway", "taken", taken)):
+        becomes(lambda: bool(re.search("edge-v1 rejected LDS: .*in use", mesh.command("status"))), True)
+    becomes(mesh.unsynced, [])
+
+
+@test
+def wrong_options_are_explained(mesh):
+    for options, words in ((["--xds", "nginx"], "grpc-server"), (["--xds", "grpc"], "COMMAND"),
+                           (["--xds", "envoy", "--envoy", "./missing", "--", "true"], "./missing")):
+        done = subprocess.run([mesh.program, "run", "--node", "n3", "--service", "wrong", "--port", "9", *options],
+                              cwd=mesh.directory, capture_output=True, text=True, timeout=60)
+        assert done.returncode != 0 and words in done.stderr, done.stderr
+
+
+@test
+def bookinfo_behind_envoy_has_one_trace_and_one_map(mesh):
+    def is_whole():
+        status, _, page = request((mesh.addresses["n1"], 8080), "/productpage", {"host": "books.example"})
+        return status == 200 and "reviews-v2" in page and "Error fetching" not in page and "unavailable" not in page
+
+    def has_one_trace():
+        is_whole()
+        traces = collections.defaultdict(list)
+        with open(f"{mesh.directory}/spans") as lines:
+            for span in (json.loads(line) for line in lines if line.endswith("\n")):
+                traces[span["trace"]].append(span)
+        return any({span["service"].split(".")[0] for span in spans} == {name for edge in edges for name in edge}
+                   and {span["parent"] for span in spans} - {span["id"] for span in spans} == {""} for spans in traces.values())
+
+    def missing_edges():
+        shown = json.loads(mesh.command("edges", "-o", "json"))
+        return edges - {(edge["source"], edge["destination"]) for edge in shown if edge["mutualTLS"]}
+
+    edges = {("istio-ingressgateway", "productpage"), ("productpage", "details"), ("productpage", "reviews"), ("reviews", "ratings")}
+    only_callers = [policy(called, {"app": called}, "ALLOW", f"[{{from: [{{source: {{principals: ['cluster.local/ns/{caller}*']}}}}]}}]")
+                    for caller, called in (("istio-system", "productpage"), ("default/sa/productpage", "reviews"))]
+    with mesh.applied(document("VirtualService", "books", "{hosts: [books.example], gateways: [entrance], http: [{route: [{destination: {host: productpage}}]}]}"),
+                      document("Telemetry", "mesh", "{tracing: [{providers: [{name: collector}], randomSamplingPercentage: 100}]}", "istio-system"),
+                      *only_callers):
+        becomes(is_whole, True, "the page")
+        becomes(lambda: request(mesh.proxy("plain"), "http://productpage:9080/")[0], 403)
+        becomes(has_one_trace, True, "one trace")
+        becomes(missing_edges, set(), "edges that the map lacks")
+
+
+@test
+def no_call_fails_while_the_node_dies_and_restarts(mesh):
+    def routes(version):
+        return [document("VirtualService", host, {"hosts": [f"{host}.default.svc.cluster.local"], "gateways": ["mesh", "entrance"],
+                                                  "http": [{"route": [{"destination": {"host": host, "subset": version}}]}]}) for host in ("web", "echo")]
+
+    def versions():
+        answers = [request(proxy, "http://web:9080/"), request((mesh.envoy_gateway, 8080), "/", {"host": "web.default.svc.cluster.local"})]
+        names = [json.loads(body)["name"] if status == 200 else f"{status} {body}" for status, _, body in answers]
+        return {name.removeprefix("web-").removeprefix("echo-") for name in (*names, *call(mesh, "echo"))}
+
+    def load():
+        while not stop.wait(0.005):
+            seen.append(versions())
+
+    proxy, stop, seen = mesh.proxy("sidecar"), threading.Event(), []
+    with mesh.applied(*routes("v1")), concurrent.futures.ThreadPoolExecutor() as pool:
+        becomes(versions, {"v1"})
+        running = pool.submit(load)
+        try:
+            for end, version in ((subprocess.Popen.kill, "v2"), (subprocess.Popen.terminate, "v3")):
+                end(mesh.processes["n1"])
+                mesh.processes["n1"].wait()
+                before = len(seen)
+                becomes(lambda: len(seen) > before + 30, True, "calls without the node")
+                mesh.start_node("n1")
+                becomes(lambda: mesh.is_ready("n1"), True, "the node is ready", 120)
+                mesh.change("apply", routes(version))
+                becomes(versions, {version}, "a change after the restart", 120)
+        finally:
+            stop.set()
+            running.result()
+    assert set().union(*seen) <= {"v1", "v2", "v3"}, collections.Counter(name for names in seen for name in names)
+
+
+def main(program, *names):
+    results = collections.Counter()
+    with XDSMesh(program, nodes=3) as mesh:
+        for step in [start] + [one for one in TESTS if not names or one.__name__ in names]:
+            began = time.monotonic()
+            try:
+                step(mesh)
+                result = "passed"
+            except Exception:
+                traceback.print_exc()
+                result = "failed"
+            results[result] += 1
+            print(f"{result} {step.__name__} ({time.monotonic() - began:.1f} s)", flush=True)
+            if step is start and result == "failed":
+                break
+        for name in ("n1", "edge-v1", "sidecar-v1", "opaque-v1", "proxyless-v1", "server-v1") if results["failed"] else ():
+            print(mesh.log(name))
+    print(f"{results['passed']} passed, {results['failed']} failed")
+    return 1 if results["failed"] else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

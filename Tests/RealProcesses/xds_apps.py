@@ -1,0 +1,125 @@
+"""Applications for xds.py.
+
+usage: xds_apps.py KIND ADDRESS PORT
+  http        tells what it received; a POST to /do runs one of ACTIONS as this workload
+  grpc        tells its name and its caller
+  grpc-xds    the same as a server that xDS configures
+"""
+
+import collections
+import functools
+import json
+import os
+import queue
+import socket
+import sys
+import time
+from concurrent import futures
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+NAME = os.environ.get("MESH_WORKLOAD", "outside")
+ADS = "/envoy.service.discovery.v3.AggregatedDiscoveryService/"
+
+
+def authority(host, port):
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+@functools.cache
+def channel(target):
+    import grpc
+    import grpc.experimental
+
+    if not target.startswith("xds:"):
+        return grpc.insecure_channel(os.environ["http_proxy"].removeprefix("http://"),
+                                     options=[("grpc.default_authority", target), ("grpc.enable_http_proxy", 0)])
+    return grpc.secure_channel(target, grpc.xds_channel_credentials(grpc.experimental.insecure_channel_credentials()))
+
+
+def call(target, method="Who", count=1, metadata=None):
+    """Counts the answers and the codes of failures."""
+    import grpc
+
+    answers = collections.Counter()
+    for _ in range(count):
+        try:
+            answer = channel(target).unary_unary(f"/test.Echo/{method}")(b"", timeout=20, metadata=list((metadata or {}).items()))
+            answers[answer.decode()] += 1
+        except grpc.RpcError as error:
+            print(target, error.details(), flush=True)
+            answers[error.code().name] += 1
+    return answers
+
+
+def discover(path, type_url, names=(), node=""):
+    """The resources of the first response as text, or the code of the refusal."""
+    import grpc
+    from envoy.service.discovery.v3 import discovery_pb2
+
+    requests = queue.Queue()
+    requests.put(discovery_pb2.DiscoveryRequest(type_url=type_url, resource_names=names, node={"id": node}).SerializeToString())
+    with grpc.insecure_channel(f"unix://{path}") as own:
+        try:
+            response = next(own.stream_stream(ADS + "StreamAggregatedResources")(iter(requests.get, None), timeout=20))
+            return [resource.value.decode("latin-1") for resource in discovery_pb2.DiscoveryResponse.FromString(response).resources]
+        except grpc.RpcError as error:
+            return error.code().name
+        finally:
+            requests.put(None)
+
+
+ACTIONS = {"call": call, "discover": discover, "variable": lambda name: os.environ[name]}
+
+
+class Echo(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        if self.path == "/slow":
+            time.sleep(30)
+        if self.path == "/do":
+            arguments = json.loads(body)
+            answer = ACTIONS[arguments.pop("action")](**arguments)
+        else:
+            headers = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
+            answer = {"name": NAME, "path": self.path, "headers": headers}
+        data = json.dumps(answer).encode()
+        self.send_response(503 if self.path == "/flaky" and self.headers["x-envoy-attempt-count"] != "3" else 200)
+        self.send_header("content-length", str(len(data)))
+        self.end_headers()
+        self.wfile.write(data)
+
+    do_POST = do_OPTIONS = do_GET
+
+    def log_message(self, *_):
+        pass
+
+
+def serve_grpc(address, uses_xds):
+    import grpc
+
+    def caller(_request, context):
+        names = context.auth_context().get("x509_subject_alternative_name")
+        return names[0] if names else dict(context.invocation_metadata())["x-forwarded-client-cert"].split("URI=")[-1].encode()
+
+    methods = {"Who": lambda *_: NAME.encode(), "Caller": caller, "Slow": lambda *_: time.sleep(10) or b"late"}
+    server = grpc.server(futures.ThreadPoolExecutor(8), xds=uses_xds)
+    handlers = {name: grpc.unary_unary_rpc_method_handler(method) for name, method in methods.items()}
+    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("test.Echo", handlers)])
+    plain = grpc.insecure_server_credentials()
+    server.add_secure_port(address, grpc.xds_server_credentials(plain) if uses_xds else plain)
+    server.start()
+    server.wait_for_termination()
+
+
+def main(kind, address, port):
+    if kind != "http":
+        return serve_grpc(authority(address, port), kind == "grpc-xds")
+    ThreadingHTTPServer.address_family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    ThreadingHTTPServer((address, int(port)), Echo).serve_forever()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
