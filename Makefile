@@ -42,7 +42,7 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
 	$(call say,configuring Envoy and gRPC by xDS)
-	scripts/with-xds-clients Tests/RealProcesses/xds.py $(DEBUG)/mesh-node
+	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(DEBUG)/mesh-node
 	$(call say,using the dashboard in a browser)
 	@scripts/install-tools chromium
 	$(call python) Tests/RealProcesses/dashboard.py $(DEBUG)/mesh-node
@@ -56,7 +56,7 @@ clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of t
 
 .PHONY: xds bench-xds xds-schema
 xds: build ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
-	scripts/with-xds-clients Tests/RealProcesses/xds.py $(RELEASE)/mesh-node
+	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(RELEASE)/mesh-node
 
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
 	scripts/with-xds-clients Tests/RealProcesses/xds_bench.py $(RELEASE)/mesh-node

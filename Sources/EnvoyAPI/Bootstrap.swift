@@ -16,7 +16,9 @@ public struct Bootstrap {
   private let id: String
 
   /// - Parameter directory: holds the files of the client.
-  public init(socket: String, directory: String, id: String) { (self.socket, self.directory, self.id) = (socket, directory, id) }
+  public init(socket: String, directory: String, id: String) {
+    (self.socket, self.directory, self.id) = (socket, directory, id)
+  }
 
   public var grpc: [UInt8] {
     let files: JSONValue = .object([
@@ -28,7 +30,8 @@ public struct Bootstrap {
     ])
     let server: JSONValue = .object([
       "server_uri": .string("unix://\(socket)"), "channel_creds": .array([.object(["type": .string("insecure")])]),
-      "server_features": .array([.string("xds_v3"), .string("fail_on_data_errors")]),
+      // A node that has restarted does not know the clusters of routes that it is about to replace.
+      "server_features": .array([.string("xds_v3"), .string("ignore_resource_deletion")]),
     ])
     let provider: JSONValue = .object(["plugin_name": .string("file_watcher"), "config": files])
     return JSONValue.object([
@@ -55,7 +58,9 @@ public struct Bootstrap {
     bootstrap.bootstrapExtensions = [V3.TypedExtensionConfig("envoy.bootstrap.internal_listener", V3.InternalListener().packed)]
     var layer = V3.RuntimeLayer()
     layer.name = "mesh"
-    layer.staticLayer.fields = ["re2.max_program_size.error_level": V3.Value { $0.numberValue = Double(XDSLimits.regexProgramMax) }]
+    layer.staticLayer.fields = [
+      "re2.max_program_size.error_level": V3.Value { $0.numberValue = Double(XDSLimits.regexProgramMax) }
+    ]
     bootstrap.layeredRuntime.layers = [layer]
     return bootstrap.encoded
   }

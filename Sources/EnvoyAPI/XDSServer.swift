@@ -128,7 +128,8 @@ public actor XDSServer {
       (try? DiscoveryRequest(parsing: message, isDelta: false))?.typeURL == XDSClientStatus.syncTypeURL
     else {
       return call.end(
-        .permissionDenied, "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run --xds")
+        .permissionDenied,
+        "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run --xds")
     }
     let cluster = await snapshots.serving?.snapshot.settings.cluster ?? ""
     var response = V3.DiscoveryResponse()

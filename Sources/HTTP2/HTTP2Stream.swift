@@ -58,6 +58,11 @@ public final class HTTP2Stream {
   /// Bytes written to the stream and not yet framed: the peer's window, or the connection, does not take them.
   public var pending: Int { sendBuffer.count - sendStart }
 
+  /// Frees the send buffer if it is empty: for streams that stay open and are seldom written to.
+  public func releaseSendBuffer() {
+    if pending == 0 { (sendBuffer, sendStart) = ([], 0) }
+  }
+
   func reset(id: Int32) {
     self.id = id
     owner = nil

@@ -215,7 +215,9 @@ actor NodeRuntime {
   private func serveWorkloadAPI() {
     let api = WorkloadAPI(
       workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority, clock: parts.clock)
-    serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") { await api.answer($0) }
+    serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") {
+      await api.answer($0)
+    }
   }
 
   private func serveXDS() {
@@ -226,11 +228,14 @@ actor NodeRuntime {
         }
         await self.xds.run()
       })
-    serveGRPC(on: file.xdsSocketPath(of: node), XDSServer.socketOptions, or: "xDS is not served") { [xds] in await xds.answer($0) }
+    serveGRPC(on: file.xdsSocketPath(of: node), XDSServer.socketOptions, or: "xDS is not served") { [xds] in
+      await xds.answer($0)
+    }
   }
 
   private func serveGRPC(
-    on path: String, _ options: LocalGRPCServer.Options = .init(), or consequence: String, _ handler: @escaping LocalGRPCServer.Handler
+    on path: String, _ options: LocalGRPCServer.Options = .init(), or consequence: String,
+    _ handler: @escaping LocalGRPCServer.Handler
   ) {
     do throws(SystemError) {
       let made = try LocalGRPCServer(on: path, loop: loop, options: options, handler: handler)

@@ -185,6 +185,7 @@ final class WorkloadSupervisor {
       Terminal.errorLine(
         "\(registration.workload) on \(registration.node): \(answer?["message"] ?? "withdrawn without an answer of the node")")
     }
+    xds?.drain(within: stopTimeout)
     child?.signal(SIGTERM)
     stopDeadline = .now + stopTimeout
   }

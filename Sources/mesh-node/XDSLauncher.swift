@@ -31,13 +31,16 @@ final class XDSLauncher {
   /// Belongs to Envoy's user.
   private static let adminDirectory = "admin"
   private static let adminSocket = "\(adminDirectory)/envoy.sock"
+  private static let activeRequests = "/stats?filter=http.(inbound|gateway).*downstream_rq_active"
   /// Envoy takes each option once, so those that the user names are left out. The drain time is Istio's.
   private static let envoyDefaults = [
     ["--disable-hot-restart"], ["--concurrency", "2"], ["--log-level", "warn"], ["--drain-time-s", "45"],
     ["--drain-strategy", "immediate"],
   ]
 
-  init(_ options: Options, client: AdminClient, user: HostUser?) { (self.options, self.client, self.user) = (options, client, user) }
+  init(_ options: Options, client: AdminClient, user: HostUser?) {
+    (self.options, self.client, self.user) = (options, client, user)
+  }
 
   /// Starts the data plane at the first call, and keeps it supplied at later ones.
   func maintain(_ registration: WorkloadEventLine, namespace: String) throws {
@@ -63,6 +66,21 @@ final class XDSLauncher {
     if let proxy = sidecarProxy(registration) { return ["http_proxy": "http://\(proxy)"] }
     // An empty `grpc_proxy` keeps gRPC from using `http_proxy`.
     return ["GRPC_XDS_BOOTSTRAP": path(Self.grpcFile), "GRPC_EXPERIMENTAL_XDS_SNI": "true", "grpc_proxy": ""]
+  }
+
+  /// Lets the requests finish that Envoy has taken, which its node does not see.
+  func drain(within limit: Duration) {
+    guard envoy != nil else { return }
+    let admin = AdminClient(node: "envoy", socketPath: path(Self.adminSocket))
+    if options.role == .envoyGateway { _ = try? admin.post("/drain_listeners", "", as: String.self, timeout: limit) }
+    let deadline = ContinuousClock.now + limit
+    while ContinuousClock.now < deadline, let page = try? admin.bytes(Self.activeRequests, timeout: limit) {
+      let lines = page.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
+      guard lines.contains(where: { $0.contains("_active: ") && !$0.hasSuffix(": 0") }), Signals.pending().isEmpty else {
+        return
+      }
+      Signals.wait(on: [], timeout: .milliseconds(50))
+    }
   }
 
   func stop() {
@@ -101,7 +119,8 @@ final class XDSLauncher {
     environment[Bootstrap.workloadVariable] = "\(namespace)/\(registration.workload)@\(registration.node)"
     let defaults = Self.envoyDefaults.filter { !options.envoy.contains($0[0]) }.flatMap(\.self)
     envoy = try ChildProcess(
-      options.envoy + defaults + ["--config-path", path(Self.envoyFile)], environment: environment, diesWithParent: true, user: user)
+      options.envoy + defaults + ["--config-path", path(Self.envoyFile)], environment: environment, diesWithParent: true,
+      user: user)
     Terminal.errorLine("\(registration.workload) on \(registration.node): Envoy's admin socket is \(path(Self.adminSocket))")
   }
 

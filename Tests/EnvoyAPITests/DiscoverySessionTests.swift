@@ -24,20 +24,22 @@ import Testing
         var message = V3.Cluster()
         message.name = name
         message.connectTimeout = .seconds(content)
-        return Resource(name, message, failsClosed: type == .listener)
+        return Resource(name, message, onRejection: type == .listener ? .remove : .keepOlder)
       }
       session.sourceChanged()
     }
 
     func subscribe(_ type: ResourceType, _ list: [String] = [], known: [String: String] = [:]) -> [String] {
       names[type] = list
-      let asked: DiscoveryRequest.Names = session.isDelta ? .changes(subscribe: list, unsubscribe: [], known: known) : .all(list)
+      let asked: DiscoveryRequest.Names =
+        session.isDelta ? .changes(subscribe: list, unsubscribe: [], known: known) : .all(list)
       session.receive(DiscoveryRequest(typeURL: type.url, names: asked))
       return responses()
     }
 
     func reply(_ type: ResourceType, error: String? = nil) -> [String] {
-      let same: DiscoveryRequest.Names = session.isDelta ? .changes(subscribe: [], unsubscribe: [], known: [:]) : .all(names[type] ?? [])
+      let same: DiscoveryRequest.Names =
+        session.isDelta ? .changes(subscribe: [], unsubscribe: [], known: [:]) : .all(names[type] ?? [])
       session.receive(DiscoveryRequest(typeURL: type.url, names: same, nonce: nonces[type] ?? "", error: error))
       return responses()
     }
@@ -102,6 +104,17 @@ import Testing
     stream.set(.cluster, ["same": 1, "changed": 1])
     let known = ["same": stream.resource(.cluster, named: "same")?.version ?? "", "changed": "0", "gone": "0"]
     #expect(stream.subscribe(.cluster, known: known) == ["CDS changed -gone"])
+  }
+
+  @Test func `a client that reconnects keeps old clusters until it has the new routes`() {
+    let stream = Stream(isDelta: true)
+    stream.set(.cluster, ["new": 1])
+    stream.set(.routes, ["r": 2])
+    #expect(stream.subscribe(.cluster, known: ["old": "0"]) == ["CDS new"])
+    #expect(stream.subscribe(.endpoints, ["old"], known: ["old": "0"]) == ["EDS"])
+    #expect(stream.subscribe(.routes, ["r"], known: ["r": "0"]) == [])
+    #expect(stream.reply(.cluster) == ["RDS r"])
+    #expect(stream.reply(.routes) == ["CDS -old"])
   }
 
   @Test func `unknown names are answered at once`() {

@@ -1,4 +1,4 @@
-"""Applications for xds.py.
+"""Applications for xds_clients.py.
 
 usage: xds_apps.py KIND ADDRESS PORT
   http        tells what it received; a POST to /do runs one of ACTIONS as this workload
@@ -13,6 +13,7 @@ import os
 import queue
 import socket
 import sys
+import threading
 import time
 from concurrent import futures
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -68,7 +69,8 @@ def discover(path, type_url, names=(), node=""):
             requests.put(None)
 
 
-ACTIONS = {"call": call, "discover": discover, "variable": lambda name: os.environ[name]}
+RELEASED = threading.Event()
+ACTIONS = {"release": RELEASED.set, "call": call, "discover": discover, "variable": lambda name: os.environ[name]}
 
 
 class Echo(BaseHTTPRequestHandler):
@@ -77,8 +79,15 @@ class Echo(BaseHTTPRequestHandler):
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        while self.headers["transfer-encoding"] and (chunk := self.rfile.read(int(self.rfile.readline(), 16) + 2)[:-2]):
+            body += chunk
         if self.path == "/slow":
             time.sleep(30)
+        if self.path == "/held":
+            print("holding", flush=True)
+            RELEASED.wait(60)
+        if self.path.startswith("/spans/") and b"marked" in body:
+            print(self.path, "marked", flush=True)
         if self.path == "/do":
             arguments = json.loads(body)
             answer = ACTIONS[arguments.pop("action")](**arguments)

@@ -85,6 +85,26 @@ GUARDED_REQUESTS = [("GET", path, {}, 403) for path in "/ /stranger /elsewhere /
     ("GET", "/group", bearer(groups=["a", "admin"]), 200), ("GET", "/group", bearer(groups=["a"]), 403),
     ("GET", "/scope", bearer(scope="read write"), 200),
 ]
+GATEWAY_REQUESTS = [("GET", path, {"x-forwarded-for": "192.0.2.1"}, status) for path, status in (
+    ("/principal", 403), ("/stranger", 200), ("/near", 200), ("/far", 403), ("/open", 200), ("/flaky", 403), ("/user", 403))] + [
+    ("GET", "/user", bearer(), 200), ("GET", "/near", bearer(exp=1), 401)]
+GLOBAL_RATE_LIMIT = """
+workloadSelector: {labels: {app: sidecar}}
+configPatches:
+- applyTo: HTTP_FILTER
+  match: {context: SIDECAR_INBOUND, listener: {filterChain: {filter: {name: envoy.filters.network.http_connection_manager}}}}
+  patch:
+    operation: INSERT_BEFORE
+    value:
+      name: envoy.filters.http.ratelimit
+      typed_config:
+        "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+        domain: all
+        rate_limit_service: {grpc_service: {envoy_grpc: {cluster_name: "outbound|9080||echo.default.svc.cluster.local"}}}
+- applyTo: VIRTUAL_HOST
+  match: {context: SIDECAR_INBOUND}
+  patch: {operation: MERGE, value: {rate_limits: [{actions: [{remote_address: {}}]}]}}
+"""
 LOCAL_RATE_LIMIT = """
 workloadSelector: {labels: {app: sidecar}}
 configPatches:

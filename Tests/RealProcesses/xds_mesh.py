@@ -12,7 +12,7 @@ import mesh as processes
 import yaml
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-ONE_THREAD = ["--envoy=envoy", "--envoy=--concurrency", "--envoy=1"]
+ONE_THREAD = ["--envoy=envoy", "--envoy=--concurrency", "--envoy=1", "--envoy=--file-flush-interval-msec", "--envoy=200"]
 SIDECAR = ["--xds", "envoy", *ONE_THREAD]
 GROUPS = {"AuthorizationPolicy": "security", "RequestAuthentication": "security", "Telemetry": "telemetry"}
 

@@ -133,7 +133,10 @@ import Testing
     ),
     (
       "EnvoyAPI",
-      ["Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors", "Glibc"]
+      [
+        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors",
+        "Glibc",
+      ]
     ),
     ("Dashboard", []),
     (

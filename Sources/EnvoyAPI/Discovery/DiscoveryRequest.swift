@@ -14,6 +14,8 @@ struct DiscoveryRequest: Sendable {
   var error: String?
   /// The client's program and its version; empty in requests without a node.
   var agent = ""
+  /// The client has accepted a response of this type, on this stream or an earlier one.
+  var hasVersion = false
 }
 
 extension DiscoveryRequest {
@@ -30,6 +32,7 @@ extension DiscoveryRequest {
       self.init(
         typeURL: message.typeUrl, names: .all(message.resourceNames), nonce: message.responseNonce,
         agent: Self.agent(message.node))
+      hasVersion = !message.versionInfo.isEmpty
       if message.has(\.errorDetail) { error = message.errorDetail.message }
     }
   }

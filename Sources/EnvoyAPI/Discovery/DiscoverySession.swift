@@ -30,7 +30,8 @@ struct DiscoverySession {
   private mutating func response(_ type: ResourceType, from source: some ResourceSource) -> [UInt8]? {
     let referrers: [ResourceType] = [.listener, .routes]
     if referrers.contains(type), subscriptions[.cluster]?.isAwaitingReply == true { return nil }
-    let mayRemove = type != .cluster || referrers.allSatisfy { subscriptions[$0]?.isSettled ?? true }
+    // A client that reconnects asks for clusters before it asks for the routes that it has.
+    let mayRemove = type != .cluster || referrers.allSatisfy { subscriptions[$0]?.isSettled ?? source.all($0).isEmpty }
     let (nonce, isDelta) = ("\(responseCount + 1)", isDelta)
     guard let update = subscriptions[type]?.update(from: source, nonce: nonce, isDelta: isDelta, mayRemove: mayRemove) else {
       return nil
@@ -42,7 +43,9 @@ struct DiscoverySession {
     return isDelta ? Self.delta(update, type, version, nonce) : stateOfTheWorld(update, type, version, nonce)
   }
 
-  private func stateOfTheWorld(_ update: Subscription.Update, _ type: ResourceType, _ version: String, _ nonce: String) -> [UInt8] {
+  private func stateOfTheWorld(_ update: Subscription.Update, _ type: ResourceType, _ version: String, _ nonce: String)
+    -> [UInt8]
+  {
     let resources = type.isListedInFull ? Array((subscriptions[type]?.held ?? [:]).values) : update.changed
     var response = V3.DiscoveryResponse()
     response.versionInfo = version
@@ -52,7 +55,8 @@ struct DiscoverySession {
     return response.encoded
   }
 
-  private static func delta(_ update: Subscription.Update, _ type: ResourceType, _ version: String, _ nonce: String) -> [UInt8] {
+  private static func delta(_ update: Subscription.Update, _ type: ResourceType, _ version: String, _ nonce: String) -> [UInt8]
+  {
     var response = V3.DeltaDiscoveryResponse()
     response.systemVersionInfo = version
     response.typeUrl = type.url

@@ -35,19 +35,24 @@ final class Resource: Sendable {
   let version: String
   /// nil for one that a client reported from an earlier stream.
   let body: V3.AnyMessage?
-  /// It carries policies: a client that rejects it must not go on with an older version.
-  let failsClosed: Bool
+  let onRejection: Rejection
+
+  /// A client that rejects a resource with policies must not go on with an older version.
+  enum Rejection {
+    case keepOlder, remove
+    case replace(Resource)
+  }
 
   private static let versionBytes = 12
 
-  init<Schema>(_ name: String, _ message: Message<Schema>, failsClosed: Bool = false) {
+  init<Schema>(_ name: String, _ message: Message<Schema>, onRejection: Rejection = .keepOlder) {
     let body = message.packed
-    (self.name, self.body, self.failsClosed) = (name, body, failsClosed)
+    (self.name, self.body, self.onRejection) = (name, body, onRejection)
     version = hexString(Array(SHA256.hash(body.value).prefix(Self.versionBytes)))
   }
 
   init(reported name: String, version: String) {
-    (self.name, self.version, body, failsClosed) = (name, version, nil, false)
+    (self.name, self.version, body, onRejection) = (name, version, nil, .keepOlder)
   }
 }
 

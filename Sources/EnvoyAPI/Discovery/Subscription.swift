@@ -45,6 +45,7 @@ struct Subscription {
         let (wanted, current) = (Set(list), isWildcard ? names.union(["*"]) : names)
         if wanted != current { change(adding: wanted.subtracting(current), dropping: current.subtracting(wanted)) }
       }
+      if isNew, request.hasVersion { for name in names { held[name] = Resource(reported: name, version: "") } }
     case .changes(let subscribe, let unsubscribe, let known):
       if isNew, subscribe.isEmpty { isWildcard = type.isListedInFull }
       change(adding: Set(subscribe), dropping: Set(unsubscribe))
@@ -73,7 +74,9 @@ struct Subscription {
 
   private mutating func accept(_ resources: [Resource], _ revision: UInt64) {
     acceptedRevision = revision
-    if let rejected = rejection?.names, resources.contains(where: { rejected.contains($0.name) }) { rejection = nil }
+    if let rejected = rejection?.names, resources.contains(where: { rejected.contains($0.name) && withheld[$0.name] == nil }) {
+      rejection = nil
+    }
   }
 
   private mutating func reject(_ resources: [Resource], _ reason: String) {
@@ -81,7 +84,8 @@ struct Subscription {
     let culprits = named.isEmpty ? resources : named
     let earlier: Set<String> = rejection?.names.filter { held[$0] != nil || withheld[$0] != nil } ?? []
     rejection = (String(reason.prefix(XDSLimits.textMax)), earlier.union(culprits.map(\.name)))
-    for resource in culprits where resource.failsClosed {
+    for resource in culprits {
+      if case .keepOlder = resource.onRejection { continue }
       withheld[resource.name] = resource.version
       isStale = true
     }
@@ -126,7 +130,11 @@ struct Subscription {
     if withheld.isEmpty { return found }
     let rejected = withheld.filter { name, version in found.contains { $0.name == name && $0.version == version } }
     withheld = rejected
-    return found.filter { rejected[$0.name] == nil }
+    return found.compactMap { resource in
+      if rejected[resource.name] == nil { return resource }
+      if case .replace(let other) = resource.onRejection { return other }
+      return nil
+    }
   }
 
   /// A cluster on its way out keeps its endpoints. An unknown one gets none at once: clients would wait 15 s for them.

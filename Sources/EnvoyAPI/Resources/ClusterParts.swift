@@ -16,7 +16,9 @@ extension MeshSnapshot {
   func serverIdentities(of cluster: Cluster) -> [String] {
     let identities = Set(cluster.endpoints.compactMap { $0.mesh?.identity })
     let names = identities.flatMap { identity in
-      settings.workloadTLS.aliases.union([identity.trustDomain]).map { "spiffe://\($0)/\(identity.path.joined(separator: "/"))" }
+      settings.workloadTLS.aliases.union([identity.trustDomain]).map {
+        "spiffe://\($0)/\(identity.path.joined(separator: "/"))"
+      }
     }
     return names.isEmpty ? ["spiffe://invalid/none"] : names.sorted()
   }

@@ -32,7 +32,7 @@ extension EnvoyListeners {
       listener.listenerFilters = [V3.ListenerFilter("envoy.filters.listener.proxy_protocol", V3.ProxyProtocol().packed)]
     }
     if own.contains(where: \.role.isTLS) { listener.listenerFilters.append(Self.tlsInspector) }
-    listeners.append(Resource(name, listener, failsClosed: true))
+    listeners.append(Resource(name, listener, onRejection: .remove))
   }
 
   /// Envoy rejects chains with the same name: the first server keeps it.
@@ -63,7 +63,9 @@ extension EnvoyListeners {
   }
 
   /// A chain without filters closes its connections.
-  private mutating func secured(_ plain: V3.FilterChain, _ tls: ServerTLS, named name: String, protocols: [String]) -> V3.FilterChain {
+  private mutating func secured(_ plain: V3.FilterChain, _ tls: ServerTLS, named name: String, protocols: [String])
+    -> V3.FilterChain
+  {
     let clients = tls.subjectAltNames.isEmpty ? meshClients : tls.subjectAltNames.map { V3.StringMatcher(equalTo: $0) }
     let made =
       tls.sources == [.workload]
@@ -78,7 +80,9 @@ extension EnvoyListeners {
     return chain
   }
 
-  private mutating func requests(at server: GatewayListener, named name: String, neighbours: [ServerNamePattern]) -> V3.FilterChain {
+  private mutating func requests(at server: GatewayListener, named name: String, neighbours: [ServerNamePattern])
+    -> V3.FilterChain
+  {
     routes.append(EnvoyRouteTables(translation: translation).gateway(server, named: name, neighbours: neighbours))
     var filters = PolicyFilters(server, of: workload, translation).envoy(keySets: inputs.keySets)
     if server.translatesGRPCWeb { filters.append(V3.HttpFilter("envoy.filters.http.grpc_web", V3.GrpcWeb().packed)) }
@@ -88,7 +92,8 @@ extension EnvoyListeners {
     manager.xffNumTrustedHops = defaults.trustedProxies ?? 0
     manager.appendXForwardedPort = defaults.headers.tellsPort
     if defaults.underscores != .allow {
-      manager.commonHttpProtocolOptions.headersWithUnderscoresAction = defaults.underscores == .drop ? .dropHeader : .rejectRequest
+      manager.commonHttpProtocolOptions.headersWithUnderscoresAction =
+        defaults.underscores == .drop ? .dropHeader : .rejectRequest
     }
     // Envoy would tell of a certificate that it could not verify like of any other.
     let isVerified = if case .https(let tls) = server.role { !tls.acceptsUnverified } else { true }
@@ -104,6 +109,8 @@ extension EnvoyListeners {
     let destinations = route.destinations.map { destination in
       (destination.cluster.map { translation.use($0, as: .connections) } ?? "UnknownService", Int(destination.weight))
     }
-    return V3.FilterChain { $0.filters = PolicyFilters(server, of: workload, translation).network + [V3.Filter(forwardingTo: destinations)] }
+    return V3.FilterChain {
+      $0.filters = PolicyFilters(server, of: workload, translation).network + [V3.Filter(forwardingTo: destinations)]
+    }
   }
 }

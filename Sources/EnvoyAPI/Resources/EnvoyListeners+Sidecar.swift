@@ -9,7 +9,7 @@ extension EnvoyListeners {
     var listener = Self.listener("inbound", on: V3.Address(inputs.nodeAddress, port: meshPort), chains)
     listener.listenerFilters = [Self.tlsInspector]
     listener.trafficDirection = .inbound
-    listeners.append(Resource(listener.name, listener, failsClosed: true))
+    listeners.append(Resource(listener.name, listener, onRejection: .remove))
   }
 
   /// The application's `http_proxy`.
@@ -48,7 +48,8 @@ extension EnvoyListeners {
       upgrade.upgradeType = "CONNECT"
       upgrade.connectConfig = .init()
       tunnel.route.upgradeConfigs = [upgrade]
-      var opaque = inboundChain(port.port, EnvoyTLS.opaqueProtocol, policies.network + [V3.Filter(forwardingTo: [(application, 1)])])
+      var opaque = inboundChain(
+        port.port, EnvoyTLS.opaqueProtocol, policies.network + [V3.Filter(forwardingTo: [(application, 1)])])
       opaque.filterChainMatch.applicationProtocols = [EnvoyTLS.opaqueProtocol]
       return [opaque, inboundChain(port.port, "h2", [inboundManager([tunnel], policies.tunnel)])]
     }
@@ -91,7 +92,8 @@ extension EnvoyListeners {
     let facts = snapshot.workloads[workload.workload]
     var chain = V3.FilterChain()
     chain.filterChainMatch.serverNames = ["\(port).\(facts.name).\(facts.namespace).workload.mesh"]
-    chain.transportSocket = V3.TransportSocket(tls: EnvoyTLS.meshServer(clients: meshClients, protocols: [applicationProtocol]).packed)
+    chain.transportSocket = V3.TransportSocket(
+      tls: EnvoyTLS.meshServer(clients: meshClients, protocols: [applicationProtocol]).packed)
     chain.filters = filters
     return chain
   }

@@ -46,6 +46,7 @@ struct EnvoyListeners {
     manager.generateRequestId = !headers.leavesOutRequestID
     manager.streamIdleTimeout = .zero
     manager.upgradeConfigs = [V3.UpgradeConfig { $0.upgradeType = "websocket" }]
+    manager.httpProtocolOptions.acceptHttp10 = true
     manager.http2ProtocolOptions.allowConnect = true
     manager.stripTrailingHostDot = true
     let paths = snapshot.settings.pathNormalization

@@ -41,7 +41,9 @@ final class EnvoyResources: ResourceSource {
     translation.limitations.union(outbound?.limitations ?? []).union(destinations.compactMap(\.limitation))
   }
 
-  func all(_ type: ResourceType) -> [Resource] { own[type, default: []] + (type == .cluster ? destinations.map(\.cluster) : []) }
+  func all(_ type: ResourceType) -> [Resource] {
+    own[type, default: []] + (type == .cluster ? destinations.map(\.cluster) : [])
+  }
 
   func resource(_ type: ResourceType, named name: String) -> Resource? {
     guard type == .cluster || type == .endpoints, let reference = reference(name) else {

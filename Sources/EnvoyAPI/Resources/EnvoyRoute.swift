@@ -204,7 +204,9 @@ extension HeaderOperations {
 
   fileprivate var removals: [String] { remove.filter(Self.isEditable).map(\.decoded) }
 
-  fileprivate var newHost: String? { (self.set + add).last { ["host", ":authority"].contains($0.name.decoded) }?.value.decoded }
+  fileprivate var newHost: String? {
+    (self.set + add).last { ["host", ":authority"].contains($0.name.decoded) }?.value.decoded
+  }
 
   /// Envoy rejects routes that edit the host or a pseudo-header.
   private static func isEditable(_ name: [UInt8]) -> Bool { name.first != UInt8(ascii: ":") && name.decoded != "host" }

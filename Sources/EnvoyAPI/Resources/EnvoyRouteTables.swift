@@ -33,7 +33,8 @@ struct EnvoyRouteTables {
     return (route.destinations.compactMap(\.cluster) + route.mirrors.compactMap(\.cluster)).contains { index in
       let cluster = snapshot.clusters[index]
       let isExternal = cluster.service.map { snapshot.services[$0].isExternal } ?? true
-      return cluster.discovery == .originalDestination || (isExternal ? snapshot.guardsEgress(of: cluster) : cluster.tls.isOrigination)
+      return cluster.discovery == .originalDestination
+        || (isExternal ? snapshot.guardsEgress(of: cluster) : cluster.tls.isOrigination)
     }
   }
 
@@ -67,7 +68,9 @@ struct EnvoyRouteTables {
   /// A request for a host that another server has a more specific name for must come by that server's handshake.
   private static func misdirected(_ own: [ServerNamePattern], _ neighbours: [ServerNamePattern]) -> [V3.Route] {
     neighbours.map { other in
-      let exceptions = own.filter { !ServerNamePattern.isMoreSpecific(other, $0) }.map { hostMatcher($0.text, isInverted: true) }
+      let exceptions = own.filter { !ServerNamePattern.isMoreSpecific(other, $0) }.map {
+        hostMatcher($0.text, isInverted: true)
+      }
       var route = V3.Route(answering: 421)
       route.match.headers = [hostMatcher(other.text)] + exceptions
       return route

@@ -15,13 +15,16 @@ struct EnvoyTelemetry {
     report.commonConfig.logName = "requests"
     report.commonConfig.grpcService.envoyGrpc.clusterName = Bootstrap.serverCluster
     let logs = [V3.AccessLog("envoy.access_loggers.http_grpc", report.packed)]
-    guard settings?.logs.map({ !$0.isEmpty }) ?? (translation.snapshot.settings.accessLog?.file?.isEmpty == false) else { return logs }
+    guard settings?.logs.map({ !$0.isEmpty }) ?? (translation.snapshot.settings.accessLog?.file?.isEmpty == false) else {
+      return logs
+    }
     let output = V3.StdoutAccessLog { $0.logFormat.textFormatSource = V3.DataSource(inline: AccessLogFormat.istioText) }
     return logs + [V3.AccessLog("envoy.access_loggers.stdout", output.packed)]
   }
 
   var tracing: V3.Tracing? {
-    guard let policy = settings?.tracing, let receiver = policy.receiver, let cluster = workload.calledServices[receiver.service],
+    guard let policy = settings?.tracing, let receiver = policy.receiver,
+      let cluster = workload.calledServices[receiver.service],
       let provider = provider(receiver, cluster)
     else { return nil }
     var tracing = V3.Tracing()
@@ -88,7 +91,9 @@ extension EnvoyResources {
   private func side(_ common: V3.AccessLogCommon) -> ReportedCall.Side? {
     let own = snapshot.workloads[workload.workload]
     if common.upstreamCluster.hasPrefix(EnvoyListeners.inboundPrefix) { return .received("\(own.namespace)/\(own.name)") }
-    guard let index = reference(common.upstreamCluster)?.index, let service = snapshot.clusters[index].service else { return nil }
+    guard let index = reference(common.upstreamCluster)?.index, let service = snapshot.clusters[index].service else {
+      return nil
+    }
     let id = common.upstreamRemoteAddress.envoyInternalAddress.endpointId
     let target = snapshot.clusters[index].endpoints.first { $0.mesh?.endpointID == id }?.workload
     let name = workload.services.compactMap(\.self).first.map { snapshot.services[$0].name } ?? own.canonicalService

@@ -46,7 +46,9 @@ struct GRPCCluster {
     // gRPC has one TLS configuration for a cluster, and only the certificates of its bootstrap file.
     let inMesh = cluster.endpoints.filter { $0.mesh != nil }
     let mayLeave = inMesh.isEmpty && !snapshot.guardsEgress(of: cluster) && cluster.tls != .istioMutual
-    let outside = cluster.endpoints.filter { AddressForm.isAddress($0.address) || $0.needsResolver && cluster.endpoints.count == 1 }
+    let outside = cluster.endpoints.filter {
+      AddressForm.isAddress($0.address) || $0.needsResolver && cluster.endpoints.count == 1
+    }
     endpoints = cluster.tls.isOrigination ? [] : mayLeave ? outside : inMesh
     layers = EndpointLayers(endpoints.usable)
   }
@@ -75,14 +77,17 @@ struct GRPCCluster {
     let isComplete = endpoints.count == cluster.endpoints.count && cluster.discovery != .originalDestination
     return .init(
       cluster: Resource(name, message), endpoints: assignment,
-      limitation: isComplete ? nil : "\(cluster.name): endpoints that need a proxy for their policies, TLS or address are left out")
+      limitation: isComplete
+        ? nil : "\(cluster.name): endpoints that need a proxy for their policies, TLS or address are left out")
   }
 
   private var meshSocket: V3.TransportSocket {
     var tls = V3.UpstreamTlsContext()
     tls.commonTlsContext = Self.workloadTLS
     // gRPC's C core ignores the successor of this field, and then accepts any peer.
-    tls.commonTlsContext.validationContext.matchSubjectAltNames = snapshot.serverIdentities(of: cluster).map { .init(equalTo: $0) }
+    tls.commonTlsContext.validationContext.matchSubjectAltNames = snapshot.serverIdentities(of: cluster).map {
+      .init(equalTo: $0)
+    }
     tls.autoHostSni = true
     return V3.TransportSocket(tls: tls.packed)
   }

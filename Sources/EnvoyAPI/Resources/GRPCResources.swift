@@ -67,15 +67,23 @@ final class GRPCResources: ResourceSource {
     guard isServer, let address = try? SocketAddress(parsing: place), let ip = address.ip, let port = address.port,
       let position = workload.ports.firstIndex(where: { $0.port == port && $0.protocol == .grpc })
     else {
-      translation.note("the xDS server on \(place) stays closed: it needs --xds grpc-server, and that port with the protocol grpc")
+      translation.note(
+        "the xDS server on \(place) stays closed: it needs --xds grpc-server, and that port with the protocol grpc")
       return nil
     }
+    let bound = V3.Address("\(ip)", port: port)
+    let policies = PolicyFilters(port: position, of: workload, at: .grpcServer, translation).grpc
+    let closed = Resource(name, Self.listener(name, on: bound, policies: PolicyFilters.denyingAll))
+    return Resource(name, Self.listener(name, on: bound, policies: policies), onRejection: .replace(closed))
+  }
+
+  private static func listener(_ name: String, on address: V3.Address, policies: [V3.HttpFilter]) -> V3.Listener {
     var route = V3.Route()
     route.match = .everything
     route.nonForwardingAction = .init()
     var manager = V3.HttpConnectionManager()
     manager.routeConfig = V3.RouteConfiguration("inbound", routes: [route])
-    manager.httpFilters = PolicyFilters(port: position, of: workload, at: .grpcServer, translation).grpc + [.router()]
+    manager.httpFilters = policies + [.router()]
     var tls = V3.DownstreamTlsContext()
     tls.commonTlsContext = GRPCCluster.workloadTLS
     tls.requireClientCertificate = true
@@ -84,8 +92,8 @@ final class GRPCResources: ResourceSource {
     chain.transportSocket = V3.TransportSocket(tls: tls.packed)
     var listener = V3.Listener()
     listener.name = name
-    listener.address = V3.Address("\(ip)", port: port)
+    listener.address = address
     listener.filterChains = [chain]
-    return Resource(name, listener, failsClosed: true)
+    return listener
   }
 }

@@ -39,9 +39,12 @@ struct GRPCRoutes {
   /// gRPC does not match pseudo-headers, but their values are known. It has neither a query nor verified claims.
   private func routes(for written: RouteMatch, of route: Route, _ action: V3.Route) -> [V3.Route] {
     guard written.scheme?.holds(for: "http") ?? true, written.method?.holds(for: "POST") ?? true,
-      written.authority?.holds(for: target) ?? true, written.queryParameters.isEmpty, written.headers.allSatisfy(\.claim.isEmpty)
+      written.authority?.holds(for: target) ?? true, written.queryParameters.isEmpty,
+      written.headers.allSatisfy(\.claim.isEmpty)
     else { return [] }
-    var matches = [V3.RouteMatch(RouteMatch(path: written.path, ignorePathCase: written.ignorePathCase, headers: written.headers))]
+    var matches = [
+      V3.RouteMatch(RouteMatch(path: written.path, ignorePathCase: written.ignorePathCase, headers: written.headers))
+    ]
     var action = action
     let absent = written.withoutHeaders.filter(\.claim.isEmpty)
     if absent.count > Self.absentHeadersMax {
@@ -86,7 +89,8 @@ struct GRPCRoutes {
   }
 
   private func noteIgnoredFields(of route: Route) {
-    let edits = [route.requestHeaders, route.responseHeaders] + route.destinations.flatMap { [$0.requestHeaders, $0.responseHeaders] }
+    let edits =
+      [route.requestHeaders, route.responseHeaders] + route.destinations.flatMap { [$0.requestHeaders, $0.responseHeaders] }
     if edits.allSatisfy(\.isEmpty), route.rewrite == nil, route.mirrors.isEmpty, route.session == nil { return }
     translation.note("\(route.place): gRPC routes without header changes, rewrites, mirrors and sessions")
   }

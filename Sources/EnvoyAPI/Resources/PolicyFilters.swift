@@ -15,6 +15,7 @@ struct PolicyFilters {
 
   private static let rbacNamespace = "envoy.filters.http.rbac"
   private static var denyAll: V3.RBAC { V3.RBAC { $0.action = .allow } }
+  static var denyingAll: [V3.HttpFilter] { http([denyAll]) }
 
   /// - Parameter position: in the workload's ports.
   init(port position: Int, of workload: LocalWorkload, at enforcer: RBACRules.Enforcer, _ translation: Translation) {
@@ -84,7 +85,9 @@ struct PolicyFilters {
   }
 
   private func decisions(_ policies: AuthorizationPolicies) -> [V3.RBAC] {
-    if policies.leavesTrace { translation.note("port \(port): AUDIT and dry-run policies, which decide nothing, are not recorded") }
+    if policies.leavesTrace {
+      translation.note("port \(port): AUDIT and dry-run policies, which decide nothing, are not recorded")
+    }
     let denying = [policies.deny].compactMap(\.self).map { rules($0, allows: false) }
     return denying + (policies.allowAtServices + [policies.allow].compactMap(\.self)).map { rules($0, allows: true) }
   }
@@ -95,7 +98,8 @@ struct PolicyFilters {
 
   /// gRPC demands that filters have different names.
   private static func http(_ all: [V3.RBAC]) -> [V3.HttpFilter] {
-    all.enumerated().map { index, rules in V3.HttpFilter("\(rbacNamespace).\(index)", V3.RBACFilter { $0.rules = rules }.packed) }
+    all.enumerated().map { index, rules in V3.HttpFilter("\(rbacNamespace).\(index)", V3.RBACFilter { $0.rules = rules }.packed)
+    }
   }
 
   /// Shadow rules mark the requests that the authorizer is asked about.

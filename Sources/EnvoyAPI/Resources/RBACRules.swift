@@ -32,13 +32,17 @@ struct RBACRules {
 
   private func policy(_ rule: AuthorizationRule) -> V3.Policy {
     func allOf(_ tests: [AttributeTest]) -> V3.Principal { .allOf(tests.map { principal($0, of: rule) }) }
-    func anyOf(_ alternatives: [[AttributeTest]]) -> V3.Principal { alternatives.isEmpty ? .always : .anyOf(alternatives.map(allOf)) }
+    func anyOf(_ alternatives: [[AttributeTest]]) -> V3.Principal {
+      alternatives.isEmpty ? .always : .anyOf(alternatives.map(allOf))
+    }
     // Only permissions can look at the server name.
     func isPermission(_ test: AttributeTest) -> Bool { test.attribute == .serverName && enforcer != .grpcServer }
     let permissions = [V3.Permission { $0.any = true }] + rule.conditions.filter(isPermission).flatMap(serverNames)
     var policy = V3.Policy()
     policy.permissions = [V3.Permission { $0.andRules.rules = permissions }]
-    policy.principals = [.allOf([anyOf(rule.sources), anyOf(rule.operations), allOf(rule.conditions.filter { !isPermission($0) })])]
+    policy.principals = [
+      .allOf([anyOf(rule.sources), anyOf(rule.operations), allOf(rule.conditions.filter { !isPermission($0) })])
+    ]
     return policy
   }
 
@@ -130,7 +134,9 @@ struct RBACRules {
 
   /// `issuer/subject`, either of which may have slashes itself.
   private func requestPrincipal(_ value: ValueMatch) -> V3.Principal? {
-    func token(_ issuer: ValueMatch, _ subject: ValueMatch) -> V3.Principal { .allOf([claim(["iss"], issuer), claim(["sub"], subject)]) }
+    func token(_ issuer: ValueMatch, _ subject: ValueMatch) -> V3.Principal {
+      .allOf([claim(["iss"], issuer), claim(["sub"], subject)])
+    }
     func halves(_ text: [UInt8]) -> [([UInt8], [UInt8])] {
       text.indices.filter { text[$0] == UInt8(ascii: "/") }.map { (Array(text[..<$0]), Array(text[($0 + 1)...])) }
     }
@@ -150,7 +156,9 @@ extension V3.Principal {
   fileprivate var negated: Self { Self { $0.notId = self } }
 
   fileprivate static func allOf(_ all: [Self]) -> Self { all.count > 1 ? Self { $0.andIds.ids = all } : all.first ?? always }
-  fileprivate static func anyOf(_ all: [Self]) -> Self { all.count > 1 ? Self { $0.orIds.ids = all } : all.first ?? constant(false) }
+  fileprivate static func anyOf(_ all: [Self]) -> Self {
+    all.count > 1 ? Self { $0.orIds.ids = all } : all.first ?? constant(false)
+  }
 }
 
 extension ValueMatch {

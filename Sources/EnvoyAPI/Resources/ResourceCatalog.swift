@@ -14,7 +14,8 @@ struct ResourceInputs: Sendable {
 
   /// Authorities of other trust domains are left out: clients would let them name members of this one.
   func credentials(of account: AccountKey) -> WorkloadCredentials? {
-    guard let identity = identities[account], !identity.chain.isEmpty, let trusted, let own = trusted.domains[trusted.own] else {
+    guard let identity = identities[account], !identity.chain.isEmpty, let trusted, let own = trusted.domains[trusted.own]
+    else {
       return nil
     }
     return WorkloadCredentials(identity, authorities: own.authorities)

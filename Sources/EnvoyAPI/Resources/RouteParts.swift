@@ -79,7 +79,9 @@ extension V3.HashPolicy {
   static func policies(of route: Route, _ snapshot: MeshSnapshot) -> [Self] {
     var keys: [LoadBalancerPolicy.HashKey] = []
     for index in route.destinations.compactMap(\.cluster) {
-      if case .consistentHash(let key, _) = snapshot.clusters[index].loadBalancer.algorithm, !keys.contains(key) { keys.append(key) }
+      if case .consistentHash(let key, _) = snapshot.clusters[index].loadBalancer.algorithm, !keys.contains(key) {
+        keys.append(key)
+      }
     }
     return keys.map { Self(hashing: $0) }
   }

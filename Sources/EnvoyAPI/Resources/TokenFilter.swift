@@ -30,7 +30,8 @@ struct TokenFilter {
     if !rules.contains(where: \.isRequired) { alternatives.append(V3.JwtRequirement { $0.allowMissing = .init() }) }
     var requirement = V3.RequirementRule()
     requirement.match = .everything
-    requirement.requires = alternatives.count == 1 ? alternatives[0] : V3.JwtRequirement { $0.requiresAny.requirements = alternatives }
+    requirement.requires =
+      alternatives.count == 1 ? alternatives[0] : V3.JwtRequirement { $0.requiresAny.requirements = alternatives }
     filter.rules = [requirement]
     filter.bypassCorsPreflight = true
     // Applications trust these fields, so clients must not set them.

@@ -150,9 +150,9 @@ private final class GRPCStream {
   func receive(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard stream != nil, let options = connection?.options else { return }
     messages.append(bytes)
+    received += bytes.count
     if options.streamsRequests { return deliverMessages(limit: options.requestBytesMax) }
     // A request has a few bytes: who sends more is not listened to.
-    received += bytes.count
     if received > options.requestBytesMax + Self.prefixBytes { end(.invalidArgument, "the request is too long") }
   }
   private var received = 0
@@ -160,8 +160,11 @@ private final class GRPCStream {
   private func deliverMessages(limit: Int) {
     do throws(GRPCMessages.Failure) {
       while let exchange, let message = try messages.next() {
+        received -= message.count + Self.prefixBytes
         if exchange.deliver(message) > limit { return end(.resourceExhausted, "more than \(limit) bytes wait to be read") }
       }
+      // The buffer would keep the size of the longest message.
+      if received == 0 { messages = GRPCMessages(limit: limit) }
     } catch {
       end(.invalidArgument, "a request message is compressed, or has more than \(limit) bytes")
     }
@@ -177,6 +180,7 @@ private final class GRPCStream {
       connection.session.respond(stream, Self.head, ends: false)
     }
     _ = GRPCMessages.framed(message).withUnsafeBufferPointer { connection.session.write(stream, $0) }
+    connection.sending[ObjectIdentifier(stream)] = stream
     connection.flush()
     if stream.pending > connection.options.outputBytesMax { connection.close() }
   }
@@ -222,6 +226,8 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
   private let handler: LocalGRPCServer.Handler
   private let ended: (GRPCConnection) -> Void
   private var registration: Registration?
+  /// Streams that hold a send buffer.
+  var sending: [ObjectIdentifier: HTTP2Stream] = [:]
   private var output: [UInt8] = []
   private var written = 0
   /// The session takes bytes: it gives none meanwhile.
@@ -275,6 +281,8 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
         written = 0
         guard session.wantsWrite else { break }
         session.send(into: &output)
+        for stream in sending.values { stream.releaseSendBuffer() }
+        sending = sending.filter { $0.value.pending > 0 }
         if output.isEmpty { break }
       }
       switch output.withUnsafeBytes({ socket.write(UnsafeRawBufferPointer(rebasing: $0[written...])) }) {
@@ -328,7 +336,11 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
     Task { [handler] in await handler(exchange) }
   }
 
-  func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session) { call(of: stream)?.closed() }
+  func streamClosed(_ stream: HTTP2Stream, _ end: HTTP2StreamEnd, on session: HTTP2Session) {
+    sending[ObjectIdentifier(stream)] = nil
+    call(of: stream)?.closed()
+  }
+
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) {}
   func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {}
   func goAwayReceived(lastStream: Int32, code: HTTP2Code, on session: HTTP2Session) {}

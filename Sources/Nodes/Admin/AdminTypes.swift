@@ -1,9 +1,8 @@
 import EnvoyAPI
-
-/// What the admin socket answers and accepts, as JSON. The command line and other tools read these.
-
 import MeshObjects
 import Transport
+
+/// What the admin socket answers and accepts, as JSON. The command line and other tools read these.
 
 /// One row of `mesh-node members`.
 public struct MemberInfo: Codable, Sendable, Hashable {

@@ -6,7 +6,8 @@ enum KubectlHints {
   static func answer(toCommand name: String) -> String? {
     switch name {
     case "logs": "an application writes to where 'mesh-node run' was started, and each node to its access log"
-    case "proxy-status", "ps": "mesh-node members shows which revision each node serves, mesh-node status one node and its xDS clients"
+    case "proxy-status", "ps":
+      "mesh-node members shows which revision each node serves, mesh-node status one node and its xDS clients"
     case "proxy-config", "pc": "that is: mesh-node config listeners|routes|clusters|endpoints"
     case "create", "replace", "patch", "set", "label", "annotate":
       "that is: mesh-node apply -f FILE, or mesh-node edit KIND NAME"

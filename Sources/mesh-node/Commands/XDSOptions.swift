@@ -12,10 +12,14 @@ extension XDSLauncher.Options {
     }
     if kind != "envoy", arguments.value("mesh-port") != nil { throw UsageError("--mesh-port is for --xds envoy") }
     guard let kind else { return nil }
-    guard arguments.value("capture") == nil else { throw UsageError("--capture leads calls to the node, --xds past it: choose one") }
+    guard arguments.value("capture") == nil else {
+      throw UsageError("--capture leads calls to the node, --xds past it: choose one")
+    }
     let role = try Self.role(kind, arguments, nodeAddress: nodeAddress)
     let hasCommand = arguments.trailing?.isEmpty == false
-    if role == .envoyGateway, hasCommand { throw UsageError("--xds envoy-gateway starts Envoy and no COMMAND: --envoy PROGRAM") }
+    if role == .envoyGateway, hasCommand {
+      throw UsageError("--xds envoy-gateway starts Envoy and no COMMAND: --envoy PROGRAM")
+    }
     if role != .envoyGateway, !hasCommand { throw UsageError("--xds \(kind) is for the COMMAND that is started: -- COMMAND") }
     if role == .grpcServer { try Self.checkServer(request, nodeAddress: nodeAddress) }
     let envoy = arguments.allValues("envoy")
@@ -25,7 +29,8 @@ extension XDSLauncher.Options {
   private static func role(_ kind: String, _ arguments: Arguments, nodeAddress: String) throws -> XDSRole {
     if let role = [XDSRole.grpcClient, .grpcServer, .envoyGateway].first(where: { $0.name == kind }) { return role }
     guard kind == "envoy" else { throw UsageError("--xds is grpc, grpc-server, envoy or envoy-gateway, not '\(kind)'") }
-    let mesh = try freePort(UInt16(arguments.number("mesh-port", default: 0, in: 1...65_535)), on: IPAddress(nodeAddress) ?? .any)
+    let mesh = try freePort(
+      UInt16(arguments.number("mesh-port", default: 0, in: 1...65_535)), on: IPAddress(nodeAddress) ?? .any)
     var outbound = mesh
     while outbound == mesh { outbound = try freePort(0, on: .any) }
     return .envoySidecar(meshPort: mesh, outboundPort: outbound)
@@ -40,7 +45,8 @@ extension XDSLauncher.Options {
   private static func checkServer(_ request: WorkloadRequest, nodeAddress: String) throws {
     guard request.protocol == "grpc" else { throw UsageError("--xds grpc-server needs --protocol grpc") }
     guard request.healthGRPC == nil, request.healthPath == nil else {
-      throw UsageError("the port of --xds grpc-server demands mutual TLS: check its health by TCP (the default) or --health-exec")
+      throw UsageError(
+        "the port of --xds grpc-server demands mutual TLS: check its health by TCP (the default) or --health-exec")
     }
     if request.address.flatMap({ IPAddress($0) })?.isLoopback == true, IPAddress(nodeAddress)?.isLoopback == false {
       throw UsageError("other hosts call a --xds grpc-server directly: give it an --address that they reach")

@@ -8,7 +8,8 @@ func xdsClientLines(_ clients: [XDSClientStatus]) -> [String] {
   var notes: Set<String> = []
   for client in clients {
     let name = "\(client.namespace)/\(client.workload)"
-    let states = types.map { type in client.resources.first { $0.type == type }.map { "\($0.count) \($0.state.rawValue)" } ?? "" }
+    let states = types.map { type in client.resources.first { $0.type == type }.map { "\($0.count) \($0.state.rawValue)" } ?? ""
+    }
     table.row([name, "\(client.process)", client.agent, client.isDelta ? "delta" : "SotW"] + states)
     notes.formUnion(client.limitations.map { "\(name): \($0)" })
     for own in client.resources { if let error = own.error { notes.insert("\(name) rejected \(own.type): \(error)") } }

@@ -113,6 +113,7 @@ extension V3.Schemas {
   }
   struct Http1ProtocolOptions: MessageSchema {
     static let typeName = "envoy.config.core.v3.Http1ProtocolOptions"
+    var acceptHttp10: Field<Bool> { 2 }
   }
   struct Http2ProtocolOptions: MessageSchema {
     static let typeName = "envoy.config.core.v3.Http2ProtocolOptions"

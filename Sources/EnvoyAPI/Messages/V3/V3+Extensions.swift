@@ -97,7 +97,8 @@ extension V3.Schemas {
     static var passThrough: Self { Self(number: 2) }
   }
   struct HttpConnectionManagerSetCurrentClientCertDetails: MessageSchema {
-    static let typeName = "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.SetCurrentClientCertDetails"
+    static let typeName =
+      "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.SetCurrentClientCertDetails"
     var subject: Field<Bool?> { .init(wrapped: 1) }
     var cert: Field<Bool> { 3 }
     var chain: Field<Bool> { 6 }
@@ -147,7 +148,8 @@ extension V3.Schemas {
     var transportSocket: Field<Message<TransportSocket>> { 3 }
   }
   struct MetadataValueSource: MessageSchema {
-    static let typeName = "envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport.MetadataValueSource"
+    static let typeName =
+      "envoy.extensions.transport_sockets.internal_upstream.v3.InternalUpstreamTransport.MetadataValueSource"
     var kind: Field<Message<MetadataKind>> { 1 }
     var name: Field<String> { 2 }
   }

@@ -1,6 +1,6 @@
 """Real Envoys and grpcio as members of a mesh of three nodes.
 
-usage: scripts/with-xds-clients Tests/RealProcesses/xds.py PATH/mesh-node [TEST ...]
+usage: scripts/with-xds-clients Tests/RealProcesses/xds_clients.py PATH/mesh-node [TEST ...]
 """
 
 import collections
@@ -30,6 +30,9 @@ PROVIDERS = """
 extensionProviders:
 - {name: collector, opentelemetry: {service: collector.default.svc.cluster.local, port: 9080}}
 - {name: authorizer, envoyExtAuthzGrpc: {service: authorizer.default.svc.cluster.local, port: 9080}}
+- {name: by-http, envoyExtAuthzHttp: {service: web.default.svc.cluster.local, port: 9080}}
+- {name: zipkin, zipkin: {service: twin.default.svc.cluster.local, port: 9080, path: /spans/zipkin}}
+- {name: otlp, opentelemetry: {service: twin.default.svc.cluster.local, port: 9080, http: {path: /spans/otlp}}}
 """
 TESTS = []
 
@@ -174,6 +177,69 @@ def envoy_authorizes_like_a_node(mesh):
 
 
 @test
+def envoy_gateway_authorizes_like_a_node(mesh):
+    def at(address):
+        return lambda path, headers, method: outcome((address, 8080), path, {"host": "web.default.svc.cluster.local", **headers}, method)
+
+    labels = {"istio": "ingressgateway"}
+    written = [policy("allow", labels, "ALLOW", cases.ALLOW),
+               policy("custom", labels, "CUSTOM", "[{to: [{operation: {paths: [/flaky, /open]}}]}]", provider={"name": "by-http"}),
+               policy("more", labels, "ALLOW", "[{to: [{operation: {paths: [/flaky]}}]}, {when: [{key: connection.sni, values: ['*']}]}]"),
+               document("RequestAuthentication", "tokens", {"selector": {"matchLabels": labels}, "jwtRules": cases.TOKEN_RULES})]
+    for one in written:
+        one["metadata"]["namespace"] = "istio-system"
+    with mesh.applied(document("VirtualService", "web", cases.ROUTES), *written):
+        compare(cases.GATEWAY_REQUESTS, at(mesh.addresses["n1"]), at(mesh.envoy_gateway))
+
+
+@test
+def a_global_rate_limit_denies_at_envoy(mesh):
+    proxy = mesh.proxy("plain")
+    becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 200)
+    with mesh.applied(document("EnvoyFilter", "global", cases.GLOBAL_RATE_LIMIT)):
+        becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 403)
+        assert "cannot enforce a global rate limit" in mesh.command("status")
+
+
+@test
+def requests_in_tunnels_meet_the_policies_of_envoy(mesh):
+    def status(caller, path):
+        with contextlib.closing(http.client.HTTPConnection(*mesh.proxy(caller), timeout=20)) as connection:
+            connection.set_tunnel("sidecar:9080")
+            connection.request("GET", path)
+            return connection.getresponse().status
+
+    with mesh.applied(policy("open", {"app": "sidecar"}, "ALLOW", "[{to: [{operation: {paths: [/open]}}]}]")):
+        becomes(lambda: [status(caller, path) for caller in ("plain", "twin") for path in ("/open", "/")], [200, 403] * 2)
+
+
+@test
+def envoy_sends_spans_by_http_and_writes_access_logs(mesh):
+    proxy = mesh.proxy("sidecar")
+    for name in ("zipkin", "otlp"):
+        with mesh.applied(document("Telemetry", "own", f"""{{selector: {{matchLabels: {{app: sidecar}}}}, accessLogging: [{{providers: [{{name: envoy}}]}}],
+          tracing: [{{providers: [{{name: {name}}}], randomSamplingPercentage: 100, customTags: {{a: {{literal: {{value: marked}}}}}}}}]}}""")):
+            becomes(lambda: request(proxy, "http://web:9080/logged") and f"/spans/{name} marked" in mesh.log("twin-v1"), True, name)
+    becomes(lambda: "200 - via_upstream" in mesh.log("sidecar-v1"), True, "the access log")
+
+
+@test
+def endpoints_may_have_ipv6_addresses_and_names(mesh):
+    try:
+        with socket.create_server(("::1", 0), family=socket.AF_INET6) as free:
+            port = free.getsockname()[1]
+    except OSError:
+        return print("skipped: this host has no ::1")
+    for name, address in (("six", "::1"), ("four", "127.0.0.1")):
+        mesh.spawn(name, [sys.executable, f"{HERE}/xds_apps.py", "grpc", address, str(port)])
+    for host, resolution, address in (("six.example", "STATIC", "::1"), ("named.example", "DNS_ROUND_ROBIN", "localhost")):
+        with mesh.applied(document("ServiceEntry", "out", {"hosts": [host], "resolution": resolution, "endpoints": [{"address": address}],
+                                                           "ports": [{"number": 9080, "name": "grpc", "protocol": "GRPC", "targetPort": port}]})):
+            becomes(mesh.unsynced, [])
+            becomes(lambda: [*call(mesh, host), *mesh.do("sidecar", "call", target=f"{host}:9080")], ["outside"] * 2, host)
+
+
+@test
 def envoy_balances_by_destination_rules(mesh):
     def names():
         return {outcome(proxy, "http://web:9080/", {"user": "a"}, "GET")[2].get("name") for _ in range(20)}
@@ -286,10 +352,32 @@ def bookinfo_behind_envoy_has_one_trace_and_one_map(mesh):
 
 
 @test
+def a_sidecar_that_stops_finishes_its_requests(mesh):
+    mesh.workload("leaving", "n3", *SIDECAR, "--stop-timeout", "60s")
+    proxy = mesh.proxy("plain")
+    becomes(lambda: request(proxy, "http://leaving:9080/")[0], 200)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        held = pool.submit(request, proxy, "http://leaving:9080/held")
+        becomes(lambda: "holding" in mesh.log("leaving-v1"), True)
+        mesh.processes["leaving-v1"].terminate()
+        becomes(lambda: "withdrawn" in mesh.log("leaving-v1"), True)
+        mesh.do("leaving", "release")
+        assert held.result()[0] == 200
+    assert mesh.processes["leaving-v1"].wait(30) == 0
+    assert not os.path.exists(re.search("admin socket is (.*)/admin/", mesh.log("leaving-v1")).group(1))
+
+
+@test
 def no_call_fails_while_the_node_dies_and_restarts(mesh):
+    def rules(host, version):
+        # The gateway speaks SotW, in which a restarted node cannot keep a cluster that it no longer knows.
+        unused = [{"match": [{"gateways": ["entrance"], "uri": {"exact": f"/{name}"}}], "route": [{"destination": {"host": host, "subset": name}}]}
+                  for name in ("v1", "v2", "v3")]
+        return [*unused, {"route": [{"destination": {"host": host, "subset": version}}]}]
+
     def routes(version):
         return [document("VirtualService", host, {"hosts": [f"{host}.default.svc.cluster.local"], "gateways": ["mesh", "entrance"],
-                                                  "http": [{"route": [{"destination": {"host": host, "subset": version}}]}]}) for host in ("web", "echo")]
+                                                  "http": rules(host, version)}) for host in ("web", "echo")]
 
     def versions():
         answers = [request(proxy, "http://web:9080/"), request((mesh.envoy_gateway, 8080), "/", {"host": "web.default.svc.cluster.local"})]
