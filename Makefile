@@ -57,6 +57,8 @@ clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of t
 .PHONY: xds bench-xds xds-schema
 xds: build ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
 	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(RELEASE)/mesh-node
+	for cases in Tests/RealProcesses/gateway-cases $(MESH_CONFORMANCE:%=%/gateway-api); do \
+	  scripts/with-xds-clients Tests/RealProcesses/gateway_api.py $(RELEASE)/mesh-node $$cases --envoy || exit; done
 
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
 	scripts/with-xds-clients Tests/RealProcesses/xds_bench.py $(RELEASE)/mesh-node

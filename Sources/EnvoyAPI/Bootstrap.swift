@@ -56,6 +56,10 @@ public struct Bootstrap {
       $0.grpcServices = [Self.discoveryService]
     }
     bootstrap.bootstrapExtensions = [V3.TypedExtensionConfig("envoy.bootstrap.internal_listener", V3.InternalListener().packed)]
+    let connections = V3.DownstreamConnectionsConfig { $0.maxActiveDownstreamConnections = XDSLimits.envoyConnectionsMax }
+    bootstrap.overloadManager.resourceMonitors = [
+      V3.ResourceMonitor("envoy.resource_monitors.global_downstream_max_connections", connections.packed)
+    ]
     var layer = V3.RuntimeLayer()
     layer.name = "mesh"
     layer.staticLayer.fields = [

@@ -19,6 +19,8 @@ enum XDSLimits {
   static let textMax = 1_000
   /// Instructions of a regular expression in Envoy, whose default of 100 rejects ordinary ones (Istio's value).
   static let regexProgramMax = 32_768
+  /// Client connections of an Envoy, which warns without a limit: the usual hard limit of open files.
+  static let envoyConnectionsMax = 1 << 20
   /// Bytes of a direct response in Envoy, whose default is 4 KiB (Istio's value).
   static let directResponseBytesMax = 1 << 20
 }

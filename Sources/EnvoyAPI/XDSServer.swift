@@ -29,6 +29,7 @@ public actor XDSServer {
   private var clients: [ObjectIdentifier: Client] = [:]
   /// nil without clients.
   private var catalog: ResourceCatalog?
+  private var latestSubscriptions: [ResourceType: Subscription] = [:]
 
   public init(
     workloads: LocalWorkloads, identities: CertificateKeeper, snapshots: SnapshotKeeper, traffic: TrafficKeeper,
@@ -159,7 +160,7 @@ public actor XDSServer {
 
   private func remove(_ id: ObjectIdentifier) {
     clients[id] = nil
-    if clients.isEmpty { catalog = nil }
+    if clients.isEmpty { (catalog, latestSubscriptions) = (nil, [:]) }
   }
 
   private func receive(_ request: DiscoveryRequest, from id: ObjectIdentifier) {
@@ -178,6 +179,8 @@ public actor XDSServer {
       if catalog.isProxied(owner) { call.end(.permissionDenied, "the workload \(owner.workload) was started without --xds") }
       return
     }
-    for response in clients[id]?.session.responses(from: source) ?? [] { call.send(response) }
+    guard let responses = clients[id]?.session.responses(from: source), !responses.isEmpty else { return }
+    for response in responses { call.send(response) }
+    clients[id]?.session.shareStorage(with: &latestSubscriptions)
   }
 }

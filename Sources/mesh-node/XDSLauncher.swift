@@ -24,6 +24,8 @@ final class XDSLauncher {
   private var written: [String: [UInt8]] = [:]
   private var envoy: ChildProcess?
   private var nextRenewal = ContinuousClock.now
+  /// When to tell the user why the command has not started.
+  private var hintTime: ContinuousClock.Instant?
 
   private static let renewalInterval: Duration = .seconds(1)
   private static let grpcFile = "grpc-bootstrap.json"
@@ -55,6 +57,12 @@ final class XDSLauncher {
 
   /// Whether the application's first call would work.
   func isReady(_ registration: WorkloadEventLine) -> Bool {
+    if let time = hintTime, ContinuousClock.now >= time {
+      hintTime = nil
+      Terminal.errorLine(
+        "waiting for the configuration of \(registration.workload): its user has to reach \(options.socket); see: mesh-node status"
+      )
+    }
     guard let proxy = sidecarProxy(registration) else { return written.keys.contains { $0 != Self.grpcFile } }
     let descriptor = blockingSocket(proxy.ip?.isV6 == true ? AF_INET6 : AF_INET)
     defer { close(descriptor) }
@@ -110,6 +118,7 @@ final class XDSLauncher {
     defer { free(socket) }
     let made = try Self.makeDirectory()
     directory = made
+    hintTime = .now + .seconds(10)
     let bootstrap = Bootstrap(socket: String(cString: socket), directory: made, id: "\(registration.workload).\(namespace)")
     guard options.role.isEnvoy else { return try write(Self.grpcFile, bootstrap.grpc) }
     try write(Self.envoyFile, bootstrap.envoy(isDelta: options.isDelta, adminSocket: path(Self.adminSocket)))

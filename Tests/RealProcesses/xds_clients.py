@@ -209,8 +209,14 @@ def requests_in_tunnels_meet_the_policies_of_envoy(mesh):
             connection.request("GET", path)
             return connection.getresponse().status
 
+    becomes(lambda: status("plain", "/"), 200)
     with mesh.applied(policy("open", {"app": "sidecar"}, "ALLOW", "[{to: [{operation: {paths: [/open]}}]}]")):
         becomes(lambda: [status(caller, path) for caller in ("plain", "twin") for path in ("/open", "/")], [200, 403] * 2)
+        # A TCP route carries the request unread.
+        with mesh.applied(document("VirtualService", "tcp", '{hosts: ["*"], gateways: [entrance], tcp: [{route: [{destination: {host: sidecar}}]}]}')):
+            with socket.create_connection((mesh.addresses["n1"], 8081), 20) as connection, contextlib.suppress(ConnectionResetError):
+                connection.sendall(b"GET / HTTP/1.1\r\nhost: sidecar\r\n\r\n")
+                assert connection.recv(100) == b""
 
 
 @test

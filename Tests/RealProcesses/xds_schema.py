@@ -23,7 +23,8 @@ extensions.retry.host.previous_hosts.v3.previous_hosts extensions.filters.http.j
 extensions.filters.http.local_ratelimit.v3.local_rate_limit extensions.transport_sockets.proxy_protocol.v3.upstream_proxy_protocol
 """.split() + [f"extensions.{kind}.{name}.v3.{name}" for kind, names in {
     "filters.http": "cors ext_authz fault grpc_web header_mutation rbac router",
-    "filters.network": "http_connection_manager rbac tcp_proxy",
+    "filters.network": "echo http_connection_manager rbac tcp_proxy",
+    "resource_monitors": "downstream_connections",
     "filters.listener": "original_dst proxy_protocol tls_inspector",
     "transport_sockets": "internal_upstream raw_buffer tls",
 }.items() for name in names.split()]
@@ -37,6 +38,7 @@ NAMES = {
     "ClusterWeight": "envoy.config.route.v3.WeightedCluster.ClusterWeight",
     "CorsPolicy": "envoy.extensions.filters.http.cors.v3.CorsPolicy",
     "Filter": "envoy.config.listener.v3.Filter",
+    "FilterConfig": "envoy.config.route.v3.FilterConfig",
     "HashPolicy": "envoy.config.route.v3.RouteAction.HashPolicy",
     "HeaderMutation": "envoy.config.common.mutation_rules.v3.HeaderMutation",
     "HeaderMutationFilter": "envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",

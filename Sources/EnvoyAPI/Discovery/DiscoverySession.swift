@@ -27,6 +27,14 @@ struct DiscoverySession {
     (ResourceType.allCases + [.cluster]).compactMap { response($0, from: source) }
   }
 
+  /// - Parameter latest: the subscription of each type that was last sent a response, on any stream.
+  mutating func shareStorage(with latest: inout [ResourceType: Subscription]) {
+    for type in ResourceType.allCases where subscriptions[type]?.isAwaitingReply == true {
+      if let other = latest[type] { subscriptions[type]?.shareStorage(with: other) }
+      latest[type] = subscriptions[type]
+    }
+  }
+
   private mutating func response(_ type: ResourceType, from source: some ResourceSource) -> [UInt8]? {
     let referrers: [ResourceType] = [.listener, .routes]
     if referrers.contains(type), subscriptions[.cluster]?.isAwaitingReply == true { return nil }

@@ -106,7 +106,9 @@ struct Subscription {
     let wanted = wanted(from: source)
     var update = Update()
     for resource in wanted {
-      if held.updateValue(resource, forKey: resource.name)?.version != resource.version { update.changed.append(resource) }
+      let old = held[resource.name]
+      if old?.version != resource.version { update.changed.append(resource) } else if old?.body != nil { continue }
+      held[resource.name] = resource
     }
     let gone = held.count == wanted.count ? [] : Set(held.keys).subtracting(wanted.map(\.name)).sorted()
     isStale = !mayRemove && !gone.isEmpty
@@ -141,6 +143,12 @@ struct Subscription {
   private func substitute(for name: String) -> Resource? {
     guard type == .endpoints else { return nil }
     return held[name] ?? Resource(name, V3.ClusterLoadAssignment { $0.clusterName = name })
+  }
+
+  /// Takes another subscription's tables where they are equal, so that like clients keep them once.
+  mutating func shareStorage(with other: Subscription) {
+    if names == other.names { names = other.names }
+    if held.count == other.held.count, held.allSatisfy({ other.held[$0.key] === $0.value }) { held = other.held }
   }
 
   var status: XDSClientStatus.Resources {

@@ -28,7 +28,7 @@ extension EnvoyListeners {
     }
     var listener = Self.listener(name, on: V3.Address(host, port: place.port), Self.chains(servers))
     if listener.filterChains.isEmpty { listener.filterChains = [V3.FilterChain()] }
-    if snapshot.settings.proxy.expectsProxyProtocol || own.contains(where: \.expectsProxyProtocol) {
+    if snapshot.settings.proxy.expectsProxyProtocol {
       listener.listenerFilters = [V3.ListenerFilter("envoy.filters.listener.proxy_protocol", V3.ProxyProtocol().packed)]
     }
     if own.contains(where: \.role.isTLS) { listener.listenerFilters.append(Self.tlsInspector) }

@@ -3,8 +3,11 @@ import Primitives
 import SnapshotModel
 
 extension EnvoyListeners {
+  private static let deadEnd = "dead-end"
+
   mutating func addSidecar(meshPort: UInt16, outboundPort: UInt16) {
     addOutbound(port: outboundPort)
+    addDeadEnd()
     let chains = workload.ports.indices.flatMap { inboundChains(port: $0) }
     var listener = Self.listener("inbound", on: V3.Address(inputs.nodeAddress, port: meshPort), chains)
     listener.listenerFilters = [Self.tlsInspector]
@@ -36,29 +39,56 @@ extension EnvoyListeners {
     return V3.HttpFilter("loop-guard", filter.packed)
   }
 
-  /// Speaks as a node's mesh port does. An HTTP port takes no tunnels, whose requests would pass its policies unseen.
+  /// Speaks as a node's mesh port does.
   private mutating func inboundChains(port position: Int) -> [V3.FilterChain] {
     let port = workload.ports[position]
     let declared = workload.declaration(ofPort: position, behind: snapshot.services)
     let policies = PolicyFilters(port: position, of: workload, at: .sidecar, translation)
     let application = addApplication(port: position, speaking: port.protocol.isHTTP2 ? .http2 : .http1)
     guard declared.isHTTP else {
-      var tunnel = V3.Route(V3.RouteMatch { $0.connectMatcher = .init() }, to: application)
-      var upgrade = V3.RouteUpgradeConfig()
-      upgrade.upgradeType = "CONNECT"
-      upgrade.connectConfig = .init()
-      tunnel.route.upgradeConfigs = [upgrade]
       var opaque = inboundChain(
         port.port, EnvoyTLS.opaqueProtocol, policies.network + [V3.Filter(forwardingTo: [(application, 1)])])
       opaque.filterChainMatch.applicationProtocols = [EnvoyTLS.opaqueProtocol]
-      return [opaque, inboundChain(port.port, "h2", [inboundManager([tunnel], policies.tunnel)])]
+      return [opaque, inboundChain(port.port, "h2", [inboundManager([Self.tunnel(to: application)], policies.tunnel)])]
     }
     var routes = [inboundRoute(to: application)]
     if declared == .auto, !port.protocol.isHTTP2 {
       routes.insert(inboundRoute(to: addApplication(port: position, speaking: .http2)), at: 0)
       routes[0].match.grpc = .init()
     }
-    return [inboundChain(port.port, "h2", [inboundManager(routes, policies.envoy(keySets: inputs.keySets))])]
+    // Nodes open a tunnel before they know that their client speaks HTTP, and send its requests by themselves. Requests inside would
+    // pass the policies unseen, so where there are any, a tunnel opens and carries nothing.
+    let filters = policies.envoy(keySets: inputs.keySets)
+    var tunnel = Self.tunnel(to: filters.isEmpty && policies.tunnel.isEmpty ? application : Self.deadEnd)
+    for filter in filters { tunnel.typedPerFilterConfig[filter.name] = V3.FilterConfig { $0.disabled = true }.packed }
+    return [inboundChain(port.port, "h2", [inboundManager([tunnel] + routes, filters)])]
+  }
+
+  private static func tunnel(to cluster: String) -> V3.Route {
+    var upgrade = V3.RouteUpgradeConfig()
+    upgrade.upgradeType = "CONNECT"
+    upgrade.connectConfig = .init()
+    var route = V3.Route(V3.RouteMatch { $0.connectMatcher = .init() }, to: cluster)
+    route.route.upgradeConfigs = [upgrade]
+    return route
+  }
+
+  /// Accepts connections, and closes them at their first byte.
+  private mutating func addDeadEnd() {
+    var refusal = V3.NetworkRBACFilter()
+    refusal.statPrefix = Self.deadEnd
+    refusal.rules.action = .allow
+    // A chain has to end in a terminal filter.
+    let filters = [
+      V3.Filter("envoy.filters.network.rbac", refusal.packed), V3.Filter("envoy.filters.network.echo", V3.Echo().packed),
+    ]
+    var listener = V3.Listener()
+    listener.name = Self.deadEnd
+    listener.internalListener = .init()
+    listener.filterChains = [V3.FilterChain { $0.filters = filters }]
+    listeners.append(Resource(Self.deadEnd, listener))
+    let address = V3.Address { $0.envoyInternalAddress.serverListenerName = Self.deadEnd }
+    clusters.append(V3.Cluster(Self.deadEnd, at: address, speaking: .http1))
   }
 
   /// - Returns: the name of the cluster.

@@ -107,9 +107,10 @@ struct RBACRules {
     var range = V3.CidrRange()
     range.addressPrefix = String(block.description.prefix { $0 != "/" })
     range.prefixLen = block.bits
-    if enforcer == .gateway {
-      // `source_ip` is the address of a PROXY header, where there is one.
-      return V3.Principal { if attribute == .remoteAddress { $0.remoteIp = range } else { $0.sourceIp = range } }
+    if enforcer == .gateway, attribute == .remoteAddress { return V3.Principal { $0.remoteIp = range } }
+    // Only this deprecated field has the address of a PROXY header.
+    if enforcer == .gateway, translation.snapshot.settings.proxy.expectsProxyProtocol {
+      return V3.Principal { $0.sourceIp = range }
     }
     if attribute == .remoteAddress, translation.snapshot.settings.proxy.trustedProxies ?? 0 > 0 { return nil }
     return V3.Principal { $0.directRemoteIp = range }

@@ -27,6 +27,7 @@ extension V3.Schemas {
     var tracing: Field<Message<TraceTracing>> { 9 }
     var layeredRuntime: Field<Message<LayeredRuntime>> { 17 }
     var admin: Field<Message<Admin>> { 12 }
+    var overloadManager: Field<Message<OverloadManager>> { 15 }
     var bootstrapExtensions: Field<[Message<TypedExtensionConfig>]> { 21 }
   }
   struct BootstrapDynamicResources: MessageSchema {
@@ -222,6 +223,10 @@ extension V3.Schemas {
     var failurePercentageThreshold: Field<Int?> { .init(wrapped: 16) }
     var enforcingFailurePercentage: Field<Int?> { .init(wrapped: 17) }
   }
+  struct OverloadManager: MessageSchema {
+    static let typeName = "envoy.config.overload.v3.OverloadManager"
+    var resourceMonitors: Field<[Message<ResourceMonitor>]> { 2 }
+  }
   struct Permission: MessageSchema {
     static let typeName = "envoy.config.rbac.v3.Permission"
     var andRules: Field<Message<PermissionSet>> { 1 }
@@ -276,6 +281,11 @@ extension V3.Schemas {
     let number: Int
     static var allow: Self { Self(number: 0) }
     static var deny: Self { Self(number: 1) }
+  }
+  struct ResourceMonitor: ExtensionSchema {
+    static let typeName = "envoy.config.overload.v3.ResourceMonitor"
+    var name: Field<String> { 1 }
+    var typedConfig: Field<Message<AnyMessage>> { 3 }
   }
   struct RuntimeLayer: MessageSchema {
     static let typeName = "envoy.config.bootstrap.v3.RuntimeLayer"

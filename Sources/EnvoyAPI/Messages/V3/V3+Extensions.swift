@@ -42,10 +42,17 @@ extension V3.Schemas {
     var defaultValidationContext: Field<Message<CertificateValidationContext>> { 1 }
     var validationContextSdsSecretConfig: Field<Message<SdsSecretConfig>> { 2 }
   }
+  struct DownstreamConnectionsConfig: MessageSchema {
+    static let typeName = "envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig"
+    var maxActiveDownstreamConnections: Field<Int> { 1 }
+  }
   struct DownstreamTlsContext: MessageSchema {
     static let typeName = "envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext"
     var commonTlsContext: Field<Message<CommonTlsContext>> { 1 }
     var requireClientCertificate: Field<Bool?> { .init(wrapped: 2) }
+  }
+  struct Echo: MessageSchema {
+    static let typeName = "envoy.extensions.filters.network.echo.v3.Echo"
   }
   struct FaultDelay: MessageSchema {
     static let typeName = "envoy.extensions.filters.common.fault.v3.FaultDelay"

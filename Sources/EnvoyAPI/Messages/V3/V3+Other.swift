@@ -195,6 +195,7 @@ extension V3.Schemas {
     var upstreamOverflow: Field<Bool> { 8 }
     var faultInjected: Field<Bool> { 11 }
     var streamIdleTimeout: Field<Bool> { 17 }
+    var overloadManager: Field<Bool> { 26 }
   }
   struct SemanticVersion: MessageSchema {
     static let typeName = "envoy.type.v3.SemanticVersion"

@@ -27,6 +27,11 @@ extension V3.Schemas {
     var status: Field<Int> { 1 }
     var body: Field<Message<DataSource>> { 2 }
   }
+  struct FilterConfig: MessageSchema {
+    static let typeName = "envoy.config.route.v3.FilterConfig"
+    var config: Field<Message<AnyMessage>> { 1 }
+    var disabled: Field<Bool> { 3 }
+  }
   struct HashPolicy: MessageSchema {
     static let typeName = "envoy.config.route.v3.RouteAction.HashPolicy"
     var header: Field<Message<HashPolicyHeader>> { 1 }

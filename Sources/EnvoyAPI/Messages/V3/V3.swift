@@ -28,10 +28,13 @@ enum V3 {
   typealias DeltaDiscoveryResponse = Message<Schemas.DeltaDiscoveryResponse>
   typealias DiscoveryRequest = Message<Schemas.DiscoveryRequest>
   typealias DiscoveryResponse = Message<Schemas.DiscoveryResponse>
+  typealias DownstreamConnectionsConfig = Message<Schemas.DownstreamConnectionsConfig>
   typealias DownstreamTlsContext = Message<Schemas.DownstreamTlsContext>
+  typealias Echo = Message<Schemas.Echo>
   typealias ExtAuthz = Message<Schemas.ExtAuthz>
   typealias Filter = Message<Schemas.Filter>
   typealias FilterChain = Message<Schemas.FilterChain>
+  typealias FilterConfig = Message<Schemas.FilterConfig>
   typealias FractionalPercent = Message<Schemas.FractionalPercent>
   typealias GenericXdsConfig = Message<Schemas.GenericXdsConfig>
   typealias GrpcService = Message<Schemas.GrpcService>
@@ -86,6 +89,7 @@ enum V3 {
   typealias RequestMirrorPolicy = Message<Schemas.RequestMirrorPolicy>
   typealias RequirementRule = Message<Schemas.RequirementRule>
   typealias Resource = Message<Schemas.Resource>
+  typealias ResourceMonitor = Message<Schemas.ResourceMonitor>
   typealias ResponseFlags = Message<Schemas.ResponseFlags>
   typealias RetryPolicy = Message<Schemas.RetryPolicy>
   typealias Route = Message<Schemas.Route>
