@@ -55,6 +55,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	$(call python) Tests/RealProcesses/capture.py $(DEBUG)/mesh-node
 	$(call say,running nodes on IPv6 and dual-stack hosts)
 	$(call python) Tests/RealProcesses/dual_stack.py $(DEBUG)/mesh-node
+	$(call say,configuring Envoy and gRPC by xDS)
+	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(DEBUG)/mesh-node
 	$(call say,using the dashboard in a browser)
 	@scripts/install-tools chromium
 	$(call python) Tests/RealProcesses/dashboard.py $(DEBUG)/mesh-node
@@ -84,6 +86,20 @@ capture: build tools ## applications that know no proxy, on hosts with systemd: 
 bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
 	@scripts/install-tools $(CAPTURE_TOOLS) dnsperf nginx wrk
 	$(call python) Tests/RealProcesses/capture_bench.py $(RELEASE)/mesh-node
+
+
+.PHONY: xds bench-xds xds-schema
+xds: build ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
+	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(RELEASE)/mesh-node
+	for cases in Tests/RealProcesses/gateway-cases $(MESH_CONFORMANCE:%=%/gateway-api); do \
+	  scripts/with-xds-clients Tests/RealProcesses/gateway_api.py $(RELEASE)/mesh-node $$cases --envoy || exit; done
+
+bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
+	scripts/with-xds-clients Tests/RealProcesses/xds_bench.py $(RELEASE)/mesh-node
+
+xds-schema: ## generate the field numbers of the Envoy messages that Sources/EnvoyAPI names
+	scripts/with-xds-clients Tests/RealProcesses/xds_schema.py
+	swift format -i -r Sources/EnvoyAPI/Messages/V3
 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node

@@ -105,6 +105,11 @@ let package = Package(
         "MeshCompiler",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Capture", "Cluster", "Proxy", "CLinux",
       ], swiftSettings: strict + small),
+    .target(
+      name: "EnvoyAPI",
+      dependencies: [
+        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors",
+      ], swiftSettings: strict + small),
     .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
     .target(
       name: "KubernetesAPI",
@@ -119,6 +124,7 @@ let package = Package(
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL",
         "CSQLite", "Capture",
+        "EnvoyAPI",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -127,6 +133,7 @@ let package = Package(
       name: "mesh-node",
       dependencies: [
         "Primitives", "MeshObjects", "Traffic", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux", "Capture",
+        "SnapshotModel", "EnvoyAPI",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(
@@ -226,6 +233,7 @@ let package = Package(
         "mesh-node", "BookinfoDemo", "TestSupport",
       ],
       swiftSettings: strict),
+    .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(name: "TidyTests", swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]

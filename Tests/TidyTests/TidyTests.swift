@@ -132,6 +132,13 @@ import Testing
         "Synchronization", "Capture",
       ]
     ),
+    (
+      "EnvoyAPI",
+      [
+        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors",
+        "Glibc",
+      ]
+    ),
     ("Dashboard", []),
     (
       "KubernetesAPI",
@@ -145,7 +152,7 @@ import Testing
       [
         "KubernetesAPI",
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-        "Traffic", "Transport", "HTTPClient", "Cluster",
+        "Traffic", "Transport", "HTTPClient", "Cluster", "EnvoyAPI",
         "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization",
         "FoundationEssentials", "Capture",
       ]
@@ -153,7 +160,7 @@ import Testing
     (
       "mesh-node",
       [
-        "Primitives", "MeshObjects", "Transport", "Cluster", "Nodes", "BookinfoConfiguration",
+        "Primitives", "MeshObjects", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel", "EnvoyAPI",
         "CLinux", "Glibc", "Capture",
         "Synchronization", "FoundationEssentials",
       ]

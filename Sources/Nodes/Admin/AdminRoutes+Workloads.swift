@@ -188,6 +188,7 @@ extension WorkloadRegistration {
       })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
+    isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     if let text = request.metrics {
       guard let place = MetricsPath(text, port: request.port) else {

@@ -1,7 +1,8 @@
-/// What the admin socket answers and accepts, as JSON. The command line and other tools read these.
-
+import EnvoyAPI
 import MeshObjects
 import Transport
+
+/// What the admin socket answers and accepts, as JSON. The command line and other tools read these.
 
 /// One row of `mesh-node members`.
 public struct MemberInfo: Codable, Sendable, Hashable {
@@ -81,6 +82,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var links: [LinkInfo]
   /// Accepted objects that are not in force, each with the reason.
   public var notEnforced: [String]
+  /// nil from nodes that serve no xDS.
+  public var xdsClients: [XDSClientStatus]?
 }
 
 public struct ConsensusInfo: Codable, Sendable, Hashable {

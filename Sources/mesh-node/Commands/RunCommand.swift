@@ -2,6 +2,7 @@ import Capture
 import Glibc
 import Nodes
 import Primitives
+import SnapshotModel
 import Transport
 
 extension Command {
@@ -40,6 +41,10 @@ extension Command {
         "capture", "MODE", "capture its connections, so that it needs no http_proxy: host, or private for a network of its own"),
       .value("cgroup", "PATH", "with --capture host and no COMMAND: capture this control group (or name a --user)"),
       .value("metrics", "PORT/PATH", "where the application shows Prometheus metrics, which the node's page includes"),
+      .value("xds", "CLIENT", "configure its own data plane by xDS: grpc, grpc-server, envoy (a sidecar) or envoy-gateway"),
+      .value("envoy", "ARGUMENT", "the Envoy program (default: envoy); repeat for each further argument"),
+      .value("mesh-port", "PORT", "where the Envoy sidecar takes calls of the mesh (default: a free port)"),
+      .flag("xds-sotw", "send Envoy the state of the world instead of deltas"),
       .value("group", "NAME", "take labels, service account and probe from this WorkloadGroup where nothing else is said"),
       .value("health-delay", "TIME", "before the first health check (default: none)"),
       .value("health-period", "TIME", "between two health checks (default: 1s)"),
@@ -54,13 +59,17 @@ extension Command {
     let node = try file.chosenNode(arguments)
     let command = arguments.trailing ?? []
     var request = try WorkloadRequest(arguments)
+    let xds = try XDSLauncher.Options(arguments, request, nodeAddress: node.address, socket: file.xdsSocketPath(of: node))
+    request.labels.merge(xds?.role.labels ?? [:]) { $1 }
     let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
     let mode = try CaptureMode(arguments)
+    if mode != nil, xds != nil { throw UsageError("an xDS client routes its calls itself; leave out --capture") }
     // First of all: it may begin this program anew.
     let network =
       mode == .private
       ? try ApplicationNetwork(with: applicationAddress(request.address ?? node.address), for: client.owner ?? geteuid()) : nil
-    let user = mode == .host && command.isEmpty ? nil : try user(arguments.value("user"), for: command)
+    let started = command.isEmpty ? xds?.envoy ?? [] : command
+    let user = mode == .host && started.isEmpty ? nil : try user(arguments.value("user"), for: started)
     var captured: CapturedProcesses?
     defer { captured?.removeGroup() }
     if mode == .host {
@@ -72,6 +81,7 @@ extension Command {
       client: client, request: request, command: command, user: user,
       stopTimeout: try arguments.duration("stop-timeout", default: .seconds(10)),
       workloadSocket: file.workloadSocketPath(of: node), network: network)
+    supervisor.xds = xds.map { XDSLauncher($0, client: client, user: user) }
     return try supervisor.run()
   }
 
