@@ -39,6 +39,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/conformance $(DEBUG)/mesh-node .build/tests.log
 	$(call say,running the tour of three nodes)
 	scripts/run-tour $(DEBUG)/mesh-node
+	$(call say,running plug-ins and scripts)
+	$(call python,pip) Tests/RealProcesses/filters.py $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
 	$(call say,using the dashboard in a browser)
@@ -51,6 +53,10 @@ tour: build ## run the scripted check of routing, faults and failover
 
 clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	$(call python,--or-without grpc websockets) Tests/RealProcesses/clients.py $(RELEASE)/mesh-node
+
+.PHONY: filters
+filters: build ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
+	$(call python,pip) Tests/RealProcesses/filters.py $(RELEASE)/mesh-node $(if $(MEASURE),--measure)
 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node

@@ -54,6 +54,7 @@ let package = Package(
   targets: [
     // The operating system's libraries.
     .target(name: "CLinux", path: "Sources/Systems/CLinux"),
+    .target(name: "CLua", path: "Sources/Systems/CLua"),
     .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [.linkedLibrary("re2")]),
     systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
     systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
@@ -82,6 +83,7 @@ let package = Package(
     .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec", "CNGHTTP2"], swiftSettings: strict),
 
     // Input and output.
+    .target(name: "WebAssembly", swiftSettings: strict),
     .target(name: "Transport", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),
     .target(
       name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Transport"], swiftSettings: strict + small),
@@ -92,7 +94,7 @@ let package = Package(
       name: "Proxy",
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Transport", "CLinux",
-        "CAres",
+        "CAres", "CLua", "WebAssembly",
       ],
       swiftSettings: strict),
 
@@ -101,7 +103,7 @@ let package = Package(
       name: "MeshActors",
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler",
+        "MeshCompiler", "WebAssembly",
         "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux",
       ], swiftSettings: strict + small),
     .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
@@ -156,6 +158,9 @@ let package = Package(
       ],
       path: "Tests/Fuzz/Targets", swiftSettings: strict),
     .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict),
+    .testTarget(
+      name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
+      swiftSettings: strict),
     .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets"], swiftSettings: strict),
     .testTarget(
       name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],

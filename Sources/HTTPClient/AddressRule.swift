@@ -19,6 +19,12 @@ public struct AddressRule: Sendable {
     AddressRule(refused: inward, exceptions: Set(exceptions.map { $0.lowercased() }))
   }
 
+  /// The same without private networks: for URLs that a server outside has named.
+  package var withoutPrivateNetworks: AddressRule {
+    let blocks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"].compactMap { AddressBlock($0) }
+    return AddressRule(refused: refused + blocks.map { ($0, "a private address") }, exceptions: exceptions)
+  }
+
   /// Why an address is refused to a URL's host; nil when it is not.
   public func refusal(of address: IPAddress, for host: String) -> String? {
     guard !refused.isEmpty, !exceptions.contains(host) else { return nil }

@@ -85,6 +85,12 @@ enum ActorTargets {
       (actor: DiagnosisActor, name: String) in try await actor.part(name)
     }
   ]
+  static let modules = [
+    // part(_:_:)
+    MeshTarget("$s10MeshActors11ModuleActorC4partyAA0C4PartVSS_SitYaKFTE", order: .concurrent) {
+      (actor: ModuleActor, key: String, offset: Int) in try await actor.part(key, offset)
+    }
+  ]
   static let rateLimits = [
     // lend(_:); may wait for what others give back.
     MeshTarget("$s10MeshActors14RateLimitActorC4lendy7Traffic0cD4LoanVAE0cD3AskVYaKFTE", order: .concurrent) {

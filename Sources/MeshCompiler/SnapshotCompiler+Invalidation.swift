@@ -29,6 +29,9 @@ extension SnapshotCompiler {
       rateLimits = RateLimitCompiler(
         objects: objects.oldestFirst([.envoyFilter, .configMap]).map(\.stored), rootNamespace: settings.rootNamespace)
     }
+    if !changed.isDisjoint(with: [.policies, .secrets]) {
+      filters = FilterCompiler(&objects, rootNamespace: settings.rootNamespace)
+    }
     if changed.contains(.telemetry) { telemetry.use(objects.oldestFirst(.telemetry)) }
     access.update(changedPolicies, objects)
     if !changedPolicies.isEmpty || !changed.isDisjoint(with: [.catalog, .gatewayAPI]) { access.use(pool.catalog, objects) }

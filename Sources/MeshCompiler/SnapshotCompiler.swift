@@ -50,6 +50,7 @@ public struct SnapshotCompiler: Sendable {
   var rateLimits: RateLimitCompiler
   var access: AccessCompiler
   var telemetry: TelemetryCompiler
+  var filters = FilterCompiler()
   /// nil while there is no object of the Gateway API.
   var gatewayAPI: GatewayAPI.Topology?
   var gatewayObjects: [StoredObject] = []
@@ -117,6 +118,7 @@ public struct SnapshotCompiler: Sendable {
     var gateways = routes.gateways
     var leaving = access.apply(to: &own, &gateways, workloads, pool.catalog)
     telemetry.apply(to: &own, gateways, workloads, pool.catalog)
+    filters.apply(to: &own, gateways, local, &pool)
     var shared = settings.snapshot
     shared.metricReceivers = telemetry.metricReceivers
     pool.findCalledServices(

@@ -71,6 +71,7 @@ extension NodeParts {
     if let audit { options.auditLog = { audit.add(decisions: $0) } }
     let receivers = ReceiverLog(log)
     options.receiverChanged = { receivers.note($0, isFailing: $1) }
+    options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }
     let logs = RequestLogs(in: directory, log)
     options.openLog = { logs.sink($0) }
     return SnapshotKeeper.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
@@ -129,6 +130,17 @@ extension NodeParts {
       client: HTTPClient(loop: loop) { name, answer in proxy.lookUp(name, answer) },
       allowedHosts: Set(file.keySetHosts), directory: "\(directory)/key-sets", seed: seed,
       unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) }, changed: { await snapshots.use($0) })
+  }
+
+  func modules(_ system: SocketActorSystem, _ cluster: ClusterRuntime, for proxy: ProxyRuntime, on loop: EventLoop)
+    -> ModuleKeeper
+  {
+    let fetcher = ModuleFetcher(
+      client: HTTPClient(loop: loop) { name, answer in proxy.lookUp(name, answer) }, allowedHosts: file.moduleHosts,
+      insecureRegistries: file.insecureRegistries)
+    return ModuleKeeper(
+      cluster: cluster, system: system, proxy: proxy, fetcher: fetcher, directory: "\(directory)/modules",
+      library: file.wasmtimeLibrary.map { file.resolved($0) }, tell: { [log] in log.note($0) })
   }
 
   func identities(

@@ -32,6 +32,7 @@ actor NodeRuntime {
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: BundleKeeper
   nonisolated let keySets: KeySetKeeper
+  nonisolated let modules: ModuleKeeper
   nonisolated let startedAt = ContinuousClock.now
   private nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
@@ -80,7 +81,11 @@ actor NodeRuntime {
     ownTraffic = TrafficKeeper(proxy: proxy, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     overview = OverviewKeeper(meshTraffic, cluster: cluster, proxy: proxy, clock: clock)
-    actors = parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy)
+    modules = parts.modules(system, cluster, for: proxy, on: loop)
+    actors =
+      parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [
+        ModuleActor(keeper: modules, actorSystem: system)
+      ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
     serving = RevisionPropagation(cluster: cluster, system: system)
@@ -114,6 +119,7 @@ actor NodeRuntime {
       await snapshots.refresh()
       await followBundles()
       await followKeySets()
+      await modules.want(snapshots.modules)
       judgeAdmissions()
       try links.listen()
       try await cluster.start { [system] command, leader, deadline in
@@ -276,6 +282,7 @@ actor NodeRuntime {
       if change.contains(.objects) {
         await followBundles()
         await followKeySets()
+        await modules.want(snapshots.modules)
       }
       if view.heldRoles.contains(.configuration), view.control.revision == .zero, !isSeeding, !isStopping {
         seedConfiguration()
@@ -376,6 +383,7 @@ actor NodeRuntime {
     for task in tasks { task.cancel() }
     await bundles.close()
     await keySets.close()
+    await modules.close()
     await links.close(reason: "stopping")
     await cluster.stop()
     for server in servers { loop.post { server.value.stop() } }

@@ -194,6 +194,8 @@ public struct ProxyOptions: Sendable {
   public var nameServers: String?
   /// Hears, on worker threads, when a receiver of spans or log records (`host:port`) takes nothing any more, and when it does again.
   public var receiverChanged: (@Sendable (_ receiver: String, _ isFailing: Bool) -> Void)?
+  /// Takes the log lines of plug-ins and scripts, on worker threads.
+  public var filterLog: (@Sendable (_ line: String, _ isWarning: Bool) -> Void)?
   /// Keeps a record of who called what, from which policies are made.
   public var recordsCalls = true
   /// Whether endpoints that are Unix sockets of this very process are refused: a client of those acts as the owner of the node.

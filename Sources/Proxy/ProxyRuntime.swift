@@ -15,6 +15,7 @@ public final class ProxyRuntime: Sendable {
   private let names: NameWatch
   private let overload: OverloadManager
   public let budgets = RateLimitBudgets()
+  private let filterStores = FilterStores()
   private let book = Mutex(Book())
   /// In Unix time.
   private let startedMilliseconds = wallClockMilliseconds()
@@ -47,6 +48,7 @@ public final class ProxyRuntime: Sendable {
         loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets,
         seed: seed &+ UInt64(index))
       worker.missesKey = { sink.yield($0) }
+      worker.filters.stores = filterStores
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {
@@ -155,6 +157,16 @@ public final class ProxyRuntime: Sendable {
     }
   }
 
+  // MARK: Filters
+
+  /// Returns when the workers have started the plug-ins that waited for these modules.
+  public func use(_ modules: LoadedModules) async { await onEachWorker { $0.filters.use(modules) } }
+
+  /// A sentence for each plug-in or script that has failed on some worker.
+  public func filterProblems() async -> [String] {
+    Set(await collect { $0.filters.instances.values.compactMap(\.problem) }.joined()).sorted()
+  }
+
   // MARK: Names outside the mesh
 
   /// Keeps the addresses of these names known, and of no others. `changed` is called, on any thread, when one has others.
@@ -208,6 +220,7 @@ public final class ProxyRuntime: Sendable {
       statistics.rateLimits.append(part.limits)
     }
     statistics.exports = ExportStatus.sums(exports.joined())
+    statistics.filters = filterStores.metrics
     return statistics
   }
 
@@ -317,10 +330,11 @@ public struct ProxyStatistics: Sendable {
   public var readings: [MetricsReading] = []
   fileprivate var dryRuns: [DryRunMetrics] = []
   fileprivate var rateLimits: [[MetricFamily]] = []
+  fileprivate var filters: [MetricFamily] = []
 
   /// Istio's standard metrics with the sums of all workers, made anew with each call, which takes milliseconds.
   public var metrics: [MetricFamily] {
     MetricsReading.families(readings) + MetricFamily.merged(dryRuns.map(\.snapshot))
-      + MetricFamily.merged(rateLimits)
+      + MetricFamily.merged(rateLimits) + filters
   }
 }

@@ -110,6 +110,7 @@ final class ServingState: Sendable {
   let gatewayPolicies: [InboundPolicies?]
   /// Of services, for calls that leave the mesh from here.
   let leavingPolicies: InboundPolicies?
+  let filters: FilterTable?
   private let tokenKeys: TokenKeys
   /// Parallel to `snapshot.localWorkloads`.
   let localPeers: [LocalPeer]
@@ -165,6 +166,7 @@ final class ServingState: Sendable {
       InboundPolicies(gateway, keys, of: own.indices.contains(gateway.localWorkload) ? own[gateway.localWorkload] : nil)
     }
     leavingPolicies = InboundPolicies(leaving: state.snapshot.leaving, keys)
+    filters = FilterTable(state.snapshot)
     localPeers = state.snapshot.localWorkloads.map(LocalPeer.init)
     tracers = LocalTracers.of(state.snapshot)
     traces = !tracers.isEmpty

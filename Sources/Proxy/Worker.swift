@@ -132,6 +132,7 @@ final class Worker: TurnHandler {
     connectionQueues = connectionQueues.filter { !$0.value.isEmpty }
     telemetry.install(new)
     dryRuns.install(new)
+    filters.install(new)
     kept.forgetUsual()
     for port in ports.values { port.resolve(in: new) }
     // Connections outlive the listeners that they came by.
@@ -197,6 +198,7 @@ final class Worker: TurnHandler {
     for connection in upstreams.removeAll() { connection.close() }
     for connection in http2Upstreams.removeAll() { connection.shutDown() }
     for carrier in Array(carriers.values) { carrier.close() }
+    filters.shutDown()
     turnEnded()
   }
 
@@ -277,6 +279,8 @@ final class Worker: TurnHandler {
 
   /// What is told to services of the mesh that watch it.
   private(set) lazy var exports = Exports(of: self)
+
+  private(set) lazy var filters = WorkerFilters(of: self)
 
   // MARK: Mirrors
 

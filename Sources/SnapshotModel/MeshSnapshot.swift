@@ -137,6 +137,10 @@ public struct LocalWorkload: Sendable, Hashable {
   public var calledServices: [CalledService: ClusterIndex] = [:]
   /// Those among them that the mesh has had, and that are gone with their last workload.
   public var absentServices: Set<CalledService> = []
+  /// Its plug-ins, scripts and external processors, in the order in which requests pass them.
+  public var filters: [FilterBinding] = []
+  /// The clusters that those may call, by Istio's names.
+  public var filterClusters: [String: ClusterIndex] = [:]
 
   public init(
     workload: WorkloadIndex, identity: SPIFFEID, address: String, ports: [WorkloadRecord.Port], services: [Int?] = [],

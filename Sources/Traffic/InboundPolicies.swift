@@ -29,6 +29,8 @@ public enum Admission: Sendable, Hashable {
     case authorizer(ExternalAuthorizer, number: Int)
     /// Whoever keeps the rate limits, which everything else has admitted the request to.
     case limits(RateLimitQuestion)
+    /// The workload's plug-ins, scripts and external processors of one phase.
+    case filters(FilterPhase)
 
     /// What has to be known of the request's body; nil: nothing.
     public var body: ExternalAuthorizer.Body? { if case .authorizer(let authorizer, _) = self { authorizer.body } else { nil } }
@@ -48,7 +50,7 @@ public enum Admission: Sendable, Hashable {
 
     public init(_ error: ProxyError) { answer = LocalReply(error) }
 
-    init(answer: LocalReply, mayAdmitRequests: Bool = false, denial: AccessDenial? = nil) {
+    public init(answer: LocalReply, mayAdmitRequests: Bool = false, denial: AccessDenial? = nil) {
       self.answer = answer
       self.mayAdmitRequests = mayAdmitRequests
       self.denial = denial
@@ -283,7 +285,7 @@ extension AccessPolicies {
 }
 
 extension InboundPolicies {
-  private func demandsIdentity(of call: InboundCall<some RequestView>) -> Bool {
+  public func demandsIdentity(of call: InboundCall<some RequestView>) -> Bool {
     call.facts.peer == nil && mutualTLS.holds(forPort: call.facts.destinationPort)
   }
 

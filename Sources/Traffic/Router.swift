@@ -203,7 +203,7 @@ extension RouteOrigin {
 
 extension GatewayListener {
   /// Whose a route is where Gateways share the listener, an index into `gateways`.
-  func gateway(of route: RouteReference) -> Int? {
+  public func gateway(of route: RouteReference) -> Int? {
     guard owners.indices.contains(route.virtualHost), owners[route.virtualHost].indices.contains(route.route) else {
       return nil
     }

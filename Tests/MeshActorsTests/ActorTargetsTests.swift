@@ -32,6 +32,11 @@ import Transport
     #expect(Set(recorded) == signatures(DiscoveryActor.targets))
   }
 
+  @Test func `the targets of ModuleActor are the calls it takes`() async throws {
+    let recorded = try await ModuleActor.recordTargets { actor in _ = try? await actor.part("", 0) }
+    #expect(Set(recorded) == signatures(ModuleActor.targets))
+  }
+
   @Test func `the targets of RateLimitActor are the calls it takes`() async throws {
     let allowance = RateLimitAllowance(budget: [], limit: 1, seconds: 1, nodes: 1, at: .zero, wallClock: 0)
     let ask = allowance.ask(at: .zero, waiting: 0)

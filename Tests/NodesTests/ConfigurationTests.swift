@@ -135,24 +135,24 @@ extension ProcessTests {
 
     /// Who is told nothing would believe that a policy is in force.
     private func notEnforced(_ cluster: TestCluster) throws {
-      let extensionOfMesh = """
-        apiVersion: extensions.istio.io/v1alpha1
-        kind: WasmPlugin
+      let unenforced = """
+        apiVersion: networking.istio.io/v1beta1
+        kind: ProxyConfig
         metadata: {name: idle}
-        spec: {url: "file:///opt/filter.wasm"}
+        spec: {concurrency: 2}
         ---
         apiVersion: apps/v1
         kind: Deployment
         metadata: {name: web}
         """
-      let applied = try cluster.command(["apply", "-f", "-", "--wait"], input: extensionOfMesh)
+      let applied = try cluster.command(["apply", "-f", "-", "--wait"], input: unenforced)
       #expect(applied.output.contains("accepted, not enforced"), "\(applied)")
       let skipped = applied.output.split(separator: "\n").filter { $0.contains("web") }
       #expect(skipped == ["deployment/web skipped: it does not configure the mesh (standard input:6)"], "\(applied)")
       let status = try cluster.command(["status"]).output
       #expect(status.contains("Accepted, not enforced:") && status.contains("idle: "), "\(status)")
       #expect(try cluster.status("n1").notEnforced.count == 1)
-      #expect(try cluster.command(["delete", "wasmplugin", "idle", "--wait"]).status == 0)
+      #expect(try cluster.command(["delete", "proxyconfig", "idle", "--wait"]).status == 0)
       #expect(try cluster.status("n1").notEnforced.isEmpty)
     }
 

@@ -112,6 +112,7 @@ import Testing
     ("MeshCompiler", ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"]),
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
+    ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
     ("Transport", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization", "Distributed", "Dispatch"]),
     ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "Synchronization"]),
     ("Cluster", ["Primitives", "Membership", "Consensus", "Transport", "CSQLite", "Glibc", "Synchronization", "Dispatch"]),
@@ -119,7 +120,7 @@ import Testing
       "Proxy",
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Transport", "CLinux",
-        "CAres",
+        "CAres", "CLua", "WebAssembly",
         "Glibc", "Synchronization",
       ]
     ),
@@ -128,7 +129,7 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Distributed", "Glibc",
-        "Synchronization",
+        "Synchronization", "WebAssembly", "Dispatch",
       ]
     ),
     ("Dashboard", []),

@@ -36,6 +36,7 @@ struct ConfigurationDecision {
       problems += conflicts(changeSet, control)
       problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
       problems += OperatorAuthority.findings(for: changeSet.objects, now: now)
+      problems += FilterAdmission.findings(for: changeSet.objects)
       if isStrict { leastRefused = .warning }
     case .delete(let names, let sources, let ignoresMissing):
       changeSet = read(sources)

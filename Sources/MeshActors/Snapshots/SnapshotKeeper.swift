@@ -240,6 +240,9 @@ public actor SnapshotKeeper {
   /// The limits of the whole mesh for requests to a workload of any node.
   public func rateLimits(ofWorkload key: String) -> RateLimitPolicy? { compiler.rateLimits(ofWorkload: key) }
 
+  /// The modules of all plug-ins in the configuration that is served.
+  public var modules: Set<ModuleSource> { compiler.modules }
+
   /// The key sets that this node verifies tokens with, as far as it has them.
   public func tokenKeys(for rules: [TokenRule]) -> TokenKeys { TokenKeys(for: rules, fetched: allKeySets) }
 

@@ -35,7 +35,7 @@ struct Fields {
   }
 
   /// The value written under `name`; null counts as absent, as in Kubernetes.
-  private mutating func value(_ name: String) -> YAMLNode? {
+  mutating func value(_ name: String) -> YAMLNode? {
     asked.append(name)
     guard let entry = entries.first(where: { $0.key == name }) else { return nil }
     if case .null = entry.value.value { return nil }

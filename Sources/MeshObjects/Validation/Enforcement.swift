@@ -4,8 +4,8 @@ enum Enforcement {
   static func consequence(of spec: MeshObject.Spec, _ meta: ObjectMeta) -> String? {
     switch spec {
     case .envoyFilter(let filter):
-      filter.isEnforced ? nil : "only rate limits on incoming requests take effect; there is no Envoy here to patch"
-    case .proxyExtension: "the module does not run"
+      filter.isEnforced
+        ? nil : "only Lua, ext_proc and rate limits on incoming requests take effect; there is no Envoy here to patch"
     case .proxyConfig: "a node has one proxy, set by its command line"
     case .ingress(let ingress): ingress.className == nil ? "it names no class: write ingressClassName: istio" : nil
     case .workloadGroup: "workloads take it with mesh-node run --group"

@@ -46,6 +46,12 @@ public struct ClusterFile: Sendable {
   public var limits = NodeLimits()
   /// Hosts whose key sets for tokens may be fetched from any address.
   public var keySetHosts: [String] = []
+  /// The same for the servers and registries of WebAssembly modules.
+  public var moduleHosts: [String] = []
+  /// Registries that are asked without TLS.
+  public var insecureRegistries: [String] = []
+  /// nil: the usual places.
+  public var wasmtimeLibrary: String?
   /// True in the file of a node that joined with a token: the other nodes in it are only whom it asks first.
   public var hasJoined = false
   /// Whether nodes write down who calls their workloads, and for what.
@@ -98,6 +104,9 @@ public struct ClusterFile: Sendable {
     if let text = try object.optionalString("joinSecretFile") { joinSecretFile = text }
     config = try object.optionalStrings("config") ?? []
     keySetHosts = try object.optionalStrings("keySetHosts") ?? []
+    moduleHosts = try object.optionalStrings("moduleHosts") ?? []
+    insecureRegistries = try object.optionalStrings("insecureRegistries") ?? []
+    wasmtimeLibrary = try object.optionalString("wasmtimeLibrary")
     if let text = try object.optionalString("accessLog") { accessLog = text }
     auditLog = try object.optionalString("auditLog")
     adminGroup = try object.optionalString("adminGroup")

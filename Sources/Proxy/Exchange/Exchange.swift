@@ -50,6 +50,8 @@ final class Exchange {
   var reception: Reception?
   /// Set while somebody outside the proxy is asked whether the request may go on.
   var inquiry: Inquiry?
+  /// Only where plug-ins, scripts or external processors apply, until the request has ended.
+  var filters: ExchangeFilters?
   /// Only where the request is sampled, until it has been recorded.
   var trace: RequestTrace?
 

@@ -17,12 +17,14 @@ extension Exchange {
     info.flags.formUnion(answer.answer.flags)
     info.details = answer.answer.details
     let close = answer.closes || mustCloseAfter || !client.requestIsComplete && !caller.isHTTP2
-    send(answer, closing: close, to: client)
+    let (response, body) = render(answer)
+    if let filters, filters.takesReply { return filters.reply(response, body: body, closing: close) }
+    send(response, body, closing: close, to: client)
     finish()
     client.exchangeEnded(keepAlive: !close)
   }
 
-  private func send(_ answer: ProxyReply, closing: Bool, to client: any Downstream) {
+  private func render(_ answer: ProxyReply) -> (ResponseHead, body: [UInt8]) {
     var response = ResponseHead()
     let body = answer.write(into: &response, isGRPC: isGRPC, answering: head.method) { headers in
       if answer.takesRouteChanges { applyResponseChanges(&headers) }
@@ -33,6 +35,10 @@ extension Exchange {
     grpc?.status = GRPCStatus.read(response.headers)
     if let web = grpc?.web { response.headers.set(Names.contentType, web.responseType) }
     info.notes?.answers(with: response.headers, at: now, isUpstreams: false)
+    return (response, body)
+  }
+
+  private func send(_ response: ResponseHead, _ body: [UInt8], closing: Bool, to client: any Downstream) {
     info.responseHeadBytes = UInt64(client.respond(response, closing: closing))
     info.responseBodyBytes = UInt64(body.count)
     if !body.isEmpty { body.withUnsafeBufferPointer { client.write($0) } }

@@ -9,7 +9,7 @@ final class LogNotes {
   private(set) var responseBegan: Instant?
   private(set) var responseEnded: Instant?
   private(set) var answerBegan: Instant?
-  private(set) var response: HeaderBlock?
+  var response: HeaderBlock?
   private(set) var trailers: HeaderBlock?
   private(set) var isUpstreamHTTP2: Bool?
   private(set) var upstreamTLS: TLSSession?

@@ -14,8 +14,8 @@ final class Mirror: ClusterCallObserver {
   }
 
   /// What cannot be sent at once is dropped.
-  static func send(_ exchange: Exchange, to cluster: ClusterIndex) {
-    let (worker, body) = (exchange.worker, exchange.body.replay)
+  static func send(_ exchange: Exchange, _ body: [UInt8], to cluster: ClusterIndex) {
+    let worker = exchange.worker
     guard exchange.state === worker.state, worker.beginMirror(body.count) else { return }
     var head = exchange.original.head?.head ?? exchange.head
     // The field for the request's own workload is not for others.

@@ -15,6 +15,7 @@ extension Exchange {
     cancelTimers()
     stopWaiting()
     uncount()
+    if let filters = filters.take() { filters.close() }
     record()
     reception?.end()
     reception = nil

@@ -94,7 +94,7 @@ extension Exchange {
 
   /// A browser's gRPC-Web call is gRPC from here on, where the port says that browsers call it so. Others translate for
   /// themselves, or mean it as it is.
-  private func beginWeb(_ protocol: @autoclosure () -> PortProtocol) {
+  func beginWeb(_ protocol: @autoclosure () -> PortProtocol) {
     guard head.method == .post, !isGRPC, `protocol`() == .grpcWeb, let type = head.headers.value(.contentType),
       let web = GRPCWeb(contentType: head.headers.copy(type))
     else { return }
@@ -149,10 +149,11 @@ extension Exchange {
       beginWeb(peers.inbound?.protocol ?? .auto)
       return beginTry()
     }
+    if state.filters != nil { selectClientFilters() }
     if isGateway {
       guard let gateway = caller.gateway(in: state) else { return reply(.noRoute) }
       if !caller.server.isEmpty, caller.isMisdirected(head, gateway, in: state) { return reply(ProxyReply.misdirected) }
-      if state.gatewayPolicies[gateway]?.asksOthers ?? false { return askAuthorizers(of: gateway) }
+      if filters != nil || state.gatewayPolicies[gateway]?.asksOthers ?? false { return askAuthorizers(of: gateway) }
       guard passesAuthentication(at: gateway) else { return }
       route(at: gateway)
       guard passesGateway(gateway) else { return }
@@ -184,6 +185,7 @@ extension Exchange {
 
   /// - Parameter isFinal: nothing else can be meant by the request's host.
   func follow(isFinal: Bool = false) {
+    if let filters, filters.client.nextPhase != nil { return runClientFilters(filters, through: .admitted) { self.follow() } }
     switch routing.plan.outcome {
     case .forward(let drawn, _):
       let cluster = routing.facts.hasSession ? joinSession(drawn) : drawn

@@ -30,7 +30,7 @@ extension Exchange {
     upstream.begin(head, for: self)
     if !body.replay.isEmpty { body.replay.withUnsafeBufferPointer { upstream.write($0) } }
     if body.hasEnded {
-      upstream.end(trailers: client?.requestTrailers)
+      upstream.end(trailers: requestTrailers)
     } else {
       if !body.isReplayable { body.replay = [] }
       pumpRequestBody()
@@ -61,6 +61,7 @@ extension Exchange {
     }
     do throws(MessageError) {
       while canTakeBody {
+        if bodyFilters?.takesRequestBody == false { return }
         switch try client.nextBodyEvent() {
         case .data:
           if grpc?.web?.isMalformed == true { throw MessageError(.malformedBase64) }
@@ -69,12 +70,9 @@ extension Exchange {
           return
         case .end:
           if grpc?.web?.isCut == true { throw MessageError(.malformedBase64) }
-          body.hasEnded = true
-          info.requestEnded = now
-          awaitAnswer()
-          if attempt.isReady { info.notes?.sendEnded = now }
-          if attempt.isReady, let upstream = attempt.upstream { upstream.end(trailers: client.requestTrailers) }
-          if routing.plan.mirrors != 0, body.isReplayable { sendMirrors() }
+          if let bodyFilters { return bodyFilters.requestEnded(trailers: client.requestTrailers) }
+          endRequest()
+          if routing.plan.mirrors != 0, body.isReplayable { sendMirrors(body.replay) }
           attempt.upstream?.flush()
           return
         }
@@ -88,12 +86,22 @@ extension Exchange {
     upstream.flush()
   }
 
+  func endRequest() {
+    body.hasEnded = true
+    info.requestEnded = now
+    awaitAnswer()
+    if attempt.isReady { info.notes?.sendEnded = now }
+    if attempt.isReady, let upstream = attempt.upstream { upstream.end(trailers: requestTrailers) }
+  }
+
+  private var requestTrailers: HeaderBlock? { if let filters { filters.requestTrailers } else { client?.requestTrailers } }
+
   /// Copies go out once the whole request is known; one too long to keep is not mirrored.
-  private func sendMirrors() {
+  func sendMirrors(_ body: [UInt8]) {
     guard let mirrors = route?.mirrors else { return }
     for index in mirrors.indices.prefix(TrafficLimits.mirrorsMax) where routing.plan.mirrors & (1 << UInt32(index)) != 0 {
       guard let cluster = mirrors[index].cluster else { continue }
-      Mirror.send(self, to: cluster)
+      Mirror.send(self, body, to: cluster)
     }
   }
 
@@ -112,6 +120,10 @@ extension Exchange {
   }
 
   private func takeBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    if let bodyFilters { bodyFilters.requestBody(bytes) } else { forwardBody(bytes) }
+  }
+
+  func forwardBody(_ bytes: UnsafeBufferPointer<UInt8>) {
     guard !bytes.isEmpty else { return }
     grpc?.requestMessages.pass(bytes)
     if attempt.isReady, body.isReplayable, body.replay.count + bytes.count > ProxyLimits.retryBodyBytes,

@@ -68,6 +68,7 @@ extension Exchange: UpstreamObserver {
     }
     info.closesAfter = mustCloseAfter
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
+    if let filters { return filters.respond(response) }
     info.responseHeadBytes = UInt64(client.respond(response, closing: info.closesAfter))
   }
 
@@ -110,6 +111,10 @@ extension Exchange: UpstreamObserver {
   // MARK: The response body
 
   func upstreamBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    if let filters, phase == .responding { filters.responseBody(bytes) } else { passOn(body: bytes) }
+  }
+
+  func passOn(body bytes: UnsafeBufferPointer<UInt8>) {
     guard phase == .responding || phase == .tunnel, let client else { return }
     info.responseBodyBytes += UInt64(bytes.count)
     grpc?.responseMessages.pass(bytes)
@@ -118,9 +123,15 @@ extension Exchange: UpstreamObserver {
     if client.pendingOutput >= ProxyLimits.outputHighWater { attempt.upstream?.pause() }
   }
 
-  func clientCanTakeMore() { if let tunnel { tunnel.moved() } else { attempt.upstream?.resume() } }
+  func clientCanTakeMore() {
+    if let tunnel { tunnel.moved() } else if filters?.takesResponseBody != false { attempt.upstream?.resume() }
+  }
 
   func upstreamEnded(trailers: HeaderBlock?) {
+    if let filters, phase == .responding { filters.responseEnded(trailers: trailers) } else { endResponse(trailers: trailers) }
+  }
+
+  func endResponse(trailers: HeaderBlock?) {
     guard phase == .responding || phase == .tunnel, let client else { return }
     if let trailers, grpc?.status == nil { grpc?.status = GRPCStatus.read(trailers) }
     if grpc?.isJudgedLater == true { settleTry(status: grpc?.status.map(GRPCStatus.http) ?? 200) }

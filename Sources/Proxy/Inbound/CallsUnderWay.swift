@@ -11,6 +11,7 @@ extension Exchange {
   func heed(_ new: ServingState) {
     // Who waits for an authorizer has not been admitted yet. It is looked at again later, as all are.
     guard new.policyNumber != state.policyNumber, phase != .idle, tunnel == nil, inquiry == nil, client != nil else { return }
+    if filters?.holdsRequest == true { return }
     guard let refusal = gatewayRefusal(in: new) ?? workloadRefusal(in: new) ?? outsideRefusal(in: new) else { return }
     end(by: refusal)
   }

@@ -57,6 +57,7 @@ final class Inquiry {
     switch question {
     case .authorizer(let asked, let asksAs): (authorizer, number) = (asked, asksAs)
     case .limits(let question): return ask(question, in: subject.span, worker)
+    case .filters: preconditionFailure("filters run in a FilterChain")
     }
     var request = subject.request(for: authorizer, at: place, worker)
     request?.parent = subject.span

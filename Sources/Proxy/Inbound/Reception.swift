@@ -29,6 +29,8 @@ struct Reception {
   /// Authorizers that have agreed to it, in the order in which its policies ask them.
   private(set) var agreed = 0
   private(set) var isWithinLimits = false
+  /// Only where filters of the workload apply to the request.
+  fileprivate(set) var filters: InboundFilters?
   /// The call's present share of the limits.
   private var share = Share.nothing
 
@@ -65,6 +67,7 @@ struct Reception {
     switch question {
     case .authorizer(_, let number): agreed = number + 1
     case .limits: isWithinLimits = true
+    case .filters(let phase): filters?.passed = phase
     }
   }
   mutating func refuse(with refusal: Admission.Refusal) {
@@ -139,13 +142,14 @@ extension Worker {
     let own = target.isNew ? self.state : state
     let span = state.traces || own.traces ? beginServerSpan(&head, at: target, of: own) : nil
     let policies = own.policies(at: target)
-    guard policies != nil || target.cluster != nil else {
+    guard policies != nil || target.cluster != nil || own.filters != nil else {
       reception = Reception(target, addressed, in: own)
       if span != nil { reception?.span = span }
       return .admitted
     }
     var new = Reception(target, addressed, in: own)
     new.span = span
+    if own.filters != nil { new.filters = InboundFilters(at: target, in: own) }
     defer { reception = new }
     return decide(&head, from: caller, source, by: policies, of: own, in: state, as: &new)
   }
@@ -156,7 +160,7 @@ extension Worker {
   ) -> Admission {
     guard var waiting = reception else { return .refused(Admission.Refusal(.notProcessed)) }
     // That was the last question.
-    if waiting.isWithinLimits { return .admitted }
+    if waiting.isWithinLimits || waiting.filters?.passed == .admitted { return .admitted }
     defer { reception = waiting }
     let own = waiting.newer ?? state
     return decide(
@@ -170,20 +174,26 @@ extension Worker {
     let target = reception.target
     defer { if policies != nil { inboundRequest.letGo() } }
     if let policies {
-      if policies.asksOthers {
+      // A caller that is refused for want of a certificate reaches no filter.
+      if reception.filters != nil, policies.demandsIdentity(of: call(nil, from: caller, source, to: target, of: own, in: state))
+      {
+        reception.filters = nil
+      }
+      if policies.asksOthers, reception.filters?.passed == nil {
         let call = call(InboundRequest(head), from: caller, source, to: target, of: own, in: state)
         if let first = policies.question(from: reception.agreed, about: call) {
           reception.refuse(first, by: policies, of: own, self) { call }
           return first
         }
       }
-      if policies.verifiesTokens {
+      if policies.verifiesTokens, reception.filters?.isAtTokens ?? true {
         do throws(Admission.Refusal) { reception.claims = try authenticate(&head, by: policies) } catch {
           reception.refuse(with: error)
           return .refused(error)
         }
       }
     }
+    if let phase = reception.filters?.duePhase, phase != .admitted { return .undecided(.filters(phase)) }
     let claims = reception.claims
     let admission = reception.admit(isRequest: true, by: policies, of: own, self) {
       call(hold(head), from: caller, source, to: target, of: own, in: state, claims)
@@ -242,6 +252,7 @@ extension Worker {
 
   /// Whether the workload's own policies change requests on their way to the application.
   func changesRequests(to target: InboundTarget, in state: ServingState) -> Bool {
+    if (target.isNew ? self.state : state).filters != nil { return true }
     guard let policies = (target.isNew ? self.state : state).policies(at: target) else { return false }
     return policies.verifiesTokens || policies.asksOthers
   }

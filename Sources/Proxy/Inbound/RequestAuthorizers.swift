@@ -22,6 +22,7 @@ extension Exchange {
       return reply(ProxyReply(refusal))
     case .admitted, nil: break
     }
+    if let filters { return passFilters(filters, of: gateway) }
     guard passesAuthentication(at: gateway) else { return }
     if policies?.verifiesTokens ?? false {
       route(at: gateway)
@@ -31,6 +32,7 @@ extension Exchange {
   }
 
   func ask(_ question: Admission.Question, at place: Inquiry.Place) {
+    if case .filters(let phase) = question { return runInboundFilters(phase, at: place) }
     let inquiry = Inquiry(question, at: place) { [self] verdict in
       self.inquiry = nil
       decided(verdict, on: question, at: place)

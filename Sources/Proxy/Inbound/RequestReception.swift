@@ -47,7 +47,7 @@ extension Exchange {
 
   func isAdmitted(_ admission: Admission) -> Bool {
     switch admission {
-    case .admitted: return true
+    case .admitted: return reception?.filters?.duePhase.map { isAdmitted(.undecided(.filters($0))) } ?? true
     case .refused(let refusal): refused(by: refusal)
     case .undecided(let question):
       guard let place = reception?.place(in: state) else { return false }
@@ -82,6 +82,7 @@ extension Exchange {
     }
     // It waits for another application now, if at all.
     if reception?.limits != nil { stopWaiting() }
+    filters?.leaveWorkload()
     reception?.end()
     reception = nil
     original.additions?.atWorkload = []

@@ -165,7 +165,7 @@ extension TCPForwarding {
         gatewayTrace = worker.trace(first, by: policies, at: place, call)
         return refused(by: refusal)
       // Rate limits are for requests.
-      case .undecided(.limits), .admitted: break
+      case .undecided(.limits), .undecided(.filters), .admitted: break
       }
     }
     let admission = Admission(ofRequest: false, by: policies, within: nil, at: now, draws: &worker.draws, call)

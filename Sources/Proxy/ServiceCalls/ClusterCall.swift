@@ -50,7 +50,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private let source: Source
   private let terms: Terms
   private let request: RequestHead
-  private let body: [UInt8]
+  private let requestBody: [UInt8]
   private let cluster: ClusterIndex
   private let clusterState: ClusterState
   /// Held until the end, so that the two do not keep each other.
@@ -58,6 +58,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   /// As this try sends it.
   private var head: RequestHead
+  private var body: [UInt8] = []
   private var ticket: HostTicket?
   private var endpoint: Endpoint?
   private var tried: [UInt64] = []
@@ -71,6 +72,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   /// Set where it leaves the mesh for a service that has policies.
   private var departure: Departure?
   private var inquiry: Inquiry?
+  private var filters: CallFilters?
   private var lastError: ProxyError?
   /// The workload's metrics of the call.
   private var result: FinishedRequest
@@ -91,7 +93,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     self.terms = terms
     self.request = request
     head = request
-    self.body = body
+    requestBody = body
     self.cluster = cluster
     self.clusterState = clusterState
     self.observer = observer
@@ -129,7 +131,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     self.ticket = ticket
     self.endpoint = endpoint
     tried.append(ticket.key)
-    head = self.request
+    (head, body) = (self.request, requestBody)
     if endpoint.isLocal {
       guard let local = worker.target(of: endpoint, for: target.service, in: state) else {
         return failTry(UpstreamFailure(.notProcessed, isSent: false))
@@ -166,9 +168,18 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   private func follow(_ admission: Admission) {
     switch admission {
-    case .admitted: connect()
+    case .admitted: if let phase = reception?.filters?.duePhase { runFilters(phase) } else { connect() }
+    case .undecided(.filters(let phase)): runFilters(phase)
     case .refused(let refusal): refuse(refusal)
     case .undecided(let question): if let place = reception?.place(in: state) { ask(question, at: place) }
+    }
+  }
+
+  private func runFilters(_ phase: FilterPhase) {
+    let due = reception?.filters?.selected.start(through: phase, on: worker) ?? []
+    filters = CallFilters(due, head, body: body, on: worker) { [self] outcome in
+      do throws(Admission.Refusal) { (head, body) = try outcome.get() } catch { return refuse(error) }
+      decided(.goesOn(CheckResponse.Changes()), on: .filters(phase))
     }
   }
 
@@ -315,6 +326,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private func leaveEndpoint() {
     inquiry?.cancel()
     inquiry = nil
+    if let filters = filters.take() { filters.close() }
     let left = upstream
     upstream = nil
     left?.cancel()

@@ -13,7 +13,8 @@ extension TCPForwarding {
       durationTimer = worker.loop.schedule(after: limit, self)
     }
     client.accept()
-    let relay = TCPRelay(client: client, server: end, worker: worker, observer: self)
+    let filters = worker.state.filters == nil ? nil : ConnectionFilters(self, to: end)
+    let relay = TCPRelay(client: filters?.client ?? client, server: filters?.server ?? end, worker: worker, observer: self)
     self.relay = relay
     let heard = heard, answered = answered
     self.heard = []

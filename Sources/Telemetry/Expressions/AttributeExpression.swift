@@ -44,6 +44,8 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
     constantText ?? Self.text(of: ExpressionEvaluation(attributes).value(of: root))
   }
 
+  public func value(_ attributes: some CallAttributes) -> AttributeValue { ExpressionEvaluation(attributes).value(of: root) }
+
   /// Whether it holds; what cannot be said does not.
   public func holds(for attributes: some CallAttributes) -> Bool {
     ExpressionEvaluation(attributes).value(of: root) == .bool(true)

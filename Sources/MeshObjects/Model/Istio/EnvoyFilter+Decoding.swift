@@ -49,6 +49,17 @@ extension EnvoyFilter.Patch: FieldDecodable {
         fields.report.notEnforced(fields.path / "match" / "routeConfiguration" / ignored, "the limits hold for all of them")
       }
     }
+    if target == .httpFilter, context != "WAYPOINT", let filter = change?.httpFilter,
+      let phase = HTTPFilterPatch.phase(
+        operation: operation, beside: match?.listener?.subFilter, filterClass: change?.filterClass)
+    {
+      let side: FilterBinding.Side? = context == "ANY" ? nil : context == "SIDECAR_INBOUND" ? .server : .client
+      httpFilter = FilterBinding(
+        filter, phase: phase, matches: [FilterBinding.Match(side: side, ports: match?.listener?.ports ?? [])])
+      if let ignored = match?.listener?.ignored {
+        fields.report.notEnforced(fields.path / "match" / "listener", "the filter runs whatever \(ignored) says")
+      }
+    }
     if fields.report.hasErrors { return }
     if target == nil { fields.error("applyTo", "required") }
     guard let change else {
@@ -61,7 +72,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
     if change.operation == "REMOVE" && change.hasValue {
       fields.report.warning(fields.path / "patch" / "value", "has no effect with REMOVE")
     }
-    if change.hasFilterClass && target != .httpFilter {
+    if change.filterClass != nil && target != .httpFilter {
       fields.error("patch", "filterClass is valid only with HTTP_FILTER")
     }
     for (part, owners) in Match.owners where match?.parts.contains(part) ?? false {
@@ -107,7 +118,8 @@ extension EnvoyFilter.Patch: FieldDecodable {
       }
     }
     let operation: String
-    let hasFilterClass: Bool
+    let filterClass: String?
+    let httpFilter: ExtensionFilter?
     let hasValue: Bool
     let name: String
     let rateLimit: LocalRateLimit?
@@ -119,10 +131,11 @@ extension EnvoyFilter.Patch: FieldDecodable {
       operation = named?.rawValue ?? ""
       if named == nil && !fields.report.hasErrors { fields.error("operation", "required") }
       let filterClass = fields.name("filterClass") as Class?
-      hasFilterClass = filterClass != nil && filterClass != .unspecified
+      self.filterClass = filterClass == .unspecified ? nil : filterClass?.rawValue
       hasValue = fields.has("value")
       let value: Value? = fields.object("value")
       name = value?.name ?? ""
+      httpFilter = value == nil ? nil : (fields.object("value") as HTTPFilterPatch?)?.filter
       rateLimit = value?.isRateLimit == true ? (fields.object("value") as LocalRateLimitPatch?)?.limit : nil
       let filter: RateLimitFilterPatch? = value?.isLimitFilter == true ? fields.object("value") : nil
       // One without a domain changes a filter that others have added.
@@ -148,10 +161,12 @@ extension EnvoyFilter.Patch: FieldDecodable {
     ]
     let context: String
     let routes: EnvoyFilterMatch.Routes?
+    let listener: EnvoyFilterMatch.Listener?
     var parts: [String] = []
     init(_ fields: inout Fields) {
       context = (fields.name("context") as Context?)?.rawValue ?? "ANY"
-      if (fields.object("listener") as EnvoyFilterMatch.Listener?) != nil { parts.append("listener") }
+      listener = fields.object("listener")
+      if listener != nil { parts.append("listener") }
       routes = fields.object("routeConfiguration")
       if routes != nil { parts.append("routeConfiguration") }
       if (fields.object("cluster") as EnvoyFilterMatch.Cluster?) != nil { parts.append("cluster") }

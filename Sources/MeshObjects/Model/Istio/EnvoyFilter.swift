@@ -14,6 +14,8 @@ public struct EnvoyFilter: Hashable, Sendable {
     return added.map(\.service) ?? filter.service
   }
 
+  public var target: PolicyTarget { PolicyTarget(matchLabels: workloadSelector, references: targets) }
+
   var isEnforced: Bool { patches.allSatisfy { $0.isEnforced(beside: patches) } }
 
   public struct Patch: Hashable, Sendable {
@@ -31,10 +33,13 @@ public struct EnvoyFilter: Hashable, Sendable {
     public var limitRule: RateLimitPolicy.RouteRule?
     /// Where a service is that such a filter names.
     public var cluster: EnvoyClusterPatch?
+    /// Of a patch that adds a Lua script or an external processor.
+    public var httpFilter: FilterBinding?
 
-    /// Sets a rate limit, or adds what another patch needs for its limit.
+    /// Sets a rate limit, adds a filter, or adds a cluster that another patch may call.
     fileprivate func isEnforced(beside others: [Patch]) -> Bool {
-      if let cluster { return others.contains { $0.limitFilter?.cluster == cluster.name } }
+      if let cluster { return others.contains { $0.limitFilter?.cluster == cluster.name || $0.httpFilter != nil } }
+      if httpFilter != nil { return true }
       if limitFilter != nil || limitRule != nil { return context != "SIDECAR_OUTBOUND" }
       return rateLimit != nil || name == LocalRateLimitPatch.filter && operation != "REMOVE"
     }

@@ -17,30 +17,46 @@ enum EnvoyFilterMatch {
   }
 
   struct Listener: FieldDecodable {
+    /// Empty: all.
+    let ports: [UInt16]
+    let subFilter: String?
+    /// A condition that is written and selects nothing here.
+    let ignored: String?
+
     init(_ fields: inout Fields) {
-      for name in ["name", "portName", "listenerFilter"] { _ = fields.string(name) }
-      fields.portNumber()
-      _ = fields.object("filterChain") as Chain?
+      let names = ["name", "portName", "listenerFilter"].filter { fields.string($0) != nil }
+      let port = fields.int("portNumber", in: 0...Int(UInt32.max))
+      let chain: Chain? = fields.object("filterChain")
+      ports = [chain?.port ?? port ?? 0].filter { $0 != 0 }.map { UInt16(clamping: $0) }
+      subFilter = chain?.filter?.subFilter?.name
+      ignored = names.first ?? chain?.ignored.first
     }
   }
 
   private struct Chain: FieldDecodable {
+    let ignored: [String]
+    let port: Int?
+    let filter: Filter?
     init(_ fields: inout Fields) {
-      for name in ["name", "sni", "transportProtocol", "applicationProtocols", "transportSocket"] { _ = fields.string(name) }
-      _ = fields.int("destinationPort", in: 0...Int(UInt32.max))
-      _ = fields.object("filter") as Filter?
+      ignored = ["name", "sni", "transportProtocol", "applicationProtocols", "transportSocket"].filter {
+        fields.string($0) != nil
+      }
+      port = fields.int("destinationPort", in: 0...Int(UInt32.max))
+      filter = fields.object("filter")
     }
   }
 
   private struct Filter: FieldDecodable {
+    let subFilter: Named?
     init(_ fields: inout Fields) {
       _ = fields.string("name")
-      _ = fields.object("subFilter") as Named?
+      subFilter = fields.object("subFilter")
     }
   }
 
   private struct Named: FieldDecodable {
-    init(_ fields: inout Fields) { _ = fields.string("name") }
+    let name: String?
+    init(_ fields: inout Fields) { name = fields.string("name") }
   }
 
   struct Routes: FieldDecodable {

@@ -1,11 +1,13 @@
+import Primitives
+import SnapshotModel
+
 /// `WasmPlugin`.
 struct WasmPluginFields: FieldDecodable {
   let value: ProxyExtension
   init(_ fields: inout Fields) {
     let target = PolicyTarget(&fields)
     let module = WasmModule(&fields)
-    value = ProxyExtension(
-      target: target, phase: ExtensionFields.placement(&fields), failsOpen: module.failsOpen)
+    value = ProxyExtension(module.filter, module, for: target, &fields)
   }
 }
 
@@ -19,21 +21,32 @@ struct ExtensionFields: FieldDecodable {
     if (module == nil) == (script == nil), !fields.report.hasErrors {
       fields.error("wasm", "exactly one of wasm and lua is required")
     }
-    value = ProxyExtension(target: target, phase: Self.placement(&fields), failsOpen: module?.failsOpen ?? false)
-  }
-
-  /// `phase`, `priority` and `match`.
-  fileprivate static func placement(_ fields: inout Fields) -> ProxyExtension.Phase {
-    _ = fields.int("priority", in: Int(Int32.min)...Int(Int32.max))
-    _ = fields.list("match") as [Match]
-    return fields.name("phase") ?? .unspecified
+    let filter = module?.filter ?? ExtensionFilter(.lua(script?.source ?? ""), failStrategy: .reload)
+    value = ProxyExtension(filter, module, for: target, &fields)
   }
 
   private struct Script: FieldDecodable {
+    let source: String
     init(_ fields: inout Fields) {
-      if fields.requiredString("inlineCode").utf8.count > 65_536 { fields.error("inlineCode", "at most 65536 bytes") }
+      source = fields.requiredString("inlineCode")
+      if source.utf8.count > 65_536 { fields.error("inlineCode", "at most 65536 bytes") }
     }
   }
+}
+
+extension ProxyExtension {
+  /// Reads `phase`, `priority` and `match`.
+  fileprivate init(_ filter: ExtensionFilter, _ module: WasmModule?, for target: PolicyTarget, _ fields: inout Fields) {
+    let priority = fields.int("priority", in: Int(Int32.min)...Int(Int32.max))
+    let matches: [Match] = fields.list("match")
+    let phase: Phase = fields.name("phase") ?? .unspecified
+    let place: FilterPhase = phase == .authentication ? .authentication : phase == .authorization ? .authorization : .admitted
+    self.init(
+      target: target, phase: phase, priority: priority,
+      binding: FilterBinding(filter, phase: place, matches: matches.map(\.value)),
+      pullSecret: module?.pullSecret, pullsAlways: module?.pullsAlways ?? false)
+  }
+
   private struct Match: FieldDecodable {
     private enum Mode: String, CaseIterable {
       case undefined = "UNDEFINED"
@@ -41,25 +54,25 @@ struct ExtensionFields: FieldDecodable {
       case server = "SERVER"
       case clientAndServer = "CLIENT_AND_SERVER"
     }
+    let value: FilterBinding.Match
     init(_ fields: inout Fields) {
-      _ = fields.name("mode") as Mode?
-      _ = fields.list("ports") as [Port]
+      let mode: Mode? = fields.name("mode")
+      let ports: [Port] = fields.list("ports")
+      value = FilterBinding.Match(side: mode == .client ? .client : mode == .server ? .server : nil, ports: ports.map(\.number))
     }
   }
   private struct Port: FieldDecodable {
-    init(_ fields: inout Fields) { _ = fields.requiredPort("number") }
+    let number: UInt16
+    init(_ fields: inout Fields) { number = fields.requiredPort("number") }
   }
 }
 
 /// Where a module comes from and how it is configured.
 private struct WasmModule: FieldDecodable {
-  let failsOpen: Bool
+  private(set) var filter: ExtensionFilter
+  let pullSecret: String?
+  let pullsAlways: Bool
 
-  private enum Failure: String, CaseIterable {
-    case closed = "FAIL_CLOSE"
-    case open = "FAIL_OPEN"
-    case reload = "FAIL_RELOAD"
-  }
   private enum PullPolicy: String, CaseIterable {
     case unspecified = "UNSPECIFIED_POLICY"
     case ifNotPresent = "IfNotPresent"
@@ -72,15 +85,39 @@ private struct WasmModule: FieldDecodable {
   }
 
   init(_ fields: inout Fields) {
-    failsOpen = (fields.name("failStrategy") as Failure?) == .open
-    _ = fields.name("imagePullPolicy") as PullPolicy?
-    for (name, maximum) in [("imagePullSecret", 253), ("pluginName", 256)] {
-      if let text = fields.filledString(name), text.utf8.count > maximum { fields.error(name, "at most \(maximum) bytes") }
+    var plugin = WasmPlugin(module: Self.source(&fields))
+    pullsAlways = Self.pullsAlways(plugin.module, fields.name("imagePullPolicy"))
+    pullSecret = Self.name("imagePullSecret", bytesMax: 253, &fields)
+    plugin.rootID = Self.name("pluginName", bytesMax: 256, &fields) ?? ""
+    plugin.configuration = fields.value("pluginConfig").map(JSONText.canonical) ?? []
+    if fields.text("verificationKey") != nil {
+      fields.report.notEnforced(fields.path / "verificationKey", "signatures are not checked; pin the module with sha256")
     }
-    _ = fields.string("verificationKey")
-    _ = fields.name("type") as Filter?
-    fields.ignore("pluginConfig")
-    _ = fields.object("vmConfig") as Machine?
+    for variable in (fields.object("vmConfig") as Machine?)?.variables ?? [] {
+      if variable.isOfHost {
+        plugin.hostVariables.append(variable.name)
+      } else {
+        plugin.environment[variable.name] = variable.value ?? ""
+      }
+    }
+    filter = ExtensionFilter(.wasm(plugin), failStrategy: fields.name("failStrategy") ?? .close)
+    filter.isNetwork = (fields.name("type") as Filter?) == .network
+  }
+
+  private static func name(_ field: String, bytesMax: Int, _ fields: inout Fields) -> String? {
+    let text = fields.filledString(field)
+    if let text, text.utf8.count > bytesMax { fields.error(field, "at most \(bytesMax) bytes") }
+    return text
+  }
+
+  private static func pullsAlways(_ source: ModuleSource, _ policy: PullPolicy?) -> Bool {
+    if source.sha256 != nil || source.url.contains("@sha256:") { return false }
+    if source.scheme == "file" || policy == .always { return true }
+    let image = source.location.split(separator: "/").last ?? ""
+    return policy != .ifNotPresent && source.scheme == "oci" && (image.hasSuffix(":latest") || !image.contains(":"))
+  }
+
+  private static func source(_ fields: inout Fields) -> ModuleSource {
     let url = fields.requiredString("url")
     if !url.isEmpty {
       // An image may be named without a scheme.
@@ -90,15 +127,18 @@ private struct WasmModule: FieldDecodable {
         fields.error("url", "the scheme '\(scheme.prefix(40))' is not http, https, file or oci")
       }
     }
-    if let digest = fields.text("sha256") {
+    let digest = fields.text("sha256")
+    if let digest {
       let isHexadecimal = digest.utf8.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
       if digest.utf8.count != 64 || !isHexadecimal { fields.error("sha256", "must be 64 lower-case hexadecimal digits") }
     }
+    return ModuleSource(url: url, sha256: digest)
   }
 
   private struct Machine: FieldDecodable {
+    let variables: [Variable]
     init(_ fields: inout Fields) {
-      let variables: [Variable] = fields.list("env")
+      variables = fields.list("env")
       if variables.count > 256 { fields.error("env", "at most 256 variables") }
       for (index, variable) in variables.enumerated() where variables[..<index].contains(where: { $0.name == variable.name }) {
         fields.error("env", "the variable '\(variable.name.prefix(80))' stands twice")
@@ -111,12 +151,15 @@ private struct WasmModule: FieldDecodable {
       case host = "HOST"
     }
     let name: String
+    let value: String?
+    let isOfHost: Bool
     init(_ fields: inout Fields) {
       name = fields.requiredString("name")
       if name.utf8.count > 256 { fields.error("name", "at most 256 bytes") }
-      let value = fields.string("value")
+      value = fields.string("value")
+      isOfHost = (fields.name("valueFrom") as Origin?) == .host
       if (value?.utf8.count ?? 0) > 2048 { fields.error("value", "at most 2048 bytes") }
-      if (fields.name("valueFrom") as Origin?) == .host && value != nil {
+      if isOfHost && value != nil {
         fields.error("value", "value must not be set with valueFrom HOST")
       }
     }

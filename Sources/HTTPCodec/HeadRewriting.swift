@@ -1,0 +1,57 @@
+import Primitives
+
+extension RequestHead {
+  /// Replaces the request line, which is checked and normalised like a client's. False, and no change, when it is invalid, or
+  /// when the new method would frame the response differently from what the client expects.
+  public mutating func rewrite(method name: [UInt8], target: [UInt8], authority: [UInt8], _ options: RequestParser.Options)
+    -> Bool
+  {
+    var new = RequestHead()
+    var builder = RequestFields(options: options)
+    builder.begin(&new)
+    let pseudo = [(":method", name), (":scheme", Array("http".utf8)), (":authority", authority), (":path", target)]
+    do throws(MessageError) {
+      for (name, value) in pseudo { try builder.add(name: Array(name.utf8).span, value: value.span, to: &new) }
+      try builder.finish(&new, ends: true)
+    } catch { return false }
+    guard (new.method == .head) == (method == .head),
+      setTarget(path: new.headers.copy(new.path), query: new.query.map(new.headers.copy))
+    else { return false }
+    method = new.method
+    methodName = headers.append(name.span)
+    return setAuthority(new.headers.copy(new.authority))
+  }
+
+  /// Announces a body of this length; nil: of unknown length.
+  public mutating func reframe(length: UInt64?) {
+    if length != 0 || framing != .none || headers.contains(.contentLength) { headers.announce(length) }
+    framing = length.map { $0 == 0 ? .none : .length($0) } ?? .chunked
+  }
+}
+
+extension ResponseHead {
+  public mutating func rewrite(status new: Int) {
+    status = new
+    reason = headers.append(Array(StatusReason.phrase(new).utf8).span)
+  }
+
+  /// Announces a body of this length; nil: of unknown length.
+  public mutating func reframe(length: UInt64?) {
+    headers.announce(length)
+    framing = length.map { .length($0) } ?? .chunked
+  }
+
+  /// For a status that has no body.
+  public mutating func removeBody() {
+    if framing != .none { headers.announce(nil) }
+    framing = .none
+  }
+}
+
+extension HeaderBlock {
+  private static let contentLengthName = HeaderName(.contentLength)
+
+  fileprivate mutating func announce(_ length: UInt64?) {
+    if let length, let name = Self.contentLengthName { set(name, number: length) } else { remove(.contentLength) }
+  }
+}

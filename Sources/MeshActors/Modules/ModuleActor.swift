@@ -1,0 +1,29 @@
+import Distributed
+import Primitives
+import Transport
+
+/// Passes WebAssembly modules to other nodes, so that the cluster fetches each once.
+public distributed actor ModuleActor: MeshActor {
+  public static let name = "modules"
+  public static let targets = ActorTargets.modules
+  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
+
+  private let keeper: ModuleKeeper
+
+  public init(keeper: ModuleKeeper, actorSystem: SocketActorSystem) {
+    self.keeper = keeper
+    self.actorSystem = actorSystem
+  }
+
+  public distributed func part(_ key: String, _ offset: Int) async throws -> ModulePart { await keeper.part(key, at: offset) }
+}
+
+/// A node's answer about a module.
+public struct ModulePart: Codable, Sendable {
+  /// Of the whole module; nil when the node does not have it.
+  var digest: String?
+  /// Empty at the end.
+  var bytes: [UInt8] = []
+  /// The node has tried to get the module, so others should not wait for it.
+  var hasFailed = false
+}

@@ -1,0 +1,23 @@
+import Primitives
+
+/// Bounds of fetching WebAssembly modules.
+enum ModuleLimits {
+  /// Of a module, packed and unpacked (as in Istio). The largest in use have some 20 MB.
+  static let bytes = 256 << 20
+  /// Manifests, tokens and pull Secrets; registries take manifests of 4 MiB.
+  static let document = JSONValue.Limits(bytes: 4 << 20, depth: 32, values: 50_000)
+  /// One request to an origin: 20 MB at 3 Mbit/s.
+  static let fetchTime: Duration = .seconds(60)
+  /// Registries and release pages redirect to object stores.
+  static let redirects = 5
+  /// One remote call's part of a module, so that other calls of the link pass between.
+  static let partBytes = 512 << 10
+  static let peerTime: Duration = .seconds(5)
+  /// How long a node leaves the fetch to another, and how often it asks that node meanwhile.
+  static let peerWait: Duration = .seconds(60)
+  static let peerPause: Duration = .milliseconds(200)
+  /// The pause after a failure; it doubles.
+  static let retryPause: ClosedRange<Duration> = .seconds(2)...(.seconds(60))
+  /// Unused files stay for a rollback (Istio, `WASM_MODULE_EXPIRY`).
+  static let unusedSeconds = 86_400
+}

@@ -1,0 +1,153 @@
+import MeshObjects
+import SnapshotModel
+
+/// The plug-ins, scripts and external processors of each workload, in the order in which requests pass them.
+struct FilterCompiler: Sendable {
+  private struct Entry {
+    var namespace: String
+    var target: PolicyTarget
+    var binding: FilterBinding
+    /// Only for gateways, or only for other workloads; nil: for both.
+    var isForGateways: Bool?
+    var group: Group
+    var priority: Int
+
+    var order: (UInt8, Group, Int) { (binding.phase.rawValue, group, priority) }
+  }
+
+  /// The order within one phase.
+  private enum Group: Comparable { case named, unspecified, rootPatch, patch }
+
+  private var entries: [Entry] = []
+  /// Clusters that EnvoyFilters add.
+  private var aliases: [(namespace: String, cluster: EnvoyClusterPatch)] = []
+  private var selection = PolicySelection(rootNamespace: "")
+  /// Of the whole mesh: every node loads them before a workload needs them.
+  private(set) var modules: Set<ModuleSource> = []
+
+  init() {}
+
+  init(_ objects: inout ConfigStore, rootNamespace: String) {
+    selection = PolicySelection(rootNamespace: rootNamespace)
+    for stored in objects.oldestFirst([.wasmPlugin, .trafficExtension, .envoyFilter]).map(\.stored) {
+      switch stored.object.spec {
+      case .proxyExtension(let written): add(written, stored, objects)
+      case .envoyFilter(let written): add(written, stored.key)
+      default: break
+      }
+    }
+    entries.sort { $0.order < $1.order }
+    modules = Set(entries.compactMap(\.binding.filter.module))
+  }
+
+  private mutating func add(_ written: ProxyExtension, _ stored: StoredObject, _ objects: ConfigStore) {
+    let namespace = stored.key.namespace
+    var binding = written.binding
+    binding.filter.name = stored.key.description
+    if case .wasm(var plugin) = binding.filter.code {
+      let key = written.pullSecret.map { ObjectKey(kind: .secret, namespace: namespace, name: $0) }
+      if let key, case .secret(let secret)? = objects[key]?.stored.object.spec {
+        plugin.module.credentials = secret.data[".dockerconfigjson"] ?? []
+      }
+      if written.pullsAlways { plugin.module.version = Array("\(stored.created)".utf8) + stored.object.canonical }
+      plugin.readsNodeEnvironment = namespace == selection.rootNamespace
+      binding.filter.code = .wasm(plugin)
+    }
+    let group: Group = binding.phase == .admitted && written.phase != .stats ? .unspecified : .named
+    entries.append(
+      Entry(
+        namespace: namespace, target: written.target, binding: binding, group: group,
+        priority: written.priority.map { -$0 } ?? .max))
+  }
+
+  private mutating func add(_ written: EnvoyFilter, _ key: ObjectKey) {
+    for (index, patch) in written.patches.enumerated() {
+      if let cluster = patch.cluster { aliases.append((key.namespace, cluster)) }
+      guard var binding = patch.httpFilter else { continue }
+      binding.filter.name = "\(key)[\(index)]"
+      entries.append(
+        Entry(
+          namespace: key.namespace, target: written.target, binding: binding,
+          isForGateways: patch.context == "ANY" ? nil : patch.context == "GATEWAY",
+          group: key.namespace == selection.rootNamespace ? .rootPatch : .patch, priority: written.priority))
+    }
+  }
+
+  func apply(
+    to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ clients: [LocalClient], _ pool: inout ClusterPool
+  ) {
+    if entries.isEmpty { return }
+    var callable: [ClientScope: [String: ClusterIndex]] = [:]
+    for index in workloads.indices {
+      let record = pool.workloads.entries[workloads[index].workload].record
+      let listeners = gateways.filter { $0.localWorkload == index }
+      workloads[index].filters = entries.compactMap { binding(of: $0, for: record, listeners, pool.catalog) }
+      guard workloads[index].filters.contains(where: \.filter.mayCallServices),
+        let scope = clients.first(where: { $0.key == record.key })?.scope
+      else { continue }
+      let clusters = callable[scope] ?? clusters(for: scope, &pool)
+      callable[scope] = clusters
+      workloads[index].filterClusters = clusters
+      // A processor cannot process the calls that ask it to.
+      let own = pool.catalog.services(of: record)
+      workloads[index].filters.removeAll { binding in
+        guard case .processor(let processor) = binding.filter.code, let cluster = clusters[processor.cluster] else {
+          return false
+        }
+        return own.contains { $0 == pool.inputs[cluster]?.service }
+      }
+    }
+  }
+
+  private func binding(
+    of entry: Entry, for record: WorkloadRecord, _ listeners: [GatewayListener], _ catalog: ServiceCatalog
+  ) -> FilterBinding? {
+    guard entry.isForGateways ?? record.isGateway == record.isGateway else { return nil }
+    func applies(passing gateway: PolicySelection.PassedGateway?) -> Bool {
+      selection.applies(entry.target, of: entry.namespace, to: record.labels, in: record.namespace, passing: gateway)
+    }
+    if entry.target.references.isEmpty { return applies(passing: nil) ? entry.binding : nil }
+    let gateways = listeners.flatMap { zip($0.gateways, $0.classes) }.filter { name, className in
+      let parts = name.split(separator: "/").map(String.init)
+      guard parts.count == 2 else { return false }
+      let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
+      return applies(passing: PolicySelection.PassedGateway(key: key, className: className))
+    }
+    let services = catalog.services(of: record).filter {
+      selection.concerns(entry.target, of: entry.namespace, callsTo: TargetedServices.names(of: catalog.entries[$0]))
+    }
+    var binding = entry.binding
+    binding.gateways = Set(gateways.map(\.0))
+    binding.services = Set(services)
+    return gateways.isEmpty && services.isEmpty ? nil : binding
+  }
+
+  /// Filters name clusters at run time, so all services that their workload sees need one.
+  private func clusters(for scope: ClientScope, _ pool: inout ClusterPool) -> [String: ClusterIndex] {
+    var clusters: [String: ClusterIndex] = [:]
+    for index in pool.catalog.entries.indices {
+      let service = pool.catalog.entries[index].service
+      guard pool.catalog.index(ofHost: service.host, seenFrom: scope.namespace) == index else { continue }
+      let subsets: [String?] = [nil] + (pool.rule(forService: index, client: scope)?.subsets.map(\.name) ?? [])
+      for (position, port) in service.ports.enumerated() {
+        for subset in subsets {
+          clusters["outbound|\(port.number)|\(subset ?? "")|\(service.host)"] =
+            pool.cluster(service: index, port: position, subset: subset, client: scope)
+        }
+      }
+    }
+    for (namespace, alias) in aliases where namespace == scope.namespace || namespace == selection.rootNamespace {
+      clusters[alias.name] = clusters["outbound|\(alias.service.port)||\(alias.service.host)"]
+    }
+    return clusters
+  }
+}
+
+extension ExtensionFilter {
+  fileprivate var mayCallServices: Bool { if case .lua(let source) = code { source.contains("httpCall") } else { true } }
+}
+
+extension SnapshotCompiler {
+  /// The modules of all plug-ins of the mesh.
+  public var modules: Set<ModuleSource> { filters.modules }
+}

@@ -1,0 +1,45 @@
+import HTTPCodec
+import Telemetry
+import Traffic
+
+/// Passes a request of the mesh itself (a mirror's copy, a filter's call) through the filters of a workload on this node.
+/// They may change or refuse the request; they do not see the response.
+final class CallFilters: FilterChainOwner {
+  typealias Outcome = Result<(head: RequestHead, body: [UInt8]), Admission.Refusal>
+
+  private let chain: FilterChain
+  private var head: RequestHead
+  private let completion: (Outcome) -> Void
+
+  init(
+    _ filters: [StreamFilter], _ head: RequestHead, body: [UInt8], on worker: Worker, completion: @escaping (Outcome) -> Void
+  ) {
+    chain = FilterChain(on: worker.loop)
+    self.head = head
+    self.completion = completion
+    chain.owner = self
+    chain.request.headers = HeaderMap(head)
+    chain.append(filters)
+    chain.receive(MessageParts(hasHead: true, body: body, hasEnd: true), .request)
+  }
+
+  func close() { chain.close() }
+
+  func chainAdvanced() {
+    guard chain.request.output.hasEnd else { return }
+    close()
+    guard chain.request.headers?.apply(to: &head, RequestParser.Options()) == true else {
+      return completion(.failure(.invalidFilterOutput))
+    }
+    let body = chain.request.output.body
+    if head.framing != .chunked { head.reframe(length: UInt64(body.count)) }
+    completion(.success((head, body)))
+  }
+
+  func chainInterrupted(by interruption: FilterChain.Interruption) {
+    close()
+    if case .reply(let refusal) = interruption { completion(.failure(refusal)) } else { completion(.failure(.filterFailed)) }
+  }
+
+  func value(of attribute: AttributeExpression) -> AttributeValue { .missing }
+}

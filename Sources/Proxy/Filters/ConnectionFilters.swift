@@ -1,0 +1,130 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+import Transport
+
+/// Puts a filter chain between the two ends of an opaque connection and their relay.
+final class ConnectionFilters: FilterChainOwner {
+  private let forwarding: TCPForwarding
+  private let chain: FilterChain
+  let client: FilteredEnd
+  let server: FilteredEnd
+
+  /// Takes over the bytes that were read to detect the protocol. nil where no filter applies.
+  init?(_ forwarding: TCPForwarding, to end: any TCPEnd) {
+    let filters = forwarding.startNetworkFilters()
+    if filters.isEmpty { return nil }
+    self.forwarding = forwarding
+    chain = FilterChain(on: forwarding.worker.loop, isNetwork: true)
+    client = FilteredEnd(forwarding.client, .request, chain, early: exchange(&forwarding.heard, with: []))
+    server = FilteredEnd(end, .response, chain, early: exchange(&forwarding.answered, with: []))
+    chain.owner = self
+    chain.append(filters)
+    chain.receive(MessageParts(hasHead: true), .request)
+  }
+
+  func chainAdvanced() {
+    client.chainAdvanced()
+    server.chainAdvanced()
+    client.observer?.endReady(client)
+  }
+
+  func chainInterrupted(by interruption: FilterChain.Interruption) {
+    forwarding.termination = if case .reply(let refusal) = interruption { refusal.answer.details } else { "filter_reset" }
+    forwarding.close()
+  }
+
+  func value(of attribute: AttributeExpression) -> AttributeValue { attribute.value(ConnectionAttributes(forwarding)) }
+}
+
+/// An end whose reads have passed the chain.
+final class FilteredEnd: TCPEnd {
+  private let inner: any TCPEnd
+  private let direction: FilterDirection
+  private let chain: FilterChain
+  private var early: [UInt8]
+  private var failure: IOResult?
+  /// Bytes are in the chain that come before a failure.
+  private var awaitsChain = false
+
+  fileprivate init(_ inner: any TCPEnd, _ direction: FilterDirection, _ chain: FilterChain, early: [UInt8]) {
+    self.inner = inner
+    self.direction = direction
+    self.chain = chain
+    self.early = early
+  }
+
+  fileprivate func chainAdvanced() { awaitsChain = false }
+
+  func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+    let count = min(buffer.count, chain[direction].output.body.count)
+    if count > 0 {
+      chain[direction].output.body.prefix(count).withUnsafeBytes { buffer.copyMemory(from: $0) }
+      chain[direction].output.body.removeFirst(count)
+      return .bytes(count)
+    }
+    if chain[direction].output.hasEnd { return .endOfStream }
+    // The server is heard only once all filters have accepted the connection.
+    if direction == .request || chain.request.output.hasHead { fill(using: buffer) }
+    return awaitsChain ? .wouldBlock : failure ?? .wouldBlock
+  }
+
+  private func fill(using buffer: UnsafeMutableRawBufferPointer) {
+    if !early.isEmpty { feed(MessageParts(body: exchange(&early, with: []))) }
+    while failure == nil, chain.hasRoom(direction) {
+      switch inner.read(into: buffer) {
+      case .bytes(let count): feed(MessageParts(body: Array(buffer[..<count])))
+      case .endOfStream: feed(MessageParts(hasEnd: true))
+      case .failed(let code): failure = .failed(code)
+      case .wouldBlock: return
+      }
+    }
+  }
+
+  private func feed(_ parts: MessageParts) {
+    awaitsChain = true
+    chain.receive(parts, direction)
+  }
+
+  func close(abortively: Bool) {
+    chain.close()
+    inner.close(abortively: abortively)
+  }
+
+  var hasMore: Bool { false }
+  var plainDescriptor: Int32? { nil }
+  var observer: (any TCPEndObserver)? {
+    get { inner.observer }
+    set { inner.observer = newValue }
+  }
+  var greeting: [UInt8] { inner.greeting }
+  var addressText: String { inner.addressText }
+  var localAddressText: String { inner.localAddressText }
+  func write(_ bytes: UnsafeRawBufferPointer) -> IOResult { inner.write(bytes) }
+  func peekHello() -> ClientHello.Outcome? { inner.peekHello() }
+  func accept() { inner.accept() }
+  func refuse(_ refusal: TunnelRefusal) { inner.refuse(refusal) }
+  func flush() { inner.flush() }
+  func endWriting() -> Bool { inner.endWriting() }
+}
+
+extension TCPForwarding {
+  fileprivate func startNetworkFilters() -> [StreamFilter] {
+    var filters: [StreamFilter] = []
+    if let local = routeInput.sourceLocal {
+      let port = routeInput.request.port
+      let gateways = snapshot.gateways.filter { $0.localWorkload == local && $0.port == port }.flatMap(\.gateways)
+      var selected = SelectedFilters(from: local, port: port, passing: gateways, in: state, isNetwork: true)
+      filters = selected.start(through: .admitted, on: worker)
+    }
+    guard case .workload(let target, let own)? = reception?.place(in: state) else { return filters }
+    // The application might understand as a request what the proxy does not, and its HTTP filters would not have seen it.
+    if target.declared.isHTTP, InboundFilters(at: target, in: own) != nil {
+      return [UnavailableFilter(.close, Admission.Refusal(status: 403, details: "filters_need_http"))]
+    }
+    var selected = SelectedFilters(at: target, in: own, isNetwork: true)
+    return filters + selected.start(through: .admitted, on: worker)
+  }
+}

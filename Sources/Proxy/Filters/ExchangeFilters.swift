@@ -1,0 +1,266 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+/// Connects an exchange to its filter chain, and frames the chain's output anew: no filter decides where a message ends.
+final class ExchangeFilters: FilterChainOwner {
+  private let exchange: Exchange
+  private let chain: FilterChain
+  /// The filters of the calling workload or gateway.
+  var client = SelectedFilters()
+  /// Filters have changed the head since the route was chosen.
+  var isRouteStale = false
+  /// The exchange's next step, while filters have the request's head.
+  private var continuation: (() -> Void)?
+  /// The response's head, while filters have it.
+  private var response: ResponseHead?
+  /// As the client was told; nil before.
+  private var responseFraming: BodyFraming?
+  private var requestBytes: UInt64 = 0
+  private var responseBytes: UInt64 = 0
+  private var hasMirrored: Bool
+  private var hasSentContinue = false
+  private var hasPausedUpstream = false
+
+  init(_ exchange: Exchange) {
+    self.exchange = exchange
+    chain = FilterChain(on: exchange.worker.loop)
+    hasMirrored = exchange.body.hasEnded
+    chain.owner = self
+    if exchange.body.hasEnded {
+      chain.request.inputHasEnded = true
+      chain.request.trailers = exchange.client?.requestTrailers.map { HeaderMap($0) }
+    } else if exchange.head.framing == .none {
+      chain.request.inputHasEnded = true
+      chain.request.output.hasEnd = true
+    }
+  }
+
+  func close() {
+    continuation = nil
+    chain.close()
+  }
+
+  private var isOpen: Bool { chain.owner != nil }
+
+  func value(of attribute: AttributeExpression) -> AttributeValue { attribute.value(ExchangeAttributes(exchange)) }
+
+  func chainAdvanced() {
+    if !chain.isRequestStopped { advanceRequest() }
+    if isOpen { advanceResponse() }
+    exchange.client?.flush()
+  }
+
+  func chainInterrupted(by interruption: FilterChain.Interruption) {
+    if case .reply(let refusal) = interruption, responseFraming == nil, exchange.phase != .tunnel {
+      exchange.phase = .deciding
+      exchange.reply(ProxyReply(refusal))
+    } else {
+      exchange.info.details = if case .reply(let refusal) = interruption { refusal.answer.details } else { "filter_reset" }
+      exchange.dropUpstream()
+      exchange.finish()
+      exchange.client?.abort()
+    }
+    exchange.client?.flush()
+  }
+
+  // MARK: The request
+
+  var holdsRequest: Bool { continuation != nil }
+  var takesRequestBody: Bool { !chain.isRequestStopped && chain.hasRoom(.request) }
+  var requestTrailers: HeaderBlock? { chain.request.trailers?.block }
+
+  /// Sends the request through further filters. Nothing of it has gone upstream in this try.
+  ///
+  /// - Parameter isForOneTry: they are those of an endpoint on this node, and a retry may choose another.
+  func run(_ filters: [StreamFilter], isForOneTry: Bool = false, then next: @escaping () -> Void) {
+    guard continuation == nil else { return chain.interrupt(.reply(.filterFailed)) }
+    continuation = next
+    var parts = takeBackBody()
+    parts.hasHead = true
+    parts.append(chain.request.output)
+    chain.request.output = parts
+    chain.request.headers = HeaderMap(exchange.head)
+    if isForOneTry { chain.setMark() }
+    chain.append(filters)
+  }
+
+  /// Undoes the filters of a try's endpoint.
+  func leaveWorkload() {
+    guard chain.isMarked else { return }
+    continuation = nil
+    _ = takeBackBody()
+    if !chain.rollBack() { chain.interrupt(.reply(Admission.Refusal(.upstreamReset))) }
+  }
+
+  private func takeBackBody() -> MessageParts {
+    let parts = MessageParts(body: exchange.body.replay, hasEnd: exchange.body.hasEnded || exchange.head.wantsUpgrade)
+    exchange.body.replay = []
+    exchange.body.hasEnded = false
+    exchange.grpc?.requestMessages = GRPCMessageCounter()
+    requestBytes = 0
+    return parts
+  }
+
+  func requestBody(_ bytes: UnsafeBufferPointer<UInt8>) { chain.receive(MessageParts(body: Array(bytes)), .request) }
+
+  func requestEnded(trailers: HeaderBlock?) {
+    if let trailers { chain.request.trailers = HeaderMap(trailers) }
+    chain.receive(MessageParts(hasEnd: true), .request)
+  }
+
+  private func advanceRequest() {
+    if chain.request.output.hasHead, !awaitsRequestLength { releaseHead() } else if holdsRequest { sendContinue() }
+    guard isOpen, !chain.isRequestStopped else { return }
+    if !holdsRequest, !chain.request.output.isEmpty { releaseBody(chain.request.output.take()) }
+    if isOpen, takesRequestBody { exchange.pumpRequestBody() }
+  }
+
+  private var awaitsRequestLength: Bool {
+    guard !chain.request.output.hasEnd, case .length(let length) = exchange.head.framing else { return false }
+    return length <= FilterLimits.measuredBodyBytes && chain.request.output.body.count <= FilterLimits.bodyBytes
+      && chain.mayResizeBody(.request)
+  }
+
+  /// The application cannot ask for the body while filters hold the head.
+  private func sendContinue() {
+    guard exchange.head.headers.contains(.expect), !hasSentContinue, !chain.request.inputHasEnded else { return }
+    hasSentContinue = true
+    var interim = ResponseHead()
+    interim.begin(status: 100, framing: .none)
+    exchange.client?.interim(interim)
+  }
+
+  private func releaseHead() {
+    chain.request.output.hasHead = false
+    let (state, port) = (exchange.state, exchange.caller.port)
+    guard let headers = chain.request.headers, headers.apply(to: &exchange.head, state.requestOptions(at: port)) else {
+      return chain.interrupt(.reply(.invalidFilterOutput))
+    }
+    if headers.isChanged { isRouteStale = true }
+    if hasSentContinue { exchange.head.headers.remove(.expect) }
+    let length = length(of: .request, announced: exchange.head.framing)
+    if length != exchange.head.framing.byteCount, !exchange.head.wantsUpgrade { exchange.head.reframe(length: length) }
+    let next = continuation.take()
+    next?()
+  }
+
+  /// The length of the body that follows a head out of the chain; nil when it is not known yet.
+  private func length(of direction: FilterDirection, announced: BodyFraming) -> UInt64? {
+    guard let length = announced.byteCount, chain[direction].trailers == nil else { return nil }
+    if chain[direction].output.hasEnd { return UInt64(chain[direction].output.body.count) }
+    return chain.mayResizeBody(direction) ? nil : length
+  }
+
+  private func releaseBody(_ parts: MessageParts) {
+    if exchange.head.wantsUpgrade { return }
+    requestBytes += UInt64(parts.body.count)
+    guard exchange.head.framing.fits(requestBytes, ends: parts.hasEnd) else {
+      return chain.interrupt(.reply(.invalidFilterOutput))
+    }
+    if chain.isMarked, chain.recorded == nil, exchange.attempt.isReady { exchange.body.isReplayable = false }
+    parts.body.withUnsafeBufferPointer { exchange.forwardBody($0) }
+    if parts.hasEnd {
+      exchange.endRequest()
+      mirror()
+    }
+    exchange.attempt.upstream?.flush()
+  }
+
+  /// Mirrors get the request as it has left the client's filters.
+  private func mirror() {
+    guard isOpen, exchange.routing.plan.mirrors != 0, exchange.body.isReplayable, !hasMirrored, client.nextPhase == nil,
+      let body = chain.isMarked ? chain.recorded?.body : exchange.body.replay
+    else { return }
+    hasMirrored = true
+    exchange.sendMirrors(body)
+  }
+
+  // MARK: The response
+
+  /// A local reply passes the filters unless they have seen another response.
+  var takesReply: Bool { chain.response.headers == nil }
+  var takesResponseBody: Bool { chain.hasRoom(.response) }
+
+  func respond(_ head: ResponseHead) {
+    response = head
+    chain.response.headers = HeaderMap(head)
+    chain.receive(MessageParts(hasHead: true), .response)
+  }
+
+  func reply(_ head: ResponseHead, body: [UInt8], closing: Bool) {
+    exchange.phase = .responding
+    exchange.info.closesAfter = closing
+    exchange.cancelTimers()
+    chain.stopRequest()
+    respond(head)
+    chain.receive(MessageParts(body: body, hasEnd: true), .response)
+  }
+
+  func responseBody(_ bytes: UnsafeBufferPointer<UInt8>) {
+    exchange.client?.touch()
+    chain.receive(MessageParts(body: Array(bytes)), .response)
+    if takesResponseBody { return }
+    hasPausedUpstream = true
+    exchange.attempt.upstream?.pause()
+  }
+
+  func responseEnded(trailers: HeaderBlock?) {
+    exchange.attempt.upstream = nil
+    chain.stopRequest()
+    if let trailers { chain.response.trailers = HeaderMap(trailers) }
+    chain.receive(MessageParts(hasEnd: true), .response)
+  }
+
+  private func advanceResponse() {
+    if chain.response.output.hasHead, !releaseResponseHead() { return chain.interrupt(.reply(.invalidFilterOutput)) }
+    let parts = chain.response.output.take()
+    if let responseFraming, responseFraming != .none {
+      responseBytes += UInt64(parts.body.count)
+      guard responseFraming.fits(responseBytes, ends: parts.hasEnd) else {
+        return chain.interrupt(.reply(.invalidFilterOutput))
+      }
+      if !parts.body.isEmpty { parts.body.withUnsafeBufferPointer { exchange.passOn(body: $0) } }
+    }
+    if parts.hasEnd { return exchange.endResponse(trailers: chain.response.trailers?.block) }
+    guard hasPausedUpstream, takesResponseBody, exchange.client?.pendingOutput ?? 0 < ProxyLimits.outputHighWater else {
+      return
+    }
+    hasPausedUpstream = false
+    exchange.attempt.upstream?.resume()
+  }
+
+  private func releaseResponseHead() -> Bool {
+    guard var head = response.take(), let client = exchange.client else { return false }
+    let status = head.status
+    guard chain.response.headers?.apply(to: &head) == true else { return false }
+    if head.status != status { exchange.info.status = UInt16(head.status) }
+    let isForHEAD = exchange.head.method == .head
+    if head.status == 204 || head.status == 304 {
+      head.removeBody()
+    } else if !isForHEAD {
+      let length = length(of: .response, announced: head.framing)
+      if length != head.framing.byteCount || head.status != status { head.reframe(length: length) }
+    }
+    responseFraming = isForHEAD ? BodyFraming.none : head.framing
+    exchange.info.notes?.response = head.headers
+    exchange.info.responseHeadBytes = UInt64(client.respond(head, closing: exchange.info.closesAfter))
+    return true
+  }
+}
+
+extension BodyFraming {
+  /// nil where the head announces none.
+  fileprivate var byteCount: UInt64? {
+    switch self {
+    case .none: 0
+    case .length(let length): length
+    case .chunked, .untilClose: nil
+    }
+  }
+
+  /// Surplus bytes would be read as the next message of the connection.
+  fileprivate func fits(_ count: UInt64, ends: Bool) -> Bool { byteCount.map { ends ? count == $0 : count <= $0 } ?? true }
+}

@@ -1,0 +1,172 @@
+import SnapshotModel
+import Traffic
+import Transport
+
+/// Shows one request and its response to an external processor, on one gRPC stream. Each direction has one message under way.
+final class ProcessorFilter: StreamFilter {
+  private static let method = "/envoy.service.ext_proc.v3.ExternalProcessor/Process"
+
+  private var processor: ExternalProcessor
+  private let failStrategy: ExtensionFilter.FailStrategy
+  private let instance: FilterInstance
+  private var call: FilterCall?
+  private var closeTimer = TimerToken.none
+  private var awaited: [ProcessingStep: TimerToken] = [:]
+  /// Steps whose time limit the service has extended; it may do so once.
+  private var extended: Set<ProcessingStep> = []
+  /// Directions whose body the service has replaced before it came.
+  private var replaced: [FilterDirection: [UInt8]] = [:]
+  /// Directions whose trailers wait for the answer about their body.
+  private var heldTrailers: Set<FilterDirection> = []
+  private var resized: Set<FilterDirection> = []
+
+  init(_ processor: ExternalProcessor, _ failStrategy: ExtensionFilter.FailStrategy, _ instance: FilterInstance) {
+    self.processor = processor
+    self.failStrategy = failStrategy
+    self.instance = instance
+  }
+
+  override func mayResizeBody(_ direction: FilterDirection) -> Bool {
+    processor[direction].body != .skipped || resized.contains(direction)
+  }
+
+  override func onHeaders(_ direction: FilterDirection, ends: Bool) {
+    guard processor[direction].sendsHeaders else { return continueAfterHeaders(direction) }
+    let step: ProcessingStep = direction == .request ? .requestHeaders : .responseHeaders
+    send(step.request(chain?[direction].headers, ends: ends), step)
+  }
+
+  override func onBody(_ direction: FilterDirection, ends: Bool) {
+    if let body = replaced[direction] {
+      self[direction].held.body = body
+      return ends ? resume(direction) : buffer(direction)
+    }
+    switch processor[direction].body {
+    case .skipped: resume(direction)
+    case .buffered where !ends: buffer(direction)
+    case .bufferedPartial where !ends && self[direction].held.body.count < FilterLimits.partialBodyBytes: buffer(direction)
+    case .streamed, .buffered, .bufferedPartial: sendBody(direction, ends: ends)
+    }
+  }
+
+  override func onTrailers(_ direction: FilterDirection) {
+    guard buffersBody(direction) else { return sendTrailers(direction) }
+    heldTrailers.insert(direction)
+    sendBody(direction, ends: false)
+  }
+
+  override func onClose() {
+    bypass()
+    endStream()
+  }
+
+  private func buffersBody(_ direction: FilterDirection) -> Bool {
+    [.buffered, .bufferedPartial].contains(processor[direction].body)
+  }
+
+  /// The answer about a buffered body may still change the headers.
+  private func continueAfterHeaders(_ direction: FilterDirection) {
+    let waits = buffersBody(direction) || replaced[direction] != nil
+    if waits, !self[direction].held.hasEnd { buffer(direction) } else { resume(direction) }
+  }
+
+  private func sendBody(_ direction: FilterDirection, ends: Bool) {
+    if buffersBody(direction) { processor[direction].body = .skipped }
+    let step: ProcessingStep = direction == .request ? .requestBody : .responseBody
+    send(step.request(body: self[direction].held.body, ends: ends), step)
+  }
+
+  private func sendTrailers(_ direction: FilterDirection) {
+    guard processor[direction].sendsTrailers else { return resume(direction) }
+    let step: ProcessingStep = direction == .request ? .requestTrailers : .responseTrailers
+    send(step.request(chain?[direction].trailers), step)
+  }
+
+  // MARK: The stream
+
+  private func send(_ message: [UInt8], _ step: ProcessingStep) {
+    if call == nil { call = FilterCall(processor.cluster, grpc: Self.method, of: instance) { [self] in handle($0) } }
+    guard let call else { return fail("the cluster \(processor.cluster) does not exist or has too many calls") }
+    // The end of a stream is told in a moment, and says whether it is a failure.
+    guard call.send(message) || call.hasEnded else { return fail("the service does not take its messages") }
+    extended.remove(step)
+    expect(step, within: processor.messageTimeout)
+  }
+
+  private func expect(_ step: ProcessingStep, within limit: Duration) {
+    let timer = instance.worker.loop.schedule(after: limit) { [self] in fail("no answer within message_timeout", status: 504) }
+    if let old = awaited.updateValue(timer, forKey: step) { instance.worker.loop.cancel(old) }
+  }
+
+  private func handle(_ event: FilterCall.Event) {
+    switch event {
+    case .headers: break
+    case .message(let bytes):
+      guard !isBypassed else { return }
+      if let response = try? ProcessingResponse(bytes) { follow(response) } else { fail("the answer is no ProcessingResponse") }
+    case .ended(let response):
+      call = nil
+      instance.worker.loop.cancel(closeTimer)
+      guard let status = response?.grpcStatus else { return fail("the service cannot be reached") }
+      if status == 0 { withdraw() } else { fail("the stream ended with gRPC status \(status)") }
+    }
+  }
+
+  /// The service wants to see no more.
+  private func withdraw() {
+    for direction in [FilterDirection.request, .response] { skipRest(of: direction) }
+    let directions = awaited.keys.map(\.direction)
+    endStream()
+    for direction in directions { resume(direction) }
+  }
+
+  private func skipRest(of direction: FilterDirection) {
+    processor[direction] = ExternalProcessor.Mode()
+    processor[direction].sendsHeaders = false
+  }
+
+  private func follow(_ response: ProcessingResponse) {
+    if let timeout = response.timeout {
+      guard timeout <= processor.messageTimeoutMax else { return }
+      for step in awaited.keys where extended.insert(step).inserted { expect(step, within: timeout) }
+    } else if let refusal = response.immediate {
+      fail(.close, with: refusal)
+      endStream()
+    } else if let step = response.step, let timer = awaited.removeValue(forKey: step) {
+      instance.worker.loop.cancel(timer)
+      apply(response, step)
+    } else {
+      fail("the answer does not fit the message")
+    }
+  }
+
+  private func apply(_ response: ProcessingResponse, _ step: ProcessingStep) {
+    let direction = step.direction
+    let map = step.isTrailers ? chain?[direction].trailers : self[direction].held.hasHead ? chain?[direction].headers : nil
+    if let map, !response.headers.apply(to: map, by: processor) { return fail("the answer has an invalid header") }
+    if step.isHeaders, processor.allowsModeOverride { response.overrideModes(of: &processor) }
+    if response.isFinal { skipRest(of: direction) }
+    if let body = response.body, response.isFinal || !step.isHeaders {
+      self[direction].held.body = body
+      resized.insert(direction)
+      if step.isHeaders { replaced[direction] = body }
+    }
+    if step.isHeaders { return continueAfterHeaders(direction) }
+    if heldTrailers.remove(direction) != nil { sendTrailers(direction) } else { resume(direction) }
+  }
+
+  private func fail(_ reason: String, status: UInt64 = 500) {
+    guard !isBypassed else { return }
+    instance.report(failure: reason)
+    fail(failStrategy, with: Admission.Refusal(status: status, details: "ext_proc_error"))
+    call.take()?.cancel()
+    endStream()
+  }
+
+  private func endStream() {
+    for timer in exchange(&awaited, with: [:]).values { instance.worker.loop.cancel(timer) }
+    guard let call = call.take() else { return }
+    call.halfClose()
+    closeTimer = instance.worker.loop.schedule(after: FilterLimits.closeWait) { call.cancel() }
+  }
+}

@@ -1,0 +1,171 @@
+import HTTPCodec
+import Primitives
+import Protobuf
+import SnapshotModel
+import Traffic
+
+/// A filter's call to a cluster, in the name of its workload. Actions and events are deferred, so that none runs inside a VM.
+final class FilterCall: ClusterCallObserver {
+  enum Event {
+    /// Of gRPC.
+    case headers(HeaderMap)
+    case message([UInt8])
+    /// The last event; nil when the call has failed.
+    case ended(Response?)
+  }
+
+  struct Response {
+    var headers = HeaderMap()
+    var body: [UInt8] = []
+    var trailers = HeaderMap()
+
+    var grpcStatus: UInt8? { GRPCStatus.read(trailers.block) ?? GRPCStatus.read(headers.block) }
+  }
+
+  private let instance: FilterInstance
+  private var handler: ((Event) -> Void)?
+  private var call: ClusterCall?
+  private var response = Response()
+  private var messages: GRPCMessages?
+  private var unsent: [UInt8] = []
+  let isStream: Bool
+  private var isOpen = false
+  private var isHalfClosed = false
+
+  /// An HTTP request with `:method`, `:path` and `:authority`. nil when it is invalid, or the cluster unknown.
+  convenience init?(
+    _ cluster: String, headers: [HeaderPair], body: [UInt8], milliseconds: UInt32, of instance: FilterInstance,
+    handler: @escaping (Response?) -> Void
+  ) {
+    guard let method = headers.first(named: ":method"), let path = headers.first(named: ":path"),
+      let authority = headers.first(named: ":authority") ?? headers.first(named: "host"),
+      let head = RequestHead(method, path, authority: authority, headers.ordinaryFields, bodyBytes: body.count)
+    else { return nil }
+    let terms = ClusterCall.Terms(timeout: Self.timeout(milliseconds))
+    self.init(cluster, head, body, terms, instance) { if case .ended(let response) = $0 { handler(response) } }
+  }
+
+  /// A gRPC call with one request message, or a stream where `unary` is nil.
+  convenience init?(
+    _ cluster: String, grpc path: String, metadata: [HeaderPair] = [], unary: (message: [UInt8], milliseconds: UInt32)? = nil,
+    of instance: FilterInstance, handler: @escaping (Event) -> Void
+  ) {
+    let fields: [HeaderPair] =
+      [(Names.contentType.bytes, Names.grpc), (Names.te.bytes, Names.trailers)] + metadata.ordinaryFields
+    let host = cluster.split(separator: "|").last ?? ""
+    guard let head = RequestHead(Array("POST".utf8), Array(path.utf8), authority: Array(host.utf8), fields, bodyBytes: nil)
+    else { return nil }
+    let timeout = unary.map { Self.timeout($0.milliseconds) } ?? FilterLimits.streamTime
+    let terms = ClusterCall.Terms(timeout: timeout, isGRPC: true, isStream: unary == nil)
+    self.init(cluster, head, unary.map { GRPCMessages.framed($0.message) } ?? [], terms, instance, handler)
+    messages = GRPCMessages(limit: FilterLimits.bodyBytes + FilterLimits.headerBytes)
+  }
+
+  private init?(
+    _ name: String, _ head: RequestHead, _ body: [UInt8], _ terms: ClusterCall.Terms, _ instance: FilterInstance,
+    _ handler: @escaping (Event) -> Void
+  ) {
+    let state = instance.worker.state
+    guard instance.calls.count < FilterLimits.calls, instance.callBytes + body.count <= FilterLimits.callBytes,
+      let local = state.localWorkload(key: instance.key.workload),
+      let cluster = state.snapshot.localWorkloads[local].filterClusters[name]
+    else { return nil }
+    self.instance = instance
+    self.handler = handler
+    isStream = terms.isStream
+    var terms = terms
+    terms.triesMax = ProxyLimits.serviceCallTries
+    let source = ClusterCall.Source(local: local, workload: state.snapshot.localWorkloads[local].workload)
+    call = ClusterCall(
+      head, body: body, requestMessages: terms.isGRPC ? 1 : 0, to: cluster, from: source, terms, instance.worker, for: self)
+    guard let call else { return nil }
+    instance.calls[ObjectIdentifier(self)] = self
+    charge(body.count + head.receivedBytes)
+    instance.worker.filters.later { call.begin() }
+  }
+
+  /// Its share of `FilterInstance.callBytes`.
+  private var charged = 0
+
+  private func charge(_ bytes: Int) {
+    charged += bytes
+    instance.callBytes += bytes
+  }
+
+  private static func timeout(_ milliseconds: UInt32) -> Duration {
+    milliseconds == 0 ? FilterLimits.callTime : .milliseconds(milliseconds)
+  }
+
+  var hasEnded: Bool { call == nil }
+
+  /// False when the stream is closed, or the service does not take its messages.
+  func send(_ message: [UInt8]) -> Bool {
+    guard let call, !isHalfClosed, instance.callBytes + message.count <= FilterLimits.callBytes else { return false }
+    if unsent.isEmpty { instance.worker.filters.later { [self] in flush() } }
+    unsent += GRPCMessages.framed(message)
+    charge(unsent.count + call.pendingOutput - charged)
+    return true
+  }
+
+  func halfClose() {
+    guard !exchange(&isHalfClosed, with: true) else { return }
+    instance.worker.filters.later { [self] in flush() }
+  }
+
+  private func flush() {
+    guard isOpen else { return }
+    if !unsent.isEmpty { call?.write(exchange(&unsent, with: [])) }
+    charge((call?.pendingOutput ?? 0) - charged)
+    if isHalfClosed { call?.finishRequest() }
+  }
+
+  /// The handler hears nothing more.
+  func cancel() {
+    handler = nil
+    release()
+  }
+
+  private func release() {
+    guard let ended = call.take() else { return }
+    instance.worker.filters.later { [self] in
+      ended.cancel()
+      charge(-charged)
+      instance.calls[ObjectIdentifier(self)] = nil
+    }
+  }
+
+  private func tell(_ event: Event) { instance.worker.filters.later { [self] in handler?(event) } }
+
+  private func end(_ response: Response?) {
+    guard call != nil else { return }
+    release()
+    instance.worker.filters.later { [self] in
+      let handler = handler.take()
+      handler?(.ended(response))
+    }
+  }
+
+  func callOpened() {
+    // Another try would lack the messages of the first.
+    if exchange(&isOpen, with: true) { end(nil) } else { instance.worker.filters.later { [self] in flush() } }
+  }
+
+  func callResponded(_ head: borrowing ResponseHead) {
+    response.headers = HeaderMap(copy head)
+    if messages != nil { tell(.headers(response.headers)) }
+  }
+
+  func callReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
+    guard call != nil else { return }
+    guard messages != nil else {
+      return response.body.count + bytes.count > FilterLimits.bodyBytes ? end(nil) : response.body.append(contentsOf: bytes)
+    }
+    messages?.append(bytes)
+    do { while let message = try messages?.next() { tell(.message(message)) } } catch { end(nil) }
+  }
+
+  func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) {
+    if let trailers { response.trailers = HeaderMap(trailers) }
+    end(error == nil ? response : nil)
+  }
+}

@@ -1,0 +1,206 @@
+import Telemetry
+import Traffic
+import Transport
+
+/// The request or connection that a chain works for.
+protocol FilterChainOwner: AnyObject {
+  /// The chain may have output, or room for more input.
+  func chainAdvanced()
+  func chainInterrupted(by interruption: FilterChain.Interruption)
+  func value(of attribute: AttributeExpression) -> AttributeValue
+}
+
+/// The filters of one stream. A request passes them in their order, its response in the opposite one.
+///
+/// Filters run only at the end of a turn of the loop, and the owner is called only between them. So no VM is entered twice, and a
+/// message that arrives in one piece is seen in one piece.
+final class FilterChain: TurnHandler {
+  enum Interruption {
+    case reply(Admission.Refusal)
+    case reset
+  }
+
+  struct Message {
+    var headers: HeaderMap?
+    var trailers: HeaderMap?
+    /// Has passed all filters; the owner takes it.
+    var output = MessageParts()
+    var inputHasEnded = false
+  }
+
+  private let loop: EventLoop
+  let isNetwork: Bool
+  let startNanoseconds = wallClockNanoseconds()
+  /// nil once the chain is closed.
+  var owner: (any FilterChainOwner)?
+  var request = Message()
+  var response = Message()
+  var properties = StreamProperties()
+  private var filters: [StreamFilter] = []
+  private var interruption: Interruption?
+  private(set) var isRequestStopped = false
+  private var isScheduled = false
+  private var hasWork = false
+  /// The first filter that `rollBack` removes.
+  private var mark: Int?
+  /// The request as it has reached that filter; nil when it is too long to keep.
+  private(set) var recorded: MessageParts?
+
+  init(on loop: EventLoop, isNetwork: Bool = false) {
+    self.loop = loop
+    self.isNetwork = isNetwork
+  }
+
+  subscript(direction: FilterDirection) -> Message {
+    _read { if direction == .request { yield request } else { yield response } }
+    _modify { if direction == .request { yield &request } else { yield &response } }
+  }
+
+  // MARK: Filters
+
+  /// Adds filters at the end; the request's output so far becomes their input.
+  func append(_ more: [StreamFilter]) {
+    let first = filters.count
+    for filter in more { filter.chain = self }
+    filters += more
+    deliver(request.output.take(), .request, to: first)
+    wake()
+  }
+
+  /// Puts a filter in the place of one that has stopped at the request's head.
+  func replace(_ old: StreamFilter, with new: StreamFilter) {
+    guard let index = filters.firstIndex(where: { $0 === old }) else { return }
+    new[.request].arrived = old[.request].held
+    new[.request].arrived.append(old[.request].arrived)
+    (new.chain, new.isInbound) = (self, old.isInbound)
+    filters[index] = new
+    close(old)
+    wake()
+  }
+
+  var isMarked: Bool { mark != nil }
+
+  /// The filters that are appended from now on belong to one try.
+  func setMark() { if mark == nil { (mark, recorded) = (filters.count, MessageParts()) } }
+
+  /// Removes those filters, and makes their input the request's output. False when it was too long to keep.
+  func rollBack() -> Bool {
+    guard let mark = mark.take() else { return true }
+    filters[mark...].forEach(close)
+    filters.removeSubrange(mark...)
+    guard let input = recorded.take() else { return false }
+    request.output = MessageParts(body: input.body, hasEnd: input.hasEnd)
+    wake()
+    return true
+  }
+
+  func mayResizeBody(_ direction: FilterDirection) -> Bool { filters.contains { $0.mayResizeBody(direction) } }
+
+  func close() {
+    filters.forEach(close)
+    filters = []
+    owner = nil
+  }
+
+  private func close(_ filter: StreamFilter) {
+    filter.onClose()
+    filter.chain = nil
+  }
+
+  // MARK: Input
+
+  func receive(_ parts: MessageParts, _ direction: FilterDirection) {
+    guard !self[direction].inputHasEnded else { return }
+    self[direction].inputHasEnded = parts.hasEnd
+    deliver(parts, direction, to: direction == .request ? 0 : filters.count - 1)
+    wake()
+  }
+
+  func hasRoom(_ direction: FilterDirection) -> Bool {
+    !self[direction].inputHasEnded && filters.allSatisfy { $0[direction].arrived.body.count < ProxyLimits.outputHighWater }
+  }
+
+  /// The request has been answered: no more of it passes.
+  func stopRequest() { isRequestStopped = true }
+
+  /// The first one counts.
+  func interrupt(_ new: Interruption) {
+    if interruption == nil { interruption = new }
+    stopRequest()
+    wake()
+  }
+
+  // MARK: Running
+
+  func wake() {
+    hasWork = true
+    if !exchange(&isScheduled, with: true) { loop.atEndOfTurn(self) }
+  }
+
+  func turnEnded() {
+    // A sender that never pauses must leave turns to others.
+    for _ in 0..<ProxyLimits.readsPerTurn where hasWork {
+      for index in filters.indices { run(index, .request) }
+      for index in filters.indices.reversed() { run(index, .response) }
+      hasWork = filters.contains { canRun($0, .request) || canRun($0, .response) }
+      if let interruption = interruption.take() { owner?.chainInterrupted(by: interruption) } else { owner?.chainAdvanced() }
+    }
+    isScheduled = false
+    if hasWork, owner != nil { wake() }
+  }
+
+  private func canRun(_ filter: StreamFilter, _ direction: FilterDirection) -> Bool {
+    guard interruption == nil, direction == .response || !isRequestStopped, !filter[direction].isFinished else { return false }
+    switch filter[direction].flow {
+    case .stopped: return false
+    case .buffering: return !filter[direction].arrived.isEmpty
+    case .passing: return !filter[direction].arrived.isEmpty || !filter[direction].held.isEmpty
+    }
+  }
+
+  private func run(_ index: Int, _ direction: FilterDirection) {
+    let filter = filters[index]
+    while canRun(filter, direction) {
+      if filter[direction].flow == .passing, !filter[direction].held.isEmpty {
+        let parts = filter[direction].held.take()
+        filter[direction].isFinished = parts.hasEnd
+        deliver(parts, direction, to: direction == .request ? index + 1 : index - 1)
+      } else if filter.isBypassed || direction == .response && !filter[.request].hasBegun {
+        let parts = filter[direction].arrived.take()
+        filter[direction].held.append(parts)
+      } else {
+        showNextEvent(to: filter, direction)
+      }
+    }
+  }
+
+  private func showNextEvent(to filter: StreamFilter, _ direction: FilterDirection) {
+    var rest = filter[direction].arrived.take()
+    var event = MessageParts()
+    if rest.hasHead { swap(&event.hasHead, &rest.hasHead) } else { swap(&event.body, &rest.body) }
+    let hasTrailers = self[direction].trailers != nil
+    let isTrailers = event.isEmpty && hasTrailers
+    if isTrailers || rest.body.isEmpty && !hasTrailers && !(isNetwork && event.hasHead) { swap(&event.hasEnd, &rest.hasEnd) }
+    let isTooLong = filter[direction].held.body.count + event.body.count > FilterLimits.bodyBytes
+    if isTooLong, filter[direction].flow == .buffering {
+      return interrupt(.reply(Admission.Refusal(status: direction == .request ? 413 : 500, details: "filter_body_too_large")))
+    }
+    filter[direction].arrived = rest
+    filter[direction].held.append(event)
+    filter[direction].flow = .stopped
+    filter[direction].hasBegun = true
+    if event.hasHead { return filter.onHeaders(direction, ends: event.hasEnd) }
+    if isTrailers { filter.onTrailers(direction) } else { filter.onBody(direction, ends: event.hasEnd) }
+  }
+
+  private func deliver(_ parts: MessageParts, _ direction: FilterDirection, to index: Int) {
+    if direction == .request, index == mark, let count = recorded?.body.count {
+      if count + parts.body.count > ProxyLimits.longBodyBytes { recorded = nil } else { recorded?.append(parts) }
+    }
+    if filters.indices.contains(index) {
+      filters[index][direction].arrived.append(parts)
+    } else {
+      self[direction].output.append(parts)
+    }
+  }
+}

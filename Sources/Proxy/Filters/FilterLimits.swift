@@ -1,0 +1,56 @@
+import WebAssembly
+
+/// Bounds of plug-ins, scripts and external processors.
+enum FilterLimits {
+  /// A body that one filter holds: above gRPC's usual message limit of 4 MiB. Beyond it a request gets 413, a response 500.
+  static let bodyBytes = 8 << 20
+  /// A request body up to this length is collected and keeps a `content-length`, since some servers take no chunks.
+  static let measuredBodyBytes: UInt64 = 1 << 20
+  /// The part of a body that an external processor gets with `BUFFERED_PARTIAL`: the buffer limit of Envoy.
+  static let partialBodyBytes = 1 << 20
+  /// Bytes and fields of one header map, replaced ones included (Envoy has 1 MiB and 1,024 for one serialised map).
+  static let headerBytes = 1 << 20
+  static let headerFields = 4_096
+
+  /// One callback blocks its worker. A firewall that inspects a large body needs some hundred million instructions.
+  static let callback = WasmBudget(instructions: 1_000_000_000, time: .seconds(1))
+  /// Starting a plug-in may compile thousands of rules.
+  static let start = WasmBudget(instructions: 20_000_000_000, time: .seconds(10))
+  /// A Lua instruction does the work of some twenty of WebAssembly.
+  static let luaInstructions: Int64 = 50_000_000
+  static let luaTime: Duration = .seconds(1)
+  /// Room for several buffered bodies and their copies.
+  static let luaMemoryBytes = 128 << 20
+
+  /// How long a request waits for a module that is being fetched (Istio's time for a fetch).
+  static let loadWait: Duration = .seconds(15)
+  /// The pause before a failed VM is replaced. It doubles, so that a module that always loops leaves the worker to others.
+  static let reloadPause: ClosedRange<Duration> = .seconds(1)...(.seconds(30))
+
+  /// Calls of one filter under way on one worker: one for each request of a burst, but no endless recursion.
+  static let calls = 4_096
+  static let callBytes = 128 << 20
+  /// For calls that name no time limit.
+  static let callTime: Duration = .seconds(300)
+  static let streamTime: Duration = .seconds(365 * 86_400)
+  /// How long a replaced plug-in may finish its work, and an external processor its stream (Envoy, `deferred_close_timeout`).
+  static let closeWait: Duration = .seconds(5)
+
+  /// Shared data and queues of one workload; an entry counts `entryOverheadBytes` more than its length.
+  static let sharedBytes = 64 << 20
+  static let entryOverheadBytes = 64
+  static let queues = 256
+  /// Of one workload. Plug-ins put label values into names, so each is one series.
+  static let metrics = 4_096
+  static let nameBytes = 512
+  /// Properties and metadata that filters set on one stream.
+  static let propertyBytes = 1 << 20
+  /// Attribute names that a worker keeps compiled.
+  static let cachedAttributes = 512
+
+  /// Log lines of one filter and worker in a second, and bytes of each: a line for each request must not fill the disk.
+  static let logLinesPerSecond = 100
+  static let logLineBytes = 4_096
+  /// Of one `random_get`; runtimes ask for seeds.
+  static let randomBytes = 1 << 16
+}

@@ -1,0 +1,77 @@
+import CLua
+import Primitives
+import Synchronization
+
+struct LuaError: Error, CustomStringConvertible { let description: String }
+
+/// An interpreter with `LuaPrelude` loaded. It exchanges lists of strings with the host. Confined to one thread.
+package final class LuaState {
+  typealias Strings = [[UInt8]]
+
+  private static let isLibraryLoaded = Mutex(false)
+
+  private var state: OpaquePointer?
+  private let host: (Strings) -> Strings
+  /// The host's last results, which Lua copies.
+  private var results: CStrings?
+
+  init(host: @escaping (Strings) -> Strings) throws(LuaError) {
+    self.host = host
+    let isLoaded = Self.isLibraryLoaded.withLock { isLoaded in
+      if !isLoaded { isLoaded = clua_load_library() }
+      return isLoaded
+    }
+    guard isLoaded else {
+      throw LuaError(description: "Lua filters need LuaJIT; install it on every node: sudo apt-get install libluajit-5.1-2")
+    }
+    let callback: clua_host = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().callHost($1) }
+    state = clua_new(FilterLimits.luaMemoryBytes, callback, Unmanaged.passUnretained(self).toOpaque())
+    try call([Array(LuaPrelude.source.utf8)])
+  }
+
+  deinit { if let state { clua_free(state) } }
+
+  /// Compiles a script without running it.
+  package static func check(_ source: String) throws {
+    try LuaState { _ in [] }.call(["check", source].map { Array($0.utf8) })
+  }
+
+  func call(_ arguments: Strings) throws(LuaError) {
+    guard let state else { throw LuaError(description: "this LuaJIT cannot limit memory; install version 2.1") }
+    let strings = CStrings(arguments)
+    let error = withExtendedLifetime(strings) {
+      clua_call(state, strings.list, FilterLimits.luaInstructions, Int64(FilterLimits.luaTime.nanosecondsClamped))
+    }
+    results = nil
+    if let error { throw LuaError(description: String(String(cString: error).prefix(FilterLimits.nameBytes))) }
+  }
+
+  private func callHost(_ arguments: clua_strings) -> clua_strings {
+    let items = UnsafeBufferPointer(start: arguments.items, count: arguments.count)
+    let fits = items.reduce(0) { $0 + $1.count } <= FilterLimits.bodyBytes + FilterLimits.headerBytes
+    let strings = CStrings(fits ? host(items.map { Array(UnsafeRawBufferPointer(start: $0.bytes, count: $0.count)) }) : [])
+    results = strings
+    return strings.list
+  }
+}
+
+/// Copies of strings at addresses that stay.
+private final class CStrings {
+  private let items: UnsafeMutableBufferPointer<clua_string>
+
+  init(_ strings: LuaState.Strings) {
+    items = .allocate(capacity: strings.count)
+    for (index, string) in strings.enumerated() {
+      let copy = UnsafeMutableRawPointer.allocate(byteCount: string.count + 1, alignment: 1)
+      copy.copyMemory(from: string, byteCount: string.count)
+      items.initializeElement(at: index, to: clua_string(bytes: copy, count: string.count))
+    }
+  }
+
+  deinit {
+    for item in items { item.bytes?.deallocate() }
+    items.deallocate()
+  }
+
+  var list: clua_strings { clua_strings(items: items.baseAddress, count: items.count) }
+}

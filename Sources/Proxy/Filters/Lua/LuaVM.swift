@@ -1,0 +1,63 @@
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// One script in one interpreter. Each direction of a stream is a coroutine there.
+final class LuaVM: FilterVM {
+  let instance: FilterInstance
+  /// A script that never names `setBytes` keeps the lengths of bodies.
+  let writesBodies: Bool
+  /// nil once the script has exceeded a limit.
+  private var state: LuaState?
+  private var lastID = 0
+  private var running: (filter: LuaFilter, direction: FilterDirection)?
+
+  init(_ source: String, _ instance: FilterInstance) throws {
+    self.instance = instance
+    writesBodies = source.contains("setBytes")
+    let state = try LuaState { [unowned self] in host($0) }
+    try state.call(["load", source].map { Array($0.utf8) })
+    self.state = state
+  }
+
+  func makeFilter() -> StreamFilter {
+    lastID += 1
+    return LuaFilter(self, id: Array(String(lastID).utf8))
+  }
+
+  func retire() {}
+
+  func send(_ event: String, to filter: LuaFilter, _ direction: FilterDirection, _ values: LuaState.Strings = []) {
+    running = (filter, direction)
+    defer { running = nil }
+    let name = direction == .request ? "request" : "response"
+    do { try state?.call([Array(event.utf8), filter.id, Array(name.utf8)] + values) } catch {
+      state = nil
+      instance.failed(self, error.description)
+    }
+    if state == nil { filter.fail(.close, with: .filterFailed) }
+  }
+
+  private func host(_ strings: LuaState.Strings) -> LuaState.Strings {
+    var arguments = LuaArguments(rest: strings[...])
+    switch arguments.text() {
+    case "log": instance.log(FilterInstance.LogLevel(rawValue: arguments.number()) ?? .info, arguments.bytes())
+    case "error": instance.report(failure: arguments.text())
+    case "microseconds": return [Array(String(wallClockNanoseconds() / 1_000).utf8)]
+    case "base64": return [Array(Base64.encode(arguments.bytes()).utf8)]
+    case let name: if let running { return running.filter.perform(name, &arguments, running.direction) }
+    }
+    return []
+  }
+}
+
+/// The arguments of a call to the host, read in their order.
+struct LuaArguments {
+  fileprivate var rest: ArraySlice<[UInt8]>
+
+  mutating func bytes() -> [UInt8] { rest.popFirst() ?? [] }
+  mutating func text() -> String { String(decoding: bytes(), as: UTF8.self) }
+  mutating func number() -> UInt32 { UInt32(clamping: parseDecimal(bytes()) ?? 0) }
+  /// All that are left.
+  mutating func pairs() -> [HeaderPair] { (0..<rest.count / 2).map { _ in (bytes(), bytes()) } }
+}

@@ -1,0 +1,109 @@
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// On an opaque connection: the client's bytes, and the server's.
+enum FilterDirection { case request, response }
+
+/// The parts of a message that have reached a place in the chain and were not taken yet.
+struct MessageParts {
+  var hasHead = false
+  var body: [UInt8] = []
+  var hasEnd = false
+
+  var isEmpty: Bool { !hasHead && body.isEmpty && !hasEnd }
+
+  mutating func append(_ next: MessageParts) {
+    hasHead = hasHead || next.hasHead
+    if body.isEmpty { body = next.body } else { body += next.body }
+    hasEnd = hasEnd || next.hasEnd
+  }
+
+  mutating func take() -> MessageParts { exchange(&self, with: MessageParts()) }
+}
+
+/// One filter's part in one request or connection. The base class passes everything on.
+///
+/// Each event stops its direction until the filter calls `resume` or `buffer`, from within the event or later.
+class StreamFilter {
+  enum Flow { case passing, buffering, stopped }
+
+  struct Lane {
+    /// Not shown to the filter yet.
+    var arrived = MessageParts()
+    /// Shown, and open to changes until it is passed on.
+    var held = MessageParts()
+    var flow = Flow.passing
+    var hasBegun = false
+    var isFinished = false
+  }
+
+  /// nil once the stream has ended.
+  final var chain: FilterChain?
+  /// It belongs to the workload that receives the stream.
+  final var isInbound = false
+  private var request = Lane()
+  private var response = Lane()
+  /// It is shown nothing more.
+  private(set) final var isBypassed = false
+
+  final subscript(direction: FilterDirection) -> Lane {
+    _read { if direction == .request { yield request } else { yield response } }
+    _modify { if direction == .request { yield &request } else { yield &response } }
+  }
+
+  // MARK: Events
+
+  func onHeaders(_ direction: FilterDirection, ends: Bool) { resume(direction) }
+  func onBody(_ direction: FilterDirection, ends: Bool) { resume(direction) }
+  func onTrailers(_ direction: FilterDirection) { resume(direction) }
+  func onClose() {}
+
+  /// Whether it may change the length of a body whose head it has passed on.
+  func mayResizeBody(_ direction: FilterDirection) -> Bool { false }
+
+  // MARK: Actions
+
+  /// Passes on all that the filter holds.
+  final func resume(_ direction: FilterDirection) {
+    self[direction].flow = .passing
+    chain?.wake()
+  }
+
+  /// Keeps all that the filter holds, and asks for more.
+  final func buffer(_ direction: FilterDirection) {
+    self[direction].flow = .buffering
+    chain?.wake()
+  }
+
+  final func bypass() {
+    isBypassed = true
+    resume(.request)
+    resume(.response)
+  }
+
+  /// The filter cannot go on: the stream does without it, or gets `refusal`.
+  final func fail(_ strategy: ExtensionFilter.FailStrategy, with refusal: Admission.Refusal) {
+    if isBypassed { return }
+    if strategy != .open { chain?.interrupt(.reply(refusal)) }
+    bypass()
+  }
+}
+
+extension Admission.Refusal {
+  /// A filter's local reply.
+  init(status: UInt64, details: String, headers: [HeaderPair] = [], body: [UInt8] = [], grpcStatus: UInt8? = nil) {
+    // Details are one word of the access log.
+    let word = details.utf8.prefix(FilterLimits.nameBytes).map { (0x21...0x7E).contains($0) ? $0 : UInt8(ascii: "_") }
+    let status = (200...599).contains(status) ? UInt16(status) : 500
+    self.init(answer: LocalReply(status: status, body: "", flags: [], details: String(decoding: word, as: UTF8.self)))
+    answer.grpcStatus = grpcStatus
+    self.body = body
+    fields = headers.ordinaryFields.map { HeaderOperations.Field(name: $0.name, value: $0.value) }
+  }
+
+  static let filterFailed = Self(status: 503, details: "filter_failed")
+  /// Istio puts a rule that denies all in the place of such a plug-in.
+  static let filterNotLoaded = Self(status: 403, details: "filter_not_loaded")
+  static let invalidFilterOutput = Self(status: 500, details: "filter_made_invalid_message")
+}

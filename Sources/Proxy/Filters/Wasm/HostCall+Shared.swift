@@ -1,0 +1,53 @@
+import Synchronization
+import Transport
+
+// Shared data, queues and metrics.
+extension HostCall {
+  var store: FilterStore { machine.instance.store }
+
+  mutating func getSharedData() throws {
+    let key = try bytes()
+    let entry = try found(store.data(key))
+    try put(bytes: entry.value)
+    try put(entry.version)
+  }
+
+  mutating func registerQueue() throws {
+    // Other workers hold the closure, and must not keep the VM.
+    let ready: (UInt32) -> Void = { [weak machine] in machine?.call(.queueReady, WasmVM.rootContext, Int($0)) }
+    let bound = LoopBound(ready, on: machine.instance.worker.loop)
+    let id = try store.registerQueue(bytes()) { id in bound.loop.post { bound.value(id) } }
+    try put(id)
+  }
+
+  mutating func resolveQueue() throws {
+    // The first argument is a VM's id, which Istio leaves empty for all.
+    let (_, name) = try (bytes(), bytes())
+    try put(found(store.queue(named: name)))
+  }
+
+  mutating func enqueue() throws {
+    let id = number()
+    try store.enqueue(bytes(), to: id)
+  }
+
+  mutating func defineMetric() throws {
+    let (store, kind, name) = try (store, number(), bytes())
+    try put(store.metrics.withLock { try $0.define(name, kind: kind) })
+  }
+
+  mutating func incrementMetric() throws {
+    let (store, id, offset) = (store, number(), Int64(bitPattern: wideNumber()))
+    try store.metrics.withLock { try $0.increment(id, by: offset) }
+  }
+
+  mutating func recordMetric() throws {
+    let (store, id, value) = (store, number(), wideNumber())
+    try store.metrics.withLock { try $0.record(id, value) }
+  }
+
+  mutating func getMetric() throws {
+    let (store, id) = (store, number())
+    try put(store.metrics.withLock { try $0.value(id) })
+  }
+}

@@ -1,0 +1,154 @@
+import SnapshotModel
+import Traffic
+import Transport
+import WebAssembly
+
+/// One instance of a proxy-wasm module: its root context, and a context for each stream.
+final class WasmVM: FilterVM {
+  static let rootContext: UInt32 = 1
+
+  let plugin: WasmPlugin
+  let instance: FilterInstance
+  let failStrategy: ExtensionFilter.FailStrategy
+  /// nil once the VM has failed or ended.
+  private(set) var guest: WasmInstance?
+  private(set) var allocator: WasmInstance.Function?
+  private var callbacks: [WasmInstance.Function?] = []
+  /// ABI 0.1.0, in which a plug-in that has paused at headers still gets the body.
+  private(set) var isFirstABI = false
+  private(set) var writesBuffers = false
+  private(set) var streams: [UInt32: WasmFilter] = [:]
+  private var lastID = rootContext
+  /// Contexts that have ended and have yet to call `proxy_done`.
+  private var lingering: Set<UInt32> = []
+  private var isRetired = false
+  private var timer = TimerToken.none
+
+  /// The context that host functions act on.
+  var effectiveContext = rootContext
+  var calls: [UInt32: FilterCall] = [:]
+  /// The result of a call, during its callback.
+  var callResponse: FilterCall.Response?
+  var callStatus: (code: UInt32, message: [UInt8]) = (0, [])
+  var rootProperties = StreamProperties()
+  /// The allocator is running.
+  var isAllocating = false
+
+  init(_ module: WasmModule, _ plugin: WasmPlugin, _ failStrategy: ExtensionFilter.FailStrategy, _ instance: FilterInstance)
+    throws
+  {
+    self.plugin = plugin
+    self.failStrategy = failStrategy
+    self.instance = instance
+    do {
+      let guest = try WasmInstance(module, within: FilterLimits.start) { space, name in
+        if name == "proxy_set_buffer_bytes" { writesBuffers = true }
+        return hostFunction(space, name)
+      }
+      self.guest = guest
+      try findExports(guest)
+      try start(guest)
+    } catch {
+      shutDown()
+      throw error
+    }
+  }
+
+  private func findExports(_ guest: WasmInstance) throws {
+    guard let version = try ["0_2_1", "0_2_0", "0_1_0"].first(where: { try guest.function("proxy_abi_version_\($0)") != nil })
+    else {
+      throw WasmError("the module exports no proxy_abi_version_0_2_1, 0_2_0 or 0_1_0; build it with a proxy-wasm SDK")
+    }
+    isFirstABI = version == "0_1_0"
+    allocator = try guest.function("malloc") ?? guest.function("proxy_on_memory_allocate")
+    callbacks = try WasmCallback.allCases.map { try guest.function($0.exportName) }
+  }
+
+  private func start(_ guest: WasmInstance) throws {
+    for name in try guest.function("_initialize") != nil ? ["_initialize", "main"] : ["_start"] {
+      if let function = try guest.function(name) { _ = try guest.call(function) }
+    }
+    for (step, argument) in [(WasmCallback.contextCreate, 0), (.vmStart, 0), (.configure, plugin.configuration.count)] {
+      guard let function = callbacks[step.rawValue] else { continue }
+      if try guest.call(function, Self.rootContext, UInt32(argument)) == 0, step != .contextCreate {
+        throw WasmError("\(step.exportName) returned false; check pluginConfig, pluginName and the node's log")
+      }
+    }
+  }
+
+  /// nil when the module has no such callback, or has failed.
+  @discardableResult
+  func call(_ callback: WasmCallback, _ context: UInt32, _ a: Int = 0, _ b: Int = 0, _ c: Int = 0, _ d: Int = 0) -> UInt32? {
+    guard let guest, let function = callbacks[callback.rawValue] else { return nil }
+    effectiveContext = context
+    guest.allow(FilterLimits.callback)
+    do { return try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d)) } catch {
+      shutDown()
+      instance.failed(self, "\(callback.exportName): \(error)")
+      return nil
+    }
+  }
+
+  // MARK: Contexts
+
+  func makeFilter() -> StreamFilter {
+    let filter = WasmFilter(self, id: nextID())
+    streams[filter.id] = filter
+    return filter
+  }
+
+  /// For a context or a call.
+  func nextID() -> UInt32 {
+    repeat { lastID &+= 1 } while lastID <= Self.rootContext || hasContext(lastID) || calls[lastID] != nil
+    return lastID
+  }
+
+  func hasContext(_ id: UInt32) -> Bool { id == Self.rootContext || streams[id] != nil || lingering.contains(id) }
+
+  /// - Parameter isDone: the result of `proxy_on_done`; nil when the module has never heard of the context.
+  func end(_ id: UInt32, isDone: Bool?) {
+    if isDone == false, lingering.count < FilterLimits.calls {
+      lingering.insert(id)
+    } else if isDone != nil {
+      call(.delete, id)
+    }
+    streams[id] = nil
+    if id != Self.rootContext { endIfUnused() } else if !lingering.contains(id) { shutDown() }
+  }
+
+  /// `proxy_done`.
+  func finishEffectiveContext() throws {
+    guard let id = lingering.remove(effectiveContext) else { throw WasmStatus.notFound }
+    instance.worker.filters.later { [self] in end(id, isDone: true) }
+  }
+
+  func setTickPeriod(_ milliseconds: UInt32) {
+    instance.worker.loop.cancel(exchange(&timer, with: .none))
+    guard milliseconds > 0 else { return }
+    timer = instance.worker.loop.schedule(after: .milliseconds(milliseconds)) { [self] in
+      setTickPeriod(milliseconds)
+      call(.tick, Self.rootContext)
+    }
+  }
+
+  // MARK: The end
+
+  func retire() {
+    isRetired = true
+    endIfUnused()
+  }
+
+  private func endIfUnused() {
+    guard isRetired, streams.isEmpty else { return }
+    isRetired = false
+    end(Self.rootContext, isDone: call(.done, Self.rootContext) != 0)
+    if guest != nil { instance.worker.loop.schedule(after: FilterLimits.closeWait) { [self] in shutDown() } }
+  }
+
+  private func shutDown() {
+    guest = nil
+    setTickPeriod(0)
+    for call in exchange(&calls, with: [:]).values { call.cancel() }
+    for stream in streams.values { stream.fail(failStrategy, with: .filterFailed) }
+  }
+}

@@ -1,0 +1,85 @@
+/// User code on the path of requests or connections: a WebAssembly plug-in, a Lua script or an external processor.
+public struct ExtensionFilter: Sendable, Hashable {
+  public enum Code: Sendable, Hashable {
+    case wasm(WasmPlugin)
+    case lua(String)
+    case processor(ExternalProcessor)
+  }
+
+  public enum FailStrategy: String, CaseIterable, Sendable {
+    case close = "FAIL_CLOSE"
+    case open = "FAIL_OPEN"
+    case reload = "FAIL_RELOAD"
+  }
+
+  /// `WasmPlugin default/auth`; unique in the mesh.
+  public var name = ""
+  public var code: Code
+  public var failStrategy: FailStrategy
+  /// It filters opaque connections instead of requests.
+  public var isNetwork = false
+
+  public init(_ code: Code, failStrategy: FailStrategy) {
+    self.code = code
+    self.failStrategy = failStrategy
+  }
+
+  public var module: ModuleSource? { if case .wasm(let plugin) = code { plugin.module } else { nil } }
+}
+
+/// A filter's place among the proxy's own steps.
+public enum FilterPhase: UInt8, CaseIterable, Sendable {
+  /// After external authorizers, before tokens are verified.
+  case authentication
+  /// Before authorization policies.
+  case authorization
+  /// After all policies and limits.
+  case admitted
+}
+
+/// A filter of one workload, and the traffic that it applies to.
+public struct FilterBinding: Sendable, Hashable {
+  /// Gateways are clients.
+  public enum Side: Sendable { case client, server }
+
+  public struct Match: Sendable, Hashable {
+    /// nil: both.
+    public var side: Side?
+    /// Empty: all.
+    public var ports: [UInt16]
+
+    public init(side: Side?, ports: [UInt16]) {
+      self.side = side
+      self.ports = ports
+    }
+  }
+
+  public var filter: ExtensionFilter
+  public var phase: FilterPhase
+  /// Any of them; empty: all traffic.
+  public var matches: [Match]
+  /// The Gateways (`namespace/name`) that `targetRefs` name; nil without references.
+  public var gateways: Set<String>?
+  /// The same for services, as indices into `MeshSnapshot.services`.
+  public var services: Set<Int>?
+
+  public init(_ filter: ExtensionFilter, phase: FilterPhase, matches: [Match]) {
+    self.filter = filter
+    self.phase = phase
+    self.matches = matches
+  }
+
+  /// - Parameter service: nil where the call does not name one; the filters of all the workload's services apply then.
+  public func appliesToServer(port: UInt16, service: Int?) -> Bool {
+    guard let services else { return isMatched(.server, port) }
+    return (service.map(services.contains) ?? !services.isEmpty) && isMatched(.server, port)
+  }
+
+  public func appliesToClient(port: UInt16, passing passed: [String]) -> Bool {
+    (gateways.map { !$0.isDisjoint(with: passed) } ?? true) && isMatched(.client, port)
+  }
+
+  private func isMatched(_ side: Side, _ port: UInt16) -> Bool {
+    matches.isEmpty || matches.contains { ($0.side ?? side) == side && ($0.ports.isEmpty || $0.ports.contains(port)) }
+  }
+}

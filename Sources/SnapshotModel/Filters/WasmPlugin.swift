@@ -1,0 +1,36 @@
+/// A proxy-wasm module with its configuration.
+public struct WasmPlugin: Sendable, Hashable {
+  public var module: ModuleSource
+  /// `pluginName`, by which SDKs find the plug-in inside a module.
+  public var rootID = ""
+  /// JSON, or empty.
+  public var configuration: [UInt8] = []
+  public var environment: [String: String] = [:]
+  /// Variables with `valueFrom: HOST`.
+  public var hostVariables: [String] = []
+  /// A node serves all namespaces, so only plug-ins of the root namespace may read its environment.
+  public var readsNodeEnvironment = false
+
+  public init(module: ModuleSource) { self.module = module }
+}
+
+/// The origin of a module. Equal sources are fetched once.
+public struct ModuleSource: Sendable, Hashable {
+  public var url: String
+  /// Of the module; for an image, of its manifest.
+  public var sha256: String?
+  /// The `.dockerconfigjson` of the pull Secret.
+  public var credentials: [UInt8] = []
+  /// Differs for each version of the object where the pull policy is `Always`; otherwise empty.
+  public var version: [UInt8] = []
+
+  public init(url: String, sha256: String?) {
+    self.url = url
+    self.sha256 = sha256
+  }
+
+  /// In lower case; `oci` where none is written.
+  public var scheme: String { url.firstRange(of: "://").map { url[..<$0.lowerBound].lowercased() } ?? "oci" }
+  /// The URL without its scheme.
+  public var location: String { url.firstRange(of: "://").map { String(url[$0.upperBound...]) } ?? url }
+}

@@ -1,0 +1,33 @@
+// LuaJIT, opened at run time. Lua raises errors by unwinding the stack, which must not pass Swift frames: hence this layer.
+// Only strings cross it.
+#pragma once
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#pragma clang assume_nonnull begin
+
+typedef struct clua_state clua_state;
+typedef struct {
+  const void *_Nullable bytes;
+  size_t count;
+} clua_string;
+typedef struct {
+  const clua_string *_Nullable items;
+  size_t count;
+} clua_strings;
+
+/// Called by scripts. The results have to stay valid until it is called again.
+typedef clua_strings (*clua_host)(void *context, clua_strings arguments);
+
+/// Whether the library is there. Callers serialise their calls.
+bool clua_load_library(void);
+
+clua_state *_Nullable clua_new(size_t memory_max, clua_host host, void *context);
+void clua_free(clua_state *state);
+
+/// The first call takes a program, which gets the host function and returns a function; later calls call that function.
+/// Returns NULL, or an error message that is valid until the next call.
+const char *_Nullable clua_call(clua_state *state, clua_strings arguments, int64_t instructions, int64_t nanoseconds);
+
+#pragma clang assume_nonnull end

@@ -1,0 +1,135 @@
+"""The applications, module origin and external processor of filters.py, as threads on loopback addresses."""
+
+import base64
+import collections
+import hashlib
+import json
+import socketserver
+import threading
+from concurrent import futures
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import grpc
+from envoy.service.ext_proc.v3 import external_processor_pb2 as messages
+
+
+def serve(address, handler):
+    """Returns the port."""
+    server = ThreadingHTTPServer((address, 0), handler)
+    server.socket.listen(128)
+    server.handle_error = lambda *_: None  # Requests are cut on purpose.
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server.server_address[1]
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def answer(self, status, body=b"", headers=()):
+        self.send_response(status)
+        for name, value in {"content-length": len(body), **dict(headers)}.items():
+            self.send_header(name, value)
+        self.end_headers()
+        if self.command != "HEAD":
+            self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+class Echo(Handler):
+    """Answers with the request's body, and its head in `x-seen`. The first request to a path with `flaky` fails."""
+
+    bodies = collections.defaultdict(list)
+
+    def do_GET(self):
+        if self.headers["upgrade"]:
+            self.wfile.write(b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: echo\r\n\r\n")
+            self.wfile.write(self.rfile.readline())
+            self.close_connection = True
+            return
+        body = bytearray(self.rfile.read(int(self.headers.get("content-length", 0))))
+        while self.headers["transfer-encoding"]:
+            size = int(self.rfile.readline(), 16)
+            body += self.rfile.read(size + 2)[:size]
+            if not size:
+                break
+        seen = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
+        self.bodies[self.path].append(bytes(body[:100]))
+        fails = "flaky" in self.path and len(self.bodies[self.path]) == 1
+        self.answer(503 if fails else 200, body, {"x-seen": json.dumps({**seen, ":path": self.path})})
+
+    do_POST = do_HEAD = do_GET
+
+
+class ByteEcho(socketserver.StreamRequestHandler):
+    def handle(self):
+        self.wfile.write(b"hello ")
+        self.wfile.write(self.rfile.read())
+
+
+class Origin(Handler):
+    """A file server, and under /v2 a registry that wants a token."""
+
+    files = {}
+    fetches = collections.Counter()
+    credentials = base64.b64encode(b"jo:secret").decode()
+
+    @classmethod
+    def push(cls, repository, media_type, layer):
+        """Returns the manifest's digest."""
+        digest = f"sha256:{hashlib.sha256(layer).hexdigest()}"
+        manifest = json.dumps({"schemaVersion": 2, "layers": [{"mediaType": media_type, "digest": digest}]}).encode()
+        cls.files.update({f"/v2/{repository}/blobs/{digest}": layer, f"/v2/{repository}/manifests/1": manifest})
+        return hashlib.sha256(manifest).hexdigest()
+
+    def do_GET(self):
+        if self.path.startswith("/token?"):
+            return self.answer(200 if self.headers["authorization"] == f"Basic {self.credentials}" else 401, b'{"token": "t"}')
+        if self.path.startswith("/v2/") and self.headers["authorization"] != "Bearer t":
+            return self.answer(401, headers={"www-authenticate": f'Bearer realm="http://{self.headers["host"]}/token",service="r"'})
+        self.fetches[self.path] += 1
+        self.answer(200 if self.path in self.files else 404, self.files.get(self.path, b""))
+
+
+def process(requests, context):
+    """Marks headers and upper-cases bodies; `x-processor` asks for something else."""
+    for request in requests:
+        step, response = request.WhichOneof("request"), messages.ProcessingResponse()
+        wish = {field.key: field.raw_value for field in request.request_headers.headers.headers}.get("x-processor")
+        if wish == b"fail":
+            context.abort(grpc.StatusCode.INTERNAL, "as asked")
+        if wish == b"leave":
+            return
+        if wish == b"silence":
+            continue
+        answer = getattr(response, step) if step.endswith("trailers") else getattr(response, step).response
+        if step.endswith("body"):
+            body = getattr(request, step)
+            answer.body_mutation.body = body.body.upper() + b"!" * body.end_of_stream
+        else:
+            for name in ["x-processed", "x-envoy-forbidden"]:
+                answer.header_mutation.set_headers.add(header={"key": name, "raw_value": step.encode()})
+            answer.header_mutation.remove_headers.append("x-drop")
+        if wish == b"replace":
+            answer.status, answer.body_mutation.body = answer.CONTINUE_AND_REPLACE, b"replaced"
+        if wish == b"headers-only":
+            response.mode_override.SetInParent()
+        if wish == b"refuse":
+            response.immediate_response.status.code, response.immediate_response.body = 402, b"pay"
+        yield response
+
+
+def serve_grpc(address):
+    """Returns the server, which ends when it is no longer referred to, and its port."""
+    processor = grpc.stream_stream_rpc_method_handler(
+        process, messages.ProcessingRequest.FromString, messages.ProcessingResponse.SerializeToString)
+    echo = grpc.stream_stream_rpc_method_handler(lambda requests, _: (request for request in requests))
+    server = grpc.server(futures.ThreadPoolExecutor(max_workers=16), handlers=[
+        grpc.method_handlers_generic_handler("envoy.service.ext_proc.v3.ExternalProcessor", {"Process": processor}),
+        grpc.method_handlers_generic_handler("test.Echo", {"Say": echo}),
+    ])
+    port = server.add_insecure_port(f"{address}:0")
+    server.start()
+    return server, port

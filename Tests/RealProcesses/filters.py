@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""WebAssembly plug-ins, Lua scripts and external processors in a mesh of real processes."""
+
+import argparse
+import ctypes.util
+import glob
+import importlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import traceback
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PACKAGES = ["wasmtime==51.0.0", "xds-protos==1.85.0"]
+# Those that the empty plug-in exports and a request without a body reaches.
+CALLBACKS = 7
+
+
+def skip(reason):
+    print(f"skipped: {reason}")
+    sys.exit(0)
+
+
+def prepare():
+    """Installs what is missing; returns a clang that links WebAssembly, which Swift's toolchain has."""
+    place = ROOT / f".build/tools/filters-{sys.implementation.cache_tag}"
+    if not (place / "wasmtime").exists():
+        done = subprocess.run([sys.executable, "-m", "pip", "install", "--target", place, *PACKAGES], capture_output=True, text=True)
+        if done.returncode:
+            skip(f"pip could not install {' and '.join(PACKAGES)}: {done.stderr.strip()[-200:]}")
+    sys.path.insert(1, str(place))
+    importlib.invalidate_caches()
+    if not ctypes.util.find_library("luajit-5.1"):
+        if subprocess.run([ROOT / "scripts/install-packages", "--no-password", "libluajit-5.1-2"]).returncode:
+            skip("LuaJIT is missing")
+    linker = shutil.which("wasm-ld")
+    return linker and shutil.which("clang", path=os.path.dirname(linker)) or skip("clang with wasm-ld is missing")
+
+
+def check(site, cases):
+    site.populate()
+    failed = 0
+    for case in cases:
+        try:
+            case(site)
+            print(f"ok    {case.__name__.replace('_', ' ')}", flush=True)
+        except Exception:
+            failed += 1
+            print(f"FAIL  {case.__name__}\n{traceback.format_exc()}{site.log('n1', 8)}{site.log('n2', 8)}", flush=True)
+    print(f"{len(cases) - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+def measure(site, url):
+    """The node's CPU time for a request that the gateway answers itself, with empty plug-ins and without."""
+    def nanoseconds():
+        return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{site.processes['n1'].pid}/task/*/schedstat"))
+
+    def microseconds_a_request():
+        assert site.ask("/direct").status == 200
+        before = nanoseconds()
+        report = subprocess.run(["wrk", "-t1", "-c64", "-d2s", url], capture_output=True, text=True, check=True).stdout
+        assert "Non-2xx" not in report, report
+        return (nanoseconds() - before) / int(re.search(r"(\d+) requests in", report)[1]) / 1000
+
+    site.open_gateway()
+    module = site.compile("empty", "-DEMPTY").as_uri()
+    base = min(microseconds_a_request() for _ in range(3))
+    print(f"plug-ins  µs a request  µs a callback (goal: at most 1)\n{0:8}  {base:12.2f}")
+    for count in [1, 5]:
+        with site.applied(*[site.plugin(f"empty-{n}", "istio-ingressgateway", url=module) for n in range(count)]):
+            cost = min(microseconds_a_request() for _ in range(3))
+            print(f"{count:8}  {cost:12.2f}  {(cost - base) / count / CALLBACKS:13.2f}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", help="mesh-node")
+    parser.add_argument("--only", default="", help="a pattern for the names of cases")
+    parser.add_argument("--measure", action="store_true", help="the cost of an empty plug-in; needs wrk and a release build")
+    options = parser.parse_args()
+    if options.measure and not shutil.which("wrk"):
+        skip("wrk is missing")
+    clang = prepare()
+    from filter_cases import CASES
+    from filter_site import HTTP_PORT, Site
+    with Site(options.program, clang, **({"workers": 1, "nodes": 1, "accessLog": "off"} if options.measure else {})) as site:
+        site.start()
+        if options.measure:
+            return measure(site, f"http://{site.front}:{HTTP_PORT}/direct")
+        return check(site, [case for case in CASES if re.search(options.only, case.__name__)])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
