@@ -48,6 +48,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	$(call python,--or-without pip) Tests/RealProcesses/kubernetes.py $(DEBUG)/mesh-node
 	$(call say,reloading nodes under load and checking hosts)
 	$(call python) Tests/RealProcesses/reload.py $(DEBUG)/mesh-node
+	$(call say,running plug-ins and scripts)
+	$(call python,pip) Tests/RealProcesses/filters.py $(DEBUG)/mesh-node
 	$(call say,breaking a cluster of three hosts for a minute)
 	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --short
 	$(call say,capturing applications on hosts with systemd)
@@ -100,6 +102,11 @@ bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one 
 xds-schema: ## generate the field numbers of the Envoy messages that Sources/EnvoyAPI names
 	scripts/with-xds-clients Tests/RealProcesses/xds_schema.py
 	swift format -i -r Sources/EnvoyAPI/Messages/V3
+
+
+.PHONY: filters
+filters: build ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
+	$(call python,pip) Tests/RealProcesses/filters.py $(RELEASE)/mesh-node $(if $(MEASURE),--measure)
 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node

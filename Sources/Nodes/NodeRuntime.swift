@@ -34,6 +34,7 @@ actor NodeRuntime {
   nonisolated let bundles: BundleKeeper
   nonisolated let keySets: KeySetKeeper
   nonisolated let xds: XDSServer
+  nonisolated let modules: ModuleKeeper
   nonisolated let startedAt = ContinuousClock.now
   private nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
@@ -87,7 +88,11 @@ actor NodeRuntime {
     ownTraffic = TrafficKeeper(proxy: proxy, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     overview = OverviewKeeper(meshTraffic, cluster: cluster, proxy: proxy, clock: clock)
-    actors = parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy)
+    modules = parts.modules(system, cluster, for: proxy, on: loop)
+    actors =
+      parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [
+        ModuleActor(keeper: modules, actorSystem: system)
+      ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
     serving = RevisionPropagation(cluster: cluster, system: system)
@@ -124,6 +129,7 @@ actor NodeRuntime {
       await snapshots.refresh()
       await followBundles()
       await followKeySets()
+      await modules.want(snapshots.modules)
       judgeAdmissions()
       try links.listen()
       try await cluster.start { [system] command, leader, deadline in
@@ -317,6 +323,7 @@ actor NodeRuntime {
       if change.contains(.objects) {
         await followBundles()
         await followKeySets()
+        await modules.want(snapshots.modules)
       }
       if !change.isDisjoint(with: [.objects, .registry, .roles, .addresses]) { allocationWakeups.continuation.yield() }
       if view.heldRoles.contains(.configuration), view.control.revision == .zero, !isSeeding, !isStopping {
@@ -437,6 +444,7 @@ actor NodeRuntime {
     await bundles.close()
     await kubernetes.close()
     await keySets.close()
+    await modules.close()
     await links.close(reason: "stopping")
     await cluster.stop()
     for server in servers { loop.post { server.value.stop() } }

@@ -112,6 +112,7 @@ import Testing
     ("MeshCompiler", ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"]),
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
+    ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
     ("Transport", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization", "Distributed", "Dispatch"]),
     ("Capture", ["Primitives", "Transport", "CLinux", "Glibc"]),
     ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "Synchronization"]),
@@ -120,7 +121,7 @@ import Testing
       "Proxy",
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Transport", "CLinux",
-        "CAres",
+        "CAres", "CLua", "WebAssembly",
         "Glibc", "Synchronization",
       ]
     ),
@@ -129,7 +130,7 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Distributed", "Glibc",
-        "Synchronization", "Capture",
+        "Synchronization", "Capture", "WebAssembly", "Dispatch",
       ]
     ),
     (

@@ -63,7 +63,6 @@ extension Command {
     request.labels.merge(xds?.role.labels ?? [:]) { $1 }
     let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
     let mode = try CaptureMode(arguments)
-    if mode != nil, xds != nil { throw UsageError("an xDS client routes its calls itself; leave out --capture") }
     // First of all: it may begin this program anew.
     let network =
       mode == .private
