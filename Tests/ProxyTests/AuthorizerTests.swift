@@ -180,6 +180,17 @@ import Transport
     #expect(received.isEmpty)
   }
 
+  @Test func `a caller's own timeout and retries do not lead past an authorizer that has not answered`() async throws {
+    let (origin, authorizer) = (Origin.text("here"), Origin.authorizer { _ in nil })
+    let access = Self.access([(nil, Self.grpc { $0.timeout = .milliseconds(300) })])
+    let fields = "x-envoy-upstream-rq-per-try-timeout-ms: 20\r\nx-envoy-retry-on: 5xx\r\nx-envoy-max-retries: 2\r\n"
+    let (status, _) = try await WaysInTests.open(origin, access: access, authorizer: authorizer.port, expecting: 1) {
+      WaysInTests.send(.sidecar, $0, with: fields).response()?.status
+    }
+    #expect(status == 403)
+    #expect(origin.requests.isEmpty)
+  }
+
   @Test func `several are asked in their order, each about its own requests, and then the policies`() async throws {
     let authorizer = Origin.authorizer { check in
       check.headers["x-first"] == nil ? .allow([("x-first", "1", nil)]) : .allow([("x-second", "1", nil)])
