@@ -74,14 +74,17 @@ struct FilterCompiler: Sendable {
   }
 
   func apply(
-    to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ clients: [LocalClient], _ pool: inout ClusterPool
+    to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ clients: [LocalClient], _ objects: ConfigStore,
+    _ pool: inout ClusterPool
   ) {
     if entries.isEmpty { return }
     var callable: [ClientScope: [String: ClusterIndex]] = [:]
     for index in workloads.indices {
       let record = pool.workloads.entries[workloads[index].workload].record
       let listeners = gateways.filter { $0.localWorkload == index }
-      workloads[index].filters = entries.compactMap { binding(of: $0, for: record, listeners, pool.catalog) }
+      let own = pool.catalog.services(of: record)
+      let services = own.map { ($0, TargetedServices.names(of: pool.catalog.entries[$0], withWaypointIn: objects)) }
+      workloads[index].filters = entries.compactMap { binding(of: $0, for: record, listeners, services) }
       guard workloads[index].filters.contains(where: \.filter.mayCallServices),
         let scope = clients.first(where: { $0.key == record.key })?.scope
       else { continue }
@@ -89,7 +92,6 @@ struct FilterCompiler: Sendable {
       callable[scope] = clusters
       workloads[index].filterClusters = clusters
       // A processor cannot process the calls that ask it to.
-      let own = pool.catalog.services(of: record)
       workloads[index].filters.removeAll { binding in
         guard case .processor(let processor) = binding.filter.code, let cluster = clusters[processor.cluster] else {
           return false
@@ -100,7 +102,7 @@ struct FilterCompiler: Sendable {
   }
 
   private func binding(
-    of entry: Entry, for record: WorkloadRecord, _ listeners: [GatewayListener], _ catalog: ServiceCatalog
+    of entry: Entry, for record: WorkloadRecord, _ listeners: [GatewayListener], _ services: [(index: Int, names: [ObjectKey])]
   ) -> FilterBinding? {
     guard entry.isForGateways ?? record.isGateway == record.isGateway else { return nil }
     func applies(passing gateway: PolicySelection.PassedGateway?) -> Bool {
@@ -113,13 +115,11 @@ struct FilterCompiler: Sendable {
       let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
       return applies(passing: PolicySelection.PassedGateway(key: key, className: className))
     }
-    let services = catalog.services(of: record).filter {
-      selection.concerns(entry.target, of: entry.namespace, callsTo: TargetedServices.names(of: catalog.entries[$0]))
-    }
+    let exempt = services.filter { !selection.concerns(entry.target, of: entry.namespace, callsTo: $0.names) }
     var binding = entry.binding
     binding.gateways = Set(gateways.map(\.0))
-    binding.services = Set(services)
-    return gateways.isEmpty && services.isEmpty ? nil : binding
+    binding.exemptServices = exempt.count == services.count ? nil : Set(exempt.map(\.index))
+    return gateways.isEmpty && binding.exemptServices == nil ? nil : binding
   }
 
   /// Filters name clusters at run time, so all services that their workload sees need one.

@@ -118,7 +118,7 @@ public struct SnapshotCompiler: Sendable {
     var gateways = routes.gateways
     var leaving = access.apply(to: &own, &gateways, workloads, pool.catalog)
     telemetry.apply(to: &own, gateways, workloads, pool.catalog)
-    filters.apply(to: &own, gateways, local, &pool)
+    filters.apply(to: &own, gateways, local, objects, &pool)
     var shared = settings.snapshot
     shared.metricReceivers = telemetry.metricReceivers
     pool.findCalledServices(

@@ -42,8 +42,6 @@ public final class Wasmtime: @unchecked Sendable {
     let config = api.configNew()
     api.configConsumeFuel(config, true)
     api.configEpochs(config, true)
-    // Compiling must not take all cores from the workers.
-    api.configParallelCompilation(config, false)
     // A thread that waits cannot be interrupted.
     api.configThreads(config, false)
     // The C API cannot describe the types of these proposals.

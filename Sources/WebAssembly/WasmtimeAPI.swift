@@ -24,7 +24,6 @@ final class WasmtimeAPI: @unchecked Sendable {
   let configNew: @convention(c) () -> Handle
   let configConsumeFuel: @convention(c) (Handle, Bool) -> Void
   let configEpochs: @convention(c) (Handle, Bool) -> Void
-  let configParallelCompilation: @convention(c) (Handle, Bool) -> Void
   let configThreads: @convention(c) (Handle, Bool) -> Void
   let configGC: @convention(c) (Handle, Bool) -> Void
   let configFunctionReferences: @convention(c) (Handle, Bool) -> Void
@@ -80,7 +79,6 @@ final class WasmtimeAPI: @unchecked Sendable {
     configNew = try find("wasm_config_new")
     configConsumeFuel = try find("wasmtime_config_consume_fuel_set")
     configEpochs = try find("wasmtime_config_epoch_interruption_set")
-    configParallelCompilation = try find("wasmtime_config_parallel_compilation_set")
     configThreads = try find("wasmtime_config_wasm_threads_set")
     configGC = try find("wasmtime_config_wasm_gc_set")
     configFunctionReferences = try find("wasmtime_config_wasm_function_references_set")

@@ -1,6 +1,7 @@
 """The cases of filters.py. Each gets the running site, and removes what it applies."""
 
 import base64
+import contextlib
 import hashlib
 import hmac
 import io
@@ -186,7 +187,7 @@ def grpc_upgrades_and_expect_pass_plugins(site):
 def a_plugin_calls_services(site):
     with site.applied(site.plugin("call", GATEWAY)), futures.ThreadPoolExecutor(8) as pool:
         answers = pool.map(lambda name: site.ask("/near", b"x" * 200_000, x_cluster=site.cluster(name)), ["far", "near"] * 10)
-        same({(answer.seen["x-answer"], len(answer.body)) for answer in answers}, {("asked", 200_000)})
+        same({(answer.seen["x-answer"], len(answer.body)) for answer in answers}, {("askedt: v", 200_000)})
         for kind, text in [("unary", "once"), ("stream", "streamed")]:
             same(site.ask("/near", x_cluster=site.cluster("processor"), x_call=kind).seen["x-answer"], text)
         same(site.ask("/near", x_cluster="unknown").status, 502)
@@ -320,6 +321,25 @@ def lua_changes_messages_calls_and_answers(site):
                 same((answer.seen["x-lua"], answer.headers["x-method"]), ("YQ==HTTP", "POST"))
             answer = site.ask(path, x_stop="1")
             same((answer.status, answer.body, answer.headers["x-why"]), (418, b"stopped", "tea"))
+
+
+@case
+def a_response_that_is_cut_while_a_filter_holds_it_becomes_an_error(site):
+    with site.applied(lua("hold", GATEWAY, "function envoy_on_response(h) h:body() end")):
+        same(site.ask("/near/cut").status, 503)
+
+
+@case
+def http_filters_keep_opaque_connections_out(site):
+    def reply():
+        host, port = site.proxy.split(":")
+        with socket.create_connection((host, port), timeout=30) as connection, contextlib.suppress(ConnectionResetError):
+            connection.sendall(b"CONNECT far:%d HTTP/1.1\r\nhost: far:%d\r\n\r\n\0\r\n\r\n" % ((site.ports["far"],) * 2))
+            return connection.makefile("rb").read()
+        return b""
+    assert b"Bad request syntax" in reply()
+    with site.applied(site.plugin("token", "far")):
+        assert b"Bad request syntax" not in reply()
 
 
 @case

@@ -142,7 +142,7 @@ static int call(int id) {
   if (equals(kind, "unary")) status = grpc_call(IN(cluster), S("test.Echo"), S("Say"), 0, 0, S("once"), 20000, &token);
   else if (equals(kind, "stream"))
     status = grpc_stream(IN(cluster), S("test.Echo"), S("Say"), 0, 0, &token) || grpc_send(token, S("streamed"), 1);
-  else status = http_call(IN(cluster), IN(pairs), S("asked"), 0, 0, 20000, &token);
+  else status = http_call(IN(cluster), IN(pairs), S("asked"), S("\1\0\0\0\1\0\0\0\1\0\0\0t\0v\0"), 20000, &token);
   if (status) return refuse(502);
   waiting[token % 1024] = id;
   return PAUSE;

@@ -3,6 +3,7 @@
 import base64
 import collections
 import hashlib
+import itertools
 import json
 import socketserver
 import threading
@@ -39,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Echo(Handler):
-    """Answers with the request's body, and its head in `x-seen`. The first request to a path with `flaky` fails."""
+    """Answers with the request's body and trailers, and its head in `x-seen`. The first request to a path with `flaky` fails."""
 
     bodies = collections.defaultdict(list)
 
@@ -52,9 +53,13 @@ class Echo(Handler):
         body = bytearray(self.rfile.read(int(self.headers.get("content-length", 0))))
         while self.headers["transfer-encoding"]:
             size = int(self.rfile.readline(), 16)
-            body += self.rfile.read(size + 2)[:size]
             if not size:
+                body += b"".join(line.strip() for line in itertools.takewhile(bytes.strip, self.rfile))
                 break
+            body += self.rfile.read(size + 2)[:size]
+        if "cut" in self.path:
+            self.close_connection = True
+            return self.answer(200, b"half", {"content-length": 8})
         seen = {name.lower(): ",".join(self.headers.get_all(name)) for name in self.headers}
         self.bodies[self.path].append(bytes(body[:100]))
         fails = "flaky" in self.path and len(self.bodies[self.path]) == 1

@@ -4,6 +4,7 @@ import HTTPClient
 import HTTPCodec
 import Primitives
 import SnapshotModel
+import Transport
 import WebAssembly
 
 /// Gets a module, perhaps packed, from its origin: a file, an HTTP server or an OCI registry.
@@ -45,6 +46,9 @@ public struct ModuleFetcher: Sendable {
     var rules = HTTPClient.Rules(bodyBytesMax: bytesMax)
     rules.addresses = mustBePublic ? addresses.withoutPrivateNetworks : addresses
     rules.redirectsMax = ModuleLimits.redirects
+    if let address = IPAddress(url.host), let refusal = rules.addresses.refusal(of: address, for: url.host) {
+      throw WasmError("\(url.host) is \(refusal); to allow it, add it to moduleHosts in the cluster file")
+    }
     return try await client.send(HTTPClient.Request(url, headers: headers), rules, within: ModuleLimits.fetchTime)
   }
 }

@@ -19,14 +19,16 @@ struct ModuleFiles: Sendable {
     return try compile(bytes, digest)
   }
 
-  /// Only a module that compiles is kept, and passed on.
+  /// Other nodes can get the module while this one compiles it. One that does not compile is fetched again.
   func compileAndKeep(_ bytes: [UInt8], as key: String) throws -> WasmModule {
     let digest = bytes.hexDigest
     try createDirectories(directory)
-    let module = try compile(bytes, digest)
     try replaceFile("\(directory)/\(digest).wasm", with: bytes, mode: 0o600)
     try replaceFile("\(directory)/\(key).source", with: Array(digest.utf8), mode: 0o600)
-    return module
+    do { return try compile(bytes, digest) } catch {
+      unlink("\(directory)/\(key).source")
+      throw error
+    }
   }
 
   private func compile(_ bytes: [UInt8], _ digest: String) throws -> WasmModule {

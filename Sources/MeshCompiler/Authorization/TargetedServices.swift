@@ -16,7 +16,7 @@ struct TargetedServices: Sendable {
     var wanted = Set(referring.flatMap { policy in policy.target.references.compactMap { $0.key(in: policy.namespace) } })
     var known: Set<ObjectKey> = []
     for (index, entry) in catalog.entries.enumerated() {
-      let own = Self.names(of: entry) + [Self.waypoint(of: entry, objects)].compactMap { $0 }
+      let own = Self.names(of: entry, withWaypointIn: objects)
       known.formUnion(own.filter(wanted.contains))
       let found = own.filter(wanted.contains)
       if !found.isEmpty { names[index] = found }
@@ -38,6 +38,10 @@ struct TargetedServices: Sendable {
     (entry.parts.isEmpty ? [entry] : entry.parts).map { part in
       part.definition ?? ObjectKey(kind: .service, namespace: part.service.namespace, name: part.service.name)
     }
+  }
+
+  static func names(of entry: ServiceCatalog.Entry, withWaypointIn objects: ConfigStore) -> [ObjectKey] {
+    names(of: entry) + [waypoint(of: entry, objects)].compactMap { $0 }
   }
 
   /// The waypoint that a service is enrolled in, by itself or with its namespace (Istio, `istio.io/use-waypoint`).

@@ -190,6 +190,9 @@ extension Exchange: UpstreamObserver {
     case .sending:
       if mayReconnect(failure) { return reconnect() }
       tryFailed(failure)
+    case .responding where filters?.holdsResponse == true:
+      phase = .deciding
+      reply(failure.error)
     case .responding:
       // Part of the answer is out: it must be seen as cut.
       if grpc?.isJudgedLater == true { settleTry(status: 0) }

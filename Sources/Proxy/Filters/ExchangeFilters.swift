@@ -182,6 +182,7 @@ final class ExchangeFilters: FilterChainOwner {
 
   /// A local reply passes the filters unless they have seen another response.
   var takesReply: Bool { chain.response.headers == nil }
+  var holdsResponse: Bool { response != nil }
   var takesResponseBody: Bool { chain.hasRoom(.response) }
 
   func respond(_ head: ResponseHead) {

@@ -31,17 +31,21 @@ final class FilterCall: ClusterCallObserver {
   let isStream: Bool
   private var isOpen = false
   private var isHalfClosed = false
+  /// Its share of `FilterInstance.callBytes`.
+  private var charged = 0
 
   /// An HTTP request with `:method`, `:path` and `:authority`. nil when it is invalid, or the cluster unknown.
   convenience init?(
-    _ cluster: String, headers: [HeaderPair], body: [UInt8], milliseconds: UInt32, of instance: FilterInstance,
+    _ cluster: String, headers: [HeaderPair], body: [UInt8], trailers: HeaderBlock? = nil, milliseconds: UInt32,
+    of instance: FilterInstance,
     handler: @escaping (Response?) -> Void
   ) {
     guard let method = headers.first(named: ":method"), let path = headers.first(named: ":path"),
       let authority = headers.first(named: ":authority") ?? headers.first(named: "host"),
-      let head = RequestHead(method, path, authority: authority, headers.ordinaryFields, bodyBytes: body.count)
+      let head = RequestHead(
+        method, path, authority: authority, headers.ordinaryFields, bodyBytes: trailers == nil ? body.count : nil)
     else { return nil }
-    let terms = ClusterCall.Terms(timeout: Self.timeout(milliseconds))
+    let terms = ClusterCall.Terms(timeout: Self.timeout(milliseconds), trailers: trailers)
     self.init(cluster, head, body, terms, instance) { if case .ended(let response) = $0 { handler(response) } }
   }
 
@@ -83,9 +87,6 @@ final class FilterCall: ClusterCallObserver {
     charge(body.count + head.receivedBytes)
     instance.worker.filters.later { call.begin() }
   }
-
-  /// Its share of `FilterInstance.callBytes`.
-  private var charged = 0
 
   private func charge(_ bytes: Int) {
     charged += bytes

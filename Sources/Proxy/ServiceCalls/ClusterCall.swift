@@ -43,6 +43,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     var isMirror = false
     /// More of the request may follow for as long as the call lasts.
     var isStream = false
+    var trailers: HeaderBlock?
   }
 
   private let worker: Worker
@@ -400,7 +401,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   func upstreamConnected(_ upstream: any Upstream) {
     upstream.begin(head, for: self)
     if !body.isEmpty { body.withUnsafeBufferPointer { upstream.write($0) } }
-    if terms.isStream { observer?.callOpened() } else { upstream.end(trailers: nil) }
+    if terms.isStream { observer?.callOpened() } else { upstream.end(trailers: terms.trailers) }
     upstream.flush()
   }
 

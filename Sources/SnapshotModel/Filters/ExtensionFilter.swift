@@ -60,8 +60,8 @@ public struct FilterBinding: Sendable, Hashable {
   public var matches: [Match]
   /// The Gateways (`namespace/name`) that `targetRefs` name; nil without references.
   public var gateways: Set<String>?
-  /// The same for services, as indices into `MeshSnapshot.services`.
-  public var services: Set<Int>?
+  /// The workload's services that `targetRefs` leave out, as indices into `MeshSnapshot.services`; nil: they name none of them.
+  public var exemptServices: Set<Int>? = []
 
   public init(_ filter: ExtensionFilter, phase: FilterPhase, matches: [Match]) {
     self.filter = filter
@@ -69,10 +69,10 @@ public struct FilterBinding: Sendable, Hashable {
     self.matches = matches
   }
 
-  /// - Parameter service: nil where the call does not name one; the filters of all the workload's services apply then.
+  /// - Parameter service: a call that names none of the workload's services passes the filters of all.
   public func appliesToServer(port: UInt16, service: Int?) -> Bool {
-    guard let services else { return isMatched(.server, port) }
-    return (service.map(services.contains) ?? !services.isEmpty) && isMatched(.server, port)
+    guard let exemptServices else { return false }
+    return service.map(exemptServices.contains) != true && isMatched(.server, port)
   }
 
   public func appliesToClient(port: UInt16, passing passed: [String]) -> Bool {

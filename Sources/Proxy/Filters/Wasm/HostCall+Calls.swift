@@ -5,9 +5,12 @@ import Protobuf
 extension HostCall {
   mutating func httpCall() throws {
     let (cluster, headers, body, trailers, milliseconds) = try (text(), pairs(), bytes(), pairs(), number())
-    try require(trailers.isEmpty)
+    let map = trailers.isEmpty ? nil : HeaderMap()
+    try require(map?.replaceAll(with: trailers) ?? true)
     let id = machine.nextID()
-    let call = FilterCall(cluster, headers: headers, body: body, milliseconds: milliseconds, of: machine.instance) {
+    let call = FilterCall(
+      cluster, headers: headers, body: body, trailers: map?.block, milliseconds: milliseconds, of: machine.instance
+    ) {
       [machine] in machine.httpCallEnded(id, $0)
     }
     try require(call != nil)
