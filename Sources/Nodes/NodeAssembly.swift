@@ -104,7 +104,7 @@ extension NodeParts {
       ProxyActor(keeper: snapshots, traffic: traffic, actorSystem: system),
       ConfigActor(
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,
-        wallSeconds: wallSeconds, actorSystem: system),
+        snapshots: snapshots, wallSeconds: wallSeconds, actorSystem: system),
       CertificateAuthorityActor(
         cluster: cluster, authority: authority,
         lifetimes: IssuedLifetimes(node: file.certificates.node, workload: file.certificates.workload),

@@ -23,6 +23,8 @@ public distributed actor ConfigActor: MeshActor {
   private let isolatesTenants: Bool
   private let nodePorts: NodePorts?
   private let wallSeconds: @Sendable () -> Int64
+  /// Has decoded the same objects: sharing them saves the time and the memory.
+  private let snapshots: SnapshotKeeper?
   private var decoded = DecodedObjects()
   /// What `decoded` holds, as validation looks it up.
   private var configuration: ConfigurationIndex
@@ -33,13 +35,14 @@ public distributed actor ConfigActor: MeshActor {
   /// - Parameter nodePorts: ports that no Gateway may open.
   public init(
     cluster: ClusterRuntime, domain: String, isolatesTenants: Bool = false, nodePorts: NodePorts? = nil,
-    wallSeconds: @escaping @Sendable () -> Int64, actorSystem: SocketActorSystem
+    snapshots: SnapshotKeeper? = nil, wallSeconds: @escaping @Sendable () -> Int64, actorSystem: SocketActorSystem
   ) {
     self.wallSeconds = wallSeconds
     self.isolatesTenants = isolatesTenants
     self.nodePorts = nodePorts
     configuration = ConfigurationIndex(domain: domain)
     self.cluster = cluster
+    self.snapshots = snapshots
     self.domain = domain
     self.actorSystem = actorSystem
   }
@@ -75,13 +78,14 @@ public distributed actor ConfigActor: MeshActor {
   private func handOver(_ change: ConfigChange, _ attempt: Int) async throws -> HandedOver {
     if try !order.tryTake() { await withCheckedContinuation { order.wait($0) } }
     defer { order.leave() }
+    let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots?.decoded : nil
     let role = cluster.view.control.roles[.configuration]
     guard role.holder == cluster.local.name else { throw notHolder() }
     // What it sealed nobody could open, and what others sealed it could not judge.
     guard cluster.secrets.isShared else {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
-    let decision = decide(change, on: pending.base(cluster.view.control))
+    let decision = decide(change, on: pending.base(cluster.view.control), reusing: served)
     guard !change.isDryRun, decision.reply.isAccepted else { return .answered(decision.reply) }
     // That nothing changes is decided by the log as well: only so is it known that no other holder has changed it meanwhile.
     let entry = ObjectTransaction(
@@ -107,8 +111,6 @@ public distributed actor ConfigActor: MeshActor {
       let isForeseen = revision == placed.proposal.place || !placed.decision.changesAnything
       if isForeseen { pending.settle(placed.generation) } else { startAfresh() }
       await reach(revision)
-      // Or the next change, however small, would pay for decoding this one.
-      if placed.decision.puts.count > 1 { updateIndex(to: pending.base(cluster.view.control)) }
       return placed.decision.reply(at: revision.number)
     } catch let error as MeshError where error.code == .conflict {
       startAfresh()
@@ -145,18 +147,15 @@ public distributed actor ConfigActor: MeshActor {
     }
   }
 
-  private func decide(_ change: ConfigChange, on state: ControlState) -> ConfigurationDecision {
-    updateIndex(to: state)
-    return .decide(change, state, &configuration, references(), cluster.secrets, now: wallSeconds())
-  }
-
-  private func updateIndex(to state: ControlState) {
-    switch decoded.change(to: state, secrets: cluster.secrets) {
+  private func decide(_ change: ConfigChange, on state: ControlState, reusing served: DecodedObjects?) -> ConfigurationDecision
+  {
+    switch decoded.change(to: state, secrets: cluster.secrets, reusing: served) {
     case .everything(let objects): configuration = ConfigurationIndex(objects, domain: domain)
     case .some(let gone, let put):
       for key in gone { configuration.remove(key) }
       for object in put { configuration.put(object) }
     }
+    return .decide(change, state, &configuration, references(), cluster.secrets, now: wallSeconds())
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.

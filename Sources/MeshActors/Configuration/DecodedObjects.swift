@@ -32,12 +32,19 @@ public struct DecodedObjects: Sendable {
     return decoded.keys.sorted().compactMap { decoded[$0]?.object }
   }
 
+  func isFarBehind(_ control: ControlState) -> Bool {
+    let changed = revision.flatMap { Self.keysChanged(since: $0, control) }?.count ?? control.objects.count
+    return changed > ConfigurationLimits.decodedAloneMax
+  }
+
   func isCurrent(_ control: ControlState, secrets: SecretSeal) -> Bool {
     revision == control.revision && hadKey == secrets.isShared
   }
 
   /// Takes a state and says what is new in it; what its history tells of is all that is looked at.
-  public mutating func change(to control: ControlState, secrets: SecretSeal) -> Change {
+  ///
+  /// - Parameter other: objects that it has at the same version are not decoded again.
+  public mutating func change(to control: ControlState, secrets: SecretSeal, reusing other: DecodedObjects? = nil) -> Change {
     defer { revision = control.revision }
     if hadKey != secrets.isShared { self = DecodedObjects() }
     hadKey = secrets.isShared
@@ -47,7 +54,7 @@ public struct DecodedObjects: Sendable {
       for key in keys.sorted() {
         let old = decoded.removeValue(forKey: key)?.object.key
         reasons[key] = nil
-        if let stored = control.objects[key], let object = decode(key, stored, secrets) {
+        if let stored = control.objects[key], let object = decode(key, stored, secrets, other) {
           put.append(object)
         } else if let old {
           gone.append(old)
@@ -58,7 +65,7 @@ public struct DecodedObjects: Sendable {
     let (known, knownReasons) = (decoded, reasons)
     (decoded, reasons) = ([:], [:])
     let objects = control.sortedObjects.compactMap { key, stored -> StoredObject? in
-      guard let same = known[key], same.version == stored.version else { return decode(key, stored, secrets) }
+      guard let same = known[key], same.version == stored.version else { return decode(key, stored, secrets, other) }
       decoded[key] = same
       reasons[key] = knownReasons[key]
       return same.object
@@ -67,8 +74,13 @@ public struct DecodedObjects: Sendable {
   }
 
   private mutating func decode(
-    _ key: RecordKey, _ stored: ObjectRecord, _ secrets: SecretSeal
+    _ key: RecordKey, _ stored: ObjectRecord, _ secrets: SecretSeal, _ other: DecodedObjects?
   ) -> StoredObject? {
+    if let other, other.hadKey == hadKey, let same = other.decoded[key], same.version == stored.version {
+      decoded[key] = same
+      reasons[key] = other.reasons[key]
+      return same.object
+    }
     do throws(CanonicalError) {
       let object = StoredObject(
         try MeshObject.decode(canonical: stored.bytes, opening: secrets.open), created: stored.created.number)

@@ -55,7 +55,7 @@ public actor SnapshotKeeper {
   private let cluster: ClusterRuntime
   private let runtime: ProxyRuntime
   private let layout: Layout
-  private var decoded = DecodedObjects()
+  private(set) var decoded = DecodedObjects()
   /// The addresses that the compiler was told of.
   private var allocated: [String: ServiceAddress] = [:]
   private var workloadFeed: WorkloadFeed
