@@ -59,6 +59,8 @@ xds: build ## Envoy and grpcio as members of the mesh, and Envoy's answers besid
 	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(RELEASE)/mesh-node
 	for cases in Tests/RealProcesses/gateway-cases $(MESH_CONFORMANCE:%=%/gateway-api); do \
 	  scripts/with-xds-clients Tests/RealProcesses/gateway_api.py $(RELEASE)/mesh-node $$cases --envoy || exit; done
+	$(if $(MESH_CONFORMANCE),scripts/with-xds-clients Tests/RealProcesses/xds_authorization.py $(RELEASE)/mesh-node \
+	  $(MESH_CONFORMANCE)/istio/security/authz/cases.json)
 
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
 	scripts/with-xds-clients Tests/RealProcesses/xds_bench.py $(RELEASE)/mesh-node

@@ -141,7 +141,7 @@ def grpc_server_knows_its_callers_and_enforces_policies(mesh):
 def policies_that_grpc_cannot_enforce_deny(mesh):
     labels = {"app": "server"}
     for written in (policy("asked", labels, "CUSTOM", "[{}]", provider={"name": "authorizer"}),
-                    policy("name", labels, "DENY", "[{when: [{key: connection.sni, values: [a.example]}]}]"),
+                    policy("name", labels, "DENY", "[{when: [{key: 'request.headers[grpc-encoding]', values: [gzip]}]}]"),
                     document("RequestAuthentication", "tokens", {"selector": {"matchLabels": labels}, "jwtRules": cases.TOKEN_RULES})):
         becomes(lambda: call(mesh, "server"), {"server-v1": 1})
         with mesh.applied(written):
@@ -292,6 +292,17 @@ def policies_hold_for_calls_that_leave_the_mesh(mesh):
         with mesh.applied(document("AuthorizationPolicy", "out", guard)):
             becomes(answers, ["UNAVAILABLE", "PERMISSION_DENIED"])
     assert request(proxy, f"http://{xds_apps.authority(*proxy)}/")[0] == 403
+
+
+@test
+def envoy_calls_workloads_and_outside_endpoints_of_one_service(mesh):
+    outside, proxy = (mesh.addresses["n3"], 9098), mesh.proxy("sidecar")
+    mesh.spawn("outside-http", [sys.executable, f"{HERE}/xds_apps.py", "http", *map(str, outside)])
+    endpoints = [{"address": address, "ports": {"http": port}} for address, port in (outside, mesh.places["twin-v1"], mesh.places["sidecar-v1"])]
+    with mesh.applied(document("ServiceEntry", "mixed", {"hosts": ["mixed.example"], "resolution": "STATIC", "location": "MESH_INTERNAL",
+                                                         "ports": [{"number": 80, "name": "http", "protocol": "HTTP"}], "endpoints": endpoints})):
+        becomes(mesh.unsynced, [])
+        becomes(lambda: {outcome(proxy, "http://mixed.example/", {}, "GET")[2].get("name") for _ in range(20)}, {"outside", "twin-v1", "sidecar-v1"})
 
 
 @test

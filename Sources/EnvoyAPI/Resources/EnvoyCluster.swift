@@ -84,7 +84,8 @@ struct EnvoyCluster {
   private var meshSocket: V3.TransportSocketMatch {
     var tls = V3.UpstreamTlsContext()
     tls.commonTlsContext = EnvoyTLS.mesh(peers: snapshot.serverIdentities(of: cluster).map { .init(equalTo: $0) })
-    tls.commonTlsContext.alpnProtocols = [spoken == nil ? EnvoyTLS.opaqueProtocol : "h2"]
+    // Beside endpoints outside the mesh, nodes are sent HTTP/1.1 too, which they detect in an opaque connection.
+    tls.commonTlsContext.alpnProtocols = [spoken == .http2 ? "h2" : EnvoyTLS.opaqueProtocol]
     tls.autoHostSni = true
     // Envoy would offer the session of one workload to another.
     tls.maxSessionKeys = 0

@@ -36,7 +36,7 @@ struct RBACRules {
       alternatives.isEmpty ? .always : .anyOf(alternatives.map(allOf))
     }
     // Only permissions can look at the server name.
-    func isPermission(_ test: AttributeTest) -> Bool { test.attribute == .serverName && enforcer != .grpcServer }
+    func isPermission(_ test: AttributeTest) -> Bool { test.attribute == .serverName && enforcer == .gateway }
     let permissions = [V3.Permission { $0.any = true }] + rule.conditions.filter(isPermission).flatMap(serverNames)
     var policy = V3.Policy()
     policy.permissions = [V3.Permission { $0.andRules.rules = permissions }]
@@ -81,7 +81,8 @@ struct RBACRules {
       guard case .block(let block) = value else { return nil }
       return principal(attribute, in: block)
     case .destinationPort: return .constant(value == .port(port))
-    case .serverName: return nil
+    // Between workloads the server name is the mesh's own, which policies do not see.
+    case .serverName: return .constant(false)
     case .host: return header(":authority", V3.StringMatcher(matching: "(?i)" + value.regex(anyText: anyText)))
     case .method: return header(":method", matcher(value))
     case .target: return header(":path", matcher(value))

@@ -1,0 +1,106 @@
+"""Sends the HTTP requests of Istio's authorization cases to a workload's node and to its Envoy sidecar, and compares their decisions.
+
+usage: scripts/with-xds-clients Tests/RealProcesses/xds_authorization.py PATH/mesh-node PATH/authz/cases.json
+
+Requests come from loopback and by mutual TLS, whatever the case says, so the two are compared with each other and not with its verdict.
+No application listens: 503 means allowed.
+"""
+
+import collections
+import contextlib
+import functools
+import json
+import socket
+import ssl
+import subprocess
+import sys
+
+import xds_cases
+import yaml
+from http2_peer import HTTP2Peer
+from xds_mesh import SIDECAR, XDSMesh, becomes, document
+
+NODE_PORT, ENVOY_PORT = 15008, 15908
+NEW_CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1".split()
+
+
+def certificate(mesh, name, *options):
+    path = f"{mesh.directory}/{name}"
+    subprocess.run([*NEW_CERTIFICATE, "-subj", f"/O={name}", "-keyout", f"{path}.key", "-out", f"{path}.pem", *options],
+                   cwd=mesh.directory, check=True, capture_output=True)
+    return f"{path}.pem", f"{path}.key"
+
+
+@functools.cache
+def client_context(mesh, principal):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.set_alpn_protocols(["h2"])
+    extensions = [f"subjectAltName=URI:spiffe://{principal}", "basicConstraints=critical,CA:FALSE", "keyUsage=critical,digitalSignature",
+                  "extendedKeyUsage=clientAuth,serverAuth"]
+    context.load_cert_chain(*certificate(mesh, "client", "-CA", "authority.pem", "-CAkey", "authority.key",
+                                         *(word for extension in extensions for word in ("-addext", extension))))
+    return context
+
+
+def decision(mesh, port, namespace, case):
+    context = client_context(mesh, case.get("sourcePrincipal", "cluster.local/ns/nowhere/sa/nobody"))
+    head = {":method": case["method"], ":scheme": "http", ":authority": case["host"], ":path": case["path"], **case.get("headers", {}),
+            **(xds_cases.bearer(**case["claims"]) if "claims" in case else {})}
+    name = f"{case['port']}.target.{namespace}.workload.mesh"
+    with contextlib.suppress(OSError), context.wrap_socket(socket.create_connection((mesh.addresses["n1"], port), 20), server_hostname=name) as tls:
+        tls.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        peer = HTTP2Peer(tls, is_client=True)
+        peer.send(1, list(head.items()))
+        for _, fields, _ in peer.messages():
+            return int(dict(fields)[":status"])
+    return "refused"
+
+
+def configuration(group, cases, authority):
+    settings = {**yaml.safe_load(group.get("mesh", "{}")), "caCertificates": [{"pem": authority}]}
+    settings.pop("trustDomain", None)
+    issuers = sorted({str(case["claims"].get("iss", "https://issuer.example")) for case in cases if "claims" in case})
+    rules = [{"issuer": issuer, "jwks": xds_cases.TOKEN_RULES[0]["jwks"]} for issuer in issuers]
+    return [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "istio", "namespace": "istio-system"}, "data": {"mesh": json.dumps(settings)}},
+            document("RequestAuthentication", "tokens", {"jwtRules": rules}, group["workload"]["namespace"]),
+            *(one for one in yaml.safe_load_all(group["policies"]) if one and one["kind"] == "AuthorizationPolicy")]
+
+
+@contextlib.contextmanager
+def running(mesh, workload, ports):
+    options = [*SIDECAR, f"--mesh-port={ENVOY_PORT}", "--name=target", f"--namespace={workload['namespace']}",
+               *(f"--port={port}" for port in ports[1:]), *(f"--label={key}={value}" for key, value in workload["labels"].items())]
+    process = mesh.run("target", ports[0], ["sleep", "infinity"], node="n1", options=options)
+    try:
+        becomes(lambda: socket.create_connection((mesh.addresses["n1"], ENVOY_PORT)).close(), None, "Envoy listens")
+        yield
+    finally:
+        process.terminate()
+        process.wait()
+
+
+def main(program, path):
+    agreed, failed = collections.Counter(), 0
+    with open(path) as file, XDSMesh(program, nodes=1) as mesh:
+        mesh.start()
+        with open(certificate(mesh, "authority", "-addext", "keyUsage=critical,keyCertSign")[0]) as pem:
+            authority = pem.read()
+        for group in json.load(file):
+            cases = [case for case in group["cases"] if case["protocol"] == "http"]
+            if not cases:
+                continue
+            with mesh.applied(*configuration(group, cases, authority)), running(mesh, group["workload"], sorted({case["port"] for case in cases})):
+                for case in cases:
+                    node, envoy = (decision(mesh, port, group["workload"]["namespace"], case) for port in (NODE_PORT, ENVOY_PORT))
+                    if node == envoy:
+                        agreed[node] += 1
+                    else:
+                        failed += 1
+                        print(f"FAILED {group['name']}: the node {node}, Envoy {envoy}: {json.dumps(case)}", flush=True)
+    print(f"same answers: {dict(agreed)}\n{sum(agreed.values())} passed, {failed} failed")
+    return 1 if failed or not (agreed[403] and agreed[503]) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
