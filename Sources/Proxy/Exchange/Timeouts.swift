@@ -24,6 +24,8 @@ extension Exchange {
   func awaitAnswer() {
     guard phase != .tunnel else { return }
     armTotalTimer()
+    // A caller's limit on tries does not cut short the workload's own decision.
+    if peers.inbound != nil, reception?.hasPassed != true { return }
     if phase == .connecting || phase == .sending, attempt.queue == nil || attempt.isWoken { armTryTimer() }
   }
 

@@ -29,6 +29,8 @@ struct Reception {
   /// Authorizers that have agreed to it, in the order in which its policies ask them.
   private(set) var agreed = 0
   private(set) var isWithinLimits = false
+  /// Every authorizer, filter and policy has let the request pass. Only then may another try skip them.
+  var hasPassed = false
   /// Only where filters of the workload apply to the request.
   fileprivate(set) var filters: InboundFilters?
   /// The call's present share of the limits.

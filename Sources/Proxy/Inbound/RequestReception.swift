@@ -24,7 +24,7 @@ extension Exchange {
   /// Brings the request to a workload of this node; false when that has answered it, or waits for an authorizer's answer.
   func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
     let admission: Admission
-    if reception?.target == target {
+    if reception?.hasPassed == true, reception?.target == target {
       // It has waited for a connection, or the one that it was on is gone.
       admission = reception?.admitAgain() ?? .admitted
     } else {
@@ -47,7 +47,10 @@ extension Exchange {
 
   func isAdmitted(_ admission: Admission) -> Bool {
     switch admission {
-    case .admitted: return reception?.filters?.duePhase.map { isAdmitted(.undecided(.filters($0))) } ?? true
+    case .admitted:
+      if let phase = reception?.filters?.duePhase { return isAdmitted(.undecided(.filters(phase))) }
+      reception?.hasPassed = true
+      return true
     case .refused(let refusal): refused(by: refusal)
     case .undecided(let question):
       guard let place = reception?.place(in: state) else { return false }
