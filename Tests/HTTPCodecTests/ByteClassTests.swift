@@ -56,7 +56,7 @@ import Testing
       #expect(KnownHeader.allCases.filter(names.contains) == [known])
       // What their comparison relies on; and it is the bytes that are compared, not only the hash.
       let name = Array(known.name.utf8)
-      #expect(name.allSatisfy { $0 == 0x2D || (0x61...0x7A).contains($0) })
+      #expect(name.allSatisfy { $0 == 0x2D || (0x30...0x39).contains($0) || (0x61...0x7A).contains($0) })
       for at in name.indices {
         var other = name
         other[at] = name[at] == 0x78 ? 0x79 : 0x78

@@ -50,7 +50,9 @@ extension ClusterFile {
     """
   }
 
-  private static func entry(_ name: NodeName, address: String, secondAddress: String? = nil, locality: String, isGateway: Bool) -> String {
+  private static func entry(_ name: NodeName, address: String, secondAddress: String? = nil, locality: String, isGateway: Bool)
+    -> String
+  {
     let encoder = JSONEncoder()
     encoder.outputFormatting = .withoutEscapingSlashes
     func quoted(_ text: String) -> String { String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self) }

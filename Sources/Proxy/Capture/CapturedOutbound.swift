@@ -40,7 +40,7 @@ extension Worker {
   private func hasSentRequest(_ descriptor: Int32) -> Bool {
     let count = cl_peek(descriptor, relayScratch.baseAddress, HTTPInspector.requestLineBytesMax)
     guard count > 0 else { return false }
-    let bytes = Array(relayScratch[..<count])
+    let bytes = UnsafeRawBufferPointer(rebasing: relayScratch[..<count]).assumingMemoryBound(to: UInt8.self)
     switch HTTPInspector(bytes.span) {
     case .http1, .http2: return true
     case .undecided, .opaque, .tls: return false

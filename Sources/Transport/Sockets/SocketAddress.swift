@@ -84,7 +84,17 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
   }
 
   public var description: String {
-    if case .v4 = self { return bytes.map(String.init).joined(separator: ".") }
+    if case .v4 = self {
+      // Asked for with every new connection.
+      var text: [UInt8] = []
+      text.append(atMost: Int(INET_ADDRSTRLEN)) { text in
+        for byte in bytes {
+          text.write(decimal: UInt64(byte))
+          text.write(0x2E)
+        }
+      }
+      return String(decoding: text.dropLast(), as: UTF8.self)
+    }
     var address = in6
     var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
     guard let words = inet_ntop(AF_INET6, &address, &text, socklen_t(text.count)) else { return "?" }
