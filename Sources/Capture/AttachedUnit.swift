@@ -48,7 +48,7 @@ public struct AttachedUnit: Hashable, Sendable {
   public var paths: [String] { [optionsPath, nameServicePath, workloadDropInPath, dropInPath] }
 
   private var header: String { "# Written by `mesh-node attach`, removed by `mesh-node detach \(name)`." }
-  public var hasForeignDropIn: Bool { SystemFile.text(dropInPath)?.hasPrefix(header) == false }
+  public var hasForeignDropIn: Bool { SystemFile.text(dropInPath)?.contains(header) == false }
 
   public struct Options: Sendable {
     /// The slice that the service is in now.

@@ -110,6 +110,13 @@ struct CompiledRoutes {
     for compiler in compilers {
       for service in compiler.services(of: hosts) { pool.require(service: service, client: compiler.client) }
     }
+    if compilers.isEmpty {
+      // A node without workloads routes nothing, but commands and the dashboard read endpoints from its clusters.
+      let catalog = pool.catalog
+      for service in hosts?.flatMap({ catalog.byHost[$0] ?? 0..<0 }).sorted() ?? Array(catalog.entries.indices) {
+        pool.require(service: service, client: ClientScope(namespace: catalog.entries[service].service.namespace, labels: [:]))
+      }
+    }
     return pool.reconcile()
   }
 

@@ -18,6 +18,8 @@ public struct StartOptions: Sendable {
   public var rejoins: Bool
   /// The program and arguments that a reload starts.
   public var reloadCommand: [String] = []
+  /// The previous process serves until this one accepts.
+  var isReload = false
   public init(workers: Int, drain: Duration?, logFile: String?, token: JoinTokenText? = nil, rejoins: Bool = false) {
     self.token = token
     self.rejoins = rejoins
@@ -66,6 +68,8 @@ public enum NodeProcess {
     } catch { log.warning("\(error)") }
     if let predecessor { try file.checkBeforeReload(of: node, replacing: predecessor) }
     DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? ServiceManager.passedDescriptors())
+    var options = options
+    options.isReload = predecessor != nil
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     try await runtime.start()
     await predecessor?.dismiss()

@@ -74,6 +74,7 @@ func currentEnvironment() -> [String: String] {
     }
     entry += 1
   }
+  if !DispatchLog.isSetByUser { variables[DispatchLog.variable] = nil }
   return variables
 }
 

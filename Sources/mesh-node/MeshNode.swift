@@ -19,6 +19,7 @@ struct MeshNode {
 
   static func main() {
     ProcessSettings.ignoreBrokenPipe()
+    DispatchLog.silence()
     var words = Array(CommandLine.arguments.dropFirst())
     // Options may stand before the command, as in `mesh-node -n shop get services`.
     let leading = takeLeadingOptions(&words)

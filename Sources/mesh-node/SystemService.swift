@@ -41,7 +41,7 @@ struct SystemService {
     let path = InstalledNode.clusterFile
     guard let text else { return try await start(ClusterFile(readingFile: path), isDone) }
     let file = try ClusterFile(parsing: Array(text.utf8), path: path)
-    let ports = NetworkChecks.freePorts(file.ports, at: IPAddress(file.nodes[0].address) ?? .any)
+    let ports = file.nodes[0].ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     if let obstacle = ports.first(where: { $0.outcome == .error }) {
       throw CommandFailure("the node could not start: \(obstacle.finding)")
     }

@@ -6,6 +6,7 @@ import hmac
 import io
 import json
 import os
+import pathlib
 import socket
 import tarfile
 from concurrent import futures
@@ -14,6 +15,7 @@ import grpc
 from filter_servers import Echo, Origin
 from filter_site import GATEWAY, HTTP_PORT, Site, resource
 from mesh import eventually
+from steady_load import observed_during_reloads
 
 # The workload with the filter, and a path through it: the gateway, a workload beside it, and one behind mutual TLS.
 PLACES = [(GATEWAY, "/far"), ("near", "/near"), ("far", "/far")]
@@ -358,3 +360,32 @@ def a_silent_processor_times_out(site):
     for allows, status in [(False, 504), (True, 200)]:
         with site.applied(processor(site, None, message_timeout="0.1s", failure_mode_allow=allows)):
             same(site.ask("/near", x_processor="silence").status, status)
+
+
+@case
+def no_request_skips_a_filter_during_a_reload(site):
+    def passed():
+        answer = site.ask("/far")
+        return answer.status, answer.seen.get("x-plugins"), answer.seen.get("x-lua")
+
+    expected = (200, "a,b,c", "yes")
+    with site.applied(
+        site.plugin("a", GATEWAY, failStrategy="FAIL_OPEN"), site.plugin("b", "far", phase="AUTHN", failStrategy="FAIL_OPEN"),
+        lua("script", "far", "function envoy_on_request(h) h:headers():add('x-lua', 'yes') end"),
+        site.plugin("c", "far"),
+    ):
+        eventually(lambda: passed() == expected, "the filters run")
+        same(set(observed_during_reloads(site, ["n1", "n2"], passed)), {expected})
+
+
+@case
+def a_reload_waits_for_a_module_that_is_compiled_again(site):
+    # Without workloads the new process has nothing else to wait for.
+    with Site(site.program, site.clang, nodes=1) as gateway:
+        gateway.start()
+        gateway.open_gateway()
+        gateway.change("apply", [gateway.plugin("a", GATEWAY, failStrategy="FAIL_OPEN")])
+        eventually(lambda: "x-plugins" in gateway.ask("/direct").headers, "the plug-in runs")
+        for path in pathlib.Path(gateway.directory).glob(".mesh/*/modules/*.compiled"):
+            path.unlink()
+        same(set(observed_during_reloads(gateway, ["n1"], lambda: gateway.ask("/direct").headers.get("x-plugins"))), {"a"})

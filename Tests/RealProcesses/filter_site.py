@@ -13,7 +13,8 @@ import urllib.parse
 
 import filter_servers as servers
 import wasmtime
-from mesh import Mesh, eventually
+from mesh import eventually
+from replaceable import ReloadableMesh
 
 HTTP_PORT, TCP_PORT = 8080, 8081
 GATEWAY = "istio-ingressgateway"
@@ -33,7 +34,7 @@ def resource(kind, name, on=None, **spec):
     return {"apiVersion": VERSIONS.get(kind, "networking.istio.io/v1alpha3"), "kind": kind, "metadata": metadata, **content}
 
 
-class Site(Mesh):
+class Site(ReloadableMesh):
     def __init__(self, program, clang, workers=2, nodes=2, **settings):
         super().__init__(program, nodes=nodes, start_options=["--workers", str(workers), "--drain", "1s"])
         self.clang, self.ports, self.front = clang, {}, self.addresses["n1"]

@@ -18,6 +18,7 @@ from steady_load import APPLICATION, ROUTES, Load, answers, run_steps, unfinishe
 
 CLONE_NEWNET = 0x40000000
 NETWORK = "192.0.2"
+NETWORK_6 = "2001:db8:"
 GATEWAY = f"{NETWORK}.11"
 FRONT_UNIT = """
 [Service]
@@ -67,13 +68,22 @@ def install(hosts):
         host.run(f"({TRACES}) >/opt/traces")
         assert "mesh-node join TOKEN" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
         assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
-    hosts[0].run("mesh-node check; systemd-analyze verify mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
+    hosts[0].run("mesh-node check; systemd-analyze verify --man=no mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
+    manual = hosts[0].run("zcat /usr/share/man/man1/mesh-node.1.gz").stdout
+    assert ".SS join" in manual and r"\-\-second\-address" in manual
+
+
+def check_looks_a_name_up(hosts):
+    assert "n1 resolves to 127.0.0.1" in hosts[0].run("mesh-node check --resolve n1").stdout
+    assert "shop.example does not resolve" in refusal(hosts[0], "mesh-node check --resolve shop.example")
 
 
 def bootstrap(hosts):
     assert "sudo" in refusal(hosts[0], f"runuser -u nobody -- mesh-node bootstrap shop --address {GATEWAY}")
     assert "no address of this host" in refusal(hosts[0], f"mesh-node bootstrap typo --address {NETWORK}.99")
-    hosts[0].run(f"mesh-node bootstrap shop --address {GATEWAY} --gateway")
+    dual_stack = f"mesh-node bootstrap shop --address {GATEWAY} --gateway --second-address"
+    assert "no address of this host" in refusal(hosts[0], f"{dual_stack} {NETWORK_6}:99")
+    hosts[0].run(f"{dual_stack} {NETWORK_6}:11")
     assert "has a node already" in refusal(hosts[0], f"mesh-node bootstrap shop --address {GATEWAY}")
 
 
@@ -90,19 +100,25 @@ def join(hosts):
     revoked = ask(hosts[0], "token create")
     hosts[0].run(f"mesh-node token revoke {revoked['id']}")
     assert "no member" in refusal(hosts[1], f"mesh-node join --timeout 4s {revoked['token']}")
-    for member, host in zip(hosts, hosts[1:]):
-        host.run(f"umask 077; mesh-node join {ask(member, 'token create')['token']}; test ! -e /run/mesh-join-token")
+    for member, host, options in zip(hosts, hosts[1:], ("", f"--second-address {NETWORK}.13")):
+        host.run(f"umask 077; mesh-node join {options} {ask(member, 'token create')['token']}; test ! -e /run/mesh-join-token")
     eventually(lambda: len(ask(hosts[0], "status")["consensus"]["voters"]) == 3, "all three vote", 120)
+    assert [(member["address"], member.get("secondAddress")) for member in ask(hosts[2], "members")] == [
+        (GATEWAY, f"{NETWORK_6}:11"), (f"{NETWORK}.12", None), (f"{NETWORK_6}:13", f"{NETWORK}.13")]
 
 
 def run_services(hosts):
     hosts[1].write("/etc/systemd/system/front.service", FRONT_UNIT)
     hosts[1].run("systemctl start front; mesh-node attach front --port 9001 --now")
+    # With a comment at its top, the drop-in is still the one that a purge has to remove.
+    hosts[1].run("sed -i '1i # reviewed' /etc/systemd/system/front.service.d/mesh.conf; systemctl daemon-reload")
     hosts[2].write("/etc/systemd/system/back.service", BACK_UNIT)
     hosts[2].run("systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
     assert {line["outcome"] for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")} == {"ok"}
+    assert not any("thread priority" in host.run("journalctl").stdout for host in hosts)
+    assert "LIBDISPATCH" not in hosts[2].run("cat /proc/$(pgrep -x python3)/environ").stdout
 
 
 def upgrade_under_load(hosts):
@@ -157,6 +173,7 @@ def a_crash_loop_closes_the_ports(hosts):
     host.run("echo START_OPTIONS=--wrong >>/etc/default/mesh-node")
     kill(host)
     eventually(lambda: show(host, "ActiveState") == "failed" and ":15008" not in host.run("ss -ltn").stdout, "systemd gives up", 60)
+    assert "mesh_base is loaded, but no node captures" in refusal(host, "mesh-node check")
     host.run("sed -i /wrong/d /etc/default/mesh-node; systemctl reset-failed; systemctl start mesh-node")
     settle(hosts)
 
@@ -186,7 +203,7 @@ def purge(hosts):
 
 
 STEPS = [
-    install, bootstrap, check_finds_a_firewall_from_both_sides, join, run_services, upgrade_under_load,
+    install, check_looks_a_name_up, bootstrap, check_finds_a_firewall_from_both_sides, join, run_services, upgrade_under_load,
     reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing, a_killed_node_refuses_no_call, restart_under_load,
     a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped_until_it_joins, purge,
 ]
@@ -212,6 +229,8 @@ def main(program):
         subprocess.run(f"ip link add hosts up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
         for number, host in enumerate(hosts, 11):
             host.connect("hosts", f"{NETWORK}.{number}/24")
+            if host is not hosts[1]:
+                host.run(f"ip address add {NETWORK_6}:{number}/64 dev eth0 nodad")
             host.copy(APPLICATION, "/opt/app.py")
         return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -o short-precise -u 'mesh*' -u front -u back").stdout for host in hosts))
 

@@ -3,18 +3,22 @@
 Each service has one instance, so no other endpoint can hide a gap.
 """
 
+import base64
 import contextlib
+import http.client
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 
 from mesh import eventually
-from replaceable import ReplaceableMesh, has_ended
-from steady_load import Load, answers, connect, failure_of_request, run_steps, unfinished_request
+from replaceable import ReplaceableMesh, has_ended, has_ipv6
+from steady_load import Load, answers, connect, failure_of_request, observed_during_reloads, run_steps, unfinished_request
 
 
 def refusal(mesh, *command):
@@ -25,11 +29,35 @@ def refusal(mesh, *command):
     raise AssertionError(f"{command} has succeeded")
 
 
+def is_closed(address, port):
+    with socket.socket() as caller:
+        return caller.connect_ex((address, port)) != 0
+
+
 def failed_checks(mesh, *options):
     done = subprocess.run([mesh.program, "check", "--node", "n1", "-o", "json", *options], cwd=mesh.directory, capture_output=True)
     errors = [line for line in json.loads(done.stdout) if line["outcome"] == "error"]
     assert done.returncode == (1 if errors else 0) and all(line["consequence"] and line["remedy"] for line in errors), done
     return "\n".join(line["finding"] for line in errors)
+
+
+def kubernetes_client(mesh, node):
+    """Opens the Kubernetes API. Returns its URL, and a function that lists the VirtualServices at an address."""
+    def field(name):
+        return base64.b64decode(re.search(rf"{name}-data: (\S+)", text)[1]).decode()
+
+    def names(address):
+        with contextlib.closing(http.client.HTTPSConnection(address, 15023, context=context)) as connection:
+            connection.request("GET", "/apis/networking.istio.io/v1/virtualservices")
+            response = connection.getresponse()
+            return response.getheader("warning") or ",".join(item["metadata"]["name"] for item in json.load(response)["items"])
+
+    text = mesh.command("kubeconfig", "--embed", "--file", "-", node=node)
+    identity = pathlib.Path(mesh.directory, "user.pem")
+    identity.write_text(field("client-certificate") + field("client-key"))
+    context = ssl.create_default_context(cadata=field("certificate-authority"))
+    context.load_cert_chain(identity)
+    return re.search('server: "(.*)"', text)[1], names
 
 
 def check_finds_a_port_in_use_and_a_stopped_node(mesh):
@@ -39,13 +67,37 @@ def check_finds_a_port_in_use_and_a_stopped_node(mesh):
     assert "n1 is not running" in failed_checks(mesh)
 
 
-def check_passes_on_a_running_cluster(mesh):
+def a_node_without_workloads_lists_endpoints(mesh):
     mesh.start()
-    mesh.run_front("n2")
     mesh.run_back("n1")
+    mesh.await_endpoints(1)
+    second = mesh.run("second", 9005, [], "n1", ["--health-exec", "true"])
+    mesh.await_endpoints(2)
+    second.terminate()
+    mesh.await_endpoints(1)
+
+
+def check_passes_on_a_running_cluster(mesh):
+    mesh.run_front("n2")
     mesh.await_endpoints(2)
     eventually(lambda: answers(mesh.addresses["n1"]), "the gateway answers")
     assert failed_checks(mesh) == ""
+    assert f"version {mesh.ask('status')['version']} also runs on n2" in mesh.command("check")
+
+
+def the_kubernetes_api_refuses_no_connection_and_loses_no_object(mesh):
+    def listed():
+        try:
+            return names(mesh.addresses["n2"])
+        except (ConnectionResetError, BrokenPipeError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+            # The old process closes its connections; clients of Kubernetes repeat such a read.
+            return names(mesh.addresses["n2"])
+
+    _, names = kubernetes_client(mesh, "n2")
+    seen = observed_during_reloads(mesh, ["n2", "n2"], listed)
+    assert "entrance" in seen and all(text == "entrance" or "cannot confirm" in text for text in seen), seen
+    mesh.command("kubeconfig", "--off", node="n2")
+    eventually(lambda: is_closed(mesh.addresses["n2"], 15023), "the port closes")
 
 
 def reloads_fail_no_request_and_keep_open_connections(mesh):
@@ -120,8 +172,7 @@ def a_workload_that_does_not_return_is_dropped(mesh):
     finally:
         front.kill()
     eventually(lambda: "front" not in [service["name"] for service in mesh.ask("services")], "n1 forgets the workload", 60)
-    with socket.socket() as caller:
-        assert caller.connect_ex((mesh.addresses["n2"], 15100)) != 0, "its outbound port is still open"
+    assert is_closed(mesh.addresses["n2"], 15100), "its outbound port is still open"
 
 
 def a_private_network_outlasts_a_reload(mesh):
@@ -139,11 +190,37 @@ def check_names_a_peer_that_is_down(mesh):
     assert f"n2: connect to {mesh.addresses['n2']}:15008: connection refused" in failed_checks(mesh)
 
 
+def a_node_with_ipv6_is_checked_and_reloaded(other):
+    if not has_ipv6():
+        return print("       skipped: this host has no IPv6")
+    with ReplaceableMesh(other.program) as mesh:
+        second = mesh.addresses["n1"]
+        mesh.move("n1", "::1", secondAddress=second)
+        for address, family, shown in (("::1", socket.AF_INET6, "[::1]"), (second, socket.AF_INET, second)):
+            with socket.create_server((address, 15008), family=family):
+                assert f"{shown}:15008: address already in use" in failed_checks(mesh, "--pre")
+        mesh.start()
+        mesh.run_front("n2")
+        mesh.run_back("n2")
+        eventually(lambda: answers("::1"), "the gateway answers", 60)
+        assert failed_checks(mesh) == ""
+        assert f"n1 at {second} accepts" in mesh.command("check", node="n2")
+        url, names = kubernetes_client(mesh, "n1")
+        with Load("::1"), Load(second):
+            mesh.ask("reload")
+        assert url == "https://[::1]:15023"
+        eventually(lambda: names("::1") == names(second) == "entrance", "the API answers at both addresses")
+        mesh.move("n1", "::1", secondAddress=f"{second}0")
+        assert "needs a restart" in refusal(mesh, "reload")
+
+
 STEPS = [
-    check_finds_a_port_in_use_and_a_stopped_node, check_passes_on_a_running_cluster,
+    check_finds_a_port_in_use_and_a_stopped_node, a_node_without_workloads_lists_endpoints, check_passes_on_a_running_cluster,
+    the_kubernetes_api_refuses_no_connection_and_loses_no_object,
     reloads_fail_no_request_and_keep_open_connections, a_tcp_connection_outlasts_reloads_of_both_nodes, the_drain_time_ends_the_old_process,
     a_bad_cluster_file_or_program_changes_nothing, a_program_that_dies_after_the_handover_is_rolled_back,
     a_workload_that_does_not_return_is_dropped, a_private_network_outlasts_a_reload, check_names_a_peer_that_is_down,
+    a_node_with_ipv6_is_checked_and_reloaded,
 ]
 
 if __name__ == "__main__":

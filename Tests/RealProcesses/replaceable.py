@@ -4,7 +4,9 @@ import contextlib
 import ctypes
 import json
 import os
+import pathlib
 import signal
+import socket
 import sys
 
 from mesh import Mesh, eventually
@@ -13,14 +15,13 @@ from steady_load import APPLICATION, ROUTES
 PR_SET_CHILD_SUBREAPER = 36
 
 
-class ReplaceableMesh(Mesh):
+class ReloadableMesh(Mesh):
+    """Also ends the processes that reloads have started."""
+
     def __init__(self, program, **options):
         super().__init__(program, **options)
-        self.write_config("routes.yaml", ROUTES)
         # Successors become children of this process, as they do of systemd.
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-        for node in self.addresses:
-            self.install(node, self.program)
 
     def __exit__(self, *error):
         for node in self.addresses:
@@ -28,6 +29,25 @@ class ReplaceableMesh(Mesh):
                 if not has_ended(pid := self.pid(node)):
                     os.kill(pid, signal.SIGKILL)
         super().__exit__(*error)
+
+    def pid(self, node):
+        with open(f"{self.directory}/.mesh/{node}/node.lock") as lock:
+            return int(lock.read())
+
+    def move(self, node, address, **fields):
+        path = pathlib.Path(self.cluster_file)
+        file = json.loads(path.read_text())
+        next(entry for entry in file["nodes"] if entry["name"] == node).update(address=address, **fields)
+        path.write_text(json.dumps(file))
+        self.addresses[node] = address
+
+
+class ReplaceableMesh(ReloadableMesh):
+    def __init__(self, program, **options):
+        super().__init__(program, **options)
+        self.write_config("routes.yaml", ROUTES)
+        for node in self.addresses:
+            self.install(node, self.program)
 
     def install(self, node, program):
         os.symlink(program, f"{self.directory}/link")
@@ -40,10 +60,6 @@ class ReplaceableMesh(Mesh):
     def stop_node(self, node):
         os.kill(pid := self.pid(node), signal.SIGTERM)
         eventually(lambda: has_ended(pid), f"{node} ends", 60)
-
-    def pid(self, node):
-        with open(f"{self.directory}/.mesh/{node}/node.lock") as lock:
-            return int(lock.read())
 
     def ask(self, *command, node="n1"):
         return json.loads(self.command(*command, "-o", "json", node=node, timeout=200))
@@ -64,6 +80,12 @@ class ReplaceableMesh(Mesh):
 
     def logs(self):
         return "".join(self.log(name) for name in self.processes)
+
+
+def has_ipv6():
+    with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
+        return True
+    return False
 
 
 def has_ended(child):

@@ -1,6 +1,7 @@
 """Clients that never retry, for tests of upgrades: gateway → front → back, with relay_app.py as both services."""
 
 import collections
+import concurrent.futures
 import contextlib
 import http.client
 import os
@@ -105,6 +106,26 @@ def unfinished_request(gateway):
         connection.send(b" after")
         answer = connection.getresponse().read()
         assert answer == b"before after", answer
+
+
+def observed_during_reloads(mesh, nodes, observe):
+    """Calls `observe` again and again while the nodes are reloaded in turn. Returns how often it gave each result."""
+    def repeat():
+        while not is_over.wait(0.005):
+            seen.append(observe())
+
+    seen, is_over = [], threading.Event()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        observer = pool.submit(repeat)
+        try:
+            for node in nodes:
+                mesh.command("reload", "--drain", "5s", node=node, timeout=200)
+                goal = len(seen) + 20
+                eventually(lambda: len(seen) >= goal or observer.done(), "calls after the reload", 120)
+        finally:
+            is_over.set()
+        observer.result()
+    return collections.Counter(seen)
 
 
 def run_steps(steps, subject, logs):

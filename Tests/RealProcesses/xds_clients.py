@@ -21,6 +21,8 @@ import traceback
 import xds_apps
 import xds_cases as cases
 import yaml
+from replaceable import has_ipv6
+from steady_load import observed_during_reloads
 from xds_mesh import HERE, ONE_THREAD, SIDECAR, XDSMesh, becomes, document, request
 
 SECRET = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret"
@@ -374,7 +376,7 @@ def a_sidecar_that_stops_finishes_its_requests(mesh):
 
 
 @test
-def no_call_fails_while_the_node_dies_and_restarts(mesh):
+def no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
     def rules(host, version):
         # The gateway speaks SotW, in which a restarted node cannot keep a cluster that it no longer knows.
         unused = [{"match": [{"gateways": ["entrance"], "uri": {"exact": f"/{name}"}}], "route": [{"destination": {"host": host, "subset": name}}]}
@@ -408,10 +410,34 @@ def no_call_fails_while_the_node_dies_and_restarts(mesh):
                 becomes(lambda: mesh.is_ready("n1"), True, "the node is ready", 120)
                 mesh.change("apply", routes(version))
                 becomes(versions, {version}, "a change after the restart", 120)
+            mesh.command("reload", timeout=200)
+            mesh.change("apply", routes("v1"))
+            becomes(versions, {"v1"}, "a change after the reload", 120)
         finally:
             stop.set()
             running.result()
     assert set().union(*seen) <= {"v1", "v2", "v3"}, collections.Counter(name for names in seen for name in names)
+
+
+@test
+def clients_of_a_node_with_ipv6_outlast_a_reload(other):
+    def calls():
+        pairs = (("sidecar", "proxyless"), ("proxyless", "sidecar"))
+        return *(request(mesh.proxy(caller), f"http://{called}:9080/")[0] for caller, called in pairs), *call(mesh, "echo")
+
+    if not has_ipv6():
+        return print("skipped: this host has no IPv6")
+    with XDSMesh(other.program, nodes=1) as mesh:
+        address = mesh.addresses["n1"]
+        mesh.move("n1", "::1")
+        mesh.start()
+        for name, kind, options in (("sidecar", "http", SIDECAR), ("proxyless", "http", ["--xds", "grpc"]), ("echo", "grpc", [])):
+            mesh.workload(name, "n1", *options, "--address", address, kind=kind, address=address)
+        mesh.await_workloads()
+        becomes(calls, (200, 200, "echo-v1"))
+        seen = observed_during_reloads(mesh, ["n1"], calls)
+        assert set(seen) == {(200, 200, "echo-v1")}, seen
+        becomes(lambda: ({client["workload"] for client in mesh.clients()}, mesh.unsynced()), ({"sidecar-v1", "proxyless-v1"}, []))
 
 
 def main(program, *names):

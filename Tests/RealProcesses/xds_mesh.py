@@ -8,8 +8,8 @@ import sys
 import time
 import urllib.parse
 
-import mesh as processes
 import yaml
+from replaceable import ReloadableMesh
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ONE_THREAD = ["--envoy=envoy", "--envoy=--concurrency", "--envoy=1", "--envoy=--file-flush-interval-msec", "--envoy=200"]
@@ -43,15 +43,15 @@ def becomes(read, wanted, what="", seconds=30):
         time.sleep(0.1)
 
 
-class XDSMesh(processes.Mesh):
+class XDSMesh(ReloadableMesh):
     def __init__(self, program, nodes):
         super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
         self.places = {}
         self.socket = f"{self.directory}/.mesh/n1.xds.sock"
 
-    def workload(self, service, node, *options, version="v1", kind="http", command=None):
+    def workload(self, service, node, *options, version="v1", kind="http", command=None, address=None):
         """Starts a workload on port 9080 of its service, with a service account of the same name."""
-        name, address, port = f"{service}-{version}", self.addresses[node], str(9100 + len(self.places))
+        name, address, port = f"{service}-{version}", address or self.addresses[node], str(9100 + len(self.places))
         self.places[name] = (address, int(port))
         program = command(address, port) if command else [sys.executable, f"{HERE}/xds_apps.py", kind, address, port]
         self.spawn(name, [self.program, "run", "--config", self.cluster_file, "--node", node, "--service", service, "--version", version,

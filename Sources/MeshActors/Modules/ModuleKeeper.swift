@@ -89,10 +89,13 @@ public actor ModuleKeeper {
   }
 
   private func publish(_ result: Result<WasmModule, WasmError>?, of source: ModuleSource) {
-    loaded[source] = result
-    publication = Task { [publication, loaded, proxy] in
+    publication = Task { [publication] in
       await publication?.value
-      await proxy.use(loaded)
+      var next = loaded
+      next[source] = result
+      // A module counts as loaded only when the workers have it.
+      await proxy.use(next)
+      loaded = next
     }
   }
 

@@ -5,6 +5,13 @@ import Transport
 extension ClusterFile.Node {
   public var hosts: NodeHosts { NodeHosts(address, second: secondAddress) }
 
+  public var ipAddresses: [IPAddress] { hosts.all.compactMap { IPAddress($0) } }
+
+  /// The one of a peer's addresses that this node connects to.
+  public func peerAddress(_ first: String, second: String?) -> String {
+    NodeHosts(first, second: second).reached(from: hosts) ?? first
+  }
+
   /// A port at each address of the node.
   public func socketAddresses(port: UInt16) -> [SocketAddress] {
     hosts.all.compactMap { SocketAddress(endpoint: $0, port: port) }

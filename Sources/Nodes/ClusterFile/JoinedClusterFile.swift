@@ -36,21 +36,24 @@ extension ClusterFile {
 
   /// The cluster file of an installed node that begins a cluster alone.
   public static func text(
-    bootstrapping cluster: DNSLabel, as name: NodeName, address: String, locality: String, isGateway: Bool
+    bootstrapping cluster: DNSLabel, as name: NodeName, address: String, secondAddress: String?, locality: String,
+    isGateway: Bool
   ) -> String {
     """
     {
       "cluster": "\(cluster)",
     \(InstalledNode.settings)\
       "nodes": [
-    \(entry(name, address: address, locality: locality, isGateway: isGateway))
+    \(entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
       ]
     }
 
     """
   }
 
-  private static func entry(_ name: NodeName, address: String, secondAddress: String? = nil, locality: String, isGateway: Bool) -> String {
+  private static func entry(_ name: NodeName, address: String, secondAddress: String?, locality: String, isGateway: Bool)
+    -> String
+  {
     let encoder = JSONEncoder()
     encoder.outputFormatting = .withoutEscapingSlashes
     func quoted(_ text: String) -> String { String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self) }
@@ -83,7 +86,7 @@ extension MeshPorts {
 
 extension JoinTokenText {
   /// The members that it names.
-  public var contactHosts: [(name: String, address: String)] { contacts.map { ($0.name.string, $0.address.host) } }
+  public var contactHosts: [(name: String, addresses: [String])] { contacts.map { ($0.name.string, $0.hosts.all) } }
 
   /// Where a member of that name is, if the token names it.
   public func address(of name: NodeName) -> String? { contacts.first { $0.name == name }?.address.host }

@@ -12,7 +12,7 @@ actor KubernetesEndpoint {
   /// In every node's certificate, so that one kubeconfig fits all nodes, tunnels and load balancers.
   static let serverName = "mesh-node"
 
-  private var running: (server: LoopBound<SmallHTTPServer>, address: SocketAddress)?
+  private var running: (servers: LoopBound<[SmallHTTPServer]>, address: SocketAddress)?
 
   /// Its presence keeps the port open across restarts.
   private static func marker(of node: NodeRuntime) -> String { "\(node.parts.directory)/kubernetes-api" }
@@ -34,9 +34,10 @@ actor KubernetesEndpoint {
       throw AdminFailure(
         code: .unavailable, message: "\(node.file.path) forbids the Kubernetes API: kubernetesAPI.listen is off")
     }
-    let host = IPAddress(node.node.address).flatMap { $0.isLoopback || settings.listening == .node ? $0 : nil } ?? .loopback
-    let address = SocketAddress.ip(host, port: settings.port)
-    do throws(SystemError) { running = (try Self.serve(node, host: host, on: Listener(on: address)), address) } catch {
+    let own = node.node.ipAddresses.filter { $0.isLoopback || settings.listening == .node }
+    let hosts = own.isEmpty ? [.loopback] : own
+    let address = SocketAddress.ip(hosts[0], port: settings.port)
+    do throws(SystemError) { running = (try Self.serve(node, at: hosts, port: settings.port), address) } catch {
       throw AdminFailure(code: .unavailable, message: "\(error); set another kubernetesAPI.port in \(node.file.path)")
     }
     node.log.info("the Kubernetes API is at https://\(address)")
@@ -54,18 +55,18 @@ actor KubernetesEndpoint {
   }
 
   func close() {
-    guard let server = running?.server else { return }
+    guard let servers = running?.servers else { return }
     running = nil
-    server.loop.post {
-      server.value.stop()
-      server.loop.stop()
+    servers.loop.post {
+      for server in servers.value { server.stop() }
+      servers.loop.stop()
     }
   }
 
   /// On a loop of its own: handshakes and long lists must not delay gossip and consensus.
   private static func serve(
-    _ node: NodeRuntime, host: IPAddress, on listener: consuming Listener
-  ) throws(SystemError) -> LoopBound<SmallHTTPServer> {
+    _ node: NodeRuntime, at hosts: [IPAddress], port: UInt16
+  ) throws(SystemError) -> LoopBound<[SmallHTTPServer]> {
     let api = KubernetesServer(
       node: .init(
         cluster: node.cluster, configuration: node.configuration, snapshots: node.snapshots, domain: node.file.domain,
@@ -77,15 +78,22 @@ actor KubernetesEndpoint {
         }
       })
     let loop = try EventLoop(name: "kubernetes")
-    let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: KubernetesLimits.bodyBytesMax) {
-      request, exchange in
-      await api.answer(request, client: exchange.client, on: ChunkedChannel(exchange: exchange))
+    var servers: [SmallHTTPServer] = []
+    for host in hosts {
+      let listener = try Listener(on: .ip(host, port: port))
+      let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: KubernetesLimits.bodyBytesMax) {
+        request, exchange in
+        // Connections that have waited through a reload arrive before the node has heard from the voters.
+        _ = await node.catchingUp.isDone()
+        await api.answer(request, client: exchange.client, on: ChunkedChannel(exchange: exchange))
+      }
+      server.security = KubernetesTLS(node: node, host: host)
+      servers.append(server)
     }
-    server.security = KubernetesTLS(node: node, host: host)
-    let bound = LoopBound(server, on: loop)
+    let bound = LoopBound(servers, on: loop)
     try loop.start()
     loop.post { [log = node.log] in
-      do throws(SystemError) { try bound.value.start() } catch { log.error("\(error)") }
+      do throws(SystemError) { for server in bound.value { try server.start() } } catch { log.error("\(error)") }
     }
     return bound
   }

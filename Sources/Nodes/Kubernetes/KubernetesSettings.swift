@@ -5,7 +5,7 @@ public struct KubernetesSettings: Sendable, Hashable {
   enum Listening: String, CaseIterable {
     /// On loopback, from the first `mesh-node kubeconfig` on.
     case onRequest = "on-request"
-    /// On the node's address, always.
+    /// On the node's addresses, always.
     case node
     case off
   }

@@ -1,10 +1,11 @@
 import Cluster
+import Membership
 import Primitives
 
 extension ClusterFile {
   /// The settings that a reload cannot change. Different versions compare this text.
   func placement(of node: Node) -> String {
-    "cluster \(cluster), trust domain \(trustDomain), address \(node.address), "
+    "cluster \(cluster), trust domain \(trustDomain), address \(node.hosts.all.joined(separator: " and ")), "
       + "ports \([ports.mesh, ports.link, ports.metrics, ports.health]), data directory \(dataDirectory(of: node))"
   }
 

@@ -84,8 +84,16 @@ extension NodeRuntime {
     await wait(atMost: ReloadLimits.workloadReturn) { await workloads.missing.isEmpty }
     for key in await workloads.missing { log.warning("workload \(key) has not registered again") }
     await workloads.expect(PreviousWorkloads())
+    await awaitModules()
     await snapshots.openListeners()
     isResuming = false
+  }
+
+  /// Requests would skip a plug-in with `FAIL_OPEN` while its module is being loaded.
+  private func awaitModules() async {
+    await wait(atMost: options.isReload ? ReloadLimits.modulesAtReload : ReloadLimits.modulesAtRestart) {
+      await !modules.problems.contains { $0.hasSuffix("is being loaded") }
+    }
   }
 
   /// Drops the sockets and registry rows of the previous process that nothing has claimed.

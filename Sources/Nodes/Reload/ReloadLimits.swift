@@ -16,6 +16,10 @@ public enum ReloadLimits {
   static let keepAliveNotice: Duration = .milliseconds(250)
   /// Listeners wait so long for the workloads of the previous process. `mesh-node run` tries four times a second.
   static let workloadReturn: Duration = .seconds(5)
+  /// Listeners wait so long for the modules of plug-ins, which may have to be compiled again. The old process serves meanwhile.
+  static let modulesAtReload: Duration = .seconds(30)
+  /// The same while callers wait.
+  static let modulesAtRestart: Duration = .seconds(5)
   /// Until the sockets and rows of workloads that have not returned are dropped. By then the links to other nodes are up.
   static let cleanupDelay: Duration = .seconds(5)
   /// Of one message between the two processes: a descriptor's name or an error.

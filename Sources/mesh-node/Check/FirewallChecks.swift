@@ -1,3 +1,4 @@
+import Capture
 import FoundationEssentials
 import Nodes
 
@@ -27,8 +28,21 @@ enum FirewallChecks {
       let json = text.split(separator: "\n").first(where: { $0.hasPrefix("{") }),
       let listing = try? JSONDecoder().decode(Listing.self, from: Data(json.utf8))
     else { return [.skipped(.firewall, "the packet rules cannot be read", fix: "run this as root, with nftables installed")] }
-    let problems = listing.nftables.compactMap(\.chain).compactMap { dropping($0, ports) ?? translating($0) }
+    let chains = listing.nftables.compactMap(\.chain)
+    let problems = chains.compactMap { dropping($0, ports) ?? translating($0) } + orphaned(among: Set(chains.map(\.table)))
     return problems.isEmpty ? [.ok(.firewall, "no chain drops the node's ports by default, or precedes capture")] : problems
+  }
+
+  /// The kernel removes an owned table with its node; the base table stays.
+  private static func orphaned(among tables: Set<String>) -> [CheckResult] {
+    guard tables.contains(HostRules.baseTableName), !tables.contains(where: { $0.hasPrefix(HostRules.ownedTablePrefix) })
+    else { return [] }
+    return [
+      .warning(
+        .firewall, "table inet \(HostRules.baseTableName) is loaded, but no node captures",
+        why: "it refuses virtual addresses, STRICT ports and workloads with --fail-closed",
+        fix: "start the node; to take this host's services out of the mesh: mesh-node detach --all")
+    ]
   }
 
   private static func dropping(_ chain: Chain, _ ports: MeshPorts) -> CheckResult? {

@@ -5,13 +5,16 @@ import Primitives
 enum NodeChecks {
   private static let netAdminCapability: UInt64 = 1 << 12
 
-  static func all(_ client: AdminClient, ports: MeshPorts) throws -> [CheckResult] {
+  static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
     let status = try client.get("/v1/status", as: NodeStatus.self)
     let others = try client.get("/v1/members", as: [MemberInfo].self).filter { !$0.isLocal }
-    let peers = others.map { NetworkChecks.Peer(name: $0.name, address: $0.address) }
+    let peers = others.map {
+      NetworkChecks.Peer(name: $0.name, address: node.peerAddress($0.address, second: $0.secondAddress))
+    }
     var results = [readiness(status), leader(status), version(status), capabilities(client)].compactMap(\.self)
     results += notes(status) + listeners(status) + (status.certificates ?? []).map(certificate)
-    return results + membership(others) + NetworkChecks.reachability(of: peers, ports, severity: .error)
+    results += membership(others) + versions(of: others, comparedTo: status.version, client)
+    return results + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
 
   private static func readiness(_ status: NodeStatus) -> CheckResult {
@@ -32,6 +35,32 @@ enum NodeChecks {
     return .warning(
       .node, "the node runs version \(status.version), this program is \(MeshVersion.version)",
       why: "an upgrade has not taken effect", fix: "mesh-node reload")
+  }
+
+  private static func versions(of members: [MemberInfo], comparedTo own: String, _ client: AdminClient) -> [CheckResult] {
+    let deadline = ContinuousClock.now + CheckLimits.versionsTimeout
+    let byVersion = Dictionary(grouping: members.filter { $0.state == "alive" }.map(\.name)) { name in
+      ContinuousClock.now < deadline ? version(ofPeer: name, client) : nil
+    }
+    return byVersion.sorted { ($0.key ?? "") < ($1.key ?? "") }.map { version, names -> CheckResult in
+      let list = names.joined(separator: ", ")
+      guard let version else {
+        return .skipped(.peers, "the version of \(list) is unknown", fix: "run mesh-node version there")
+      }
+      if version == own { return .ok(.peers, "version \(own) also runs on \(list)") }
+      return .warning(
+        .peers, "version \(version) runs on \(list), and \(own) on this node",
+        why: "only neighbouring versions work together", fix: "finish the upgrade on all nodes")
+    }
+  }
+
+  /// From the peer's report for `diagnose`, which earlier versions give, too.
+  private static func version(ofPeer name: String, _ client: AdminClient) -> String? {
+    let path = "/v1/diagnosis?part=state&node=\(name)"
+    let report = try? client.get(path, as: DiagnosisAnswer.self, timeout: CheckLimits.connectTimeout)
+    let lines = report?.files.first { $0.name == "status.yaml" }?.text.split(separator: "\n")
+    let key = "version: "
+    return lines?.first { $0.hasPrefix(key) }.map { String($0.dropFirst(key.count)).filter { !"\"'".contains($0) } }
   }
 
   private static func capabilities(_ client: AdminClient) -> CheckResult? {

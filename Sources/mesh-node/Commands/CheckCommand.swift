@@ -13,12 +13,14 @@ extension Command {
     options: [
       .flag("pre", "before a node runs: its ports have to be free"),
       .value("token", "@FILE", "before joining: try the nodes that this token names; the token is not used up"),
+      .value("resolve", "NAME", "also look this name up, as an application of this host would"),
     ]
   ) { arguments in
     let token = try arguments.value("token").map { try TokenStart(argument: $0).token }
     let path = ClusterFile.path(arguments)
     let hasFile = path != ClusterFile.standardPath || fileExists(path) || arguments.value("config") != nil
-    let results = try hasFile && token == nil ? checkNode(arguments) : checkNewHost(token)
+    var results = try hasFile && token == nil ? checkNode(arguments) : checkNewHost(token)
+    if let name = arguments.value("resolve") { results.append(NetworkChecks.lookup(of: name)) }
     try show(results, as: arguments.format, table: CheckResult.report)
     return results.contains { $0.outcome == .error } ? .failed : .done
   }
@@ -26,7 +28,7 @@ extension Command {
   private static func checkNewHost(_ token: JoinTokenText?) -> [CheckResult] {
     let ports = token.map(MeshPorts.init(of:)) ?? MeshPorts()
     let address = (try? token?.sourceAddress()).flatMap { IPAddress($0) } ?? .any
-    let peers = token?.contactHosts.map { NetworkChecks.Peer(name: $0.name, address: $0.address) } ?? []
+    let peers = token?.peers ?? []
     return HostChecks.all(dataDirectory: InstalledNode.stateDirectory) + FirewallChecks.all(ports: ports)
       + NetworkChecks.freePorts(ports, at: address) + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
@@ -37,7 +39,7 @@ extension Command {
     var results = HostChecks.all(dataDirectory: file.dataDirectory(of: node)) + FirewallChecks.all(ports: file.ports)
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
-      do { return try results + NodeChecks.all(client, ports: file.ports) } catch let failure as CommandFailure {
+      do { return try results + NodeChecks.all(client, of: node, ports: file.ports) } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })
         if client.isForbidden {
           return results + [.error(.rights, finding, why: "the node cannot be checked", fix: "use sudo")]
@@ -47,9 +49,11 @@ extension Command {
       }
     }
     _ = try? ProcessSettings.raiseDescriptorLimit()
-    results += [HostChecks.openFiles] + NetworkChecks.freePorts(file.ports, at: IPAddress(node.address) ?? .any)
+    results += [HostChecks.openFiles] + node.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     // The nodes of a new cluster have not been started either.
-    let peers = file.nodes.filter { $0 != node }.map { NetworkChecks.Peer(name: $0.name.string, address: $0.address) }
+    let peers = file.nodes.filter { $0 != node }.map {
+      NetworkChecks.Peer(name: $0.name.string, address: node.peerAddress($0.address, second: $0.secondAddress))
+    }
     return results + NetworkChecks.reachability(of: peers, file.ports, severity: .warning)
   }
 }

@@ -7,6 +7,7 @@ import Transport
 /// Making a host with the Debian package a node.
 extension Command {
   private static let nodeOptions: [CommandOption] = [
+    .value("second-address", "ADDRESS", "its address of the other family, on a host with IPv4 and IPv6"),
     .value("locality", "REGION/ZONE", "where this host stands"),
     .flag("gateway", "this node runs a gateway"),
     .value("timeout", "TIME", "how long to wait for the node to be ready (default: 30s)"),
@@ -26,7 +27,8 @@ extension Command {
     }
     let text = ClusterFile.text(
       bootstrapping: try DNSLabel(arguments.operands[0]), as: try nodeName(arguments), address: address,
-      locality: arguments.value("locality") ?? "", isGateway: arguments.flag("gateway"))
+      secondAddress: arguments.value("second-address"), locality: arguments.value("locality") ?? "",
+      isGateway: arguments.flag("gateway"))
     let service = try SystemService(arguments)
     guard !fileExists(InstalledNode.clusterFile) else {
       throw CommandFailure("this host has a node already, see \(InstalledNode.clusterFile) and: mesh-node status")
@@ -54,10 +56,11 @@ extension Command {
     if fileExists(InstalledNode.clusterFile) {
       try joining.check(ClusterFile(readingFile: InstalledNode.clusterFile), name: arguments.value("node"))
     } else {
-      let (name, address) = (try nodeName(arguments), try arguments.value("address") ?? joining.token.sourceAddress())
+      let (name, second) = (try nodeName(arguments), arguments.value("second-address"))
+      let address = try arguments.value("address") ?? joining.token.sourceAddress(besides: second)
       try joining.checkIsFree(name, for: address)
       text = ClusterFile.text(
-        joining: joining.token, as: name, address: address, locality: arguments.value("locality") ?? "",
+        joining: joining.token, as: name, address: address, secondAddress: second, locality: arguments.value("locality") ?? "",
         isGateway: arguments.flag("gateway"), isInstalled: true)
     }
     try service.offer(joining.token)
@@ -74,12 +77,28 @@ extension Command {
 }
 
 extension JoinTokenText {
-  /// The address from which this host reaches the cluster. Asking the kernel for it sends nothing.
-  func sourceAddress() throws -> String {
-    let port = MeshPorts(of: self).link
-    for address in contactHosts.compactMap({ SocketAddress(endpoint: $0.address, port: port) }) {
-      if let own = try? Socket.datagrams(to: address).localAddress?.ip { return "\(own)" }
+  /// The address from which this host reaches the cluster, of another family than `second`.
+  func sourceAddress(besides second: String? = nil) throws -> String {
+    let sources = contactHosts.flatMap(\.addresses).compactMap(source(toward:))
+    guard !sources.isEmpty else {
+      throw CommandFailure("this host has no route to the nodes that the token names: \(contactList)")
     }
-    throw CommandFailure("this host has no route to the nodes that the token names: \(contactList)")
+    guard let own = sources.first(where: { $0.isV6 != second.map(AddressForm.isIPv6) }) else {
+      throw UsageError("only the family of --second-address leads to the cluster; name the other address with --address")
+    }
+    return "\(own)"
+  }
+
+  /// Each contact at the first of its addresses to which this host has a route.
+  var peers: [NetworkChecks.Peer] {
+    contactHosts.map { name, addresses in
+      NetworkChecks.Peer(name: name, address: addresses.first { source(toward: $0) != nil } ?? addresses[0])
+    }
+  }
+
+  /// Asking the kernel for it sends nothing.
+  private func source(toward host: String) -> IPAddress? {
+    guard let address = SocketAddress(endpoint: host, port: MeshPorts(of: self).link) else { return nil }
+    return try? Socket.datagrams(to: address).localAddress?.ip
   }
 }
