@@ -26,12 +26,10 @@ def skip(reason):
 
 def prepare():
     """Installs what is missing; returns a clang that links WebAssembly, which Swift's toolchain has."""
-    place = ROOT / f".build/tools/filters-{sys.implementation.cache_tag}"
-    if not (place / "wasmtime").exists():
-        done = subprocess.run([sys.executable, "-m", "pip", "install", "--target", place, *PACKAGES], capture_output=True, text=True)
-        if done.returncode:
-            skip(f"pip could not install {' and '.join(PACKAGES)}: {done.stderr.strip()[-200:]}")
-    sys.path.insert(1, str(place))
+    done = subprocess.run([ROOT / "scripts/install-python-packages", sys.executable, "filters", *PACKAGES], stdout=subprocess.PIPE, text=True)
+    if done.returncode:
+        skip(done.stdout.strip())
+    sys.path.insert(1, done.stdout.strip())
     importlib.invalidate_caches()
     if not ctypes.util.find_library("luajit-5.1"):
         if subprocess.run([ROOT / "scripts/install-packages", "--no-password", "libluajit-5.1-2"]).returncode:
