@@ -5,6 +5,9 @@ import Transport
 /// The TCP ports on which programs of this host take connections, as the kernel lists them.
 struct ListeningSockets {
   private(set) var addresses: Set<SocketAddress> = []
+  /// The users that listen, by port.
+  private(set) var owners: [UInt16: Set<uid_t>] = [:]
+  private static let ownerColumn = 7
 
   static var ofThisHost: ListeningSockets {
     var sockets = ListeningSockets()
@@ -32,7 +35,10 @@ struct ListeningSockets {
   /// Takes the lines of such a file.
   mutating func add(_ text: [UInt8]) {
     for line in text.split(separator: 0x0A).dropFirst() {
-      if let address = Self.listener(line) { addresses.insert(address) }
+      guard let address = Self.listener(line), let port = address.port else { continue }
+      addresses.insert(address)
+      let owner = line.split(separator: 0x20).dropFirst(Self.ownerColumn).first.flatMap { parseDecimal($0) }
+      owners[port, default: []].insert(uid_t(clamping: owner ?? 0))
     }
   }
 

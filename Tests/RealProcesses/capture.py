@@ -133,6 +133,17 @@ def permissive_ports_keep_the_client_address(lab):
     assert lab.n2.json(f"{CURL} {N1}:8000")["client"] == N2
 
 
+def connections_keep_the_client_address_after_an_authorizer(lab):
+    provider = {"name": "absent", "envoyExtAuthzGrpc": {"service": "api.default.svc.cluster.local", "port": 9000, "failOpen": True, "timeout": "1s"}}
+    settings = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "istio", "namespace": "istio-system"},
+                           "data": {"mesh": json.dumps({"extensionProviders": [provider]})}})
+    lab.n2.run("mesh-node apply --wait -f -", input=settings)
+    policy = {"selector": {"matchLabels": {"app": "web"}}, "action": "CUSTOM", "provider": {"name": "absent"}, "rules": [{}]}
+    with lab.applied(("AuthorizationPolicy", "asked", policy)):
+        assert json.loads(shell(greeting(N1, 8001)).stdout)["client"] == OUTSIDE
+    lab.n2.run("mesh-node delete --wait -f -", input=settings)
+
+
 def strict_ports_refuse_plain_text_also_without_a_node(lab):
     with lab.applied(STRICT):
         assert is_refused(outside_tries(f"{N1}:8000")) and is_refused(outside_tries(f"[{N1_V6}]:8000"))
@@ -282,6 +293,9 @@ def a_private_network_needs_no_privilege(lab):
 
 
 def mistakes_are_refused_and_change_nothing(lab):
+    lab.n1.add_service("other", 8500)
+    lab.n1.run("runuser -u games -g mesh -- mesh-node run --service free --capture host --port 8600 -- true")
+    eventually(lambda: "8600" not in lab.n1.text("nft list ruleset"), "the rules of an unprivileged user's own port are gone")
     rules = lab.n1.text("nft list ruleset")
     run = "mesh-node run --service wrong --capture host"
     for command, words in (
@@ -290,6 +304,8 @@ def mistakes_are_refused_and_change_nothing(lab):
         (f"{run} --port 1 --user www-data", "captured for default/batch-v1"), (f"{run} --port 8000 --user games", "port 8000 is captured"),
         (f"{run} --port 15008 --user games", "the node's own"), (f"{run} --port 1 --user games --exclude db", "an exclusion is"),
         (f"runuser -u nobody -g mesh -- {run} --port 1 --user games", "only its own processes"),
+        (f"runuser -u games -g mesh -- {run} --port 22 --user games", "may not capture port 22"),
+        (f"runuser -u games -g mesh -- {run} --port 8500 --user games", "may not capture port 8500"),
         ("mesh-node attach nothing --port 1", "no unit nothing.service"), ("mesh-node attach web --port 1 --protocol smtp", "not one of"),
         ("mesh-node attach --pid 1 --service wrong --port 1", "shares the host's network"), ("mesh-node detach dbus", "not attached"),
     ):
@@ -319,7 +335,8 @@ def hosts_without_ipv6_or_the_capability(lab):
 STEPS = [
     attach_running_services, calls_by_name_have_identity_policies_and_metrics, outside_hosts_and_other_programs_are_as_before,
     only_the_workload_uses_its_port, the_workload_api_knows_an_attached_service,
-    permissive_ports_keep_the_client_address, strict_ports_refuse_plain_text_also_without_a_node,
+    permissive_ports_keep_the_client_address, connections_keep_the_client_address_after_an_authorizer,
+    strict_ports_refuse_plain_text_also_without_a_node,
     names, headless_services_of_started_commands, a_service_is_drained_before_it_restarts, calls_wait_for_the_next_process,
     a_flush_is_repaired, a_crash_loop_fails_open, fail_closed_is_a_choice, at_boot_the_first_process_is_captured,
     containers_are_joined_by_process_id, a_private_network_needs_no_privilege, mistakes_are_refused_and_change_nothing, nothing_remains,

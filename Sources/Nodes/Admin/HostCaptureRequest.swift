@@ -1,4 +1,5 @@
 import Capture
+import Glibc
 import Membership
 import MeshActors
 import Transport
@@ -36,9 +37,20 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
       if let port = ports.first(where: reserved.contains) {
         throw CaptureError("port \(port) is the node's own: name the application's with --port")
       }
+      try Self.authorize(ports, for: requester.user)
       return HostCaptureSettings(
         selector: selector, inboundPorts: ports, exclusions: exclusions, failsClosed: failClosed ?? false)
     } catch { throw AdminFailure(code: .invalid, message: "\(error)") }
+  }
+
+  /// Policies can close or redirect a captured port, so a user gets only ports that it could listen on, and not that of sshd.
+  private static func authorize(_ ports: [UInt16], for user: uid_t) throws(CaptureError) {
+    guard user != 0, user != geteuid() else { return }
+    let firstUnprivilegedPort: UInt16 = 1024
+    let owners = ListeningSockets.ofThisHost.owners
+    for port in ports where owners[port].map({ $0 != [user] }) ?? (port < firstUnprivilegedPort) {
+      throw CaptureError("user \(user) may not capture port \(port), which is privileged or another user's: run this as root")
+    }
   }
 
   private func selector() throws(CaptureError) -> ProcessSelector {

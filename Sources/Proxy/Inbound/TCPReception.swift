@@ -109,7 +109,7 @@ extension TCPForwarding {
     if let cluster, let endpoint, endpoint.isLocal {
       connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, reception, state))
     } else if cluster == nil {
-      connect(EndpointAddress(reception, in: state))
+      connect(EndpointAddress(reception, for: caller, in: state))
     } else {
       limitConnecting()
       callApplication()
