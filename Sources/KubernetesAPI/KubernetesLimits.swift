@@ -29,8 +29,6 @@ public enum KubernetesLimits {
   static let cachedChangeBytesMax = 4 << 20
   /// Caches without a watcher are dropped this often, so that an API that is no longer used holds no memory.
   static let cacheLifetime = Duration.seconds(300)
-  /// How often views look for a snapshot that is still being compiled.
-  static let snapshotPoll = Duration.milliseconds(50)
   /// For a linearizable read, and for a commit: several elections.
   static let readTimeout = Duration.seconds(5)
   static let writeTimeout = Duration.seconds(20)

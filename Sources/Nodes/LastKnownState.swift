@@ -32,6 +32,8 @@ actor LastKnownState {
       group.addTask {
         await self.follow([.objects, .trust, .roles, .addresses], pause: .milliseconds(250)) { await self.saveControl() }
       }
+      // For `recover-quorum`. Seldom, since Leases are renewed all the time.
+      group.addTask { await self.follow(.auxiliary, pause: .seconds(5)) { await self.saveControl() } }
       group.addTask { await self.follow(.registry, pause: .seconds(1)) { await self.saveRows() } }
     }
   }

@@ -11,6 +11,7 @@ import sys
 
 from changes import GATEWAY, GATEWAY_PORT, istio
 from chaos import INSIDE, NAMESPACES, cannot_run, ip
+from kubernetes_tools import API, manifest
 from mesh import Mesh, eventually
 
 METRICS_PORT, HEALTH_PORT, LINK_PORT, FIRST_OUTBOUND_PORT = 15020, 15021, 15010, 15100
@@ -241,7 +242,19 @@ def mixed(options):
             {"port": {"number": port, "name": f"http-{port}", "protocol": "HTTP"}, "hosts": ["*"], "bind": bind}
             for port, bind in [(8081, "0.0.0.0"), (8082, "::")]]}))
         check("bind keeps to one family", lambda: [is_open(a, port) for port in (8081, 8082) for a in hosts["b1"]], "[True, False, False, True]")
+        kubernetes_views(mesh)
         move_to_ipv6(mesh)
+
+
+def kubernetes_views(mesh):
+    def status(path):
+        return json.loads(mesh.on("b1", "curl", "-sSk", "--noproxy", "*", "--cert", "kubeconfig.pem", f"https://{api.server}{path}"))["status"]
+
+    mesh.command("kubeconfig", "--embed", "--file", "kubeconfig", node="b1")
+    api, version = API(f"{mesh.directory}/kubeconfig"), "gateway.networking.k8s.io/v1"
+    mesh.apply("b1", manifest(version, "Gateway", "both", {"gatewayClassName": "istio", "listeners": [{"name": "web", "port": 8083, "protocol": "HTTP"}]}))
+    check("a Node of the Kubernetes API has the second address", lambda: status("/api/v1/nodes/b1"), v6(11))
+    check("and so has the status of a Gateway", lambda: status(f"/apis/{version}/namespaces/default/gateways/both"), v6(11))
 
 
 def move_to_ipv6(mesh):

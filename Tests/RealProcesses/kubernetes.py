@@ -18,10 +18,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import kubernetes_canary
-from kubernetes_tools import API, Program, Skipped, environment, fetch, install, manifest, route, routes, service, tool
+from kubernetes_tools import API, ROOT, Program, Skipped, environment, fetch, install, manifest, route, routes, service, tool
 from mesh import Mesh, eventually
 
-ROOT = Path(__file__).resolve().parents[2]
 WORKLOADS = [("productpage", "v1", "n1"), ("details", "v1", "n1"), ("ratings", "v1", "n2"),
              ("reviews", "v1", "n1"), ("reviews", "v2", "n2"), ("reviews", "v3", "n3")]
 PAGES = {"text-black-500": "v2", "flex gap-x-1 text-red-500": "v3", "Ratings service is currently unavailable": "no ratings",
@@ -125,6 +124,25 @@ def roles_and_secrets(cluster):
     on_disk = b"".join(path.read_bytes() for path in Path(pki).parent.glob("*.db*"))
     assert b"roles" in on_disk and not any(value in written + on_disk for value in (b"plain-value", b"cGxhaW4tdmFsdWU"))
     eventually(lambda: brief.open("GET", "/version").status == 401, "the certificate has ended")
+
+
+def a_workload_is_no_user(cluster):
+    keep = 'cd "$(dirname "$GRPC_XDS_BOOTSTRAP")"; cat cert-chain.pem key.pem >"$0"'
+    identity = f"{cluster.directory}/workload.pem"
+    assert cluster.run("holder", 9099, ["sh", "-ec", keep, identity], node="n1", options=["--xds", "grpc"]).wait(90) == 0
+    for node in ("n1", "n2"):
+        workload = API(cluster.kubeconfig("--embed", node=node), anonymous=True)
+        workload.context.load_cert_chain(identity)
+        workload("GET", "/api/v1/pods", status=401)
+        workload("POST", routes("default"), route("by-workload"), status=401)
+
+
+def watches_follow_workloads(cluster):
+    watch = cluster.api().watch("/api/v1/namespaces/default/services", "fieldSelector=metadata.name=brief")
+    process = cluster.run("brief", 9098, ["sleep", "600"])
+    assert next(watch)["type"] == "ADDED"
+    process.terminate()
+    assert any(event["type"] == "DELETED" for event in watch)
 
 
 def implied_service(cluster):
@@ -304,6 +322,14 @@ def one_holder_of_a_lease(cluster):
     assert len(apis[0]("GET", f"{path}/a")["metadata"]["labels"]) == 6 and cluster.history() == history
 
 
+def auxiliary_records_are_kept_beside_the_log(cluster):
+    api, directory = cluster.api(), Path(cluster.directory, ".mesh/n2")
+    # The first may be written together with an earlier change.
+    for name in ("kept-first", "kept-second"):
+        api("POST", "/apis/coordination.k8s.io/v1/namespaces/kept/leases", manifest("coordination.k8s.io/v1", "Lease", name, {}))
+        eventually(lambda: any(name.encode() in path.read_bytes() for path in directory.glob("local.db*")), f"local.db has {name}")
+
+
 def canary(cluster):
     kubectl = cluster.kubectl()
     kubectl("apply -f", str(ROOT / "Sources/BookinfoDemo/Config/gateway.yaml"))
@@ -409,11 +435,12 @@ def without_quorum(cluster):
 
 
 CHECKS = [
-    (off_unless_asked_for,), (roles_and_secrets,), (implied_service,), (bookinfo,),
+    (off_unless_asked_for,), (roles_and_secrets,), (a_workload_is_no_user,), (watches_follow_workloads,), (implied_service,), (bookinfo,),
     *[(check, name) for name in ("kubectl-1.20", "kubectl-1.37") for check in (kubectl_reads, kubectl_writes)],
     (helm, "helm-3", "secret"), (helm, "helm-4", "secret"), (helm, "helm-4", "configmap"),
     (python_client, "python-22"), (python_client, "python-37"), (every_resource_answers,), (bad_requests_change_nothing,),
-    (metadata_and_watches,), (one_holder_of_a_lease,), (canary,), (gateway_api,), (traefik,), (watch_resumes_at_another_node,), (without_quorum,),
+    (metadata_and_watches,), (one_holder_of_a_lease,), (auxiliary_records_are_kept_beside_the_log,),
+    (canary,), (gateway_api,), (traefik,), (watch_resumes_at_another_node,), (without_quorum,),
 ]
 
 
@@ -475,6 +502,8 @@ def measure(cluster):
     watches = [reader.watch(path, f"resourceVersion={listed['metadata']['resourceVersion']}") for _ in range(100)]
     report("a write at n1 until 100 watchers of n2 have it (goal 100 ms)", change)
     idle("100 watchers")
+    watches += [reader.watch("/api/v1/pods", "") for _ in range(20)]
+    idle("and 20 watchers of Pods")
 
 
 def main():

@@ -134,12 +134,12 @@ actor ObjectStore {
   }
 
   private func settleViews() async {
-    while watchers.keys.contains(where: { caches[$0]?.resource.view != nil }) {
-      await takeSnapshot()
-      refresh()
-      if mesh.isSnapshotCurrent { return }
-      do { try await Task.sleep(for: KubernetesLimits.snapshotPoll) } catch { return }
-    }
+    guard watchers.keys.contains(where: { caches[$0]?.resource.view != nil }) else { return }
+    do { _ = try await node.snapshots.awaitServing(revision: node.cluster.view.control.revision.number) } catch { return }
+    // A snapshot's registry version cannot be waited for: changes of the nodes' own rows make no snapshot.
+    await node.snapshots.registryChanged()
+    await takeSnapshot()
+    refresh()
   }
 
   // MARK: Watches
@@ -159,7 +159,7 @@ actor ObjectStore {
     watchers[name, default: [:]][id] = watcher
     timers[id] = Task { await time(new, id: id) }
     if followers.isEmpty { followers = [Task { await followLog() }, Task { await followViews() }] }
-    if cache.resource.view != nil, !mesh.isSnapshotCurrent { await settleViews() }
+    if cache.resource.view != nil { await settleViews() }
   }
 
   /// Sends bookmarks, the last one when the watch's time is over.

@@ -28,10 +28,6 @@ struct MeshState: Sendable {
   var name: String { local.cluster.string }
   var control: ControlState { cluster.control }
 
-  var isSnapshotCurrent: Bool {
-    snapshot.map { $0.revision >= control.revision.number && $0.registryVersion >= cluster.registryVersion } ?? true
-  }
-
   /// Views are computed again when this differs.
   struct ViewInputs: Equatable {
     let versions: [UInt64?]

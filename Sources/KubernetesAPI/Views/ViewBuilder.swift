@@ -61,8 +61,8 @@ struct ViewBuilder {
     if !own.isEmpty, gateways?.inputs != mesh.viewInputs {
       let status = GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(decoded.values.flatMap(\.values)), services: mesh.snapshot?.services ?? [],
-        domain: mesh.domain, address: mesh.local.address.host,
-        nodes: Set(mesh.cluster.members.map(\.address.host) + mesh.local.seeds.map(\.address.host)),
+        domain: mesh.domain, address: mesh.local.address.host, secondAddress: mesh.local.hosts.second,
+        nodes: Set(mesh.cluster.members.flatMap(\.hosts.all) + mesh.local.seeds.flatMap(\.hosts.all)),
         after: gateways?.status.times ?? GatewayAPI.ConditionTimes(), at: mesh.now)
       gateways = (mesh.viewInputs, status)
     }

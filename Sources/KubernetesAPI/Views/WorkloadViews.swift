@@ -37,7 +37,7 @@ extension MeshState {
       ]
       let status: JSONValue = [
         "conditions": Self.conditions("Ready", member.state.isLive, reason: member.state.description), "nodeInfo": info,
-        "addresses": [["type": "InternalIP", "address": .string(member.address.host)]],
+        "addresses": .array(member.hosts.all.map { .stringMap(["type": "InternalIP", "address": $0]) }),
       ]
       return view(
         "Node", ObjectName(name: member.name.string), labels: labels.filter { !$0.value.isEmpty },
