@@ -20,8 +20,7 @@ extension EnvoyListeners {
     let host = OutboundPorts.addresses(ofNodeAt: inputs.nodeAddress)[0]
     let node = V3.Address(host, port: workload.outboundPort ?? 0)
     clusters.append(V3.Cluster(EnvoyRouteTables.nodeCluster, at: node, speaking: .likeClient))
-    let filters = workload.filters.isEmpty ? [Self.loopGuard(port: port)] : PolicyFilters.denyingAll
-    let manager = routingManager(EnvoyRouteTables.outboundName, filters: filters)
+    let manager = routingManager(EnvoyRouteTables.outboundName, filters: [Self.loopGuard(port: port)])
     let chain = V3.FilterChain { $0.filters = [V3.Filter(http: manager)] }
     var listener = Self.listener(EnvoyRouteTables.outboundName, on: V3.Address(host, port: port), [chain])
     listener.trafficDirection = .outbound

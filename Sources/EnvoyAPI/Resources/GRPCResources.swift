@@ -34,9 +34,6 @@ final class GRPCResources: ResourceSource {
     case .cluster: return cluster(name)?.cluster
     case .endpoints: return cluster(name)?.endpoints
     case .listener: return name.hasPrefix(Bootstrap.serverListenerPrefix) ? serverListener(name) : Self.clientListener(name)
-    case .routes where !workload.filters.isEmpty:
-      translation.note("gRPC cannot run a plug-in; all calls of the workload are denied")
-      return Resource(name, V3.RouteConfiguration(name, routes: [GRPCRoutes.failing(with: 403)]))
     case .routes:
       let table = shared.snapshot.outbound[workload.outbound]
       return Resource(name, GRPCRoutes(translation: translation, target: name).configuration(in: table))

@@ -117,7 +117,7 @@ struct GRPCRoutes {
   }
 
   /// gRPC has no direct responses; an injected abort ends calls with the same status.
-  static func failing(with status: UInt16) -> V3.Route {
+  private static func failing(with status: UInt16) -> V3.Route {
     let fault = FaultPolicy(delayDuration: nil, delayPartsPerMillion: 0, abort: .http(status), abortPartsPerMillion: 1_000_000)
     var route = V3.Route(.everything, to: emptyCluster)
     route.typedPerFilterConfig = [V3.HTTPFault.filterName: V3.HTTPFault(fault).packed]

@@ -37,7 +37,6 @@ struct PolicyFilters {
   /// The policy on requests that the client cannot enforce, if there is one.
   private var unenforceable: String? {
     if isAmbiguous { return "different policies of Gateways that share the port" }
-    if !workload.filters.isEmpty { return "a plug-in" }
     if workload.limits != nil { return "a global rate limit" }
     guard enforcer == .grpcServer else { return nil }
     return !access.tokens.isEmpty ? "a RequestAuthentication" : workload.rateLimit != nil ? "a local rate limit" : nil
@@ -71,7 +70,7 @@ struct PolicyFilters {
   var tunnel: [V3.HttpFilter] { Self.http(connectionRules) }
 
   private var connectionRules: [V3.RBAC] {
-    if isAmbiguous || !workload.filters.isEmpty, let unenforceable { return [refusal(of: unenforceable)] }
+    if isAmbiguous, let unenforceable { return [refusal(of: unenforceable)] }
     return access.connections.external.map(denial) + decisions(access.connections)
   }
 
