@@ -202,6 +202,25 @@ def a_global_rate_limit_denies_at_envoy(mesh):
 
 
 @test
+def filters_that_clients_cannot_run_deny_unless_they_fail_open(mesh):
+    def processor(context, fails_open):
+        settings = {"@type": "type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor",
+                    "grpc_service": {"envoy_grpc": {"cluster_name": "absent"}}, "failure_mode_allow": fails_open}
+        patch = {"operation": "INSERT_FIRST", "value": {"name": "processor", "typed_config": settings}}
+        return document("EnvoyFilter", "processor", {"configPatches": [{"applyTo": "HTTP_FILTER", "match": {"context": context}, "patch": patch}]})
+
+    def answers():
+        return request(proxy, "http://sidecar:9080/")[0], *call(mesh, "server"), request((mesh.envoy_gateway, 8080), "/")[0]
+
+    proxy = mesh.proxy("plain")
+    for context, fails_open, expected in (("SIDECAR_INBOUND", False, (403, "PERMISSION_DENIED", 404)),
+                                          ("GATEWAY", False, (200, "server-v1", 403)), ("ANY", True, (200, "server-v1", 404))):
+        with mesh.applied(processor(context, fails_open)):
+            becomes(answers, expected, context)
+            becomes(lambda: "default/processor[0] runs only" in mesh.command("status"), True, "the status names the filter")
+
+
+@test
 def requests_in_tunnels_meet_the_policies_of_envoy(mesh):
     def status(caller, path):
         with contextlib.closing(http.client.HTTPConnection(*mesh.proxy(caller), timeout=20)) as connection:

@@ -16,6 +16,7 @@ final class EnvoyResources: ResourceSource {
     self.shared = shared
     workload = inputs.snapshot.localWorkloads[index]
     translation = Translation(inputs.snapshot)
+    translation.noteFilters(of: workload)
     var parts = EnvoyListeners(workload: workload, inputs: inputs, translation: translation)
     if case .envoySidecar(let meshPort, let outboundPort) = role {
       parts.addSidecar(meshPort: meshPort, outboundPort: outboundPort)

@@ -13,6 +13,7 @@ final class GRPCResources: ResourceSource {
   init(_ workload: LocalWorkload, isServer: Bool, _ shared: SharedResources) {
     (self.workload, self.isServer, self.shared) = (workload, isServer, shared)
     translation = Translation(shared.snapshot)
+    translation.noteFilters(of: workload)
   }
 
   var revision: UInt64 { shared.snapshot.revision }

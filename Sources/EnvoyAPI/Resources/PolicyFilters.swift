@@ -10,6 +10,8 @@ struct PolicyFilters {
   private let address: [UInt8]?
   private let port: UInt16
   private let translation: Translation
+  /// Plug-ins, scripts and external processors of the port, which only a node runs.
+  private let extensions: [FilterBinding]
   /// Gateways with different policies share the port.
   private var isAmbiguous = false
 
@@ -24,6 +26,7 @@ struct PolicyFilters {
     let service = workload.services.indices.contains(position) ? workload.services[position] : nil
     let own = service.flatMap { translation.snapshot.sharing.contains($0) ? nil : workload.accessByService[$0] }
     access = own ?? workload.accessByService[AccessPolicies.otherServices] ?? workload.access
+    extensions = workload.filters.filter { $0.appliesToServer(port: workload.ports[position].port, service: nil) }
   }
 
   init(_ listener: GatewayListener, of workload: LocalWorkload, _ translation: Translation) {
@@ -31,13 +34,20 @@ struct PolicyFilters {
     let bound = AddressForm.parse(listener.bind ?? workload.address)
     let isKnown = bound?.contains { $0 != 0 } == true && !translation.snapshot.settings.proxy.expectsProxyProtocol
     (address, port, access) = (isKnown ? bound : nil, listener.port, listener.access)
+    extensions = workload.filters.filter { $0.appliesToClient(port: listener.port, passing: listener.gateways) }
     isAmbiguous = !listener.accessByGateway.isEmpty
+  }
+
+  /// The name of a filter without which no call may pass.
+  private func requiredExtension(isNetwork: Bool) -> String? {
+    extensions.first { $0.filter.isNetwork == isNetwork && $0.filter.failStrategy != .open }?.filter.name
   }
 
   /// The policy on requests that the client cannot enforce, if there is one.
   private var unenforceable: String? {
     if isAmbiguous { return "different policies of Gateways that share the port" }
     if workload.limits != nil { return "a global rate limit" }
+    if let name = requiredExtension(isNetwork: false) { return name }
     guard enforcer == .grpcServer else { return nil }
     return !access.tokens.isEmpty ? "a RequestAuthentication" : workload.rateLimit != nil ? "a local rate limit" : nil
   }
@@ -71,11 +81,12 @@ struct PolicyFilters {
 
   private var connectionRules: [V3.RBAC] {
     if isAmbiguous, let unenforceable { return [refusal(of: unenforceable)] }
+    if let name = requiredExtension(isNetwork: true) { return [refusal(of: name, denying: "opaque connections")] }
     return access.connections.external.map(denial) + decisions(access.connections)
   }
 
-  private func refusal(of policy: String) -> V3.RBAC {
-    translation.note("port \(port): the client cannot enforce \(policy); all calls are denied")
+  private func refusal(of policy: String, denying calls: String = "all calls") -> V3.RBAC {
+    translation.note("port \(port): the client cannot enforce \(policy); \(calls) are denied")
     return Self.denyAll
   }
 

@@ -45,6 +45,10 @@ final class Translation {
   }
 
   func note(_ limitation: String) { limitations.insert(limitation) }
+
+  func noteFilters(of workload: LocalWorkload) {
+    for binding in workload.filters { note("\(binding.filter.name) runs only for calls that pass the node's proxy") }
+  }
 }
 
 /// Clusters and routes, which workloads share. Those that a new snapshot has not changed are taken over from the last one.
