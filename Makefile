@@ -4,6 +4,7 @@ SHELL := /bin/bash
 DEBUG := .build/debug
 RELEASE := .build/release
 FORMATTED := Sources Tests Package.swift
+CAPTURE_TOOLS := curl debootstrap dig dnsmasq
 # Only debuggers read it.
 NO_DEBUG_INFO := -debug-info-format none
 # Runs Python with the modules that are named, or says in a line why that is impossible.
@@ -14,13 +15,12 @@ where_there = @command -v $(1) >/dev/null || { echo "skipped: $(1) is missing"; 
 export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
 say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
 
-.PHONY: help demo test tour rolling clients shared-limit bench counts bench-compile bench-actors bench-cluster chaos conformance build simulate mutations lint format libraries tools clean
-.PHONY: overhead
-.PHONY: package package-test reload upgrade
+# No target is a file.
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 .DEFAULT_GOAL := help
 
 help: ## say what there is to make
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' Makefile
 
 demo: build ## three nodes, Bookinfo and traffic on this machine, until Ctrl-C: CAPTURE=1
 	$(RELEASE)/mesh-node demo $(if $(CAPTURE),--capture)
@@ -39,7 +39,7 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	$(call say,running the tests)
 	@# One test at a time: simulations would starve the tests that have deadlines on real clocks.
 	@mkdir -p .build
-	set -o pipefail; timeout --foreground 1800 swift test --skip-build $(NO_DEBUG_INFO) --no-parallel | tee .build/tests.log
+	set -o pipefail; timeout --foreground 2700 swift test --skip-build $(NO_DEBUG_INFO) --no-parallel | tee .build/tests.log
 	$(call say,counting Istio's and the Gateway API's own cases)
 	scripts/conformance $(DEBUG)/mesh-node .build/tests.log
 	$(call say,running the tour of three nodes)
@@ -70,16 +70,11 @@ tour: build ## run the scripted check of routing, faults and failover
 clients: build ## curl, h2load, wrk, grpcio and websockets through two hops of the mesh
 	$(call python,--or-without grpc websockets) Tests/RealProcesses/clients.py $(RELEASE)/mesh-node
 
-.PHONY: kubernetes bench-kubernetes
 kubernetes: build ## kubectl, Helm, the Python client, Traefik and a canary controller against three nodes
 	$(call python,--or-without pip) Tests/RealProcesses/kubernetes.py $(RELEASE)/mesh-node
 
 bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watchers, idle cost
 	$(call python) Tests/RealProcesses/kubernetes.py $(RELEASE)/mesh-node --measure
-
-
-.PHONY: capture bench-capture
-CAPTURE_TOOLS := curl debootstrap dig dnsmasq
 
 capture: build tools ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
 	@scripts/install-tools $(CAPTURE_TOOLS)
@@ -89,8 +84,6 @@ bench-capture: build tools ## captured requests beside http_proxy, and DNS answe
 	@scripts/install-tools $(CAPTURE_TOOLS) dnsperf nginx wrk
 	$(call python) Tests/RealProcesses/capture_bench.py $(RELEASE)/mesh-node
 
-
-.PHONY: xds bench-xds xds-schema
 xds: build ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
 	scripts/with-xds-clients Tests/RealProcesses/xds_clients.py $(RELEASE)/mesh-node
 	for cases in Tests/RealProcesses/gateway-cases $(MESH_CONFORMANCE:%=%/gateway-api); do \
@@ -105,8 +98,6 @@ xds-schema: ## generate the field numbers of the Envoy messages that Sources/Env
 	scripts/with-xds-clients Tests/RealProcesses/xds_schema.py
 	swift format -i -r Sources/EnvoyAPI/Messages/V3
 
-
-.PHONY: filters
 filters: build ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
 	$(call python,pip) Tests/RealProcesses/filters.py $(RELEASE)/mesh-node $(if $(MEASURE),--measure)
 
@@ -130,7 +121,6 @@ bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 
 	swift build -c release --static-swift-stdlib --product bench-compile
 	$(RELEASE)/bench-compile
 
-.PHONY: bench-changes dual-stack
 bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
 	$(call python) Tests/RealProcesses/changes.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 

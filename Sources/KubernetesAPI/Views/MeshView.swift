@@ -56,7 +56,7 @@ struct ComputedObjects: Sendable {
 
 extension MeshState {
   func viewUID(_ kind: String, _ object: ObjectName) -> JSONValue {
-    APIObject.uid(of: name, kind, object.namespace, object.name)
+    APIObject.uid(of: kind, object.namespace, object.name)
   }
 
   func view(_ kind: String, _ name: ObjectName, labels: [String: String] = [:], _ content: JSONValue) -> JSONValue {

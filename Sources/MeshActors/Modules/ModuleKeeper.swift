@@ -52,6 +52,8 @@ public actor ModuleKeeper {
 
   public func close() { for task in tasks.values { task.cancel() } }
 
+  public var isLoading: Bool { tasks.keys.contains { loaded[$0] == nil } }
+
   /// A sentence for each module that is not ready.
   public var problems: [String] {
     tasks.keys.compactMap { source -> String? in

@@ -92,7 +92,7 @@ extension NodeRuntime {
   /// Requests would skip a plug-in with `FAIL_OPEN` while its module is being loaded.
   private func awaitModules() async {
     await wait(atMost: options.isReload ? ReloadLimits.modulesAtReload : ReloadLimits.modulesAtRestart) {
-      await !modules.problems.contains { $0.hasSuffix("is being loaded") }
+      await !modules.isLoading
     }
   }
 

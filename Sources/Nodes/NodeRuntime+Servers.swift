@@ -1,0 +1,91 @@
+import Cluster
+import EnvoyAPI
+import HTTPCodec
+import MeshActors
+import Primitives
+import Transport
+
+// The sockets on which the node itself answers: admin, Workload API, xDS, metrics, health and dashboard.
+extension NodeRuntime {
+  func startServers() throws {
+    let admin = try Listener(on: .unix(path: file.adminSocketPath(of: node)))
+    if let group = try file.adminGroup.map({ name throws(StartFailure) in try AdminGroup(named: name) }) {
+      try group.open(socket: file.adminSocketPath(of: node), in: parts.directory)
+      if let obstacle = group.obstacle(above: parts.directory) { log.warning(obstacle) }
+    }
+    try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, isForGroup: file.adminGroup != nil) {
+      [self] request, exchange in
+      await AdminRoutes(node: self, client: exchange.peer).answer(request, exchange)
+    }
+    serveWorkloadAPI()
+    serveXDS()
+    for address in node.socketAddresses(port: file.ports.metrics) {
+      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        exchange.respond(await MetricsPage(node: self).answer(request))
+      }
+    }
+    for address in node.socketAddresses(port: file.ports.health) {
+      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+        exchange.respond(await HealthPage(node: self).answer(request))
+      }
+    }
+    serveDashboard()
+  }
+
+  /// Nothing that the mesh does needs it.
+  private func serveDashboard() {
+    do {
+      try serve(dashboard.listen(for: node), bodyBytesMax: DashboardLimits.bodyBytesMax) { [self] request, exchange in
+        exchange.respond(await DashboardServer(node: self).answer(request))
+      }
+    } catch { log.warning("no dashboard: \(error)") }
+  }
+
+  private func serve(
+    _ listener: consuming Listener, bodyBytesMax: Int, isForGroup: Bool = false, _ handler: @escaping SmallHTTPServer.Handler
+  ) throws {
+    let server = SmallHTTPServer(
+      loop: loop, listener: listener, bodyBytesMax: bodyBytesMax, isForGroup: isForGroup, handler: handler)
+    let bound = LoopBound(server, on: loop)
+    servers.append(bound)
+    let log = log
+    loop.post {
+      do throws(SystemError) { try bound.value.start() } catch { log.error("\(error)") }
+    }
+  }
+
+  /// Applications that do not ask for certificates do without it.
+  private func serveWorkloadAPI() {
+    let api = WorkloadAPI(
+      workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority, clock: parts.clock)
+    serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") {
+      await api.answer($0)
+    }
+  }
+
+  private func serveXDS() {
+    tasks.append(
+      Task(priority: .medium) {
+        if self.parts.remembered != nil {
+          try? await Task.sleep(for: XDSServer.restartDelay)
+        }
+        await self.xds.run()
+      })
+    serveGRPC(on: file.xdsSocketPath(of: node), XDSServer.socketOptions, or: "xDS is not served") { [xds] in
+      await xds.answer($0)
+    }
+  }
+
+  private func serveGRPC(
+    on path: String, _ options: LocalGRPCServer.Options = .init(), or consequence: String,
+    _ handler: @escaping LocalGRPCServer.Handler
+  ) {
+    do throws(SystemError) {
+      let made = try LocalGRPCServer(on: path, loop: loop, options: options, handler: handler)
+      let server = LoopBound(made, on: loop)
+      grpcServers.append(server)
+      let log = log
+      loop.post { do throws(SystemError) { try server.value.start() } catch { log.error("\(error)") } }
+    } catch { log.warning("\(consequence): \(error)") }
+  }
+}
