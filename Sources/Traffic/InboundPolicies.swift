@@ -179,6 +179,15 @@ public final class InboundPolicies: Sendable {
   /// Whether a port takes only callers that prove who they are.
   public func demandsMutualTLS(onPort port: UInt16) -> Bool { mutualTLS.holds(forPort: port) }
 
+  /// True where `Admission` would admit the request and nothing has to be counted or written down, which is known without gathering
+  /// the call's facts. False says nothing.
+  public func admitsByIndex(_ head: RequestHead, from peer: PeerIdentity?, toPort port: UInt16) -> Bool {
+    guard !leavesTrace, rateLimit == nil, case .none = limits, peer != nil || !mutualTLS.holds(forPort: port) else {
+      return false
+    }
+    return requests.allowsByIndex(head, from: peer)
+  }
+
   public var verifiesTokens: Bool { tokens != nil }
 
   /// Who has to be asked about a call before anything else, or why it is refused at once; nil when nobody has to be.

@@ -1,16 +1,20 @@
 """Measures the CPU that authorization rules and tracing add to a request.
 
 The differences are smaller than a shared machine's noise from one second to the next. So nodes with and without the feature
-carry their loads at the same time, on the same core, and are compared round by round. A second node without any feature shows
-the error of the method.
+take turns of 40 ms on one core, and are compared round by round. A second node without any feature shows the error of the
+method.
 
 usage: overhead.py MESH_NODE MESH_LOAD [ROUNDS]
 """
 
+import itertools
+import json
 import os
+import signal
 import statistics
+import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
+import time
 
 from bench import Bench
 from peers import Ours, OursGuarded, OursSampled, OursTraced, eventually
@@ -19,18 +23,32 @@ KINDS = {"no feature": Ours, "no feature, a second node": Ours, "1,000 authoriza
          "1 % traced": OursSampled, "100 % traced": OursTraced}
 
 
-def compare(bench, peers, rounds):
-    def microseconds(peer):
-        before = peer.cpu_seconds()
-        result = bench.http(peer)
-        if result["errors"]:
-            raise RuntimeError(f"{result['errors']} requests failed")
-        return (peer.cpu_seconds() - before) * 1e6 / result["requests"]
+def take_turns(bench, peers):
+    """Microseconds of CPU a request, for each node. The loads of all but one are paused at any moment."""
+    before = [peer.cpu_seconds() for peer in peers]
+    loads = [subprocess.Popen(["taskset", "-c", "1", bench.mesh_load, "http", "--to", "{}:{}".format(*peer.target("http")),
+                               "--path", "/bytes/1024", "--connections", "64", "--host", "origin.bench", "--seconds", "3"],
+                              stdout=subprocess.PIPE) for peer in peers]
+    try:
+        for turn in itertools.cycle(loads):
+            if all(load.poll() is not None for load in loads):
+                break
+            for load in loads:
+                load.send_signal(signal.SIGCONT if load is turn else signal.SIGSTOP)
+            time.sleep(0.04)
+    finally:
+        for load in loads:
+            load.kill()
+    results = [json.loads(load.communicate()[0].splitlines()[-1]) for load in loads]
+    if any(result["errors"] for result in results):
+        raise RuntimeError(f"requests failed: {results}")
+    return [(peer.cpu_seconds() - start) * 1e6 / result["requests"] for peer, start, result in zip(peers, before, results)]
 
+
+def compare(bench, peers, rounds):
     for peer in peers:
         eventually(lambda: bench.is_served(peer), "the node answers", 30)
-    with ThreadPoolExecutor(len(peers)) as pool:
-        measured = [list(pool.map(microseconds, peers)) for _ in range(rounds)]
+    measured = [take_turns(bench, peers) for _ in range(rounds)]
     print("| node | CPU a request, µs | more, µs | more, % (quartiles) |\n|---|---|---|---|")
     for index, name in enumerate(KINDS):
         low, median, high = statistics.quantiles((one[index] / one[0] * 100 - 100 for one in measured), n=4)

@@ -22,7 +22,7 @@ struct StoredEntry {
     let creation = writes.dropFirst(json[metadata: "generation"]?.unsigned == 1 ? 0 : 1).first?["time"]?.unsigned
     json[metadata: "creationTimestamp"] = creation.map { Timestamp.json(Int64(clamping: $0)) }
     json[metadata: "managedFields"] = nil
-    // Without the cluster's identity, which a restore changes: owner references have to outlast it.
+    // Without the cluster's name, which a restore changes: owner references have to outlast it.
     json[metadata: "uid"] = APIObject.uid(of: "\(resource.key(json.objectName))", "\(object.created.number)")
     if resource.isSecret { json = Self.opened(json, with: mesh.secrets) }
     if let patch = auxiliary?.json { json = MergePatch.apply(patch, to: json) }

@@ -197,7 +197,9 @@ extension Worker {
     }
     if let phase = reception.filters?.duePhase, phase != .admitted { return .undecided(.filters(phase)) }
     let claims = reception.claims
-    let admission = reception.admit(isRequest: true, by: policies, of: own, self) {
+    let peer = caller?.identity ?? source.map { state.localPeers[$0].identity }
+    let undecided = policies?.admitsByIndex(head, from: peer, toPort: target.port) == true ? nil : policies
+    let admission = reception.admit(isRequest: true, by: undecided, of: own, self) {
       call(hold(head), from: caller, source, to: target, of: own, in: state, claims)
     }
     guard let limits = policies?.limits, case .admitted = admission else { return admission }

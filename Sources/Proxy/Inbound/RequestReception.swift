@@ -153,7 +153,9 @@ extension Exchange {
 
   /// Asks the gateway's own policies; false when they refuse the request, which has been answered then.
   func passesGateway(_ gateway: Int) -> Bool {
-    guard let policies = policies(at: gateway, on: routing.plan.route) else {
+    guard let policies = policies(at: gateway, on: routing.plan.route),
+      !policies.admitsByIndex(head, from: nil, toPort: caller.localAddress.port ?? 0)
+    else {
       noteEntrance(at: gateway, isRefused: false)
       return true
     }

@@ -7,6 +7,8 @@ public final class AuthorizationRuleIndex: Sendable {
   private let namespaces: RuleTrie
   private let paths: RuleTrie
   private let methods: RuleTrie
+  /// By rule: it matches whenever it is selected.
+  private let isConclusive: [Bool]
 
   /// nil when the rules ask for nothing by which they can be found.
   init?(_ rules: [AuthorizationRule]) {
@@ -15,6 +17,7 @@ public final class AuthorizationRuleIndex: Sendable {
     namespaces = Self.trie(rules, .namespace)
     paths = Self.trie(rules, .path)
     methods = Self.trie(rules, .method)
+    isConclusive = rules.map(\.isFullyIndexed)
     if principals.isEmpty && namespaces.isEmpty && paths.isEmpty && methods.isEmpty { return nil }
   }
 
@@ -58,6 +61,12 @@ public final class AuthorizationRuleIndex: Sendable {
     if !paths.extent(ofSet: selection.paths).isEmpty { selection.methods = methods.set(for: method) }
   }
 
+  /// Whether any rule matches, as far as the index alone can tell; nil where rules have to be evaluated.
+  public func hasMatch(in selection: Selection) -> Bool? {
+    guard let rule = first(of: selection, where: { _ in true }) else { return false }
+    return isConclusive[rule] ? true : nil
+  }
+
   /// The number of the first selected rule that matches.
   public func first(of selection: Selection, where matches: (Int) -> Bool) -> Int? {
     // Rules are numbered in groups of 64.
@@ -76,6 +85,19 @@ public final class AuthorizationRuleIndex: Sendable {
 }
 
 extension AuthorizationRule {
+  /// It asks only for exact values or prefixes of indexed attributes, once for each, and has no alternatives that would be mixed up.
+  fileprivate var isFullyIndexed: Bool {
+    guard sources.count <= 1, operations.count <= 1 else { return false }
+    var unasked: [CallAttribute] = [.principal, .namespace, .path, .method]
+    for test in (sources + operations + [conditions]).joined() {
+      guard let position = unasked.firstIndex(of: test.attribute), test.none.isEmpty, test.any.allSatisfy(\.isLiteral) else {
+        return false
+      }
+      unasked.remove(at: position)
+    }
+    return true
+  }
+
   /// All values of which a call must have one to match; nil when it can match whatever the value is.
   fileprivate func demanded(_ attribute: CallAttribute) -> [ValueMatch]? {
     func values(_ tests: [AttributeTest]) -> [ValueMatch]? {
@@ -95,6 +117,13 @@ extension AuthorizationRule {
 }
 
 extension ValueMatch {
+  fileprivate var isLiteral: Bool {
+    switch self {
+    case .exact, .prefix: true
+    default: false
+    }
+  }
+
   /// The text that every value it matches is or begins with; nil when there is none to go by.
   fileprivate var start: (text: [UInt8], isPrefix: Bool)? {
     switch self {

@@ -22,8 +22,18 @@ public final class Authorizer: Sendable {
   }
 
   let policies: AuthorizationPolicies
+  private let denyIndex: AuthorizationRuleIndex?
+  private let allowIndex: AuthorizationRuleIndex?
+  /// These two cover all rules that allow or deny.
+  private let isIndexed: Bool
 
-  public init(_ policies: AuthorizationPolicies) { self.policies = policies }
+  public init(_ policies: AuthorizationPolicies) {
+    self.policies = policies
+    denyIndex = policies.deny?.index
+    allowIndex = policies.allow?.index
+    isIndexed =
+      policies.allowAtServices.isEmpty && [policies.deny, policies.allow].compactMap { $0 }.allSatisfy { $0.index != nil }
+  }
 
   /// Who has to be asked before anything else is looked at.
   ///
@@ -42,6 +52,24 @@ public final class Authorizer: Sendable {
 
   /// Decides once the authorizers have agreed.
   public func decide(_ facts: CallFacts, _ request: (some RequestView)?) -> Decision {
+    let decision = evaluate(facts, request)
+    assert(
+      decision.isAllowed || request.map { allowsByIndex($0, from: facts.peer) } != true, "the index allows a denied request")
+    return decision
+  }
+
+  /// True where the indices alone show that `decide` would allow the request. False says nothing.
+  @inline(__always) func allowsByIndex(_ request: some RequestView, from peer: PeerIdentity?) -> Bool {
+    isIndexed
+      && request.withBytes { bytes in
+        let (path, method) = (bytes.extracting(request.path), bytes.extracting(request.methodName))
+        if let denyIndex, denyIndex.hasMatch(peer, path: path, method: method) != false { return false }
+        guard let allowIndex else { return true }
+        return allowIndex.hasMatch(peer, path: path, method: method) == true
+      }
+  }
+
+  private func evaluate(_ facts: CallFacts, _ request: (some RequestView)?) -> Decision {
     withBytes(request) { bytes in
       var evaluation = RuleEvaluation(facts: facts, request: request, allows: false)
       if let deny = policies.deny, let rule = evaluation.firstMatch(in: deny, bytes) {
@@ -63,5 +91,22 @@ public final class Authorizer: Sendable {
 
   func withBytes<Result>(_ request: (some RequestView)?, _ body: (Span<UInt8>) -> Result) -> Result {
     if let request { request.withBytes(body) } else { body([UInt8]().span) }
+  }
+}
+
+extension AuthorizationRuleIndex {
+  /// The rules for calls of this peer, without a request yet.
+  func selection(for peer: PeerIdentity?) -> Selection {
+    var selection = Selection()
+    guard let peer else { return selection }
+    let (principal, namespace) = (peer.principal, peer.namespace)
+    select(principal: principal.span, namespace: namespace.span, in: &selection)
+    return selection
+  }
+
+  fileprivate func hasMatch(_ peer: PeerIdentity?, path: Span<UInt8>, method: Span<UInt8>) -> Bool? {
+    var selection = selection(for: peer)
+    select(path: path, method: method, in: &selection)
+    return hasMatch(in: selection)
   }
 }

@@ -20,11 +20,7 @@ struct RuleEvaluation<Request: RequestView> {
       for number in rules.rules.indices where matches(rules.rules, number, bytes) { return rules.origins[number] }
       return nil
     }
-    var selection = AuthorizationRuleIndex.Selection()
-    if let peer = facts.peer {
-      let (principal, namespace) = (peer.principal, peer.namespace)
-      index.select(principal: principal.span, namespace: namespace.span, in: &selection)
-    }
+    var selection = index.selection(for: facts.peer)
     if let path = request?.path, let method = request?.methodName {
       index.select(path: bytes.extracting(path), method: bytes.extracting(method), in: &selection)
     }
