@@ -104,7 +104,7 @@ filters: build ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node
 
-bench: build ## the data plane beside nginx, HAProxy and Envoy: QUICK=1, ONLY=name, WRITE=file
+bench: build ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
 	swift build -c release --static-swift-stdlib --product mesh-load
 	$(call python) Tests/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
 	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))

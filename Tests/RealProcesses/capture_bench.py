@@ -1,7 +1,7 @@
 """The cost of capture beside http_proxy, and the speed of DNS answers. usage: capture_bench.py MESH-NODE [SECONDS]
 
 wrk calls nginx through a node with one worker. The two ways take turns; in the turns of http_proxy the host has no packet rules.
-The port is declared HTTP: without that, a captured connection also connects to the server, which might speak first.
+A Service declares the port HTTP: without that, a captured connection also connects to the server, which might speak first.
 """
 
 import glob
@@ -18,6 +18,7 @@ from mesh import eventually
 ROUNDS = 5
 DNS_RATE = 10_000
 LOADS = {"kept connections": "", "a connection for each request": "-H 'Connection: close'"}
+SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: origin}, spec: {selector: {app: origin}, ports: [{name: http, port: 9000}]}}"
 NGINX = """daemon off; master_process off; pid nginx.pid; error_log /dev/null; events {}
 http { access_log off; keepalive_requests 100000000; server { listen 127.0.0.1:9000; return 200 "ok"; } }"""
 
@@ -89,7 +90,8 @@ def main(program, seconds="2"):
             echo START_OPTIONS=--workers=1 >/etc/default/mesh-node; systemctl stop mesh-node; systemctl start mesh-node""")
         pathlib.Path(f"{lab.directory}/nginx.conf").write_text(NGINX)
         lab.spawn(lab.n1.in_network(f"nginx -p {lab.directory} -c nginx.conf", user=0))
-        lab.n1.register("origin", "--port 9000 --address 127.0.0.1 --protocol http")
+        lab.n1.register("origin", "--port 9000 --address 127.0.0.1")
+        lab.n1.run("mesh-node apply --wait -f -", input=SERVICE)
         lab.n1.await_service("origin")
         requests(lab, int(seconds))
         return queries(lab, int(seconds) * ROUNDS)
