@@ -15,7 +15,10 @@ extension Command {
       .value("token", "@FILE", "before joining: try the nodes that this token names; the token is not used up"),
       .value("resolve", "NAME", "also look this name up, as an application of this host would"),
     ]
-  ) { arguments in
+  ) { try runChecks($0) }
+
+  /// Inlined into the command's async closure, this crashes the optimiser of Swift 6.3.
+  @inline(never) private static func runChecks(_ arguments: Arguments) throws -> ExitStatus {
     let token = try arguments.value("token").map { try TokenStart(argument: $0).token }
     let path = ClusterFile.path(arguments)
     let hasFile = path != ClusterFile.standardPath || fileExists(path) || arguments.value("config") != nil
