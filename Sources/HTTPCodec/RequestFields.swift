@@ -167,11 +167,10 @@ public struct RequestFields: Sendable {
 
   /// The scheme in lower case; what the client claims decides nothing that concerns security.
   private func settleScheme(_ head: inout RequestHead, _ scheme: Range<Int>) throws(MessageError) {
-    let text = head.headers.bytes
-    let bytes = text.span.extracting(scheme)
-    if Bytes.equalIgnoringCase(bytes, "http") {
+    // No second reference to the bytes may outlast the comparison: appending would copy them.
+    if Bytes.equalIgnoringCase(head.headers.bytes.span.extracting(scheme), "http") {
       head.setScheme(secure: false)
-    } else if Bytes.equalIgnoringCase(bytes, "https") {
+    } else if Bytes.equalIgnoringCase(head.headers.bytes.span.extracting(scheme), "https") {
       head.setScheme(secure: true)
     } else {
       throw MessageError(.malformedTarget)

@@ -43,9 +43,10 @@ extension RequestParser {
   }
 
   /// `http://authority/path?query`: the target's authority replaces the `Host` field (RFC 9112 3.2.2).
-  private func parseAbsolute(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {
-    let received = head.headers.bytes
-    let bytes = received.span
+  /// Apart from the changes to the head, which would copy its bytes while they are still referred to here.
+  private func splitAbsolute(_ raw: Range<Int>, in bytes: Span<UInt8>) throws(MessageError) -> (
+    isSecure: Bool, authority: Range<Int>
+  ) {
     let text = bytes.extracting(raw)
     let schemeLength: Int
     if text.count > 7, Bytes.equalIgnoringCase(text.extracting(0..<7), "http://") {
@@ -58,16 +59,22 @@ extension RequestParser {
     let start = raw.lowerBound + schemeLength + 3
     var end = start
     while end < raw.upperBound, bytes[end] != 0x2F, bytes[end] != 0x3F { end += 1 }
-    let hasPath = end < raw.upperBound && bytes[end] == 0x2F
+    return (schemeLength == 5, start..<end)
+  }
+
+  private func parseAbsolute(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {
+    let (isSecure, authority) = try splitAbsolute(raw, in: head.headers.bytes.span)
+    let end = authority.upperBound
+    let hasPath = end < raw.upperBound && head.headers.bytes[end] == 0x2F
     head.form = .absolute
-    head.setScheme(secure: schemeLength == 5)
+    head.setScheme(secure: isSecure)
     if hasPath {
       try setPath(end..<raw.upperBound, &head)
     } else {
       let query = end < raw.upperBound ? Array(head.headers.bytes[(end + 1)..<raw.upperBound]) : nil
       guard head.setTarget(path: [0x2F], query: query) else { throw MessageError(.malformedTarget) }
     }
-    try setAuthority(start..<end, from: &head, isHostField: false)
+    try setAuthority(authority, from: &head, isHostField: false)
   }
 
   func setPath(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {

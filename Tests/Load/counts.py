@@ -73,6 +73,11 @@ class CountedSampled(CountedOneHop, OursSampled):
     """What it adds that a request may be traced, and seldom is."""
 
 
+class CountedAbsolute(CountedOneHop):
+    def clients(self):
+        return Clients(*self.entry(), 1, self.host, f"http://{self.host}/bytes/64")
+
+
 class CountedCrowd(CountedOneHop):
     connections, warm_up, rounds = 2000, 3, 3
 
@@ -107,8 +112,8 @@ class CountedTwoHops(Counted, OursTwoHops):
 class Clients:
     """So many connections; each asks once a round, and all have their answer before the next."""
 
-    def __init__(self, address, port, connections, host):
-        self.request = (f"GET /bytes/64 HTTP/1.1\r\nHost: {host}\r\nUser-Agent: counts\r\nAccept: */*\r\n\r\n").encode()
+    def __init__(self, address, port, connections, host, target="/bytes/64"):
+        self.request = (f"GET {target} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: counts\r\nAccept: */*\r\n\r\n").encode()
         self.sockets = [socket.create_connection((address, port), 10) for _ in range(connections)]
         for one in self.sockets:
             one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -254,7 +259,8 @@ def is_served(peer):
 WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authorization rules": CountedGuarded,
         "one hop, every request traced": CountedTraced, "one hop, one of a hundred traced": CountedSampled,
         "two hops with mTLS, 32 at once": CountedTwoHops, "one hop, 2,000 connections": CountedCrowd,
-        "one hop from an HTTP/2 client": CountedHTTP2, "a TLS handshake and one request": CountedHandshakes}
+        "one hop from an HTTP/2 client": CountedHTTP2, "a TLS handshake and one request": CountedHandshakes,
+        "one hop, the whole URL as with http_proxy": CountedAbsolute}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
 TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "allocations": (1.01, 0.05)}
 
