@@ -116,7 +116,8 @@ def run_services(hosts):
     hosts[2].run("systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
-    assert {line["outcome"] for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")} == {"ok"}
+    findings = [line for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")]
+    assert {line["outcome"] for line in findings} == {"ok"}, [line for line in findings if line["outcome"] != "ok"]
     assert not any("thread priority" in host.run("journalctl").stdout for host in hosts)
     assert "LIBDISPATCH" not in hosts[2].run("cat /proc/$(pgrep -x python3)/environ").stdout
 
