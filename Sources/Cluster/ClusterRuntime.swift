@@ -126,6 +126,9 @@ public actor ClusterRuntime {
   /// Gossip that arrived and was not used, since the start.
   public var gossipRefusals: GossipRefusals { core.membership.refusals }
 
+  /// Live members that answer no ping by UDP.
+  public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP }
+
   public func publish(workload: WorkloadRow) throws { try core.publish(workload: workload) }
 
   public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }

@@ -7,6 +7,9 @@ public enum ClusterLimits {
   static let datagramBytesMax = 1_500
   /// Datagrams read before the control loop serves links and timers again.
   static let datagramsPerTurn = 64
+  /// Pings in a row that a live member leaves unanswered before UDP is called blocked: more than fit into the longest stall that
+  /// SWIM forgives.
+  static let unansweredPingsMax = 12
   /// Bytes that have to be free before a node whose disk was full takes part in consensus again: a few hundred changes, so that it
   /// does not fall out at the next one.
   static let roomBytesMin: UInt64 = 1 << 20

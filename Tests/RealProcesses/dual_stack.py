@@ -209,6 +209,10 @@ def ipv6_only(options):
             "selector": {"matchLabels": {"istio": "ingressgateway"}}, "action": "DENY",
             "rules": [{"from": [{"source": {"ipBlocks": [f"{v6(OUTSIDE)}/127"]}}]}]}, "istio-system", "security"))
         check("a policy denies an IPv6 block", lambda: through(v6(1), "a2")[0], "403")
+        mesh.on("a2", "nft", f"table inet wall {{ chain input {{ type filter hook input priority 0; udp dport {LINK_PORT} drop; }}; }}")
+        check("check names the node that UDP does not reach", lambda: mesh.command("check", node="a1"), "gossip by UDP gets no answer from a2,")
+        mesh.on("a2", "nft", "delete table inet wall")
+        check("and no longer once it does", lambda: "gossip by UDP" not in mesh.command("check", node="a1"))
         mesh.processes["a3"].kill()
         check("a killed node is found dead", lambda: mesh.members("a1")["a3"]["state"], "dead")
 

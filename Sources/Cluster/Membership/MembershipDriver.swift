@@ -24,6 +24,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   }
   private var refused = GossipRefusals()
   private var excluded: Set<NodeName> = []
+  private var pings = UnansweredPings()
 
   private let loop: EventLoop
   /// One for each address family of this node.
@@ -79,12 +80,15 @@ final class MembershipDriver: EventHandler, TimerHandler {
 
   var members: [Member] { swim.members }
   var localHealthScore: Int { swim.localHealthScore }
+  var unreachedByUDP: [NodeName] { members.filter { $0.state == .alive && pings.isSilent($0.name) }.map(\.name) }
 
   func feed(_ input: SWIM.Input) {
     var effects: [SWIM.Effect] = []
     swim.handle(input, at: EventLoop.monotonicNow(), into: &effects)
     for case .memberChanged(let change) in effects {
-      if let name = change.name { peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts) }
+      guard let name = change.name else { continue }
+      peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts)
+      pings.forget(name)
     }
     for effect in effects { perform(effect) }
     arm()
@@ -115,6 +119,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     guard let target = peers.destination(for: address),
       let port = ports.first(where: { $0.socket.address.ip?.isV6 == target.ip?.isV6 })
     else { return }
+    pings.sent(message)
     seal.seal(message.encoded(), at: EventLoop.monotonicNow())?.withUnsafeBytes { _ = port.socket.send($0, to: target) }
   }
 
@@ -142,6 +147,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     }
     guard let message = seal.open(Array(UnsafeRawBufferPointer(rebasing: buffer[..<count]))[...]) else { return }
     guard !excluded.contains(message.sender) else { return refused.claims &+= 1 }
+    pings.received(message)
     feed(.datagram(message, from: address))
   }
 

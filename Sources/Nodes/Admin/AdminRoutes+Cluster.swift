@@ -104,6 +104,12 @@ extension AdminRoutes {
     for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
       notes.append("\(member.name) and this node have no address family in common: give one of them a secondAddress")
     }
+    let unreached = await node.cluster.unreachedByUDP.map(\.string).sorted()
+    if !unreached.isEmpty {
+      notes.append(
+        "gossip by UDP gets no answer from \(unreached.joined(separator: ", ")), so news spreads slowly: "
+          + "open UDP \(node.file.ports.link) between the hosts, in both directions")
+    }
     if view.localHealthScore > 0 {
       notes.append(
         "this node is slow to answer (health score \(view.localHealthScore)); it waits longer before it suspects others")

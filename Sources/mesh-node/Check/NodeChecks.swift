@@ -76,7 +76,9 @@ enum NodeChecks {
 
   /// The node's notes have their own reasons and remedies.
   private static func notes(_ status: NodeStatus) -> [CheckResult] {
-    let warnings = status.notes.map { CheckResult.warning($0.hasPrefix("the clock of") ? .clock : .node, $0) }
+    let warnings = status.notes.map {
+      CheckResult.warning($0.hasPrefix("the clock of") ? .clock : $0.hasPrefix("gossip by UDP") ? .peers : .node, $0)
+    }
     guard status.members.alive > 1, !warnings.contains(where: { $0.area == .clock }) else { return warnings }
     return warnings + [.ok(.clock, "the clocks of the linked nodes agree with this one")]
   }
