@@ -146,31 +146,6 @@ struct ByteStream: ~Copyable {
   }
 }
 
-/// The peer of a mesh connection, from its verified certificate.
-final class MeshPeer {
-  let identity: SPIFFEID
-  /// The server name the client asked for: `<port>.<workload>.<namespace>.workload.mesh`; empty when it asked for none, as
-  /// ztunnel does: then the authority of its CONNECT names the workload.
-  let serverName: [UInt8]
-  /// SHA-256 of the certificate, in hexadecimal.
-  let certificateHash: String
-  private var lastTarget: (generation: UInt64, target: InboundTarget?)?
-
-  init(identity: SPIFFEID, serverName: [UInt8], certificateHash: String) {
-    self.identity = identity
-    self.serverName = serverName
-    self.certificateHash = certificateHash
-  }
-
-  /// The port that its server name stands for, looked up once for each state.
-  func target(in state: ServingState) -> InboundTarget? {
-    if lastTarget?.generation != state.generation {
-      lastTarget = (state.generation, state.inboundTarget(serverName: serverName))
-    }
-    return lastTarget?.target
-  }
-}
-
 extension ProxyError.ConnectFailure {
   /// - Parameter code: of connecting.
   init(errno code: Int32) {

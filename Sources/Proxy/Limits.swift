@@ -157,6 +157,8 @@ public enum ProxyLimits {
   static let connectAttempts = 3
   /// How long a client that could not be connected has for the first bytes of a request, to which it is answered.
   static let firstBytesAfterFailure: Duration = .seconds(1)
+  /// A captured client of an HTTP port that is silent for longer goes to protocol detection, which counts and logs such clients.
+  static let firstBytesOfCaptured: Duration = .seconds(1)
   /// How often the bytes of a long opaque connection are counted (Istio's reporting interval).
   static let tcpReportInterval: Duration = .seconds(5)
   /// Connections by which one application asks for names: programs have one for each thread at most.

@@ -158,6 +158,18 @@ import Transport
     #expect(Self.total(statistics, "istio_tcp_connections_opened_total") == 0)
   }
 
+  @Test func `a long request right behind its CONNECT loses no byte`() async throws {
+    let origin = Origin.text("inside")
+    let mesh = Self.mesh([TestMesh.endpoint(origin.port)], speaks: .http)
+    let request = "GET /\(String(repeating: "a", count: 12_000)) HTTP/1.1\r\nHost: reviews\r\nConnection: close\r\n\r\n"
+    let (answer, _) = try await mesh.serve(TestMesh.client) { port in
+      let wire = Wire.connect(port: port)
+      wire.send(Self.connect + request)
+      return wire.receiveAll()
+    }
+    #expect(answer.hasPrefix(Self.established + "HTTP/1.1 200") && answer.hasSuffix("inside"))
+  }
+
   // MARK: Between nodes
 
   private struct Nodes {

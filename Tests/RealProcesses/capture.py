@@ -93,6 +93,20 @@ def calls_by_name_have_identity_policies_and_metrics(lab):
     assert shell(f"{CURL} {N2}:15020/metrics | grep ^istio_requests_total | grep 'source_workload=.web-v1' | grep mutual_tls")
 
 
+def a_port_that_is_declared_http_takes_every_client(lab):
+    service = ("Service", "api", {"selector": {"app": "api"}, "ports": [{"name": "http", "port": 9000}, {"name": "http-not", "port": 9001}]})
+
+    def says(port, script):
+        return lab.n1.text(as_unit("web", f"timeout 30 bash -c {shlex.quote(f'exec 3<>/dev/tcp/api/{port}; {script}; cat <&3')}"))
+
+    rest = r"printf ' / HTTP/1.1\r\nhost: api\r\nconnection: close\r\n\r\n' >&3"
+    with lab.applied(service):
+        assert web_calls(lab, "api:9000")["identity"] == "web"
+        assert '"identity": "web"' in says(9000, f"printf GET >&3; sleep 0.2; {rest}"), "a request line in two parts"
+        assert '"identity": "web"' in says(9000, f"sleep 1.5; printf GET >&3; {rest}"), "a client that takes its time"
+        assert '"name": "api"' in says(9001, r"printf '*1\r\n' >&3"), "another protocol"
+
+
 def outside_hosts_and_other_programs_are_as_before(lab):
     assert lab.n1.json(f"runuser -u www-data -- {greeting(OUTSIDE, 81)}")["name"] == "outside"
     for url in ("www.outside.test", OUTSIDE, f"[{OUTSIDE_V6}]"):
@@ -334,7 +348,7 @@ def hosts_without_ipv6_or_the_capability(lab):
 
 STEPS = [
     attach_running_services, calls_by_name_have_identity_policies_and_metrics, outside_hosts_and_other_programs_are_as_before,
-    only_the_workload_uses_its_port, the_workload_api_knows_an_attached_service,
+    a_port_that_is_declared_http_takes_every_client, only_the_workload_uses_its_port, the_workload_api_knows_an_attached_service,
     permissive_ports_keep_the_client_address, connections_keep_the_client_address_after_an_authorizer,
     strict_ports_refuse_plain_text_also_without_a_node,
     names, headless_services_of_started_commands, a_service_is_drained_before_it_restarts, calls_wait_for_the_next_process,

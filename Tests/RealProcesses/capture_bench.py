@@ -1,9 +1,11 @@
 """The cost of capture beside http_proxy, and the speed of DNS answers. usage: capture_bench.py MESH-NODE [SECONDS]
 
-wrk calls nginx through a node with one worker. The two ways take turns; in the turns of http_proxy the host has no packet rules.
+wrk calls nginx through a node with one worker. Three ways take turns: http_proxy on a host without packet rules, http_proxy on a
+host that tracks connections, as any with a stateful firewall or containers does, and capture.
 A Service declares the port HTTP: without that, a captured connection also connects to the server, which might speak first.
 """
 
+import collections
 import glob
 import pathlib
 import re
@@ -15,7 +17,8 @@ from capture import obstacle
 from capture_lab import Lab, shell
 from mesh import eventually
 
-ROUNDS = 5
+ROUNDS = 9
+WAYS = ("http_proxy", "http_proxy, tracked", "captured")
 DNS_RATE = 10_000
 LOADS = {"kept connections": "", "a connection for each request": "-H 'Connection: close'"}
 SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: origin}, spec: {selector: {app: origin}, ports: [{name: http, port: 9000}]}}"
@@ -51,22 +54,23 @@ def register_client(lab, is_captured):
 
 
 def requests(lab, seconds):
-    costs = {(load, is_captured): [] for load in LOADS for is_captured in (False, True)}
+    costs = collections.defaultdict(list)
     for is_captured in [False, True] * ROUNDS:
         register_client(lab, is_captured)
-        target = "origin:9000" if is_captured else proxy_address(lab)
+        proxy = proxy_address(lab)
         for load, options in LOADS.items():
-            output, node, client = measure(lab, f"wrk -t 1 -c 64 -d {seconds} -H 'Host: origin:9000' {options} http://{target}/")
-            assert "Non-2xx" not in output, output
-            count = int(re.search(r"(\d+) requests in", output)[1])
-            costs[load, is_captured].append((node / count * 1e6, (node + client) / count * 1e6))
+            for way, target in zip(WAYS[1:], (proxy, "origin:9000")) if is_captured else [(WAYS[0], proxy)]:
+                output, node, client = measure(lab, f"wrk -t 1 -c 64 -d {seconds} -H 'Host: origin:9000' {options} http://{target}/")
+                assert "Non-2xx" not in output, output
+                count = int(re.search(r"(\d+) requests in", output)[1])
+                costs[load, way].append((node / count * 1e6, (node + client) / count * 1e6))
         lab.n1.run("systemctl stop run-client")
         eventually(lambda: not lab.n1.tables() and not proxy_address(lab), "the client is gone")
-    print(f"{'µs of CPU a request, median':52}{'http_proxy':>12}{'captured':>12}{'ratio':>8}")
+    print(f"{'µs of CPU a request, median (captured to it)':48}" + "".join(f"{way:>22}" for way in WAYS))
     for load in LOADS:
         for column, part in enumerate(("node", "node and client")):
-            proxy, captured = (statistics.median(cost[column] for cost in costs[load, way]) for way in (False, True))
-            print(f"{f'{load}: {part}':52}{proxy:12.1f}{captured:12.1f}{captured / proxy:8.2f}", flush=True)
+            medians = [statistics.median(cost[column] for cost in costs[load, way]) for way in WAYS]
+            print(f"{f'{load}: {part}':48}" + "".join(f"{f'{one:.1f} ({medians[-1] / one:.2f})':>22}" for one in medians), flush=True)
 
 
 def queries(lab, seconds):
@@ -81,7 +85,7 @@ def queries(lab, seconds):
           f"p99 {times[len(times) * 99 // 100]:.3f} ms, {node / seconds:.0%} of a core")
 
 
-def main(program, seconds="2"):
+def main(program, seconds="1"):
     if reason := obstacle():
         return print(f"skipped: {reason}")
     with Lab(program) as lab:
@@ -94,7 +98,7 @@ def main(program, seconds="2"):
         lab.n1.run("mesh-node apply --wait -f -", input=SERVICE)
         lab.n1.await_service("origin")
         requests(lab, int(seconds))
-        return queries(lab, int(seconds) * ROUNDS)
+        return queries(lab, 10)
 
 
 if __name__ == "__main__":

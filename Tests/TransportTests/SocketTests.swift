@@ -134,6 +134,16 @@ import Testing
     #expect(buffer == Array("hell".utf8))
   }
 
+  @Test func `an accepted connection does not wait for Nagle`() throws {
+    let listener = try Listener(on: .ip(.loopback, port: 0))
+    let client = try Socket.connect(to: listener.address)
+    let server = try accept(listener)
+    var (isSet, length) = (Int32(0), socklen_t(4))
+    let result = getsockopt(server.descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &isSet, &length)
+    #expect(result == 0 && isSet == 1)
+    client.shutdownWrite()
+  }
+
   private func closedAddress() throws -> SocketAddress { try Listener(on: .ip(.loopback, port: 0)).address }
 
   private func accept(_ listener: borrowing Listener) throws -> Socket {

@@ -1,5 +1,4 @@
 import CLinux
-import HTTPCodec
 import Primitives
 import SnapshotModel
 import Traffic
@@ -13,7 +12,7 @@ extension Worker {
     guard case .captured(let workload) = port.listener.kind,
       let names = nameTables.table(ofLocalWorkload: port.localWorkload, in: state)
     else { return }
-    let original = socket.originalDestination ?? port.address
+    let original = socket.originalDestination(of: peer) ?? port.address
     guard let address = original.ip?.unmapped, let number = original.port else { return }
     if number == Self.dnsPort { return NameConnection(socket, for: workload, self).open() }
     let caller = Caller(peer, connectedTo: original, isTLS: false, on: port)
@@ -26,24 +25,37 @@ extension Worker {
       caller.pinnedEndpoint = endpoint.key
     }
     let declared = TCPRouter.declaration(request, in: names.routes)
-    if declared?.isHTTP == true, hasSentRequest(socket.descriptor) {
+    if let declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = Caller.Destination(host: request.host, port: request.port)
+      caller.mayBeOpaque = true
       return serveHTTP(ByteStream(socket), from: caller)
     }
     caller.routesByAuthority = declared == nil && names.authorityPorts.contains(number)
-    let source = state.snapshot.localWorkloads[port.localWorkload].workload
-    let input = TCPRouteInput(way: .mesh, request: request, source: source, sourceLocal: port.localWorkload)
-    forward(ByteStream(socket), from: caller, for: input)
+    forwardCaptured(ByteStream(socket), from: caller, to: request)
   }
 
-  /// On a busy node the request is there before its connection is accepted, which saves the detour through protocol detection.
-  private func hasSentRequest(_ descriptor: Int32) -> Bool {
-    let count = cl_peek(descriptor, relayScratch.baseAddress, HTTPInspector.requestLineBytesMax)
-    guard count > 0 else { return false }
-    let bytes = UnsafeRawBufferPointer(rebasing: relayScratch[..<count]).assumingMemoryBound(to: UInt8.self)
-    switch HTTPInspector(bytes.span) {
-    case .http1, .http2: return true
-    case .undecided, .opaque, .tls: return false
-    }
+  /// Then nothing is done before its first bytes, and the connection is spared the detour through protocol detection.
+  private func clientSpeaksFirst(_ declared: PortProtocol) -> Bool {
+    declared != .auto && state.snapshot.settings.protocolDetectionTimeout == nil
+  }
+
+  /// On a busy node they are there before the connection is accepted.
+  private func hasSentBytes(_ descriptor: Int32) -> Bool { cl_peek(descriptor, relayScratch.baseAddress, 1) > 0 }
+
+  /// Takes back a connection that was expected to speak HTTP, and whose first bytes are no request line, or not yet one.
+  func detectProtocol(of stream: consuming ByteStream, from caller: Caller, received: [UInt8]) {
+    guard let destination = caller.destination.take(), let address = caller.localAddress.ip?.unmapped else { return }
+    let request = TCPRequest(host: destination.host, port: destination.port, address: address.bytes)
+    forwardCaptured(stream, from: caller, to: request, received: received)
+  }
+
+  private func forwardCaptured(
+    _ stream: consuming ByteStream, from caller: Caller, to request: TCPRequest, received: [UInt8] = []
+  ) {
+    let local = caller.port.localWorkload
+    guard state.snapshot.localWorkloads.indices.contains(local) else { return }
+    let source = state.snapshot.localWorkloads[local].workload
+    let input = TCPRouteInput(way: .mesh, request: request, source: source, sourceLocal: local)
+    forward(stream, from: caller, for: input, received: received)
   }
 }

@@ -77,6 +77,8 @@ final class Caller {
   var pinnedEndpoint: UInt64?
   /// It has called an address that no service has, so each request's authority has to name the service.
   var routesByAuthority = false
+  /// It was captured on its way to a port that may speak HTTP, and has not shown yet that it does.
+  var mayBeOpaque = false
   /// It was found inside an opaque connection.
   var isInner = false
   /// Which workload that connection was for, by `WorkloadFacts.key`; what its requests say of that does not count.

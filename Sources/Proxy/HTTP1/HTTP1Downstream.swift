@@ -25,37 +25,37 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   let worker: Worker
   let caller: Caller
   private(set) var stream: ByteStream
-  private(set) var phase: Phase
+  var phase: Phase
   private var registration: Registration?
   private var parser: RequestParser
   /// Nil before the first request, and after a long pause between two.
-  private var exchange: Exchange?
+  private(set) var exchange: Exchange?
   /// Its place in the `IdleSweep`, while it has an exchange.
   var sweepSlot: Int?
-  private var decoder = BodyDecoder(.none)
-  private var input: ReadBuffer?
-  private var output = OutputBuffer()
+  var decoder = BodyDecoder(.none)
+  private(set) var input: ReadBuffer?
+  var output = OutputBuffer()
   /// The response's body goes in chunks.
-  private var isChunked = false
+  var isChunked = false
 
-  private var canRead = true
+  private(set) var canRead = true
   private var isProcessing = false
   private var mustProcessAgain = false
-  private var peerClosed = false
+  private(set) var peerClosed = false
   /// Requests wait until the client has taken earlier answers.
   private var isCongested = false
   /// The client takes no more of the present answer for now.
-  private var isStalled = false
+  var isStalled = false
   /// The first bytes may be HTTP/2's preface: on a connection without TLS, or whose handshake agreed on nothing.
   private var mayBeHTTP2 = true
   private var lingersUntil = Instant.distantFuture
   /// Since when no request has been under way.
-  private var waitsSince: Instant
+  var waitsSince: Instant
   private var isFlushDeferred = false
-  private var wasAborted = false
+  var wasAborted = false
   private var timer = TimerToken.none
   /// The moment at which the present phase is given up; checked when the timer fires, so that progress costs nothing.
-  private var deadline = Instant.distantFuture
+  private(set) var deadline = Instant.distantFuture
   private var timerAt = Instant.distantFuture
   private var headBegan = Instant.zero
 
@@ -84,7 +84,10 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
       return
     }
     let options = worker.state.options
-    setDeadline(phase == .handshake ? options.handshakeTimeout : options.headerTimeout)
+    let firstBytes = caller.mayBeOpaque ? ProxyLimits.firstBytesOfCaptured : options.headerTimeout
+    setDeadline(phase == .handshake ? options.handshakeTimeout : firstBytes)
+    // Registering brings an event that says whether a read is worth it. TLS may hold bytes that the kernel knows nothing of.
+    canRead = stream.isTLS || input != nil || worker.isDraining
     process()
   }
 
@@ -108,6 +111,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   private func expire() {
     switch phase {
+    case .head where caller.mayBeOpaque: giveWayToDetection()
     case .head where input?.isEmpty == false:
       worker.counters.headerTimeouts += 1
       phase = .exchange
@@ -122,7 +126,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   /// Gives the present phase `duration` from now. The timer moves only when the new deadline is earlier than it.
-  private func setDeadline(_ duration: Duration?) {
+  func setDeadline(_ duration: Duration?) {
     deadline = duration.map { worker.loop.now + $0 } ?? .distantFuture
     if deadline < timerAt { arm() }
   }
@@ -219,6 +223,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
           setDeadline(worker.state.options.headerTimeout)
         }
         if mayBeHTTP2 {
+          if caller.mayBeOpaque, !confirmProtocol(input.bytes) { return false }
           switch HTTP2Preface.match(input.bytes) {
           case .no: mayBeHTTP2 = false
           case .whole:
@@ -253,7 +258,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   /// Reads once into the buffer; false when nothing came. The end of the stream closes or marks the connection.
-  private func fill() -> Bool {
+  func fill() -> Bool {
     guard canRead, phase != .closed else { return false }
     let buffer = input ?? worker.readBuffers.take()
     input = buffer
@@ -274,14 +279,33 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   /// Ends being the owner of the socket, which stays open for the next.
   private func letGo() {
+    if let registration = registration.take() { worker.loop.deregister(registration) }
+    phase = .closed
+    leaveWorker()
+  }
+
+  private func leaveWorker() {
     if timer != .none { worker.loop.cancel(timer) }
     timer = .none
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
-    phase = .closed
     exchange?.client = nil
     worker.idleSweep.forget(self)
     worker.remove(self)
+  }
+
+  /// False when the first bytes do not show HTTP: protocol detection has the connection then.
+  private func confirmProtocol(_ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
+    caller.mayBeOpaque = false
+    let found = HTTPInspector(bytes.span.extracting(first: HTTPInspector.requestLineBytesMax))
+    if found == .http1 || found == .http2 { return true }
+    giveWayToDetection()
+    return false
+  }
+
+  private func giveWayToDetection() {
+    let received = input.map { Array($0.bytes) } ?? []
+    letGo()
+    releaseInput()
+    worker.detectProtocol(of: stream.handOver(), from: caller, received: received)
   }
 
   /// The client speaks HTTP/2: another owner takes the connection with what has been read.
@@ -312,7 +336,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   // MARK: The end
 
-  private func beginClosing() {
+  func beginClosing() {
     phase = .closing
     setDeadline(timeWithoutProgress)
     process()
@@ -403,17 +427,12 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     guard phase != .closed else { return }
     let wasExchanging = phase == .exchange || phase == .tunnel
     phase = .closed
-    if timer != .none { worker.loop.cancel(timer) }
-    timer = .none
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     if isFlushDeferred { _ = output.flush(to: stream) }
     stream.close(orderly: !wasAborted)
     releaseInput()
     if wasExchanging { exchange?.clientGone() }
-    exchange?.client = nil
-    worker.idleSweep.forget(self)
-    worker.remove(self)
+    leaveWorker()
   }
 
   var evictableSince: Instant? {
@@ -445,87 +464,5 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     exchange.take()?.client = nil
     output = OutputBuffer()
     return true
-  }
-}
-
-// MARK: What the exchange uses
-
-extension HTTP1Downstream: Downstream {
-  func nextBodyEvent() throws(MessageError) -> BodyEvent {
-    while true {
-      if let input {
-        let bytes = input.bytes
-        var position = 0
-        let event = try decoder.next(bytes.span, from: &position)
-        if case .data(let range) = event {
-          exchange?.requestBody(UnsafeBufferPointer(rebasing: bytes[range]))
-          input.consume(position)
-          return .data
-        }
-        input.consume(position)
-        if event == .end { return .end }
-      } else if decoder.isComplete {
-        return .end
-      }
-      guard fill() else {
-        guard phase == .tunnel, peerClosed, !canRead else { return .needMore }
-        try decoder.finish()
-        return .end
-      }
-    }
-  }
-
-  var requestTrailers: HeaderBlock? { decoder.trailers }
-  var requestIsComplete: Bool { decoder.isComplete }
-
-  func interim(_ head: borrowing ResponseHead) {
-    head.write(into: &output.bytes, chunked: false, close: false)
-  }
-
-  func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
-    isChunked = head.framing == .chunked || head.framing == .untilClose
-    let before = output.bytes.count
-    head.write(into: &output.bytes, chunked: isChunked, close: closing)
-    return output.bytes.count - before
-  }
-
-  func write(_ body: UnsafeBufferPointer<UInt8>) {
-    output.appendBody(body, chunked: isChunked, to: stream)
-  }
-
-  func end(trailers: HeaderBlock?) {
-    if isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
-  }
-
-  var pendingOutput: Int { output.pending }
-
-  func touch() { if !isStalled { setDeadline(worker.state.options.streamIdleTimeout) } }
-
-  func beginTunnel() {
-    phase = .tunnel
-    decoder = BodyDecoder(.untilClose)
-  }
-
-  /// The exchange is over: the next request, or the end.
-  func exchangeEnded(keepAlive: Bool) {
-    guard phase == .exchange || phase == .tunnel else { return }
-    isStalled = false
-    let isUsable = keepAlive && decoder.isComplete && !peerClosed
-    if isUsable {
-      phase = .head
-      waitsSince = worker.loop.now
-      setDeadline(caller.port.isDraining ? ProxyLimits.drainIdle : worker.state.options.idleTimeout)
-      process()
-    } else {
-      beginClosing()
-    }
-  }
-
-  func abort() {
-    // What there is of an answer still goes out, as its framing shows that it is cut; but no client gets more time for that.
-    if phase == .exchange, worker.loop.now < deadline { return exchangeEnded(keepAlive: false) }
-    stream.resetOnClose()
-    wasAborted = true
-    close()
   }
 }

@@ -436,8 +436,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     guard phase != .closed else { return }
     phase = .closed
     stopIdleTimer()
-    if let registration { worker.loop.deregister(registration) }
-    registration = nil
+    if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     stream.close()
     releaseInput()
     worker.upstreamClosed(key, terms)

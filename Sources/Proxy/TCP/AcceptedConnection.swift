@@ -308,8 +308,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
 extension Worker {
   /// Takes a connection that is opaque, or whose first bytes have to tell.
-  func forward(_ stream: consuming ByteStream, from caller: Caller, for routeInput: TCPRouteInput) {
-    let end = SocketEnd(stream, address: caller.address, loop: loop)
+  ///
+  /// - Parameter received: bytes that were read from it already.
+  func forward(_ stream: consuming ByteStream, from caller: Caller, for routeInput: TCPRouteInput, received: [UInt8] = []) {
+    let end = SocketEnd(stream, early: received, address: caller.address, loop: loop)
     let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: self)
     do throws(SystemError) {
       try end.open()

@@ -189,9 +189,10 @@ extension TCPForwarding {
     guard greet() else { return close() }
     let caller = innerCaller
     guard let socket = client as? SocketEnd else { return bridge(to: caller) }
+    let received = heard + socket.early
     let stream = socket.handOver()
     finish()
-    worker.serveHTTP(stream, from: caller, received: heard)
+    worker.serveHTTP(stream, from: caller, received: received)
   }
 
   /// The caller of the requests inside: the one that has opened the connection, with its destination.

@@ -72,7 +72,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
   /// Bytes that were read before this end had the connection.
-  private var early: ArraySlice<UInt8>
+  private(set) var early: ArraySlice<UInt8>
   private let address: SocketAddress
   private(set) lazy var addressText: String = address.description
   private(set) lazy var localAddressText: String = localAddressOf(stream.descriptor)?.description ?? ""

@@ -159,9 +159,11 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   }
 
   /// Ends a registration: its handler is not called again, even for events of this turn. A stale one is ignored.
-  public func deregister(_ registration: Registration) {
+  ///
+  /// - Parameter isClosing: the descriptor has no duplicate and is closed next, which takes it out of the poll (epoll(7)).
+  public func deregister(_ registration: Registration, isClosing: Bool = false) {
     assert(isOnLoop)
-    guard let descriptor = slots.remove(registration) else { return }
+    guard let descriptor = slots.remove(registration), !isClosing else { return }
     _ = cl_epoll_delete(epoll, descriptor)
   }
 

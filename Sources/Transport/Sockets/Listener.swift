@@ -28,12 +28,14 @@ public struct Listener: ~Copyable {
   ) throws(SystemError) {
     if let ip = address.ip, let port = address.port, let inside = PrivateNetworks.at(ip) {
       descriptor = try inside.bound(to: port)
+      _ = cl_set_no_delay(descriptor)
       self.address = address
       storedName = nil
       return
     }
     if let inherited = StoredSocket.stream.take(at: address) {
       descriptor = inherited.descriptor
+      if address.ip != nil { _ = cl_set_no_delay(descriptor) }
       self.address = address
       storedName = inherited.name
       return
@@ -46,6 +48,7 @@ public struct Listener: ~Copyable {
       try Socket.bind(socket.descriptor, to: address)
     } else {
       _ = try SystemError.check(cl_set_reuse_address(socket.descriptor), "listen on \(address)")
+      _ = cl_set_no_delay(socket.descriptor)
       if reusePort { _ = try SystemError.check(cl_set_reuse_port(socket.descriptor), "share \(address)") }
       if address.family == AF_INET6 { _ = try SystemError.check(cl_set_ipv6_only(socket.descriptor), "listen on \(address)") }
       try Socket.bind(socket.descriptor, to: address)
@@ -72,14 +75,13 @@ public struct Listener: ~Copyable {
     try Socket.bind(socket.descriptor, to: address)
   }
 
-  /// Takes one connection, nonblocking and, over TCP, without Nagle's delay.
+  /// Takes one connection, nonblocking and, over TCP, without Nagle's delay, which it inherits from the listener.
   public borrowing func accept() -> AcceptResult {
     while true {
       var storage = sockaddr_storage()
       var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
       let accepted = cl_accept(descriptor, &storage, &length)
       if accepted >= 0 {
-        if address.ip != nil { _ = cl_set_no_delay(accepted) }
         return .accepted(Socket(adopting: accepted), peer: SocketAddress(storage, length: length) ?? .unix(path: ""))
       }
       switch -accepted {

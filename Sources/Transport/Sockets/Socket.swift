@@ -62,11 +62,10 @@ public struct Socket: ~Copyable {
   public var localAddress: SocketAddress? { Self.address(descriptor, getsockname) }
 
   /// The address a connection was meant for before iptables redirected it; nil when it was not.
-  public var originalDestination: SocketAddress? {
-    guard let family = localAddress?.family, family != AF_UNIX else { return nil }
+  public borrowing func originalDestination(of peer: SocketAddress) -> SocketAddress? {
     var storage = sockaddr_storage()
     var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
-    guard cl_original_destination(descriptor, family, &storage, &length) == 0 else { return nil }
+    guard cl_original_destination(descriptor, peer.family, &storage, &length) == 0 else { return nil }
     return SocketAddress(storage, length: length)
   }
 

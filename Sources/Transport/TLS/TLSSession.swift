@@ -270,13 +270,14 @@ public final class TLSSession {
     guard let chosen = name.isEmpty ? unnamed ?? select(name) : select(name), chosen.role == .server,
       SSL_set_SSL_CTX(ssl, chosen.pointer) != nil
     else { return false }
+    let hasSameGroups = chosen.groups == context.groups
     context = chosen
     // Taken over from the first context when the session was made, so they have to be set again.
     SSL_set_verify(ssl, chosen.verifyMode, nil)
     cossl_set_session_tickets(ssl, chosen.options.resumesSessions ? 1 : 0)
     let number = chosen.sessionContext
     return SSL_set_session_id_context(ssl, number, UInt32(number.count)) == 1
-      && cossl_set_session_groups(ssl, chosen.groups) == 1
+      && (hasSameGroups || cossl_set_session_groups(ssl, chosen.groups) == 1)
       && cossl_set_session_min_version(ssl, chosen.minimum.number) == 1
       && cossl_set_session_max_version(ssl, chosen.options.maximum.number) == 1
   }

@@ -1,0 +1,84 @@
+import HTTPCodec
+import Primitives
+import Transport
+
+// The connection as its exchange uses it.
+extension HTTP1Downstream: Downstream {
+  func nextBodyEvent() throws(MessageError) -> BodyEvent {
+    while true {
+      if let input {
+        let bytes = input.bytes
+        var position = 0
+        let event = try decoder.next(bytes.span, from: &position)
+        if case .data(let range) = event {
+          exchange?.requestBody(UnsafeBufferPointer(rebasing: bytes[range]))
+          input.consume(position)
+          return .data
+        }
+        input.consume(position)
+        if event == .end { return .end }
+      } else if decoder.isComplete {
+        return .end
+      }
+      guard fill() else {
+        guard phase == .tunnel, peerClosed, !canRead else { return .needMore }
+        try decoder.finish()
+        return .end
+      }
+    }
+  }
+
+  var requestTrailers: HeaderBlock? { decoder.trailers }
+  var requestIsComplete: Bool { decoder.isComplete }
+
+  func interim(_ head: borrowing ResponseHead) {
+    head.write(into: &output.bytes, chunked: false, close: false)
+  }
+
+  func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
+    isChunked = head.framing == .chunked || head.framing == .untilClose
+    let before = output.bytes.count
+    head.write(into: &output.bytes, chunked: isChunked, close: closing)
+    return output.bytes.count - before
+  }
+
+  func write(_ body: UnsafeBufferPointer<UInt8>) {
+    output.appendBody(body, chunked: isChunked, to: stream)
+  }
+
+  func end(trailers: HeaderBlock?) {
+    if isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
+  }
+
+  var pendingOutput: Int { output.pending }
+
+  func touch() { if !isStalled { setDeadline(worker.state.options.streamIdleTimeout) } }
+
+  func beginTunnel() {
+    phase = .tunnel
+    decoder = BodyDecoder(.untilClose)
+  }
+
+  /// The exchange is over: the next request, or the end.
+  func exchangeEnded(keepAlive: Bool) {
+    guard phase == .exchange || phase == .tunnel else { return }
+    isStalled = false
+    let isUsable = keepAlive && decoder.isComplete && !peerClosed
+    if isUsable {
+      phase = .head
+      waitsSince = worker.loop.now
+      setDeadline(caller.port.isDraining ? ProxyLimits.drainIdle : worker.state.options.idleTimeout)
+      process()
+    } else {
+      beginClosing()
+    }
+  }
+
+  func abort() {
+    // What there is of an answer still goes out, as its framing shows that it is cut; but no client gets more time for that.
+    if phase == .exchange, worker.loop.now < deadline { return exchangeEnded(keepAlive: false) }
+    stream.resetOnClose()
+    wasAborted = true
+    close()
+  }
+}
