@@ -255,11 +255,6 @@ public struct HeaderBlock: Sendable {
 }
 
 extension [UInt8] {
-  /// Appends a number as decimal digits.
-  public mutating func appendDecimal(_ number: UInt64) {
-    append(atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: number) }
-  }
-
   /// Appends a number as lower-case hexadecimal digits.
   public mutating func appendHex(_ number: UInt64) {
     var shift = number == 0 ? 0 : (63 - number.leadingZeroBitCount) / 4 * 4

@@ -21,7 +21,7 @@ extension NodeRuntime {
     serveXDS()
     for address in node.socketAddresses(port: file.ports.metrics) {
       try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
-        exchange.respond(await MetricsPage(node: self).answer(request))
+        await MetricsPage(node: self).answer(request, exchange)
       }
     }
     for address in node.socketAddresses(port: file.ports.health) {

@@ -46,8 +46,11 @@
 
   /// Writes 16 lower-case digits.
   @inlinable @inline(__always) public mutating func write(hex value: UInt64) {
-    write(littleEndian: HexDigits.encode(UInt32(truncatingIfNeeded: value >> 32)))
-    write(littleEndian: HexDigits.encode(UInt32(truncatingIfNeeded: value)))
+    // As `HexDigits.encode`, with a lane for each pair of digits.
+    let bytes = SIMD8<UInt16>(truncatingIfNeeded: unsafe unsafeBitCast(value.bigEndian, to: SIMD8<UInt8>.self))
+    let nibbles = (bytes &>> 4) | ((bytes & 15) &<< 8)
+    let letters = ((nibbles &+ 0x0606) &>> 4) & 0x0101
+    unsafe claim(16).storeBytes(of: nibbles &+ 0x3030 &+ letters &* 39, as: SIMD8<UInt16>.self)
   }
 
   @inlinable @inline(__always) public mutating func write(decimal value: UInt64) {
@@ -72,6 +75,10 @@ extension [UInt8] {
         written = buffer.count &- cursor.remaining
       }
     }
+  }
+
+  public mutating func appendDecimal(_ number: UInt64) {
+    append(atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: number) }
   }
 }
 

@@ -144,14 +144,14 @@ public struct AccessLogWriter: Sendable {
     case .loggedProtocol:
       guard let text = record.loggedProtocol.text else { return false }
       text.withUTF8Buffer { unsafe out.append(contentsOf: $0) }
-    case .responseCode: appendDecimal(UInt64(record.responseCode), to: &out)
+    case .responseCode: out.appendDecimal(UInt64(record.responseCode))
     case .responseFlags: record.flags.append(to: &out)
-    case .bytesReceived: appendDecimal(record.bytesReceived, to: &out)
-    case .bytesSent: appendDecimal(record.bytesSent, to: &out)
-    case .duration: appendDecimal(record.durationMilliseconds, to: &out)
+    case .bytesReceived: out.appendDecimal(record.bytesReceived)
+    case .bytesSent: out.appendDecimal(record.bytesSent)
+    case .duration: out.appendDecimal(record.durationMilliseconds)
     case .upstreamServiceTime:
       guard let milliseconds = record.upstreamServiceMilliseconds else { return false }
-      appendDecimal(milliseconds, to: &out)
+      out.appendDecimal(milliseconds)
     }
     return true
   }
@@ -196,9 +196,4 @@ extension AccessLogText {
     default: false
     }
   }
-}
-
-/// Appends a number's decimal digits without allocating.
-func appendDecimal(_ value: UInt64, to out: inout [UInt8]) {
-  out.append(atMost: ByteCursor.decimalBytesMax) { $0.write(decimal: value) }
 }

@@ -66,6 +66,14 @@ import Testing
   ]) func `only names of this host lead to the page`(host: String, isOwn: Bool) {
     #expect(DashboardServer.isOfThisHost(host) == isOwn)
   }
+
+  @Test(arguments: [
+    (0, "0"), (0.001_234, "0.00123"), (0.5, "0.5"), (1.05, "1.05"), (99.96, "100"), (12_345.6, "12346"), (Double.nan, "0"),
+  ]) func `numbers are written with three figures`(number: Double, text: String) {
+    var table = DashboardTable()
+    table.number(number)
+    #expect(String(decoding: table.json, as: UTF8.self) == text)
+  }
 }
 
 extension ProcessTests {

@@ -108,6 +108,8 @@ def use(mesh, page):
     page.wait("document.querySelectorAll('input[type=range]').length == 2", "a weight for each version")
     page.wait("document.querySelector('.rules')", "the routes")
     check(ODD in page.text(".rules b") and not page.run("document.images.length"), "odd names stay text", page.text(".rules"))
+    rates = "import('./api.js').then(api => api.ask('service', {name: 'default/reviews'})).then(s => window.rates = s.endpoints.map(e => e.rate))"
+    page.wait(f"({rates}, window.rates?.some(rate => rate > 0))", "the requests that an endpoint on another node has got")
     before = revision(mesh)
     page.run("document.querySelectorAll('input[type=range]')[1].focus()")
     for _ in range(5):

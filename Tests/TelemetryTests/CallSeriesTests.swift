@@ -55,6 +55,7 @@ import Testing
     #expect(fast.percentile(0.99).map { $0 <= 1 } == true)
     #expect(fast.percentile(0.995).map { $0 > 500 && $0 <= 1000 } == true)
     #expect(DurationCounts().percentile(0.5) == nil)
+    #expect(DurationCounts().buckets.count == RequestMetrics.buckets)
   }
 
   @Test func `steps are kept for 15 minutes, and then their names`() {

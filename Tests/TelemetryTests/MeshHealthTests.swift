@@ -139,6 +139,20 @@ import Testing
     #expect(graph.shape == MeshGraph(mesh.services, mesh.calls).shape)
   }
 
+  @Test func `a graph after another has its own numbers and lines`() {
+    var (first, second) = (Mesh(), Mesh())
+    first.call("reviews", "ratings", 90)
+    second.call("reviews", "ratings", 900)
+    let before = MeshGraph(first.services, first.calls)
+    for _ in 0..<2 {
+      let (after, fresh) = (MeshGraph(second.services, second.calls, after: before), MeshGraph(second.services, second.calls))
+      #expect(after.shape == fresh.shape)
+      #expect(after.lines.map(\.flow.rate) == fresh.lines.map(\.flow.rate))
+      #expect(after.services.map(\.flow.rate) == fresh.services.map(\.flow.rate))
+      second.call("productpage", "reviews", 10)
+    }
+  }
+
   @Test func `a node that tells nonsense breaks nothing`() {
     let call = ServiceCall(Self.party("reviews"), to: Self.party("ratings"), version: "v1")
     var recent = RecentCalls(seconds: 9)

@@ -17,6 +17,21 @@ private func family(_ name: String, _ metrics: RequestMetrics) -> MetricFamily? 
   metrics.snapshot.first { $0.name == name }
 }
 
+@Test(arguments: [1, 100_000, 1 << 20]) func `the parts of a page are the page`(bytesMin: Int) {
+  var metrics = RequestMetrics()
+  for status in UInt16(200)..<210 {
+    metrics.record(
+      metrics.flow(flow()), RequestOutcome(requestProtocol: .http, responseCode: status), duration: .milliseconds(3),
+      requestBytes: 1, responseBytes: 1)
+  }
+  var parts = ExpositionParts(metrics.snapshot, applications: [], format: .openMetrics)
+  var written: [[UInt8]] = []
+  while let part = parts.next(bytesMin: bytesMin) { written.append(part) }
+  let isPage = Array(written.joined()) == Exposition.page(metrics.snapshot, format: .openMetrics)
+  #expect(isPage)
+  #expect(written.map(\.count).max() ?? 0 < bytesMin + 40_000)
+}
+
 @Test func `a request is one line with every standard label in order`() {
   var metrics = RequestMetrics()
   metrics.record(

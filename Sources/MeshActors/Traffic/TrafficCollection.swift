@@ -11,8 +11,6 @@ public struct MeshTraffic: Sendable {
   /// In milliseconds since 1970.
   public var time: UInt64 = 0
   public var calls = MeshCalls()
-  /// By workload, as `namespace/name@node`.
-  public var received: [String: ReceivedRequests] = [:]
   /// By the nodes that send nothing there.
   public var ejected: [MeshHealth.Facts.EjectedEndpoint: [String]] = [:]
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
@@ -24,7 +22,6 @@ public struct MeshTraffic: Sendable {
 
   mutating func add(_ report: TrafficReport, of node: NodeName, _ names: [ServiceCall?]) {
     if let recent = report.recent.flatMap({ try? RecentCalls(decoding: $0) }) { calls.add(recent, names, at: time) }
-    for one in report.received ?? [] { received["\(one.workload)@\(node)"] = one }
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
     certificateNotes.formUnion(report.certificateNotes ?? [])
@@ -91,7 +88,7 @@ public actor TrafficCollection {
     let answers = await ask(questions, within: Self.patience)
     let now = EventLoop.monotonicNow()
     var traffic = MeshTraffic(number: (last?.traffic.number ?? 0) + 1, time: clock.milliseconds())
-    for (node, answer) in answers {
+    for (node, answer) in answers.sorted(by: { $0.key < $1.key }) {
       var known = nodes[node] ?? Known()
       switch answer {
       case .success(let report):
@@ -139,6 +136,26 @@ public actor TrafficCollection {
       }
     }
     return sums
+  }
+
+  /// The requests that have reached workloads, by `namespace/name@node`.
+  ///
+  /// - Parameter workloads: by their nodes, as `namespace/name`.
+  public func received(by workloads: [NodeName: [String]]) async -> [String: ReceivedRequests] {
+    let live = Set(liveNodes)
+    let questions = workloads.filter { live.contains($0.key) }.mapValues { names in
+      var question = TrafficQuestion()
+      question.workloads = names
+      return question
+    }
+    var received: [String: ReceivedRequests] = [:]
+    for (node, answer) in await ask(questions, within: Self.patience) {
+      // Earlier versions tell them unasked, with their recent calls.
+      for one in (try? answer.get())?.received ?? nodes[node]?.report?.received ?? [] {
+        received["\(one.workload)@\(node)"] = one
+      }
+    }
+    return received
   }
 
   /// The certificates that each node holds.

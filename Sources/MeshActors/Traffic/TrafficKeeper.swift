@@ -114,8 +114,10 @@ public actor TrafficKeeper {
 
   func report(_ question: TrafficQuestion) async -> TrafficReport {
     var report = TrafficReport()
-    if question.recent || question.history != nil { await read() }
+    let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
+    if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent { addRecent(to: &report, question) }
+    if wantsReceived { report.received = receivedRequests(of: question.workloads.map(Set.init)) }
     if let id = question.history { report.history = history(of: id) }
     if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }
     if question.certificates { report.certificates = await certificates() }
@@ -129,7 +131,6 @@ public actor TrafficKeeper {
     report.namesVersion = version
     if question.knownNames != version { report.names = calls.names }
     report.recent = recent.encode()
-    report.received = receivedRequests(elapsed)
     report.ejected = proxy.ejectedEndpoints().map { service, endpoint in
       MeshHealth.Facts.EjectedEndpoint(
         service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port))
@@ -150,11 +151,12 @@ public actor TrafficKeeper {
     return found
   }
 
-  private func receivedRequests(_ elapsed: Double) -> [ReceivedRequests] {
+  /// - Parameter wanted: nil for all workloads.
+  private func receivedRequests(of wanted: Set<String>?) -> [ReceivedRequests] {
     let names = received.names
-    let recent = received.recent(elapsed: elapsed)
+    let recent = received.recent(elapsed: CallSeriesSteps.step(at: clock.milliseconds()).elapsed)
     return recent.calls.compactMap { call in
-      guard let workload = names[call.place] else { return nil }
+      guard let workload = names[call.place], wanted?.contains(workload) ?? true else { return nil }
       let flow = CallFlow(call, over: recent.seconds, at: 0)
       return ReceivedRequests(
         workload: workload, rate: flow.rate, failedShare: flow.numbers.failedShare, p99: flow.p99)

@@ -6,6 +6,8 @@ public struct TrafficQuestion: Sendable, Codable {
   public var knownNames: UInt64?
   /// The calls of the last seconds and minutes.
   public var recent = false
+  /// Workloads whose received requests are wanted, as `namespace/name`. Earlier versions leave it out, and get all with `recent`.
+  public var workloads: [String]? = []
   /// The last 15 minutes of a service, by its id; empty: of the whole mesh.
   public var history: String?
   /// The rules for calls to a service, by its id.

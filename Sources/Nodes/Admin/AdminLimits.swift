@@ -6,10 +6,14 @@ enum AdminLimits {
   static let bodyBytesMax = 24 << 20
   /// Bytes of a body that are read from a TLS client without a trusted certificate, so that it can be told why it is refused.
   static let unverifiedBodyBytesMax = 64 << 10
-  /// A request that has not arrived whole by then is closed.
+  /// A request that has not arrived whole by then is closed, and so is a client that takes as long for one part of a page.
   static let requestTimeout: Duration = .seconds(30)
   /// Bytes waiting to be read by a client; a slower one is closed.
   static let outputBytesMax = 256 << 20
+  /// A longer page of metrics, from some 130 series on, is written while it is sent.
+  static let wholePageBytesMax = 8 << 20
+  /// Of such a page: a part stays in the processor's cache until the kernel has it.
+  static let pagePartBytes = 512 << 10
   /// Objects that one task writes of an export.
   static let exportedAtOnce = 1_000
   /// Endpoints of a service that `describe` names; of the others it says how many there are.

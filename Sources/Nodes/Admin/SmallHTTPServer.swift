@@ -105,6 +105,31 @@ final class HTTPExchange: Sendable {
     }
   }
 
+  /// Answers with a body of which one part exists at a time, and closes.
+  ///
+  /// - Parameter next: nil after the last part.
+  func respond(inChunksOf type: String, _ next: () -> [UInt8]?) async {
+    var framing = Array(
+      "HTTP/1.1 200 OK\r\ncontent-type: \(type)\r\ntransfer-encoding: chunked\r\nconnection: close\r\n\r\n".utf8)
+    while wantsBody, let part = next() {
+      if part.isEmpty { continue }
+      ChunkedEncoder.writeSize(part.count, into: &framing)
+      guard await isWritten([framing, part]) else { return }
+      framing = [0x0D, 0x0A]
+    }
+    if wantsBody { ChunkedEncoder.writeEnd(trailers: nil, into: &framing) }
+    connection.loop.post { [connection, framing] in connection.value.finish(framing) }
+  }
+
+  private func isWritten(_ parts: [[UInt8]]) async -> Bool {
+    await withCheckedContinuation { continuation in
+      connection.loop.post { [connection] in
+        for part in parts { connection.value.send(part) }
+        connection.value.whenWritten { continuation.resume(returning: $0) }
+      }
+    }
+  }
+
   /// Begins a stream; `onClose` is called once when the client is gone or the stream was ended.
   func openStream(fields: String = "content-type: application/x-ndjson", onClose: @escaping @Sendable () -> Void) {
     connection.loop.post { [connection] in
@@ -143,6 +168,7 @@ final class SmallHTTPConnection: EventHandler {
   private var isAnswering = false
   private var closesWhenWritten = false
   private var closeAction: (@Sendable () -> Void)?
+  private var writtenAction: ((Bool) -> Void)?
   private var deadline: TimerToken?
   private var session: TLSSession?
   /// Until the handshake is done.
@@ -241,6 +267,13 @@ final class SmallHTTPConnection: EventHandler {
     flush()
   }
 
+  /// Calls `action` once: with true when all that was sent is written, with false when the connection has ended before.
+  func whenWritten(_ action: @escaping (Bool) -> Void) {
+    guard registration != nil, backlog > 0 else { return action(registration != nil) }
+    writtenAction = action
+    deadline = loop.schedule(after: AdminLimits.requestTimeout) { [weak self] in self?.close() }
+  }
+
   /// Sends and closes when everything is written.
   func finish(_ bytes: [UInt8]) {
     closesWhenWritten = true
@@ -262,6 +295,10 @@ final class SmallHTTPConnection: EventHandler {
     guard written == output.count else { return }
     output.removeAll(keepingCapacity: false)
     written = 0
+    if let action = writtenAction.take() {
+      if let deadline { loop.cancel(deadline) }
+      action(true)
+    }
     if closesWhenWritten { close() }
   }
 
@@ -274,6 +311,7 @@ final class SmallHTTPConnection: EventHandler {
     socket.shutdownWrite()
     closeAction?()
     closeAction = nil
+    writtenAction.take()?(false)
     ended(self)
   }
 }

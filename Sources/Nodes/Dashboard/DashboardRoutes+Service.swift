@@ -64,6 +64,8 @@ extension DashboardRoutes {
     async let histories = node.meshTraffic.history(of: id)
     async let rules = node.meshTraffic.rules(of: id)
     async let latest = failures(of: id)
+    let places = overview.endpoints.places[id] ?? []
+    async let receivedRequests = node.meshTraffic.received(by: Self.workloads(at: places))
     let service = overview.graph.services[index]
     let snapshot = node.proxy.snapshot
     let known = snapshot?.services.first { "\($0.namespace)/\($0.name)" == id }
@@ -71,7 +73,7 @@ extension DashboardRoutes {
     // Nobody calls a gateway from within.
     let numbers = service.callers.isEmpty ? sums[1] : sums[0]
     let shares = overview.graph.shares(of: index)
-    let places = overview.endpoints.places[id] ?? []
+    let received = await receivedRequests
     return ServiceView(
       id: id, name: service.party.name, kind: "\(service.party.kind)", host: known?.host ?? service.party.name,
       port: known?.ports.first?.number ?? (service.party.kind == .gateway ? snapshot?.gateways.first?.port : nil),
@@ -82,13 +84,20 @@ extension DashboardRoutes {
         ServiceView.Version(
           name: version.name, share: DashboardTable.short(share), up: version.endpointsUp,
           all: places.count { $0.version == version.name && $0.health != .leaving })
-      }, rules: await rules, endpoints: places.map { endpoint($0, of: id, overview) },
+      }, rules: await rules, endpoints: places.map { endpoint($0, of: id, received[$0.workload], overview) },
       policies: known.flatMap { service in snapshot.map { Self.policies(of: service, $0) } } ?? [],
       ignored: await ignored(known?.host), failures: await latest)
   }
 
-  private func endpoint(_ place: ServiceEndpoints.Place, of id: String, _ overview: MeshOverview) -> ServiceView.EndpointView {
-    let received = overview.traffic.received[place.workload]
+  private static func workloads(at places: [ServiceEndpoints.Place]) -> [NodeName: [String]] {
+    places.reduce(into: [:]) { found, place in
+      if let node = place.node { found[node, default: []].append(String(place.workload.prefix { $0 != "@" })) }
+    }
+  }
+
+  private func endpoint(
+    _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ overview: MeshOverview
+  ) -> ServiceView.EndpointView {
     let ejected = overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address)] ?? []
     return ServiceView.EndpointView(
       address: place.address, version: place.version, node: place.node?.string ?? "", via: place.via,

@@ -19,14 +19,24 @@ struct DashboardTable {
 
   mutating func whole(_ number: Int) {
     begin()
-    json += "\(number)".utf8
+    json.appendDecimal(UInt64(clamping: number))
   }
 
   /// Three figures of it.
   mutating func number(_ number: Double?) {
     begin()
-    let short = number.map(Self.short)
-    json += (short.map { $0 == $0.rounded() && abs($0) < 1e15 ? "\(Int($0))" : "\($0)" } ?? "null").utf8
+    guard let number else { return json += "null".utf8 }
+    let (digits, scale) = Self.figures(of: number)
+    json.append(atMost: 2 * ByteCursor.decimalBytesMax) { out in
+      out.write(decimal: digits / scale)
+      var (rest, unit) = (digits % scale, scale)
+      if rest > 0 { out.write(0x2E) }
+      while rest > 0 {
+        unit /= 10
+        out.write(decimal: rest / unit)
+        rest %= unit
+      }
+    }
   }
 
   mutating func list(_ body: (inout DashboardTable) -> Void) {
@@ -52,9 +62,15 @@ struct DashboardTable {
 
   /// A number as people read it: three figures.
   static func short(_ value: Double) -> Double {
-    guard value.isFinite, value != 0 else { return 0 }
+    let (digits, scale) = figures(of: value)
+    return Double(digits) / Double(scale)
+  }
+
+  /// The value is `digits / scale`. Rates, shares and times are never negative.
+  private static func figures(of value: Double) -> (digits: UInt64, scale: UInt64) {
+    guard value.isFinite, value > 0 else { return (0, 1) }
     var scale = 1.0
-    while abs(value) * scale < 100, scale < 1e6 { scale *= 10 }
-    return (value * scale).rounded() / scale
+    while value * scale < 100, scale < 1e6 { scale *= 10 }
+    return (UInt64(min(value * scale, 1e18).rounded()), UInt64(scale))
   }
 }

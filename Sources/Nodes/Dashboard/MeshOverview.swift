@@ -50,7 +50,7 @@ actor OverviewKeeper {
     let state = State(traffic: traffic.number, known: known)
     if let last, last.state == state { return last.overview }
     let endpoints = endpoints(known, snapshot, view)
-    let graph = MeshGraph(endpoints.services, traffic.calls)
+    let graph = MeshGraph(endpoints.services, traffic.calls, after: last?.state.known == known ? last?.overview.graph : nil)
     let facts = facts(traffic, view, endpoints)
     let overview = MeshOverview(
       traffic: traffic, endpoints: endpoints, graph: graph, health: MeshHealth(graph, facts), shape: graph.shape)

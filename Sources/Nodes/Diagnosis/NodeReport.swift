@@ -47,8 +47,7 @@ struct NodeReport {
       let requests = await node.proxy.pastRequests(PastRequestQuestion(isFailed: true, limit: PastRequestLimits.listedMax))
       return [text("log.txt", node.log.latest), file("failed-requests.yaml", requests.requests)]
     case .metrics:
-      let page = await MetricsPage(node: node).answer(HTTPRequest("GET", "/metrics", authority: ""))
-      return [text("metrics.txt", String(decoding: page.body, as: UTF8.self))]
+      return [text("metrics.txt", String(decoding: await MetricsPage(node: node).beginning(), as: UTF8.self))]
     case .configuration:
       return [
         DiagnosisPart.File(name: "objects.yaml", text: objects), file("history.yaml", routes.history()),
@@ -83,11 +82,10 @@ struct NodeReport {
   }
 
   private func cut(_ name: String, _ text: String) -> DiagnosisPart.File {
-    let bytes = text.utf8.count
-    guard bytes > DiagnosisLimits.fileBytesMax else { return DiagnosisPart.File(name: name, text: text) }
+    guard text.utf8.count > DiagnosisLimits.fileBytesMax else { return DiagnosisPart.File(name: name, text: text) }
     let end = text.utf8.index(text.startIndex, offsetBy: DiagnosisLimits.fileBytesMax)
     return DiagnosisPart.File(
-      name: name, text: text[..<end] + "\n# cut: \(bytes - DiagnosisLimits.fileBytesMax) bytes more\n")
+      name: name, text: text[..<end] + "\n# cut after \(DiagnosisLimits.fileBytesMax) bytes\n")
   }
 
   /// The machine, as far as it matters to a node.

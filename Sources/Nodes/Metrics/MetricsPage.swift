@@ -10,27 +10,41 @@ import Transport
 struct MetricsPage {
   let node: NodeRuntime
 
-  func answer(_ request: HTTPRequest) async -> HTTPResponse {
+  func answer(_ request: HTTPRequest, _ exchange: HTTPExchange) async {
     guard ["/metrics", "/stats/prometheus", "/targets"].contains(request.path) else {
-      return HTTPResponse(status: 404, text: "metrics are at /metrics, and the nodes that have some at /targets\n")
+      return exchange.respond(
+        HTTPResponse(status: 404, text: "metrics are at /metrics, and the nodes that have some at /targets\n"))
     }
-    guard request.method == "GET" || request.method == "HEAD" else { return HTTPResponse(status: 405, text: "use GET\n") }
-    if request.path == "/targets" { return targets(askedAt: request.header("host") ?? "") }
-    // Nodes that take each other for an application would ask for ever.
-    let isNode = request.header("user-agent") == ApplicationMetricsReader.userAgent
-    return await metrics(ExpositionFormat(accept: (request.header("accept") ?? "").utf8), withApplications: !isNode)
-  }
-
-  private func metrics(_ format: ExpositionFormat, withApplications: Bool) async -> HTTPResponse {
+    guard request.method == "GET" || request.method == "HEAD" else {
+      return exchange.respond(HTTPResponse(status: 405, text: "use GET\n"))
+    }
+    if request.path == "/targets" { return exchange.respond(targets(askedAt: request.header("host") ?? "")) }
+    let format = ExpositionFormat(accept: (request.header("accept") ?? "").utf8)
     // Only this format has room for them.
     if format == .protobuf { await node.proxy.countNativeBuckets() }
+    // Nodes that take each other for an application would ask for ever.
+    let (families, applications) = await read(
+      withApplications: request.header("user-agent") != ApplicationMetricsReader.userAgent)
+    guard format != .protobuf, Exposition.textBytes(of: families) > AdminLimits.wholePageBytesMax else {
+      let page = Exposition.page(families, applications: applications, format: format)
+      return exchange.respond(HTTPResponse(status: 200, headers: [HTTPField("content-type", format.contentType)], body: page))
+    }
+    var parts = ExpositionParts(families, applications: applications, format: format)
+    await exchange.respond(inChunksOf: format.contentType) { parts.next(bytesMin: AdminLimits.pagePartBytes) }
+  }
+
+  /// The first part of the page, for a report.
+  func beginning() async -> [UInt8] {
+    let (families, applications) = await read(withApplications: true)
+    var parts = ExpositionParts(families, applications: applications, format: .prometheus)
+    return parts.next(bytesMin: AdminLimits.wholePageBytesMax) ?? []
+  }
+
+  private func read(withApplications: Bool) async -> (own: [MetricFamily], applications: [ApplicationFamily]) {
     async let applications = withApplications ? node.applicationMetrics.read(of: node) : ApplicationMetricsReader.Answer()
     let families = await NodeMetrics(node: node).families()
     let shown = await applications
-    let room = format == .protobuf ? [] : Allocator.room(of: Exposition.textBytes(of: families))
-    return HTTPResponse(
-      status: 200, headers: [HTTPField("content-type", format.contentType)],
-      body: Exposition.page(families + shown.states, applications: shown.families, format: format, in: room))
+    return (families + shown.states, shown.families)
   }
 
   /// Prometheus' HTTP service discovery: all nodes of the mesh, also those that do not answer, so that an alert can say it.

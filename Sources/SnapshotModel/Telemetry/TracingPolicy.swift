@@ -18,9 +18,9 @@ public struct TracingPolicy: Sendable, Hashable {
 
   public struct Propagation: OptionSet, Sendable, Hashable {
     public let rawValue: UInt8
-    public init(rawValue: UInt8) { self.rawValue = rawValue }
-    public static let w3c = Self(rawValue: 1)
-    public static let b3 = Self(rawValue: 2)
+    @inlinable public init(rawValue: UInt8) { self.rawValue = rawValue }
+    @inlinable public static var w3c: Self { Self(rawValue: 1) }
+    @inlinable public static var b3: Self { Self(rawValue: 2) }
   }
 
   public struct Tag: Sendable, Hashable {

@@ -49,7 +49,7 @@ extension [UInt8] {
 }
 
 extension Span<UInt8> {
-  @inline(__always) var isASCII: Bool {
+  @inlinable @inline(__always) var isASCII: Bool {
     guard count >= 8 else {
       for index in indices where self[index] >= 0x80 { return false }
       return true

@@ -38,7 +38,7 @@ public struct SpanWriter: Sendable {
   }
 
   public let form: Form
-  private var message = ProtobufWriter()
+  @usableFromInline var message = ProtobufWriter()
   private var start = 0
   public private(set) var count = 0
 
@@ -88,10 +88,10 @@ public struct SpanWriter: Sendable {
       message.bytes += (kind == .server ? "\",\"kind\":\"SERVER\",\"name\":" : "\",\"kind\":\"CLIENT\",\"name\":").utf8
       quoted { $0 += name }
       message.bytes += ",\"timestamp\":".utf8
-      appendDecimal(times.began / 1000, to: &message.bytes)
+      message.bytes.appendDecimal(times.began / 1000)
       // Of less than a microsecond Zipkin says that it has none.
       message.bytes += ",\"duration\":".utf8
-      appendDecimal(max(1, (times.ended - times.began) / 1000), to: &message.bytes)
+      message.bytes.appendDecimal(max(1, (times.ended - times.began) / 1000))
       message.bytes += ",\"localEndpoint\":".utf8
       message.bytes += origin
       message.bytes += ",\"tags\":{".utf8
@@ -100,21 +100,32 @@ public struct SpanWriter: Sendable {
 
   // MARK: Tags
 
+  /// Inlined, so that the name and its length are constants.
+  ///
   /// - Parameter value: may be any bytes.
-  public mutating func tag(_ name: StaticString, _ value: Span<UInt8>) {
-    guard isShort(name, value.count), value.isASCII else {
-      return tag(name) { $0.append(atMost: value.count) { $0.write(value) } }
-    }
+  @inlinable @inline(__always) public mutating func tag(_ name: StaticString, _ value: Span<UInt8>) {
+    guard isShort(name, value.count), value.isASCII else { return tag(name, any: value) }
     message.bytes.append(atMost: Self.shortAttributeBytes) { out in
       out.writeAttribute(name, valueBytes: value.count)
       out.write(value)
     }
   }
 
-  public mutating func tag(_ name: StaticString, _ value: StaticString) { value.withUTF8Buffer { unsafe tag(name, $0.span) } }
+  @usableFromInline @inline(never) mutating func tag(_ name: StaticString, any value: Span<UInt8>) {
+    tag(name) { $0.append(atMost: value.count) { $0.write(value) } }
+  }
 
-  public mutating func tag(_ name: StaticString, _ value: UInt64) {
-    guard isShort(name, ByteCursor.decimalBytesMax) else { return tag(name) { appendDecimal(value, to: &$0) } }
+  /// - Parameter value: ASCII.
+  @inlinable @inline(__always) public mutating func tag(_ name: StaticString, _ value: StaticString) {
+    guard isShort(name, value.utf8CodeUnitCount) else { return value.withUTF8Buffer { unsafe tag(name, any: $0.span) } }
+    message.bytes.append(atMost: Self.shortAttributeBytes) { out in
+      out.writeAttribute(name, valueBytes: value.utf8CodeUnitCount)
+      out.write(value)
+    }
+  }
+
+  @inlinable @inline(__always) public mutating func tag(_ name: StaticString, _ value: UInt64) {
+    guard isShort(name, ByteCursor.decimalBytesMax) else { return tag(name) { $0.appendDecimal(value) } }
     message.bytes.append(atMost: Self.shortAttributeBytes) { out in
       out.writeAttribute(name, valueBytes: value.decimalDigitCount)
       out.write(decimal: value)
@@ -137,9 +148,9 @@ public struct SpanWriter: Sendable {
   public mutating func add(_ tags: Tags) { message.bytes.append(atMost: tags.bytes.count) { $0.write(tags.bytes.span) } }
 
   /// Up to this size each length within an attribute takes one byte, so that it is written in one go.
-  private static let shortAttributeBytes = 0x81
+  @inlinable static var shortAttributeBytes: Int { 0x81 }
 
-  private func isShort(_ name: StaticString, _ valueBytes: Int) -> Bool {
+  @inlinable @inline(__always) func isShort(_ name: StaticString, _ valueBytes: Int) -> Bool {
     form == .otlp && name.utf8CodeUnitCount + valueBytes + 8 <= Self.shortAttributeBytes
   }
 
@@ -206,7 +217,7 @@ public struct SpanWriter: Sendable {
 }
 
 /// Field numbers of `opentelemetry.proto.trace.v1.Span`.
-private enum SpanField {
+@usableFromInline enum SpanField {
   /// Of the span itself, in `ScopeSpans`.
   static let span = 2
   static let traceID = 1
@@ -216,7 +227,7 @@ private enum SpanField {
   static let kind = 6
   static let startTime = 7
   static let endTime = 8
-  static let attributes = 9
+  @inlinable static var attributes: Int { 9 }
   static let status = 15
 }
 
@@ -250,7 +261,7 @@ extension ByteCursor {
   }
 
   /// A `KeyValue` up to the bytes of its string value.
-  @inline(__always) fileprivate mutating func writeAttribute(_ name: StaticString, valueBytes: Int) {
+  @inlinable @inline(__always) mutating func writeAttribute(_ name: StaticString, valueBytes: Int) {
     /// Two keys with their lengths, the outer field's and that of its field 1.
     func keys(_ field: Int, _ outer: Int, _ inner: Int) -> UInt32 {
       UInt32(truncatingIfNeeded: field << 3 | 2 | outer << 8 | 0x0A << 16 | inner << 24)

@@ -95,7 +95,7 @@ enum HealthRules {
 
 /// Calls of the whole mesh.
 public struct MeshCalls: Sendable {
-  public private(set) var flows: [ServiceCall: CallFlow] = [:]
+  private(set) var reports: [(recent: RecentCalls, names: [ServiceCall?], milliseconds: UInt64)] = []
 
   public init() {}
 
@@ -105,9 +105,6 @@ public struct MeshCalls: Sendable {
   ///   - names: by place, as it told them with these calls or before.
   ///   - milliseconds: now, since 1970.
   public mutating func add(_ recent: RecentCalls, _ names: [ServiceCall?], at milliseconds: UInt64) {
-    for call in recent.calls where names.indices.contains(call.place) {
-      guard let name = names[call.place] else { continue }
-      flows[name, default: CallFlow()].add(CallFlow(call, over: recent.seconds, at: milliseconds))
-    }
+    reports.append((recent, names, milliseconds))
   }
 }

@@ -4,22 +4,19 @@ import Primitives
 public enum Exposition {
   /// The whole page.
   ///
-  /// - Parameters:
-  ///   - applications: metrics that applications have shown themselves.
-  ///   - room: an empty array, with the capacity that the page needs.
+  /// - Parameter applications: metrics that applications have shown themselves.
   public static func page(
-    _ families: [MetricFamily], applications: [ApplicationFamily] = [], format: ExpositionFormat = .prometheus,
-    in room: consuming [UInt8] = []
+    _ families: [MetricFamily], applications: [ApplicationFamily] = [], format: ExpositionFormat = .prometheus
   ) -> [UInt8] {
     switch format {
     case .prometheus, .openMetrics:
-      var writer = TextExposition(format, in: room)
-      writer.append(families, applications)
-      return writer.out
+      var parts = ExpositionParts(families, applications: applications, format: format)
+      return parts.next(bytesMin: .max) ?? []
     case .protobuf:
-      for family in families where !family.series.isEmpty { append(family, to: &room) }
-      for family in applications { append(family, to: &room) }
-      return room
+      var page: [UInt8] = []
+      for family in families where !family.series.isEmpty { append(family, to: &page) }
+      for family in applications { append(family, to: &page) }
+      return page
     }
   }
 
@@ -48,24 +45,18 @@ public enum Exposition {
 
 /// Prometheus' text, and OpenMetrics'.
 struct TextExposition {
-  private(set) var out: [UInt8]
+  private(set) var out: [UInt8] = []
   private let isOpenMetrics: Bool
   /// The labels of the series in the same place of the family before: the families of a kind of traffic share them.
   private var written: [(names: [String], values: [String], text: [UInt8])] = []
 
-  init(_ format: ExpositionFormat, in room: consuming [UInt8]) {
-    isOpenMetrics = format == .openMetrics
-    out = room
-  }
+  init(_ format: ExpositionFormat) { isOpenMetrics = format == .openMetrics }
 
-  mutating func append(_ families: [MetricFamily], _ applications: [ApplicationFamily]) {
-    let more = Dictionary(applications.map { ($0.name, $0) }) { first, _ in first }
-    for family in families where !family.series.isEmpty {
-      append(family)
-      if let same = more[family.name] { append(samplesOf: same) }
-    }
-    let own = Set(families.lazy.filter { !$0.series.isEmpty }.map(\.name))
-    for family in applications where !own.contains(family.name) {
+  mutating func beginPart() { out.removeAll(keepingCapacity: true) }
+
+  /// - Parameter applications: families that the node does not have itself.
+  mutating func finish(with applications: [ApplicationFamily]) {
+    for family in applications {
       appendTitle(family.name, help: family.help, type: family.type(isOpenMetrics: isOpenMetrics))
       append(samplesOf: family)
     }
@@ -83,12 +74,14 @@ struct TextExposition {
     out.append(contentsOf: "# TYPE \(title) \(type)\n".utf8)
   }
 
-  private mutating func append(_ family: MetricFamily) {
-    appendTitle(family.name, help: family.help, type: family.kind.rawValue)
+  /// Appends series, at least one, until the part has `limit` bytes; returns the index of the next.
+  mutating func append(_ family: MetricFamily, from first: Int, untilBytes limit: Int) -> Int {
+    if first == 0 { appendTitle(family.name, help: family.help, type: family.kind.rawValue) }
     let sample =
       isOpenMetrics && family.kind == .counter && !family.name.hasSuffix("_total") ? family.name + "_total" : family.name
-    let bounds = family.scale.map { $0.shownBounds.map(Self.decimal) + ["+Inf"] } ?? []
-    for (index, series) in family.series.enumerated() {
+    let bounds = (family.scale.map { $0.shownBounds + [.infinity] } ?? []).map { Array("\(Self.decimal($0))\"} ".utf8) }
+    for (index, series) in zip(first..., family.series[first...]) {
+      if index > first, out.count >= limit { return index }
       let labels = labels(of: series, at: index, in: family)
       switch series.value {
       case .number(let value):
@@ -100,16 +93,28 @@ struct TextExposition {
         append(family.name, labels, bounds, counts, Double(sum) / Double(scale.unitsPerShown), series.exemplars)
       }
     }
+    return family.series.count
   }
 
+  /// - Parameter bounds: each with what follows it up to the number.
   private mutating func append(
-    _ name: String, _ labels: [UInt8], _ bounds: [String], _ counts: [UInt64], _ sum: Double, _ exemplars: [Exemplar]
+    _ name: String, _ labels: [UInt8], _ bounds: [[UInt8]], _ counts: [UInt64], _ sum: Double, _ exemplars: [Exemplar]
   ) {
+    var start: [UInt8] = []
+    start.reserveCapacity(name.utf8.count + labels.count + 16)
+    start += name.utf8
+    start += "_bucket{".utf8
+    start += labels
+    start += (labels.isEmpty ? "le=\"" : ",le=\"").utf8
     var cumulative: UInt64 = 0
     for (index, count) in counts.enumerated() {
       cumulative &+= count
-      appendName(name, suffix: "_bucket", labels, bound: index < bounds.count ? bounds[index] : "+Inf")
-      appendNumber(cumulative)
+      let bound = bounds[min(index, bounds.count - 1)]
+      out.append(atMost: start.count + bound.count + ByteCursor.decimalBytesMax) { line in
+        line.write(start.span)
+        line.write(bound.span)
+        line.write(decimal: cumulative)
+      }
       if isOpenMetrics, let exemplar = exemplars.first(where: { $0.bucket == index }) { append(exemplar) }
       out.append(0x0A)
     }
@@ -117,7 +122,7 @@ struct TextExposition {
     appendNumber(sum)
     out.append(0x0A)
     appendName(name, suffix: "_count", labels)
-    appendNumber(cumulative)
+    out.appendDecimal(cumulative)
     out.append(0x0A)
   }
 
@@ -155,17 +160,12 @@ struct TextExposition {
     return text
   }
 
-  private mutating func appendName(_ name: String, suffix: String = "", _ labels: [UInt8], bound: String? = nil) {
+  private mutating func appendName(_ name: String, suffix: String = "", _ labels: [UInt8]) {
     out.append(contentsOf: name.utf8)
     out.append(contentsOf: suffix.utf8)
-    if !labels.isEmpty || bound != nil {
+    if !labels.isEmpty {
       out.append(0x7B)
       out.append(contentsOf: labels)
-      if let bound {
-        out.append(contentsOf: (labels.isEmpty ? "le=\"" : ",le=\"").utf8)
-        out.append(contentsOf: bound.utf8)
-        out.append(0x22)
-      }
       out.append(0x7D)
     }
     out.append(0x20)
@@ -173,11 +173,11 @@ struct TextExposition {
 
   // MARK: Values
 
-  private mutating func appendNumber(_ value: UInt64) { out.append(contentsOf: String(value).utf8) }
   private mutating func appendNumber(_ value: Double) { out.append(contentsOf: Self.decimal(value).utf8) }
 
   /// Backslash, line feed and (in label values) the double quote are escaped (exposition format 0.0.4).
   private mutating func appendEscaped(_ text: String, quotes: Bool) {
+    guard text.utf8.contains(where: { $0 == 0x5C || $0 == 0x0A || $0 == 0x22 }) else { return out += text.utf8 }
     for byte in text.utf8 {
       switch byte {
       case 0x5C: out.append(contentsOf: [0x5C, 0x5C])
@@ -197,7 +197,7 @@ struct TextExposition {
 
   // MARK: Applications
 
-  private mutating func append(samplesOf family: ApplicationFamily) {
+  mutating func append(samplesOf family: ApplicationFamily) {
     for sample in family.samples {
       out.append(contentsOf: sample.name.utf8)
       if !sample.labels.isEmpty {

@@ -3,32 +3,34 @@ import Primitives
 /// How long requests took, by the buckets of `istio_request_duration_milliseconds`. What workers, nodes and steps have counted can be
 /// added up; percentiles cannot.
 public struct DurationCounts: Hashable, Sendable {
-  /// By bucket; those at the end that nothing fell into may be missing.
-  public private(set) var buckets: [UInt64]
+  /// Inline: a mesh has thousands of these, and each look at it adds them up anew.
+  var buckets = InlineArray<20, UInt32>(repeating: 0)
 
-  public init(_ buckets: [UInt64] = []) { self.buckets = buckets }
+  public init() {}
+
+  public init(_ counts: [UInt64]) {
+    for (index, count) in zip(buckets.indices, counts) { buckets[index] = UInt32(clamping: count) }
+  }
+
+  public static func == (a: Self, b: Self) -> Bool { a.buckets.indices.allSatisfy { a.buckets[$0] == b.buckets[$0] } }
+  public func hash(into hasher: inout Hasher) { for index in buckets.indices { hasher.combine(buckets[index]) } }
+
+  var total: UInt64 { buckets.indices.reduce(0) { $0 &+ UInt64(buckets[$1]) } }
 
   public mutating func add(_ other: DurationCounts) {
-    if buckets.isEmpty {
-      buckets = other.buckets
-      return
-    }
-    if buckets.count < other.buckets.count {
-      buckets += [UInt64](repeating: 0, count: other.buckets.count - buckets.count)
-    }
-    for (index, count) in other.buckets.enumerated() where count > 0 { buckets[index] &+= count }
+    for index in buckets.indices { buckets[index] &+= other.buckets[index] }
   }
 
   /// The time within which this share of requests was answered, in milliseconds; nil without any. Within a bucket times are taken
   /// for evenly spread, as Prometheus' `histogram_quantile` does.
   public func percentile(_ share: Double) -> Double? {
-    let total = buckets.reduce(0, &+)
+    let total = total
     guard total > 0 else { return nil }
     let bounds = RequestMetrics.durationScale.shownBounds
     let wanted = share * Double(total)
     var below = 0.0
-    for (index, count) in buckets.enumerated() where count > 0 {
-      guard index < bounds.count else { break }
+    for index in bounds.indices where buckets[index] > 0 {
+      let count = buckets[index]
       let reached = below + Double(count)
       if reached >= wanted {
         let low = index == 0 ? 0 : bounds[index - 1]
@@ -75,20 +77,17 @@ public struct CallNumbers: Hashable, Sendable {
     writer.varint(requests)
     writer.varint(failures)
     writer.varint(microseconds)
-    let first = durations.buckets.firstIndex { $0 > 0 } ?? durations.buckets.count
-    let last = durations.buckets.lastIndex { $0 > 0 } ?? first - 1
+    let first = durations.buckets.indices.first { durations.buckets[$0] > 0 } ?? 0
+    let last = durations.buckets.indices.last { durations.buckets[$0] > 0 } ?? -1
     writer.count(first)
     writer.count(last + 1 - first)
-    for bucket in durations.buckets[first..<(last + 1)] { writer.varint(bucket) }
+    for index in first..<(last + 1) { writer.varint(UInt64(durations.buckets[index])) }
   }
 
   public init(from reader: inout ByteReader) throws(ByteError) {
-    let (requests, failures, microseconds) = (try reader.varint(), try reader.varint(), try reader.varint())
-    let all = RequestMetrics.durationScale.shownBounds.count + 1
-    let first = try reader.count(max: all)
-    let count = try reader.count(max: all - first)
-    var buckets = count == 0 ? [] : [UInt64](repeating: 0, count: first)
-    for _ in 0..<count { buckets.append(try reader.varint()) }
-    self.init(requests: requests, failures: failures, microseconds: microseconds, durations: DurationCounts(buckets))
+    self.init(requests: try reader.varint(), failures: try reader.varint(), microseconds: try reader.varint())
+    let first = try reader.count(max: durations.buckets.count)
+    let count = try reader.count(max: durations.buckets.count - first)
+    for index in first..<(first + count) { durations.buckets[index] = UInt32(clamping: try reader.varint()) }
   }
 }

@@ -10,6 +10,8 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     /// The step in which it was last counted.
     var last: UInt64
     var fault: CallFault?
+    /// Of the step under way.
+    var current: CallNumbers?
   }
   private struct Step: Sendable {
     let number: UInt64
@@ -23,11 +25,10 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   public private(set) var version: UInt64 = 0
   /// Those in which anything was counted, oldest first.
   private var closed: [Step] = []
-  private var current: [Int: CallNumbers] = [:]
   /// The step under way.
   public private(set) var step: UInt64
-  /// What the closed steps say, until there is another one.
-  private var past: [Int: Past]?
+  /// What the closed steps say of each place, until there is another one.
+  private var past: [Past]?
 
   public init(step: UInt64) { self.step = step }
 
@@ -37,7 +38,9 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     guard let place = place(of: name) else { return }
     slots[place]?.last = step
     if let fault { slots[place]?.fault = fault }
-    current[place, default: CallNumbers()].add(numbers)
+    var sum = slots[place]?.current ?? CallNumbers()
+    sum.add(numbers)
+    slots[place]?.current = sum
   }
 
   private mutating func place(of name: Name) -> Int? {
@@ -60,15 +63,13 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
       self = CallSeries(step: number)
       self.version = version &+ 1
     }
-    if !current.isEmpty {
-      var writer = ByteWriter(reserving: current.count * 16)
-      for (place, numbers) in current {
-        writer.count(place)
-        numbers.encode(to: &writer)
-      }
-      closed.append(Step(number: step, packed: writer.bytes))
-      current.removeAll(keepingCapacity: true)
+    var writer = ByteWriter()
+    for place in slots.indices {
+      guard let numbers = slots[place]?.current.take() else { continue }
+      writer.count(place)
+      numbers.encode(to: &writer)
     }
+    if !writer.bytes.isEmpty { closed.append(Step(number: step, packed: writer.bytes)) }
     step = number
     past = nil
     let oldest = number - min(number, UInt64(CallSeriesSteps.count))
@@ -101,10 +102,10 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     let known = past ?? summary()
     past = known
     var recent = RecentCalls(seconds: isLong ? elapsed : elapsed + CallSeriesSteps.seconds)
-    for (place, slot) in slots.enumerated() {
-      guard let slot else { continue }
-      let now = current[place] ?? CallNumbers()
-      let before = known[place] ?? Past()
+    recent.calls.reserveCapacity(places.count)
+    for place in slots.indices where slots[place] != nil {
+      let now = slots[place]?.current ?? CallNumbers()
+      let before = place < known.count ? known[place] : Past()
       var call = RecentCalls.Call(place: place)
       call.latest = now
       if !isLong { call.latest.add(before.last) }
@@ -118,7 +119,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
       } else if now.failures > 0 {
         call.stepsFailing = 0
       }
-      if call.stepsFailing != nil { call.fault = slot.fault }
+      if call.stepsFailing != nil { call.fault = slots[place]?.fault }
       recent.calls.append(call)
     }
     return recent
@@ -134,12 +135,12 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     var lastFailing: UInt64 = 0
   }
 
-  private func summary() -> [Int: Past] {
-    var all: [Int: Past] = [:]
+  private func summary() -> [Past] {
+    var all = [Past](repeating: Past(), count: slots.count)
     for one in closed {
       let age = step - one.number
       Self.read(one) { place, numbers in
-        var past = all[place] ?? Past()
+        var past = all[place]
         if age == 1 { past.last = numbers }
         if age <= CallSeriesSteps.minute { past.minute.add(numbers) }
         if age > CallSeriesSteps.count / 2 { past.usual.add(numbers.durations) }
@@ -155,7 +156,9 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
         all[place] = past
       }
     }
-    for (place, past) in all where step - past.lastFailing > UInt64(CallSeriesSteps.minute) { all[place]?.failingSince = nil }
+    for place in all.indices where step - all[place].lastFailing > UInt64(CallSeriesSteps.minute) {
+      all[place].failingSince = nil
+    }
     return all
   }
 

@@ -14,11 +14,11 @@ public struct MetricsReader: Sendable {
     var total: UInt64 = 0
     var nanoseconds: UInt64 = 0
     /// Requests by bucket; of TCP connections opened and closed.
-    var counts: [UInt32]
+    var counts = DurationCounts()
   }
 
-  private var seen: [Int: Seen] = [:]
-  private static let buckets = RequestMetrics.durationScale.shownBounds.count + 1
+  /// By the numbers of the series.
+  private var seen: [Seen] = []
 
   public init() {}
 
@@ -27,11 +27,10 @@ public struct MetricsReader: Sendable {
     reading.visitSeries { series, flow, outcome, cells in
       let isTCP = outcome.requestProtocol == .tcp
       let total = isTCP ? cells[0] &+ cells[1] &+ cells[2] &+ cells[3] : cells[0]
-      var seen = self.seen[series] ?? Seen(counts: [UInt32](repeating: 0, count: isTCP ? 2 : Self.buckets))
-      guard total != seen.total else { return }
-      seen.total = total
-      let numbers = isTCP ? seen.connections(outcome, cells) : seen.requests(outcome, cells)
-      self.seen[series] = seen
+      while seen.count <= series { seen.append(Seen()) }
+      guard total != seen[series].total else { return }
+      seen[series].total = total
+      let numbers = isTCP ? seen[series].connections(outcome, cells) : seen[series].requests(outcome, cells)
       changes.append(Change(flow: Int(flow), outcome: outcome, numbers: numbers))
     }
     return changes
@@ -39,25 +38,26 @@ public struct MetricsReader: Sendable {
 }
 
 extension MetricsReader.Seen {
-  fileprivate mutating func growth(_ index: Int, to count: UInt64) -> UInt64 {
+  fileprivate mutating func growth(_ index: Int, to count: UInt64) -> UInt32 {
     let now = UInt32(truncatingIfNeeded: count)
-    defer { counts[index] = now }
-    return UInt64(now &- counts[index])
+    defer { counts.buckets[index] = now }
+    return now &- counts.buckets[index]
   }
 
   fileprivate mutating func requests(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
-    let durations = counts.indices.map { growth($0, to: cells[1 + $0]) }
-    let requests = durations.reduce(0, &+)
-    let time = cells[1 + counts.count] &- nanoseconds
-    nanoseconds = cells[1 + counts.count]
+    var durations = DurationCounts()
+    for index in durations.buckets.indices { durations.buckets[index] = growth(index, to: cells[1 + index]) }
+    let requests = durations.total
+    let time = cells[1 + RequestMetrics.buckets] &- nanoseconds
+    nanoseconds = cells[1 + RequestMetrics.buckets]
     return CallNumbers(
       requests: requests, failures: outcome.isFailure ? requests : 0, microseconds: time / 1000,
-      durations: DurationCounts(durations))
+      durations: durations)
   }
 
   /// A connection that failed is counted where it ends: what became of it is not known before.
   fileprivate mutating func connections(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
-    let (opened, closed) = (growth(0, to: cells[0]), growth(1, to: cells[1]))
+    let (opened, closed) = (UInt64(growth(0, to: cells[0])), UInt64(growth(1, to: cells[1])))
     return CallNumbers(requests: opened, failures: outcome.isFailure ? closed : 0)
   }
 }

@@ -47,7 +47,9 @@ public struct RecentCalls: Hashable, Sendable {
   public init(decoding bytes: [UInt8]) throws(ByteError) {
     var reader = ByteReader(bytes)
     seconds = Double(try reader.count(max: 3_600_000)) / 1000
-    for _ in 0..<(try reader.count(max: TelemetryLimits.seriesCallsMax)) {
+    let count = try reader.count(max: min(TelemetryLimits.seriesCallsMax, reader.remaining))
+    calls.reserveCapacity(count)
+    for _ in 0..<count {
       var call = Call(place: try reader.count(max: TelemetryLimits.seriesCallsMax))
       call.latest = try CallNumbers(from: &reader)
       call.minute = try CallNumbers(from: &reader)

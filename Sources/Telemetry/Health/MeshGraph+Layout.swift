@@ -1,0 +1,78 @@
+extension MeshGraph {
+  /// What stands on the map, without numbers. It is found by names, and so kept for as long as those stay.
+  struct Layout: Sendable {
+    /// Where the numbers of one call are added.
+    struct Slot {
+      var line: Int
+      /// Among the versions of all services.
+      var version: Int?
+    }
+
+    /// By node and place, as are `slots`.
+    let names: [[ServiceCall?]]
+    private(set) var slots: [[Slot?]] = []
+    private(set) var services: [Service]
+    private(set) var lines: [Line] = []
+    let places: [CallParty: Int]
+    /// Where the versions of each service begin, and at last how many there are.
+    private(set) var versionStarts = [0]
+    private(set) var shape: UInt32 = 0
+
+    init(_ known: [Service], _ names: [[ServiceCall?]]) {
+      self.names = names
+      var parties = Set(known.map(\.party))
+      var all = known
+      for case let call? in names.joined() {
+        for party in [call.caller, call.called] where party.kind != .nowhere && parties.insert(party).inserted {
+          all.append(Service(party))
+        }
+      }
+      // Services are large, so only their places are sorted.
+      services = all.indices.sorted { all[$0].party < all[$1].party }.map { all[$0] }
+      places = Dictionary(services.enumerated().map { ($1.party, $0) }) { first, _ in first }
+      for service in services { versionStarts.append(versionStarts[versionStarts.count - 1] + service.versions.count) }
+      connect()
+      shape = hashedShape
+    }
+
+    private func ends(of call: ServiceCall?) -> SIMD2<Int>? {
+      guard let call, call.called.kind != .nowhere, let from = places[call.caller], let to = places[call.called] else {
+        return nil
+      }
+      return SIMD2(from, to)
+    }
+
+    private mutating func connect() {
+      let ends = names.map { $0.map(self.ends) }
+      var numbers: [SIMD2<Int>: Int] = [:]
+      for pair in Set(ends.joined().compactMap(\.self)).sorted(by: { ($0.x, $0.y) < ($1.x, $1.y) }) {
+        numbers[pair] = lines.count
+        services[pair.x].calls.append(lines.count)
+        services[pair.y].callers.append(lines.count)
+        lines.append(Line(from: pair.x, to: pair.y))
+      }
+      for (calls, ends) in zip(names, ends) {
+        let found = zip(calls, ends).map { call, pair -> Slot? in
+          guard let call, let pair, let line = numbers[pair] else { return nil }
+          if call.protection == .none || call.called.kind == .outside && call.protection == .unknown {
+            lines[line].isOpen = true
+          }
+          let version = services[pair.y].versions.firstIndex { $0.name == call.version }
+          return Slot(line: line, version: version.map { versionStarts[pair.y] + $0 })
+        }
+        slots.append(found)
+      }
+    }
+
+    private var hashedShape: UInt32 {
+      var hasher = Hasher()
+      for service in services {
+        hasher.combine(service.party)
+        hasher.combine(service.party.kind)
+        for version in service.versions { hasher.combine(version.name) }
+      }
+      for line in lines { hasher.combine(SIMD2(line.from, line.to)) }
+      return UInt32(truncatingIfNeeded: hasher.finalize())
+    }
+  }
+}
