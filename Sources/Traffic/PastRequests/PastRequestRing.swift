@@ -1,6 +1,9 @@
+import Primitives
+
 /// The latest requests that a worker has kept, within a number of bytes: the oldest make room.
 public struct PastRequestRing: Sendable {
-  private var requests: [PastRequest?] = []
+  /// Boxed: the array has up to four times as many places as there are requests.
+  private var requests: [Shared<PastRequest>?] = []
   /// Hashes of their ids and traces: a look for one of thousands stays short.
   private var keys: [(id: Int, trace: Int)] = []
   private var first = 0
@@ -9,11 +12,11 @@ public struct PastRequestRing: Sendable {
   public init() {}
 
   public mutating func add(_ request: PastRequest, within bytesMax: Int) {
-    requests.append(request)
+    requests.append(Shared(request))
     keys.append((request.id.hashValue, request.trace.hashValue))
     bytes += request.cost
     while bytes > bytesMax, first < requests.count - 1 {
-      bytes -= requests[first]?.cost ?? 0
+      bytes -= requests[first]?.value.cost ?? 0
       requests[first] = nil
       first += 1
     }
@@ -32,7 +35,7 @@ public struct PastRequestRing: Sendable {
     let oldest = id == nil ? max(first, requests.count - PastRequestLimits.searchedMax) : first
     for index in stride(from: requests.count - 1, through: oldest, by: -1) {
       if let id, keys[index].id != id.0, keys[index].trace != id.1 { continue }
-      guard let request = requests[index], question.fits(request) else { continue }
+      guard let request = requests[index]?.value, question.fits(request) else { continue }
       found.append(request)
       if found.count == question.limit { break }
     }
