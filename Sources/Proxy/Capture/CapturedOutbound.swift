@@ -25,7 +25,8 @@ extension Worker {
       caller.pinnedEndpoint = endpoint.key
     }
     let declared = TCPRouter.declaration(request, in: names.routes)
-    if let declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
+    // Filters of connections have to know the protocol before they see a byte.
+    if let declared, declared.isHTTP, state.filters == nil, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = Caller.Destination(host: request.host, port: request.port)
       caller.mayBeOpaque = true
       return serveHTTP(ByteStream(socket), from: caller)
