@@ -44,6 +44,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	scripts/conformance $(DEBUG)/mesh-node .build/tests.log
 	$(call say,running the tour of three nodes)
 	scripts/run-tour $(DEBUG)/mesh-node
+	$(call say,counting the system calls of a request)
+	$(call python) Tests/Load/counts.py $(DEBUG)/mesh-node $(DEBUG)/mesh-load --debug-build
 	$(call say,using kubectl and Helm and controllers)
 	$(call python,--or-without pip) Tests/RealProcesses/kubernetes.py $(DEBUG)/mesh-node
 	$(call say,reloading nodes under load and checking hosts)
@@ -104,17 +106,20 @@ filters: build ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: 
 shared-limit: build ## a rate limit that three gateways share, under load and through the death of each
 	$(call python) Tests/RealProcesses/shared_limit.py $(RELEASE)/mesh-node
 
-bench: build ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
-	swift build -c release --static-swift-stdlib --product mesh-load
+bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
 	$(call python) Tests/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
 	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))
 
-overhead: build ## the CPU that authorization rules and tracing add to a request
-	swift build -c release --static-swift-stdlib --product mesh-load
+bench-observation: load ## the CPU of the dashboard and the time of /metrics on a living mesh of 1,000 services
+	$(call python) Tests/RealProcesses/observation_bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
+
+overhead: load ## the CPU that authorization rules and tracing add to a request
 	$(call python) Tests/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
-counts: build ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
-	swift build -c release --static-swift-stdlib --product mesh-load
+soak: load ## memory under mixed load: MINUTES=n (60)
+	$(call python) Tests/Load/soak.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(MINUTES)
+
+counts: load ## check what a request costs in instructions, system calls and allocations: WRITE=1 (valgrind)
 	$(call python) Tests/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write)
 
 bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 endpoints cost until they are served
@@ -185,6 +190,9 @@ format: ## format all sources
 
 libraries: ## install the system libraries that are missing
 	@scripts/install-libraries
+
+load: build
+	swift build -c release --static-swift-stdlib --product mesh-load
 
 tools:
 	@scripts/install-tools openssl ip nft promtool

@@ -16,10 +16,11 @@ import tempfile
 import time
 
 from go_peers import Caddy, Traefik
-from peers import (Envoy, EnvoyGuarded, EnvoyScaled, EnvoyTwoHops, HAProxy, HAProxyScaled, Nginx, NginxScaled, Ours, OursGuarded,
-                   OursOnCores, OursScaled, OursTwoHops, Site, answers, eventually, version)
+from peers import (Envoy, EnvoyGuarded, EnvoyScaled, EnvoyTwoHops, HAProxy, HAProxyScaled, NewerHAProxy, NewerNginx, Nginx,
+                   NginxScaled, Ours, OursGuarded, OursOnCores, OursScaled, OursTwoHops, Site, answers, eventually, version)
 
 BEGIN, END = "<!-- measured: begin -->", "<!-- measured: end -->"
+NEWER = [kind for kind in (NewerNginx, NewerHAProxy) if kind.program]
 
 
 class Bench:
@@ -224,6 +225,7 @@ class Bench:
             return
         for peer in peers:
             self.note_memory(name, peer, peer.resident_bytes())
+            self.note_memory(f"{name}, without mapped files", peer, peer.private_bytes())
 
     def note_memory(self, name, peer, count):
         self.results.setdefault(name, {})[peer.name] = [{"bytes": count}]
@@ -281,7 +283,8 @@ class Bench:
             return [peer for peer in peers if all(have[kind] for kind in have if isinstance(peer, kind))]
 
         self.with_peers(present(Ours(site, 1, self.mesh_node), Nginx(site, 11), HAProxy(site, 12), Envoy(site, 13),
-                                Traefik(site, 14), Caddy(site, 15)), self.one_hop)
+                                Traefik(site, 14), Caddy(site, 15)) + [kind(site, host) for host, kind in enumerate(NEWER, 16)],
+                        self.one_hop)
         self.with_peers(present(OursTwoHops(site, 21, self.mesh_node), EnvoyTwoHops(site, 31, http2=False),
                                 EnvoyTwoHops(site, 32, http2=True)), self.two_hops)
         if self.wanted("1,000 authorization rules"):
@@ -331,7 +334,7 @@ class Bench:
         return "\n".join(lines)
 
 
-COLUMNS = ["mesh-node", "nginx", "HAProxy", "Envoy", "Traefik", "Caddy"]
+COLUMNS = ["mesh-node", "nginx", "HAProxy", "Envoy", "Traefik", "Caddy"] + [kind.name for kind in NEWER]
 
 
 def grid(title, rows, cell):
@@ -367,6 +370,7 @@ def commit():
 def versions(mesh_node):
     found = [version(mesh_node, "version", "-o", "json") and f"mesh-node of commit {commit()}", version("nginx", "-v"), version("haproxy", "-v"),
              version("envoy", "--version"), version("traefik", "version"), version("caddy", "version"), version("h2load", "--version")]
+    found += [f"newer {version(kind.program, '-v')}" for kind in NEWER]
     names = []
     for text in found:
         if text:

@@ -3,7 +3,10 @@
 Unlike times, these are the same on every run of one binary, so they are checked: more instructions than 3 % above the
 recorded number, or more system calls or allocations, fail.
 
-usage: counts.py MESH_NODE MESH_LOAD [--write] [--keep FOLDER] [--only NAME]
+A debug build has other instructions and allocations, and is so slow that timers count. `--debug-build` checks what it shares with the
+release: the calls that move the bytes of a plain request.
+
+usage: counts.py MESH_NODE MESH_LOAD [--write | --debug-build] [--keep FOLDER] [--only NAME]
 """
 
 import glob
@@ -22,8 +25,9 @@ import tempfile
 from peers import HTTP, TLS, Ours, OursGuarded, OursSampled, OursTraced, OursTwoHops, Site, eventually, time
 
 RECORDED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "counts.json")
-SYSTEM_CALLS = {"read", "write", "readv", "writev", "send", "__send", "recv", "__recv", "epoll_wait", "epoll_ctl", "close",
-                "accept4", "connect", "setsockopt", "sendto", "recvfrom", "getsockname", "sendmsg", "syscall"}
+SOCKET_CALLS = {"readv", "writev", "send", "__send", "recv", "__recv", "epoll_ctl", "accept4", "connect", "setsockopt", "sendto",
+                "recvfrom", "getsockname", "sendmsg", "syscall"}
+SYSTEM_CALLS = SOCKET_CALLS | {"read", "write", "epoll_wait", "close"}
 # Done so many times a second, not a request: it is left out, or a slow machine would count more.
 TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTell8isTracedySb_tF"]
 ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
@@ -114,7 +118,7 @@ class Clients:
 
     def __init__(self, address, port, connections, host, target="/bytes/64"):
         self.request = (f"GET {target} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: counts\r\nAccept: */*\r\n\r\n").encode()
-        self.sockets = [socket.create_connection((address, port), 10) for _ in range(connections)]
+        self.sockets = [socket.create_connection((address, port), 120) for _ in range(connections)]
         for one in self.sockets:
             one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
@@ -207,11 +211,17 @@ def read_profile(path):
     return instructions, calls
 
 
-def count(kind, mesh_node, mesh_load, keep):
+def calls_into_proxy(profile):
+    return sum(number for name, number in profile[1].items() if name.startswith("$s5Proxy"))
+
+
+def count(kind, mesh_node, mesh_load, keep, is_debug):
     directory = tempfile.mkdtemp(prefix="mesh-counts-")
     site = Site(directory, f"127.{random.randint(16, 90)}.{random.randint(0, 254)}", random.randint(20000, 30000))
     origin = subprocess.Popen([mesh_load, "origin", "--listen", f"{site.origin}:{site.origin_port}"], stdout=subprocess.PIPE)
     peer = kind(site, 1, mesh_node)
+    if is_debug:
+        peer.warm_up, peer.rounds = 10, DEBUG_ROUNDS
     try:
         peer.start()
         eventually(lambda: is_served(peer), "the node answers", 120)
@@ -223,7 +233,7 @@ def count(kind, mesh_node, mesh_load, keep):
         peer.control("-d")
         eventually(lambda: len(glob.glob(site.path("callgrind.*-*"))) >= len(peer.processes), "the profile is written", 20)
         time.sleep(1)
-        busiest = [max((read_profile(path) for path in glob.glob(site.path(f"callgrind.{process.pid}*-*"))), key=lambda one: one[0])
+        workers = [max(map(read_profile, glob.glob(site.path(f"callgrind.{process.pid}*-*"))), key=calls_into_proxy)
                    for process in peer.processes]
         if keep:
             for path in glob.glob(site.path("callgrind.*-*")):
@@ -238,12 +248,12 @@ def count(kind, mesh_node, mesh_load, keep):
     requests = peer.rounds * peer.connections
 
     def each(names):
-        total = sum(number for _, calls in busiest for name, number in calls.items()
+        total = sum(number for _, calls in workers for name, number in calls.items()
                     if name.split("@")[0].split("'")[0] in names)
         return round(total / requests, 2)
 
-    return {"instructions": sum(instructions for instructions, _ in busiest) // requests, "systemCalls": each(SYSTEM_CALLS),
-            "allocations": each(ALLOCATIONS)}
+    return {"instructions": sum(instructions for instructions, _ in workers) // requests, "systemCalls": each(SYSTEM_CALLS),
+            "socketCalls": each(SOCKET_CALLS), "allocations": each(ALLOCATIONS)}
 
 
 def is_served(peer):
@@ -262,7 +272,8 @@ WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authori
         "one hop from an HTTP/2 client": CountedHTTP2, "a TLS handshake and one request": CountedHandshakes,
         "one hop, the whole URL as with http_proxy": CountedAbsolute}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
-TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "allocations": (1.01, 0.05)}
+TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "socketCalls": (1.05, 0.3), "allocations": (1.01, 0.05)}
+DEBUG_ROUNDS = 200
 
 
 def main():
@@ -279,20 +290,21 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with open(RECORDED) as source:
         recorded = json.load(source)
-    failures = []
+    failures, is_debug = [], "--debug-build" in arguments
     for work, kind in WORK.items():
-        if option("--only") and option("--only") not in work:
+        if option("--only") and option("--only") not in work or is_debug and kind is not CountedOneHop:
             continue
         if kind is CountedHTTP2 and not shutil.which("h2load"):
             print(f"{work}: skipped, h2load is not installed (apt-get install nghttp2-client)")
             continue
-        found = count(kind, os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), option("--keep"))
-        before = recorded.get(work)
+        found = count(kind, os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), option("--keep"), is_debug)
+        found = {"socketCalls": found["socketCalls"]} if is_debug else found
+        before = recorded.get(work, {})
         print(work)
         for name, number in found.items():
-            print(f"  {name:14} {number:>10} a request" + (f" (recorded {before[name]})" if before else ""))
+            print(f"  {name:14} {number:>10} a request" + (f" (recorded {before[name]})" if name in before else ""))
             factor, more = TOLERANCE[name]
-            if before and number > before[name] * factor + more:
+            if name in before and number > before[name] * factor + more:
                 failures.append(f"{work}: {name} rose from {before[name]} to {number}")
         recorded[work] = found
     if "--write" in arguments:

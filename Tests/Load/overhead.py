@@ -1,10 +1,10 @@
 """Measures the CPU that authorization rules and tracing add to a request.
 
 The differences are smaller than a shared machine's noise from one second to the next. So nodes with and without the feature
-take turns of 40 ms on one core, and are compared round by round. A second node without any feature shows the error of the
-method.
+take turns of 40 ms on one core, and are compared round by round. Two equal processes differ by a percent as well, by where their
+memory lies, so all nodes are started anew for each set of rounds. A second node without any feature shows the error that is left.
 
-usage: overhead.py MESH_NODE MESH_LOAD [ROUNDS]
+usage: overhead.py MESH_NODE MESH_LOAD [SETS]
 """
 
 import itertools
@@ -21,6 +21,7 @@ from peers import Ours, OursGuarded, OursSampled, OursTraced, eventually
 
 KINDS = {"no feature": Ours, "no feature, a second node": Ours, "1,000 authorization rules": OursGuarded,
          "1 % traced": OursSampled, "100 % traced": OursTraced}
+ROUNDS = 5
 
 
 def take_turns(bench, peers):
@@ -45,22 +46,30 @@ def take_turns(bench, peers):
     return [(peer.cpu_seconds() - start) * 1e6 / result["requests"] for peer, start, result in zip(peers, before, results)]
 
 
-def compare(bench, peers, rounds):
-    for peer in peers:
-        eventually(lambda: bench.is_served(peer), "the node answers", 30)
-    measured = [take_turns(bench, peers) for _ in range(rounds)]
-    print("| node | CPU a request, µs | more, µs | more, % (quartiles) |\n|---|---|---|---|")
-    for index, name in enumerate(KINDS):
-        low, median, high = statistics.quantiles((one[index] / one[0] * 100 - 100 for one in measured), n=4)
-        print(f"| {name} | {statistics.median(one[index] for one in measured):.2f} | "
-              f"{statistics.median(one[index] - one[0] for one in measured):.2f} | {median:.1f} ({low:.1f} to {high:.1f}) |")
+def measure_set(mesh_node, mesh_load):
+    """For each node, the medians over the rounds of its microseconds and of the percent that it takes more than the first."""
+    bench, rounds = Bench(mesh_node, mesh_load, quick=True, only=""), []
 
+    def measure(peers):
+        for peer in peers:
+            eventually(lambda: bench.is_served(peer), "the node answers", 30)
+        rounds.extend(take_turns(bench, peers) for _ in range(ROUNDS))
 
-def main(mesh_node, mesh_load, rounds=20):
-    bench = Bench(os.path.abspath(mesh_node), os.path.abspath(mesh_load), quick=False, only="")
     with bench.origin():
-        peers = [kind(bench.site, host, bench.mesh_node) for host, kind in enumerate(KINDS.values(), 1)]
-        bench.with_peers(peers, lambda _: compare(bench, peers, int(rounds)))
+        bench.with_peers([kind(bench.site, host, mesh_node) for host, kind in enumerate(KINDS.values(), 1)], measure)
+    return [(statistics.median(one[index] for one in rounds), statistics.median(one[index] / one[0] * 100 - 100 for one in rounds))
+            for index in range(len(KINDS))]
+
+
+def main(mesh_node, mesh_load, sets=12):
+    measured = []
+    for number in range(int(sets)):
+        print(f"set {number + 1} of {sets}", file=sys.stderr)
+        measured.append(measure_set(os.path.abspath(mesh_node), os.path.abspath(mesh_load)))
+    print("| node | CPU a request, µs | more, % (mean of the sets ± its standard error) |\n|---|---|---|")
+    for name, results in zip(KINDS, zip(*measured)):
+        times, shares = zip(*results)
+        print(f"| {name} | {statistics.mean(times):.2f} | {statistics.mean(shares):.1f} ± {statistics.stdev(shares) / len(shares) ** 0.5:.1f} |")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,9 @@
 """The proxies that are measured: each does the same work, on one worker thread, with metrics as it has them."""
 
+import grp
 import json
 import os
+import pwd
 import shutil
 import signal
 import socket
@@ -117,11 +119,20 @@ class Peer:
         return total
 
     def resident_bytes(self):
-        total = 0
-        for pid in self.pids():
-            with open(f"/proc/{pid}/status") as status:
-                total += sum(int(line.split()[1]) * 1024 for line in status if line.startswith("VmRSS:"))
-        return total
+        return sum(status_bytes(pid, "VmRSS") for pid in self.pids())
+
+    def private_bytes(self):
+        return sum(map(private_bytes, self.pids()))
+
+
+def status_bytes(pid, *names):
+    with open(f"/proc/{pid}/status") as status:
+        return sum(int(line.split()[1]) * 1024 for line in status if line.split(":")[0] in names)
+
+
+def private_bytes(pid):
+    """Resident, without the pages of program and libraries, which the system can drop."""
+    return status_bytes(pid, "RssAnon", "RssShmem")
 
 
 def stat_fields(pid):
@@ -355,7 +366,7 @@ spec:
 
 
 class Nginx(Peer):
-    name = "nginx"
+    name = program = "nginx"
     does = ("http", "http2", "grpc", "tls")
 
     def configuration(self):
@@ -374,7 +385,8 @@ class Nginx(Peer):
                 "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; proxy_set_header X-Forwarded-Proto $scheme; }")
 
     def frame(self, http):
-        return f"""worker_processes 1; worker_rlimit_nofile 20000; daemon off; pid {self.site.path(f'nginx-{self.address}.pid')};
+        return f"""user nobody {grp.getgrgid(pwd.getpwnam("nobody").pw_gid).gr_name};
+worker_processes 1; worker_rlimit_nofile 20000; daemon off; pid {self.site.path(f'nginx-{self.address}.pid')};
 error_log {self.site.path('nginx-error.log')} crit;
 events {{ worker_connections 20000; }}
 http {{
@@ -390,7 +402,11 @@ http {{
         return (self.address, 8081) if work == "http2" else super().target(work)
 
     def start(self):
-        self.spawn("run", ["nginx", "-p", self.site.directory, "-c", self.write("conf", self.configuration())])
+        self.spawn("run", [self.program, "-p", self.site.directory, "-c", self.write("conf", self.configuration())])
+
+
+class NewerNginx(Nginx):
+    name, program = "newer nginx", os.environ.get("NEWER_NGINX")
 
 
 class NginxScaled(Nginx):
@@ -409,7 +425,7 @@ class NginxScaled(Nginx):
 
 
 class HAProxy(Peer):
-    name = "HAProxy"
+    name, program = "HAProxy", "haproxy"
     does = ("http", "http2", "grpc", "tcp", "tls")
 
     def configuration(self):
@@ -459,7 +475,11 @@ defaults
         return (self.address, 8081) if work == "http2" else super().target(work)
 
     def start(self):
-        self.spawn("run", ["haproxy", "-db", "-f", self.write("cfg", self.configuration())])
+        self.spawn("run", [self.program, "-db", "-f", self.write("cfg", self.configuration())])
+
+
+class NewerHAProxy(HAProxy):
+    name, program = "newer HAProxy", os.environ.get("NEWER_HAPROXY")
 
 
 class HAProxyScaled(HAProxy):
