@@ -85,6 +85,7 @@ final class Resolver: Sendable {
 
   private func take(_ found: DNSAnswer, for name: String) {
     let (addresses, waiting) = entries.withLock { entries -> ([IPAddress], [Answer]) in
+      if entries[name] == nil, entries.count >= ProxyLimits.resolvedNames { Self.makeRoom(&entries) }
       var entry = entries[name] ?? Entry()
       if found.isAnswered { entry.isGone = found.isNegative }
       if !found.addresses.isEmpty { entry.addresses = found.addresses }

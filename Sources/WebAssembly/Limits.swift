@@ -11,6 +11,8 @@ enum WasmLimits {
   static let epochMilliseconds = 100
   /// Characters of an error, which may hold a long backtrace.
   static let errorLength = 600
+  /// Unpacking stops this far beyond its limit.
+  static let inflateStepBytes = 64 << 10
 }
 
 /// The work that one call into a module may do.

@@ -1,4 +1,3 @@
-import Glibc
 import WebAssembly
 
 /// Takes a module out of gzip and tar.
@@ -31,45 +30,11 @@ enum ModuleArchive {
     return files
   }
 
-  /// zlib's `z_stream`.
-  private struct Stream {
-    var input: (next: UnsafeRawPointer?, available: UInt32, total: Int) = (nil, 0, 0)
-    var output: (next: UnsafeMutableRawPointer?, available: UInt32, total: Int) = (nil, 0, 0)
-    var others = (0, 0, 0, 0, 0, 0, 0, 0)
-  }
-
-  /// zlib is opened only here, so that other nodes do not map it.
   private static func inflate(_ packed: [UInt8]) throws -> [UInt8] {
-    guard let library = dlopen("libz.so.1", RTLD_NOW), let beginSymbol = dlsym(library, "inflateInit2_"),
-      let stepSymbol = dlsym(library, "inflate"), let endSymbol = dlsym(library, "inflateEnd")
-    else { throw WasmError("unpacking it needs zlib: sudo apt-get install zlib1g") }
-    typealias Raw = UnsafeMutableRawPointer
-    let begin = unsafeBitCast(beginSymbol, to: (@convention(c) (Raw, Int32, UnsafePointer<CChar>, Int32) -> Int32).self)
-    let step = unsafeBitCast(stepSymbol, to: (@convention(c) (Raw, Int32) -> Int32).self)
-    let end = unsafeBitCast(endSymbol, to: (@convention(c) (Raw) -> Int32).self)
-    let (ok, streamEnd, noFlush, gzipWindowBits): (Int32, Int32, Int32, Int32) = (0, 1, 0, 31)
-    let stream = UnsafeMutablePointer<Stream>.allocate(capacity: 1)
-    let chunk = UnsafeMutableRawBufferPointer.allocate(byteCount: ModuleLimits.partBytes, alignment: 1)
-    stream.initialize(to: Stream())
-    var status = begin(stream, gzipWindowBits, "1", Int32(MemoryLayout<Stream>.size))
-    defer {
-      _ = end(stream)
-      stream.deallocate()
-      chunk.deallocate()
+    guard let zlib = Zlib.system else { throw WasmError("unpacking it needs zlib: sudo apt-get install zlib1g") }
+    do throws(Zlib.Failure) { return try zlib.inflate(packed, .gzip, limit: ModuleLimits.bytes) } catch {
+      throw WasmError(
+        error == .tooLong ? "unpacked it has more than \(ModuleLimits.bytes >> 20) MiB" : "its gzip data is damaged")
     }
-    var bytes: [UInt8] = []
-    packed.withUnsafeBytes { input in
-      stream.pointee.input = (input.baseAddress, UInt32(input.count), 0)
-      while status == ok, bytes.count <= ModuleLimits.bytes {
-        stream.pointee.output = (chunk.baseAddress, UInt32(chunk.count), bytes.count)
-        status = step(stream, noFlush)
-        bytes += chunk.dropLast(Int(stream.pointee.output.available))
-      }
-    }
-    guard bytes.count <= ModuleLimits.bytes else {
-      throw WasmError("unpacked it has more than \(ModuleLimits.bytes >> 20) MiB")
-    }
-    guard status == streamEnd else { throw WasmError("its gzip data is damaged") }
-    return bytes
   }
 }

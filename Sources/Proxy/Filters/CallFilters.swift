@@ -41,5 +41,5 @@ final class CallFilters: FilterChainOwner {
     if case .reply(let refusal) = interruption { completion(.failure(refusal)) } else { completion(.failure(.filterFailed)) }
   }
 
-  func value(of attribute: AttributeExpression) -> AttributeValue { .missing }
+  var attributes: (any CallAttributes)? { nil }
 }

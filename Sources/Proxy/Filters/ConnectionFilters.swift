@@ -36,7 +36,7 @@ final class ConnectionFilters: FilterChainOwner {
     forwarding.close()
   }
 
-  func value(of attribute: AttributeExpression) -> AttributeValue { attribute.value(ConnectionAttributes(forwarding)) }
+  var attributes: (any CallAttributes)? { ConnectionAttributes(forwarding) }
 }
 
 /// An end whose reads have passed the chain.

@@ -45,7 +45,7 @@ final class ExchangeFilters: FilterChainOwner {
 
   private var isOpen: Bool { chain.owner != nil }
 
-  func value(of attribute: AttributeExpression) -> AttributeValue { attribute.value(ExchangeAttributes(exchange)) }
+  var attributes: (any CallAttributes)? { ExchangeAttributes(exchange) }
 
   func chainAdvanced() {
     if !chain.isRequestStopped { advanceRequest() }

@@ -7,7 +7,7 @@ protocol FilterChainOwner: AnyObject {
   /// The chain may have output, or room for more input.
   func chainAdvanced()
   func chainInterrupted(by interruption: FilterChain.Interruption)
-  func value(of attribute: AttributeExpression) -> AttributeValue
+  var attributes: (any CallAttributes)? { get }
 }
 
 /// The filters of one stream. A request passes them in their order, its response in the opposite one.

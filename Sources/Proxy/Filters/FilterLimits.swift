@@ -47,6 +47,10 @@ enum FilterLimits {
   static let propertyBytes = 1 << 20
   /// Attribute names that a worker keeps compiled.
   static let cachedAttributes = 512
+  /// Of `expr_create` in one VM: they lie outside its memory, and plug-ins make a few when they are configured.
+  static let expressions = 256
+  /// Names that one VM waits for: the resolver serves the whole node.
+  static let lookups = 64
 
   /// Log lines of one filter and worker in a second, and bytes of each: a line for each request must not fill the disk.
   static let logLinesPerSecond = 100

@@ -20,17 +20,35 @@ struct StreamProperties {
 }
 
 extension FilterChain {
-  /// Read from the headers as filters have changed them.
-  private static let requestLine = ["request.path": ":path", "request.host": ":authority", "request.method": ":method"]
-
   /// One of Envoy's attributes, such as `source.address`.
   func attribute(_ name: String, on worker: Worker) -> AttributeValue {
-    if let field = Self.requestLine[name], let value = request.headers?.value(field.utf8) {
-      return .string(String(decoding: value, as: UTF8.self))
+    guard name.utf8.count <= FilterLimits.nameBytes, let attribute = worker.filters.attribute(name) else { return .missing }
+    return attribute.value(ChainAttributes(chain: self))
+  }
+}
+
+/// A stream's attributes, with its headers as filters have changed them.
+struct ChainAttributes: CallAttributes {
+  /// nil outside a stream.
+  let chain: FilterChain?
+
+  func value(of fact: CallFact) -> AttributeValue { chain?.owner?.attributes?.value(of: fact) ?? .missing }
+
+  func append(_ command: CommandOperator, to out: inout [UInt8]) {
+    if case .field(let message, let name, _, _) = command, name != Array(":scheme".utf8), let fields = fields(of: message) {
+      out += fields.value(name) ?? []
+    } else if case .path(_, let hasQuery) = command, let path = chain?.request.headers?.value(":path".utf8) {
+      out += path.prefix { hasQuery || $0 != UInt8(ascii: "?") }
+    } else {
+      chain?.owner?.attributes?.append(command, to: &out)
     }
-    guard name.utf8.count <= FilterLimits.nameBytes, let owner, let attribute = worker.filters.attribute(name) else {
-      return .missing
+  }
+
+  private func fields(of message: CommandOperator.Message) -> HeaderMap? {
+    switch message {
+    case .request: chain?.request.headers
+    case .response: chain?.response.headers
+    case .trailers: chain?.response.trailers
     }
-    return owner.value(of: attribute)
   }
 }

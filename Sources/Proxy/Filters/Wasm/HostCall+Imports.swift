@@ -47,6 +47,7 @@ extension HostCall {
     case "proxy_get_property": return { try $0.getProperty() }
     case "proxy_set_property": return { try $0.setProperty() }
     case "proxy_call_foreign_function": return { try $0.callForeignFunction() }
+    case "envoy_resolve_dns": return { try $0.resolveName() }
     // A changed request is always routed again.
     case "proxy_clear_route_cache", "emscripten_notify_memory_growth": return { _ in }
     default: return nil
@@ -59,10 +60,5 @@ extension HostCall {
     let id = number()
     try require(machine.hasContext(id))
     machine.effectiveContext = id
-  }
-
-  /// Of Envoy's own functions, those that need no work here.
-  private mutating func callForeignFunction() throws {
-    guard ["clear_route_cache", "declare_property"].contains(try text()) else { throw WasmStatus.notFound }
   }
 }

@@ -22,8 +22,11 @@ extension HostCall {
       stream?.chain?.properties.set(path, value, of: instance) ?? machine.rootProperties.set(path, value, of: instance))
   }
 
+  /// Envoy keeps properties as filter state with the prefix `wasm.`.
+  static func storedName(_ path: String) -> String { String(path.trimmingPrefix("filter_state.wasm.")) }
+
   private func storedProperty(_ path: String) -> [UInt8]? {
-    let name = String(path.trimmingPrefix("filter_state.wasm."))
+    let name = Self.storedName(path)
     return stream?.chain?.properties.value(name, of: machine.instance)
       ?? machine.rootProperties.value(name, of: machine.instance)
   }
@@ -62,12 +65,19 @@ extension HostCall {
     for case (let name, let map?) in maps where path.hasPrefix(name) {
       return path == name ? WasmPairs.encode(map.pairs) : map.value(path.utf8.dropFirst(name.utf8.count + 1))
     }
-    switch chain.attribute(["cluster_name", "route_name"].contains(path) ? "xds.\(path)" : path, on: machine.instance.worker) {
-    case .bool(let value): return [value ? 1 : 0]
-    case .int(let value), .duration(let value): return value.wasmBytes
-    case .double(let value): return value.bitPattern.wasmBytes
-    case .string(let value): return Array(value.utf8)
-    case .missing: return nil
+    let name = ["cluster_name", "route_name"].contains(path) ? "xds.\(path)" : path
+    return chain.attribute(name, on: machine.instance.worker).wasmBytes
+  }
+}
+
+extension AttributeValue {
+  var wasmBytes: [UInt8]? {
+    switch self {
+    case .bool(let value): [value ? 1 : 0]
+    case .int(let value), .duration(let value): value.wasmBytes
+    case .double(let value): value.bitPattern.wasmBytes
+    case .string(let value): Array(value.utf8)
+    case .missing: nil
     }
   }
 }

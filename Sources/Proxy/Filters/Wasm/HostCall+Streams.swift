@@ -34,6 +34,7 @@ extension HostCall {
     let type = try choice(WasmBufferType.self)
     if let direction = type.direction { return try found(stream)[direction].held.body }
     if type == .vmConfiguration { return [] }
+    if type == .callData { return machine.callData }
     return type == .pluginConfiguration ? machine.plugin.configuration : try found(machine.callResponse).body
   }
 

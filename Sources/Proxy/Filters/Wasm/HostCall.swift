@@ -35,6 +35,9 @@ struct HostCall {
 
   mutating func pairs() throws -> [HeaderPair] { try WasmPairs.decode(bytes()) }
 
+  /// The next argument is an address.
+  var wantsResult: Bool { UInt32(truncatingIfNeeded: arguments[position]) != 0 }
+
   /// Writes a result to the address in the next argument.
   mutating func put(_ value: some FixedWidthInteger) throws {
     let address = number()

@@ -4,6 +4,7 @@
 enum WasmStatus: UInt32, Error {
   case notFound = 1
   case badArgument = 2
+  case serializationFailure = 3
   case parseFailure = 4
   case invalidMemoryAccess = 6
   case empty = 7
@@ -18,6 +19,7 @@ enum WasmMapType: UInt32 {
 
 enum WasmBufferType: UInt32 {
   case requestBody, responseBody, downstreamData, upstreamData, callBody, grpcMessage, vmConfiguration, pluginConfiguration
+  case callData
 
   var direction: FilterDirection? {
     switch self {
@@ -46,9 +48,13 @@ enum WasmCallback: Int, CaseIterable {
   case requestHeaders, requestBody, requestTrailers, responseHeaders, responseBody, responseTrailers
   case newConnection, downstreamData, upstreamData, downstreamConnectionClose, upstreamConnectionClose
   case httpCallResponse, grpcReceiveInitialMetadata, grpcReceive, grpcReceiveTrailingMetadata, grpcClose
+  case resolveDns
 
   /// `proxy_on_request_headers`
-  var exportName: String { "proxy_on_" + "\(self)".map { $0.isUppercase ? "_\($0.lowercased())" : "\($0)" }.joined() }
+  var exportName: String {
+    let words = "\(self)".map { $0.isUppercase ? "_\($0.lowercased())" : "\($0)" }.joined()
+    return (self == .resolveDns ? "envoy_on_" : "proxy_on_") + words
+  }
 }
 
 /// A header map in a module's memory: the count, the lengths of each name and value, then each text with a zero byte.

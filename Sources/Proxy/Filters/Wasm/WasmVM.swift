@@ -1,4 +1,5 @@
 import SnapshotModel
+import Telemetry
 import Traffic
 import Transport
 import WebAssembly
@@ -30,6 +31,10 @@ final class WasmVM: FilterVM {
   /// The result of a call, during its callback.
   var callResponse: FilterCall.Response?
   var callStatus: (code: UInt32, message: [UInt8]) = (0, [])
+  /// The result of a lookup, during its callback.
+  var callData: [UInt8] = []
+  var lookups = 0
+  var expressions: [UInt32: AttributeExpression] = [:]
   var rootProperties = StreamProperties()
   /// The allocator is running.
   var isAllocating = false
@@ -97,9 +102,9 @@ final class WasmVM: FilterVM {
     return filter
   }
 
-  /// For a context or a call.
+  /// For a context, a call or an expression.
   func nextID() -> UInt32 {
-    repeat { lastID &+= 1 } while lastID <= Self.rootContext || hasContext(lastID) || calls[lastID] != nil
+    repeat { lastID &+= 1 } while lastID <= Self.rootContext || hasContext(lastID) || calls[lastID] != nil || expressions[lastID] != nil
     return lastID
   }
 

@@ -1,0 +1,82 @@
+import SnapshotModel
+import Telemetry
+import Transport
+
+// What Envoy adds to proxy-wasm: its foreign functions, and `envoy_resolve_dns`.
+extension HostCall {
+  mutating func callForeignFunction() throws {
+    let (name, arguments) = try (text(), bytes())
+    var result: [UInt8] = []
+    switch name {
+    case "compress": result = try ForeignFunctions.compress(arguments)
+    case "uncompress": result = try ForeignFunctions.uncompress(arguments)
+    case "verify_signature": result = try ForeignFunctions.verifySignature(arguments)
+    case "sign": result = try ForeignFunctions.sign(arguments)
+    case "set_envoy_filter_state": try setFilterState(ForeignFunctions.message(arguments))
+    case "expr_create": result = try createExpression(String(decoding: arguments, as: UTF8.self)).wasmBytes
+    case "expr_evaluate": result = try evaluate(found(machine.expressions[token(arguments)]))
+    case "expr_delete": machine.expressions[try token(arguments)] = nil
+    // A changed request is always routed again, and properties are bytes.
+    case "clear_route_cache", "declare_property": break
+    default: throw WasmStatus.notFound
+    }
+    if wantsResult { try put(bytes: result) }
+  }
+
+  /// `SetEnvoyFilterStateArguments`.
+  private func setFilterState(_ fields: MessageFields) throws {
+    let (path, value) = (1, 2)
+    let key = String(decoding: fields.bytes(path) ?? [], as: UTF8.self)
+    try require(!key.isEmpty && key.utf8.count <= FilterLimits.nameBytes)
+    // Envoy's other keys steer its own filters. A plug-in must not believe that it has chosen a cluster or a server name.
+    guard !key.hasPrefix("envoy.") || key == "envoy.string" else { throw WasmStatus.notFound }
+    let chain = try found(stream?.chain)
+    try require(chain.properties.set(Self.storedName("filter_state.\(key)"), fields.bytes(value) ?? [], of: machine.instance))
+  }
+
+  private func token(_ bytes: [UInt8]) throws -> UInt32 {
+    try require(bytes.count == MemoryLayout<UInt32>.size)
+    return bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt32.self) }.littleEndian
+  }
+
+  private func createExpression(_ text: String) throws -> UInt32 {
+    guard machine.expressions.count < FilterLimits.expressions else { throw WasmStatus.internalFailure }
+    let id = machine.nextID()
+    do throws(AttributeExpressionError) { machine.expressions[id] = try AttributeExpression(parsing: text) } catch {
+      machine.instance.log(.warning, "expr_create: \(error.description)".utf8)
+      throw WasmStatus.badArgument
+    }
+    return id
+  }
+
+  private func evaluate(_ expression: AttributeExpression) throws -> [UInt8] {
+    guard let bytes = expression.value(ChainAttributes(chain: stream?.chain)).wasmBytes else {
+      throw WasmStatus.internalFailure
+    }
+    return bytes
+  }
+
+  mutating func resolveName() throws {
+    let (name, id, worker) = (try text(), machine.nextID(), machine.instance.worker)
+    try require(!name.isEmpty && name.utf8.count <= FilterLimits.nameBytes && !name.utf8.contains(0))
+    guard machine.lookups < FilterLimits.lookups else { throw WasmStatus.internalFailure }
+    try put(id)
+    machine.lookups += 1
+    // The resolver's thread holds the closure, and must not keep the VM.
+    let resolved: ([IPAddress], Duration) -> Void = { [weak machine] in machine?.resolved(id, $0, life: $1) }
+    let bound = LoopBound(resolved, on: worker.loop)
+    worker.resolver.ask(name) { answer, life in bound.loop.post { bound.value(answer.addresses, life) } }
+  }
+}
+
+extension WasmVM {
+  /// The count, the seconds that each address lives, then each address with port 0 and a zero byte. Nothing for a failure.
+  fileprivate func resolved(_ id: UInt32, _ addresses: [IPAddress], life: Duration) {
+    lookups -= 1
+    if !addresses.isEmpty { callData = UInt32(addresses.count).wasmBytes }
+    for _ in addresses { callData += UInt32(clamping: life.components.seconds).wasmBytes }
+    for address in addresses { callData += "\(SocketAddress.ip(address, port: 0))\0".utf8 }
+    call(.resolveDns, Self.rootContext, Int(id), callData.count)
+    callData = []
+  }
+}
