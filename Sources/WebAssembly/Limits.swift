@@ -17,11 +17,22 @@ enum WasmLimits {
 
 /// The work that one call into a module may do.
 public struct WasmBudget: Sendable {
-  let instructions: UInt64
+  public let instructions: UInt64
   let epochs: UInt64
 
   public init(instructions: UInt64, time: Duration) {
     self.instructions = instructions
     epochs = UInt64(time / .milliseconds(WasmLimits.epochMilliseconds)) + 1
+  }
+
+  private init(instructions: UInt64, epochs: UInt64) {
+    self.instructions = instructions
+    self.epochs = epochs
+  }
+
+  /// It keeps one whole epoch, as the first may end at once.
+  public func scaled(by share: Double) -> WasmBudget {
+    WasmBudget(
+      instructions: UInt64(Double(instructions) * share), epochs: UInt64((Double(epochs - 1) * share).rounded(.up)) + 1)
   }
 }

@@ -132,6 +132,12 @@ public final class WasmInstance {
     api.setEpochDeadline(context, budget.epochs)
   }
 
+  public var instructionsLeft: UInt64 {
+    var fuel: UInt64 = 0
+    _ = api.getFuel(context, &fuel)
+    return fuel
+  }
+
   /// Arguments that the function does not take are left out. Returns nil when it has no result.
   public func call(
     _ function: Function, _ a: UInt32 = 0, _ b: UInt32 = 0, _ c: UInt32 = 0, _ d: UInt32 = 0, _ e: UInt32 = 0

@@ -6,6 +6,9 @@ public struct WasmError: Error, CustomStringConvertible {
   public let description: String
 
   public init(_ text: String) { description = String(text.prefix(WasmLimits.errorLength)) }
+
+  /// The module has used up its instructions or its time. The numbers of traps differ between versions; their texts do not.
+  public var isOverrun: Bool { description.contains("all fuel consumed") || description.contains("wasm trap: interrupt") }
 }
 
 /// The process's Wasmtime engine. It is loaded when the first module needs it, and stays.

@@ -55,6 +55,7 @@ final class WasmtimeAPI: @unchecked Sendable {
   let storeLimiter: @convention(c) (Handle, Int64, Int64, Int64, Int64, Int64) -> Void
   let storeDelete: @convention(c) (Handle) -> Void
   let setFuel: @convention(c) (Handle, UInt64) -> Handle?
+  let getFuel: @convention(c) (Handle, UnsafeMutablePointer<UInt64>) -> Handle?
   let setEpochDeadline: @convention(c) (Handle, UInt64) -> Void
   let linkerNew: @convention(c) (Handle) -> Handle
   let linkerAllowShadowing: @convention(c) (Handle, Bool) -> Void
@@ -110,6 +111,7 @@ final class WasmtimeAPI: @unchecked Sendable {
     storeLimiter = try find("wasmtime_store_limiter")
     storeDelete = try find("wasmtime_store_delete")
     setFuel = try find("wasmtime_context_set_fuel")
+    getFuel = try find("wasmtime_context_get_fuel")
     setEpochDeadline = try find("wasmtime_context_set_epoch_deadline")
     linkerNew = try find("wasmtime_linker_new")
     linkerAllowShadowing = try find("wasmtime_linker_allow_shadowing")

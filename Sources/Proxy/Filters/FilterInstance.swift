@@ -40,6 +40,7 @@ final class FilterInstance {
   private var reloadPause = FilterLimits.reloadPause.lowerBound
   private var startedAt = Instant.zero
   private var logWindow = (start: Instant.zero, lines: 0)
+  var allowance = FilterAllowance()
   var waiting: [ObjectIdentifier: LoadingFilter] = [:]
   var calls: [ObjectIdentifier: FilterCall] = [:]
   /// The request bytes that those hold.
@@ -61,6 +62,7 @@ final class FilterInstance {
   func update(_ new: ExtensionFilter) {
     if new != definition {
       (definition, isOutdated, reloadPause) = (new, true, FilterLimits.reloadPause.lowerBound)
+      allowance = FilterAllowance()
       if case .running = state {} else { state = .loading }
     }
     if isOutdated { start() }
@@ -90,7 +92,11 @@ final class FilterInstance {
         guard case .success(let module) = loaded else { return enter(.notLoaded) }
         enter(.running(try WasmVM(module, plugin, definition.failStrategy, self)))
       }
-    } catch { fail("\(error)") }
+    } catch {
+      // Starting has no smaller limit to go by.
+      let isOverrun = (error as? WasmError)?.isOverrun ?? (error as? LuaError)?.isOverrun ?? false
+      fail("\(error)", pause: isOverrun ? FilterLimits.restraint : nil)
+    }
     isOutdated = false
   }
 
@@ -99,17 +105,41 @@ final class FilterInstance {
     for filter in waiting.values { worker.filters.later(filter.loaded) }
   }
 
-  func failed(_ machine: any FilterVM, _ reason: String) {
-    if case .running(let current) = state, current === machine { fail(reason) }
+  func failed(_ machine: any FilterVM, _ reason: String, isOverrun: Bool) {
+    guard case .running(let current) = state, current === machine else { return }
+    fail(reason)
+    // The VM of an earlier definition says nothing of the present one.
+    guard isOverrun, !isOutdated else { return }
+    allowance.overran(at: EventLoop.monotonicNow())
+    let (key, definition) = (key, definition)
+    for index in 0..<worker.workerCount where index != worker.index {
+      guard let peer = worker.peer(index) else { continue }
+      peer.loop.post { peer.value.filters.instances[key]?.overranElsewhere(definition, reason) }
+    }
   }
 
-  private func fail(_ reason: String) {
-    let reason = String(String.UnicodeScalarView(reason.unicodeScalars.filter { !$0.steersTerminals }))
+  /// What has stalled one worker would stall the others. Streams under way finish in this worker's VM, restrained.
+  private func overranElsewhere(_ overrun: ExtensionFilter, _ reason: String) {
+    guard overrun == definition else { return }
+    allowance.overran(at: EventLoop.monotonicNow())
+    if case .running = state { stop(reason, pause: nil) }
+  }
+
+  private func fail(_ reason: String, pause: Duration? = nil) {
+    stop(reason, pause: pause)
+    report(failure: Self.printable(reason))
+  }
+
+  private func stop(_ reason: String, pause: Duration?) {
     let now = EventLoop.monotonicNow()
     if now - startedAt > FilterLimits.reloadPause.upperBound { reloadPause = FilterLimits.reloadPause.lowerBound }
-    enter(.failed(reason, reloadsAt: definition.failStrategy == .reload ? now + reloadPause : .distantFuture))
+    let time = definition.failStrategy == .reload ? now + (pause ?? reloadPause) : .distantFuture
+    enter(.failed(Self.printable(reason), reloadsAt: time))
     reloadPause = min(reloadPause * 2, FilterLimits.reloadPause.upperBound)
-    report(failure: reason)
+  }
+
+  private static func printable(_ text: String) -> String {
+    String(String.UnicodeScalarView(text.unicodeScalars.filter { !$0.steersTerminals }))
   }
 
   func report(failure reason: String) {

@@ -19,6 +19,15 @@ enum FilterLimits {
   /// A Lua instruction does the work of some twenty of WebAssembly.
   static let luaInstructions: Int64 = 50_000_000
   static let luaTime: Duration = .seconds(1)
+  /// After an overrun, how long callbacks get only a share of these limits, and how long a start that overran is not repeated: a
+  /// filter that always loops then takes about 1 % of a worker at most, and 3 % where it loops at its start.
+  static let restraint: Duration = .seconds(300)
+  /// That share for a callback without a body: some milliseconds.
+  static let restrainedShare = 0.01
+  /// A restrained callback with this much of a body still gets all: 1,000 instructions a byte.
+  static let bytesForWholeLimit = 1_000_000
+  /// A restrained script that waits for its CPU has not overrun.
+  static let luaTimeMin: Duration = .milliseconds(100)
   /// Room for several buffered bodies and their copies.
   static let luaMemoryBytes = 128 << 20
 

@@ -52,6 +52,8 @@ class StreamFilter {
     _modify { if direction == .request { yield &request } else { yield &response } }
   }
 
+  final var heldBytes: Int { request.held.body.count + response.held.body.count }
+
   // MARK: Events
 
   func onHeaders(_ direction: FilterDirection, ends: Bool) { resume(direction) }

@@ -2,7 +2,11 @@ import CLua
 import Primitives
 import Synchronization
 
-struct LuaError: Error, CustomStringConvertible { let description: String }
+struct LuaError: Error, CustomStringConvertible {
+  let description: String
+
+  var isOverrun: Bool { description.hasSuffix("its instruction limit") || description.hasSuffix("its time limit") }
+}
 
 /// An interpreter with `LuaPrelude` loaded. It exchanges lists of strings with the host. Confined to one thread.
 package final class LuaState {
@@ -36,11 +40,13 @@ package final class LuaState {
     try LuaState { _ in [] }.call(["check", source].map { Array($0.utf8) })
   }
 
-  func call(_ arguments: Strings) throws(LuaError) {
+  /// - Parameter share: of the limits for one callback.
+  func call(_ arguments: Strings, share: Double = 1) throws(LuaError) {
     guard let state else { throw LuaError(description: "this LuaJIT cannot limit memory; install version 2.1") }
     let strings = CStrings(arguments)
+    let time = share < 1 ? max(FilterLimits.luaTimeMin, FilterLimits.luaTime * share) : FilterLimits.luaTime
     let error = withExtendedLifetime(strings) {
-      clua_call(state, strings.list, FilterLimits.luaInstructions, Int64(FilterLimits.luaTime.nanosecondsClamped))
+      clua_call(state, strings.list, Int64(Double(FilterLimits.luaInstructions) * share), Int64(time.nanosecondsClamped))
     }
     results = nil
     if let error { throw LuaError(description: String(String(cString: error).prefix(FilterLimits.nameBytes))) }

@@ -1,6 +1,7 @@
 import Primitives
 import SnapshotModel
 import Traffic
+import Transport
 
 /// One script in one interpreter. Each direction of a stream is a coroutine there.
 final class LuaVM: FilterVM {
@@ -31,9 +32,10 @@ final class LuaVM: FilterVM {
     running = (filter, direction)
     defer { running = nil }
     let name = direction == .request ? "request" : "response"
-    do { try state?.call([Array(event.utf8), filter.id, Array(name.utf8)] + values) } catch {
+    let share = instance.allowance.share(at: instance.worker.loop.now, bytes: values.reduce(filter.heldBytes) { $0 + $1.count })
+    do { try state?.call([Array(event.utf8), filter.id, Array(name.utf8)] + values, share: share) } catch {
       state = nil
-      instance.failed(self, error.description)
+      instance.failed(self, error.description, isOverrun: error.isOverrun)
     }
     if state == nil { filter.fail(.close, with: .filterFailed) }
   }

@@ -86,13 +86,22 @@ final class WasmVM: FilterVM {
   func call(_ callback: WasmCallback, _ context: UInt32, _ a: Int = 0, _ b: Int = 0, _ c: Int = 0, _ d: Int = 0) -> UInt32? {
     guard let guest, let function = callbacks[callback.rawValue] else { return nil }
     effectiveContext = context
-    guest.allow(FilterLimits.callback)
-    do { return try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d)) } catch {
+    let share = instance.allowance.share(at: instance.worker.loop.now, bytes: bytesShown(to: context))
+    let budget = share < 1 ? FilterLimits.callback.scaled(by: share) : FilterLimits.callback
+    guest.allow(budget)
+    do throws(WasmError) {
+      let result = try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d))
+      let used = Double(budget.instructions &- guest.instructionsLeft) / Double(FilterLimits.callback.instructions)
+      instance.allowance.finished(using: used, bytes: bytesShown(to: context))
+      return result
+    } catch {
       shutDown()
-      instance.failed(self, "\(callback.exportName): \(error)")
+      instance.failed(self, "\(callback.exportName): \(error)", isOverrun: error.isOverrun)
       return nil
     }
   }
+
+  private func bytesShown(to context: UInt32) -> Int { streams[context]?.heldBytes ?? callResponse?.body.count ?? 0 }
 
   // MARK: Contexts
 
@@ -104,7 +113,9 @@ final class WasmVM: FilterVM {
 
   /// For a context, a call or an expression.
   func nextID() -> UInt32 {
-    repeat { lastID &+= 1 } while lastID <= Self.rootContext || hasContext(lastID) || calls[lastID] != nil || expressions[lastID] != nil
+    repeat {
+      lastID &+= 1
+    } while lastID <= Self.rootContext || hasContext(lastID) || calls[lastID] != nil || expressions[lastID] != nil
     return lastID
   }
 
