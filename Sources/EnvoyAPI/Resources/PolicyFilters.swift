@@ -48,6 +48,7 @@ struct PolicyFilters {
     if isAmbiguous { return "different policies of Gateways that share the port" }
     if workload.limits != nil { return "a global rate limit" }
     if let name = requiredExtension(isNetwork: false) { return name }
+    if enforcer == .gateway, let name = requiredExtension(isNetwork: true) { return name }
     guard enforcer == .grpcServer else { return nil }
     return !access.tokens.isEmpty ? "a RequestAuthentication" : workload.rateLimit != nil ? "a local rate limit" : nil
   }

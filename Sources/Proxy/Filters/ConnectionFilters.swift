@@ -5,21 +5,37 @@ import Telemetry
 import Traffic
 import Transport
 
-/// Puts a filter chain between the two ends of an opaque connection and their relay.
+/// A connection that network filters work for.
+protocol FilteredConnection: AnyObject {
+  var attributes: any CallAttributes { get }
+  /// A filter has closed it, or has failed.
+  func filtersEnded(_ details: String)
+}
+
+/// Puts a filter chain between the two ends of a connection and their relay.
 final class ConnectionFilters: FilterChainOwner {
-  private let forwarding: TCPForwarding
+  /// An end, and the bytes that were read from it already.
+  typealias Side = (end: any TCPEnd, early: [UInt8])
+
+  private let connection: any FilteredConnection
   private let chain: FilterChain
   let client: FilteredEnd
   let server: FilteredEnd
 
   /// Takes over the bytes that were read to detect the protocol. nil where no filter applies.
-  init?(_ forwarding: TCPForwarding, to end: any TCPEnd) {
+  convenience init?(_ forwarding: TCPForwarding, to end: any TCPEnd) {
     let filters = forwarding.startNetworkFilters()
     if filters.isEmpty { return nil }
-    self.forwarding = forwarding
-    chain = FilterChain(on: forwarding.worker.loop, isNetwork: true)
-    client = FilteredEnd(forwarding.client, .request, chain, early: exchange(&forwarding.heard, with: []))
-    server = FilteredEnd(end, .response, chain, early: exchange(&forwarding.answered, with: []))
+    self.init(
+      filters, of: forwarding, on: forwarding.worker.loop, client: (forwarding.client, exchange(&forwarding.heard, with: [])),
+      server: (end, exchange(&forwarding.answered, with: [])))
+  }
+
+  init(_ filters: [StreamFilter], of connection: any FilteredConnection, on loop: EventLoop, client: Side, server: Side) {
+    self.connection = connection
+    chain = FilterChain(on: loop, isNetwork: true)
+    self.client = FilteredEnd(client.end, .request, chain, early: client.early)
+    self.server = FilteredEnd(server.end, .response, chain, early: server.early)
     chain.owner = self
     chain.append(filters)
     chain.receive(MessageParts(hasHead: true), .request)
@@ -32,11 +48,11 @@ final class ConnectionFilters: FilterChainOwner {
   }
 
   func chainInterrupted(by interruption: FilterChain.Interruption) {
-    forwarding.termination = if case .reply(let refusal) = interruption { refusal.answer.details } else { "filter_reset" }
-    forwarding.close()
+    let details = if case .reply(let refusal) = interruption { refusal.answer.details } else { "filter_reset" }
+    connection.filtersEnded(details)
   }
 
-  var attributes: (any CallAttributes)? { ConnectionAttributes(forwarding) }
+  var attributes: (any CallAttributes)? { connection.attributes }
 }
 
 /// An end whose reads have passed the chain.
@@ -48,6 +64,7 @@ final class FilteredEnd: TCPEnd {
   private var failure: IOResult?
   /// Bytes are in the chain that come before a failure.
   private var awaitsChain = false
+  var whenWritingEnds: (() -> Void)?
 
   fileprivate init(_ inner: any TCPEnd, _ direction: FilterDirection, _ chain: FilterChain, early: [UInt8]) {
     self.inner = inner
@@ -107,10 +124,22 @@ final class FilteredEnd: TCPEnd {
   func accept() { inner.accept() }
   func refuse(_ refusal: TunnelRefusal) { inner.refuse(refusal) }
   func flush() { inner.flush() }
-  func endWriting() -> Bool { inner.endWriting() }
+
+  func endWriting() -> Bool {
+    guard inner.endWriting() else { return false }
+    whenWritingEnds?()
+    return true
+  }
 }
 
-extension TCPForwarding {
+extension TCPForwarding: FilteredConnection {
+  var attributes: any CallAttributes { ConnectionAttributes(self) }
+
+  func filtersEnded(_ details: String) {
+    termination = details
+    close()
+  }
+
   fileprivate func startNetworkFilters() -> [StreamFilter] {
     var filters: [StreamFilter] = []
     if let local = routeInput.sourceLocal {

@@ -1,6 +1,7 @@
 import Primitives
 import SnapshotModel
 import Telemetry
+import Transport
 
 /// A request, as expressions ask about it at its end.
 struct ExchangeAttributes: CallAttributes {
@@ -54,6 +55,39 @@ struct ConnectionAttributes: CallAttributes {
       let own = forwarding.loggedEnds.server.map { snapshot.localWorkloads[$0].workload }
       return snapshot.value(of: fact, workload: forwarding.endpoint?.workload ?? own, proven: nil)
     case .service(let fact): return snapshot.value(of: fact, service: forwarding.calledService)
+    }
+  }
+}
+
+/// A client's connection, of which no request has been read yet.
+struct CallerAttributes: CallAttributes {
+  private let caller: Caller
+  private let worker: Worker
+
+  init(_ caller: Caller, _ worker: Worker) {
+    self.caller = caller
+    self.worker = worker
+  }
+
+  func append(_ command: CommandOperator, to out: inout [UInt8]) {
+    if case .requestedServerName = command { return caller.appendServerName(to: &out) }
+    _ = caller.append(command, draws: &worker.draws, to: &out)
+  }
+
+  func value(of fact: CallFact) -> AttributeValue {
+    let (snapshot, target) = (worker.state.snapshot, caller.ownTarget(in: worker.state))
+    func workload(_ local: Int?) -> WorkloadIndex? {
+      local.flatMap { snapshot.localWorkloads.indices.contains($0) ? snapshot.localWorkloads[$0].workload : nil }
+    }
+    switch fact {
+    case .responseCode, .responseFlags: return .missing
+    case .isMutualTLS: return .bool(caller.peer != nil)
+    case .source(let fact):
+      let named = caller.sourceKey.flatMap { snapshot.workloads.index(ofKey: $0) }
+      let source = target == nil ? workload(caller.port.localWorkload) : named
+      return snapshot.value(of: fact, workload: source, proven: caller.peer?.identity)
+    case .destination(let fact): return snapshot.value(of: fact, workload: workload(target?.localWorkload), proven: nil)
+    case .service(let fact): return snapshot.value(of: fact, service: target?.service)
     }
   }
 }

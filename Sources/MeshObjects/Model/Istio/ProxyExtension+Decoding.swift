@@ -41,10 +41,26 @@ extension ProxyExtension {
     let matches: [Match] = fields.list("match")
     let phase: Phase = fields.name("phase") ?? .unspecified
     let place: FilterPhase = phase == .authentication ? .authentication : phase == .authorization ? .authorization : .admitted
+    if filter.isNetwork, let skipped = Self.requestsWithoutConnection(matches.map(\.value)) {
+      fields.report.notEnforced(fields.path / "match", "a NETWORK plug-in does not see \(skipped); those need type: HTTP")
+    }
     self.init(
       target: target, phase: phase, priority: priority,
       binding: FilterBinding(filter, phase: place, matches: matches.map(\.value)),
       pullSecret: module?.pullSecret, pullsAlways: module?.pullsAlways ?? false)
+  }
+
+  /// The selected requests that share their connection with others, or have none.
+  private static func requestsWithoutConnection(_ matches: [FilterBinding.Match]) -> String? {
+    var skipped: [String] = []
+    if matches.isEmpty || matches.contains(where: { $0.side != .client }) {
+      skipped.append("HTTP requests that a workload receives from the mesh")
+    }
+    let clients = matches.filter { $0.side != .server }
+    if !clients.isEmpty, clients.allSatisfy({ !$0.ports.isEmpty }) {
+      skipped.append("HTTP requests that a workload sends to these ports by http_proxy")
+    }
+    return skipped.isEmpty ? nil : skipped.joined(separator: ", nor ")
   }
 
   private struct Match: FieldDecodable {
