@@ -242,7 +242,10 @@ final class Worker: TurnHandler {
   /// Takes a connection on which HTTP is spoken from now on: which version, TLS has agreed on, or the first bytes tell.
   ///
   /// - Parameter received: bytes that were read from it already, at most a read buffer's.
-  func serveHTTP(_ stream: consuming ByteStream, from caller: Caller, received: [UInt8] = []) {
+  func serveHTTP(_ stream: consuming ByteStream, from caller: Caller, received: [UInt8] = [], isFiltered: Bool = false) {
+    if state.filters != nil, !isFiltered, let filters = SelectedFilters(forHTTPOf: caller, in: state) {
+      return FilteredHTTPConnection(stream, from: caller, received: received, filters, self).open()
+    }
     if stream.applicationProtocol == "h2" {
       let connection = HTTP2DownstreamConnection(from: caller, worker: self)
       add(connection)

@@ -21,7 +21,7 @@ extension Worker {
 }
 
 extension ServingState {
-  fileprivate func capturedTarget(of caller: Caller) -> InboundTarget? {
+  func capturedTarget(of caller: Caller) -> InboundTarget? {
     guard let port = caller.localAddress.port, let listening = caller.port.address.ip else { return nil }
     if caller.port.isInContainer { return inboundTargets.at(.ip(listening, port: port)) }
     return inboundTargets.at(caller.localAddress) ?? inboundTargets.byPort[port]
