@@ -14,7 +14,7 @@ from concurrent import futures
 
 import grpc
 from filter_servers import Echo, Origin
-from filter_site import GATEWAY, HTTP_PORT, Site, resource
+from filter_site import GATEWAY, HTTP_PORT, TCP_PORT, Site, resource
 from mesh import eventually
 from steady_load import observed_during_reloads
 
@@ -244,7 +244,8 @@ def older_abi_versions_replace_each_other_without_a_failed_request(site):
 
 @case
 def network_plugins_change_and_close_connections(site):
-    with site.applied(site.plugin("append", GATEWAY, type="NETWORK"), site.plugin("wrap", "bytes", type="NETWORK")):
+    on_tcp = [{"ports": [{"number": TCP_PORT}]}]
+    with site.applied(site.plugin("append", GATEWAY, type="NETWORK", match=on_tcp), site.plugin("wrap", "bytes", type="NETWORK")):
         for data in [b"a", b"b" * 3_000_000]:
             same(site.exchange(data), b"<hello <" + data + b">>>>")
         same(site.exchange(b"quit"), b"")

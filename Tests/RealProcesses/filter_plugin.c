@@ -12,7 +12,7 @@
 
 enum { CONTINUE, PAUSE };
 enum { REQUEST_HEADERS, REQUEST_TRAILERS, RESPONSE_HEADERS, RESPONSE_TRAILERS };
-enum { REQUEST_BODY, RESPONSE_BODY, DOWNSTREAM, UPSTREAM, CALL_BODY, GRPC_MESSAGE, CONFIGURATION = 7 };
+enum { REQUEST_BODY, RESPONSE_BODY, DOWNSTREAM, UPSTREAM, CALL_BODY, GRPC_MESSAGE, CONFIGURATION = 7, CALL_DATA };
 enum { INFO = 2, ALL = 1 << 30 };
 
 void VERSION(ABI)(void) {}
@@ -54,13 +54,15 @@ IMPORT(set_shared_data)(TEXT, TEXT, int);
 IMPORT(register_shared_queue)(TEXT, int *);
 IMPORT(enqueue_shared_queue)(int, TEXT);
 IMPORT(dequeue_shared_queue)(int, RESULT);
+IMPORT(call_foreign_function)(TEXT, TEXT, RESULT);
+__attribute__((import_module("env"), import_name("envoy_resolve_dns"))) int resolve_dns(TEXT, int *);
 WASI(environ_sizes_get)(int *, int *);
 WASI(environ_get)(char **, char *);
 
 typedef struct { char *bytes; int size; } text;
 static char heap[1 << 22];
-static int used, kept, counter, histogram, queue, waiting[1024];
-static text name, configuration;
+static int used, kept, counter, histogram, queue, resolving, waiting[1024];
+static text name, configuration, function;
 
 // A ring: only what was allocated at the start has to last.
 void *EXPORT(proxy_on_memory_allocate)(int size) {
@@ -159,10 +161,58 @@ static void answered(int token, int buffer, int size) {
 void EXPORT(proxy_on_http_call_response)(int root, int token, int headers, int size, int trailers) { answered(token, CALL_BODY, size); }
 void EXPORT(proxy_on_grpc_receive)(int root, int token, int size) { answered(token, GRPC_MESSAGE, size); }
 
+// The host's status is added to 210.
+static int tell(int status, text result) {
+  send_local_response(210 + status, S("by plug-in"), IN(result), 0, 0, -1);
+  return PAUSE;
+}
+
+// The function `x-function` with the body for its arguments; then the filter state `test.key`, where that has no result.
+static int call_foreign(int size) {
+  text arguments = {0}, result = {0};
+  get_buffer_bytes(REQUEST_BODY, 0, size, OUT(arguments));
+  int status = call_foreign_function(IN(function), IN(arguments), OUT(result));
+  if (!result.size) get_property(S("filter_state\0test.key"), OUT(result));
+  return tell(status, result);
+}
+
+static int evaluate(text expression) {
+  text token = {0}, result = {0}, none = {0};
+  int status = call_foreign_function(S("expr_create"), IN(expression), OUT(token));
+  if (status) return tell(status, none);
+  status = call_foreign_function(S("expr_evaluate"), IN(token), OUT(result));
+  if (header(S("x-keep")).size) return tell(status, result);
+  call_foreign_function(S("expr_delete"), IN(token), 0, 0);
+  return call_foreign_function(S("expr_evaluate"), IN(token), OUT(none)) == 1 ? tell(status, result) : refuse(500);
+}
+
+static int use_envoy(int id) {
+  text expression = header(S("x-expression")), host = header(S("x-resolve"));
+  int token;
+  function = header(S("x-function"));
+  if (expression.size) return evaluate(expression);
+  if (!host.size) return CONTINUE;
+  resolving = id;
+  return resolve_dns(IN(host), &token) ? refuse(502) : PAUSE;
+}
+
+void EXPORT(envoy_on_resolve_dns)(int root, int token, int size) {
+  text answer = {0};
+  get_buffer_bytes(CALL_DATA, 0, size, OUT(answer));
+  set_effective_context(resolving);
+  tell(0, answer);
+}
+
+void EXPORT(proxy_on_foreign_function)(int id, int function, int size) { __builtin_trap(); }
+
+// Some ten instructions a round.
+static void work(int rounds) { for (volatile int i = 0; i < rounds; i++) {} }
+
 static int recurse(int depth) { return recurse(depth + 1) * used + recurse(depth + 2); }
 
 static void misbehave(text fault) {
   if (equals(fault, "loop")) for (volatile int i = 0;; i++) {}
+  if (equals(fault, "work")) work(3000000);
   if (equals(fault, "slow")) for (;;) header(S("x-fault"));
   if (equals(fault, "recurse")) used = recurse(0);
   if (equals(fault, "address")) *(volatile int *)-8 = 1;
@@ -182,6 +232,7 @@ int EXPORT(proxy_on_request_headers)(int id, int count, int ends) {
   if (equals(name, "token") && !equals(header(S("x-token")), "secret")) return refuse(401);
   if (equals(name, "token")) remove_header_map_value(REQUEST_HEADERS, S("x-token"));
   if (equals(name, "host")) use_host();
+  if (equals(name, "envoy")) return use_envoy(id);
   misbehave(header(S("x-fault")));
   return equals(name, "call") ? call(id) : CONTINUE;
 }
@@ -204,14 +255,36 @@ static int rewrite(int buffer, int ends) {
   return CONTINUE;
 }
 
-int EXPORT(proxy_on_request_body)(int id, int size, int ends) { return rewrite(REQUEST_BODY, ends); }
+// Adds one to the digit of `passes=0` in the bytes of a connection, and closes one that says `forbidden`.
+static void inspect(int buffer, int size) {
+  text data = {0}, address = {0};
+  get_buffer_bytes(buffer, 0, size, OUT(data));
+  for (int i = 0; i + 9 <= data.size; i++) {
+    if (equals((text){data.bytes + i, 9}, "forbidden")) close_stream(buffer);
+    if (equals((text){data.bytes + i, 7}, "passes=")) data.bytes[i + 7]++;
+    if (equals((text){data.bytes + i, 9}, "who am I?") && !get_property(S("source\0address"), OUT(address))) log(INFO, IN(address));
+  }
+  set_buffer_bytes(buffer, 0, size, IN(data));
+}
+
+int EXPORT(proxy_on_request_body)(int id, int size, int ends) {
+  if (equals(name, "envoy")) return ends ? call_foreign(size) : PAUSE;
+  if (equals(name, "faulty")) work(size * 10);
+  return rewrite(REQUEST_BODY, ends);
+}
+
 int EXPORT(proxy_on_response_body)(int id, int size, int ends) { return rewrite(RESPONSE_BODY, ends); }
-int EXPORT(proxy_on_upstream_data)(int id, int size, int ends) { return rewrite(UPSTREAM, ends); }
+
+int EXPORT(proxy_on_upstream_data)(int id, int size, int ends) {
+  if (equals(name, "inspect")) inspect(UPSTREAM, size);
+  return rewrite(UPSTREAM, ends);
+}
 
 int EXPORT(proxy_on_downstream_data)(int id, int size, int ends) {
   text start = {0};
   get_buffer_bytes(DOWNSTREAM, 0, 4, OUT(start));
   if (equals(start, "quit")) close_stream(DOWNSTREAM);
+  if (equals(name, "inspect")) inspect(DOWNSTREAM, size);
   return rewrite(DOWNSTREAM, ends);
 }
 

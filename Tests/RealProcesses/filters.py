@@ -11,7 +11,10 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
+import time
 import traceback
+from concurrent import futures
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PACKAGES = ["wasmtime==51.0.0", "xds-protos==1.85.0"]
@@ -74,19 +77,50 @@ def measure(site, url):
             print(f"{count:8}  {cost:12.2f}  {(cost - base) / count / CALLBACKS:13.2f}")
 
 
+def measure_stalls(site):
+    """The longest waits of requests that pass no filter, while a plug-in loops for every request that it gets."""
+    def bystander(stop):
+        waits = []
+        with site.connect() as connection:
+            while not stop.wait(0.002):
+                began = time.monotonic()
+                assert site.ask("/direct", over=connection).status == 200
+                waits.append(time.monotonic() - began)
+        return waits
+
+    site.populate()
+    print("loop            longest wait  second  all above 20 ms  (of requests beside it on two workers, in 20 s)")
+    for fault, title in [("none", "none"), ("loop", "in the module"), ("slow", "of host calls")]:
+        stop = threading.Event()
+        with site.applied(site.plugin("faulty", "near", failStrategy="FAIL_RELOAD")), futures.ThreadPoolExecutor() as pool:
+            assert site.ask("/near").status == 200
+            running, end = [pool.submit(bystander, stop) for _ in range(2)], time.monotonic() + 20
+            with site.connect() as one, site.connect() as other:
+                while time.monotonic() < end and not stop.wait(0.05):
+                    for connection in (one, other):
+                        site.ask("/near", over=connection, x_fault=fault)
+            stop.set()
+            waits = sorted((wait * 1000 for one in running for wait in one.result()), reverse=True)
+        print(f"{title:14}  {waits[0]:9.0f} ms  {waits[1]:3.0f} ms  {sum(wait for wait in waits if wait > 20):12.0f} ms")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="mesh-node")
     parser.add_argument("--only", default="", help="a pattern for the names of cases")
     parser.add_argument("--measure", action="store_true", help="the cost of an empty plug-in; needs wrk and a release build")
+    parser.add_argument("--stalls", action="store_true", help="how long a looping plug-in keeps other requests waiting")
     options = parser.parse_args()
     if options.measure and not shutil.which("wrk"):
         skip("wrk is missing")
     clang = prepare()
+    import filter_host_cases  # noqa: F401
     from filter_cases import CASES
     from filter_site import HTTP_PORT, Site
     with Site(options.program, clang, **({"workers": 1, "nodes": 1, "accessLog": "off"} if options.measure else {})) as site:
         site.start()
+        if options.stalls:
+            return measure_stalls(site)
         if options.measure:
             return measure(site, f"http://{site.front}:{HTTP_PORT}/direct")
         return check(site, [case for case in CASES if re.search(options.only, case.__name__)])

@@ -1,0 +1,235 @@
+"""Further cases of filters.py: Envoy's own functions, loops, and network plug-ins in front of HTTP."""
+
+import contextlib
+import http.client
+import os
+import pathlib
+import socket
+import ssl
+import struct
+import subprocess
+import zlib
+
+import grpc
+from filter_cases import case, lua, same
+from filter_servers import Echo
+from filter_site import GATEWAY, HTTP_PORT, resource
+from mesh import eventually
+
+# The plug-in answers with 210 plus the status of proxy-wasm.
+OK, NOT_FOUND, BAD_ARGUMENT, SERIALIZATION_FAILURE, INTERNAL_FAILURE = 210, 211, 212, 213, 220
+
+
+def message(fields):
+    """Protobuf, of byte fields by number."""
+    def varint(number):
+        return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+    return b"".join(varint(number << 3 | 2) + varint(len(value)) + value for number, value in fields.items())
+
+
+def openssl(site, command, data=None):
+    return subprocess.run(["openssl", *command.split()], input=data, cwd=site.directory, capture_output=True, check=True).stdout
+
+
+def foreign(site, function, arguments):
+    return site.ask("/near", arguments, x_function=function)[:2]
+
+
+@case
+def foreign_functions_compress_and_keep_filter_state(site):
+    text = os.urandom(1000) * 300
+    with site.applied(site.plugin("envoy", GATEWAY)):
+        status, packed = foreign(site, "compress", text)
+        same((status, zlib.decompress(packed)), (OK, text))
+        same(foreign(site, "uncompress", zlib.compress(text)), (OK, text))
+        for damaged in [packed[:-1], b"text", zlib.compress(bytes((8 << 20) + 1))]:
+            same(foreign(site, "uncompress", damaged), (SERIALIZATION_FAILURE, b""))
+        same(foreign(site, "set_envoy_filter_state", message({1: b"test.key", 2: b"value"})), (OK, b"value"))
+        same(foreign(site, "set_envoy_filter_state", message({1: b"envoy.tcp_proxy.cluster", 2: b"a"})), (NOT_FOUND, b""))
+        same(foreign(site, "set_envoy_filter_state", b"\xff"), (BAD_ARGUMENT, b""))
+        same(foreign(site, "unknown", b"a"), (NOT_FOUND, b""))
+
+
+@case
+def foreign_functions_sign_and_verify_like_openssl(site):
+    valid, text = b"\x08\x01", b"signed text"
+    with site.applied(site.plugin("envoy", GATEWAY)):
+        for algorithm, digest in [("RSA -pkeyopt rsa_keygen_bits:2048", "sha256"), ("EC -pkeyopt ec_paramgen_curve:P-384", "sha384")]:
+            openssl(site, f"genpkey -algorithm {algorithm} -out key.pem")
+            signature, common = openssl(site, f"dgst -{digest} -sign key.pem", text), {1: digest.encode()}
+            for form, public, private in [("DER", 2, 2), ("PEM", 5, 4)]:
+                arguments = {**common, public: openssl(site, f"pkey -in key.pem -pubout -outform {form}"), 3: signature, 4: text}
+                same(foreign(site, "verify_signature", message(arguments)), (OK, valid))
+                for change in [{4: b"other text"}, {3: signature[:-1]}, {1: b"md5"}]:
+                    status, result = foreign(site, "verify_signature", message({**arguments, **change}))
+                    same((status, result[:1]), (OK, b"\x12"))
+                key = openssl(site, f"pkcs8 -topk8 -nocrypt -in key.pem -outform {form}")
+                status, result = foreign(site, "sign", message({**common, private: key, 3: text}))
+                same((status, result[:3]), (OK, valid + b"\x12"))
+                pathlib.Path(site.directory, "signature").write_bytes(result[4 if result[3] < 128 else 5:])
+                openssl(site, f"dgst -{digest} -prverify key.pem -signature signature", text)
+        for keys in [{}, {2: key, 4: key}]:
+            same(foreign(site, "sign", message({**common, **keys, 3: text}))[0], BAD_ARGUMENT)
+        for keys in [{2: b"no key"}, {4: openssl(site, "pkey -in key.pem -aes128 -passout pass:secret")}]:
+            status, result = foreign(site, "sign", message({**common, **keys, 3: text}))
+            same((status, result[:1]), (OK, b"\x1a"))
+
+
+@case
+def a_plugin_evaluates_expressions_and_resolves_names(site):
+    with site.applied(site.plugin("envoy", GATEWAY)), site.connect() as connection:
+        for expression, expected in [
+            ("request.headers['x-plugins'] + request.url_path", (OK, b"envoy/near")), ("1 + 2", (OK, struct.pack("<q", 3))),
+            ("request.path.matches('a=[0-9]') && source.port > 0", (OK, b"\1")), ("request.headers['absent']", (INTERNAL_FAILURE, b"")),
+            ("1 +", (BAD_ARGUMENT, b"")),
+        ]:
+            same(site.ask("/near?a=1", x_expression=expression)[:2], expected)
+        same([site.ask("/near", over=connection, x_expression="1", x_keep="yes").status for _ in range(257)], [OK] * 256 + [INTERNAL_FAILURE])
+        answer = site.ask("/near", x_resolve="localhost").body
+        [count] = struct.unpack_from("<I", answer)
+        addresses = answer[4 + 4 * count:].split(b"\0")
+        assert len(addresses) == count + 1 and {b"127.0.0.1:0", b"[::1]:0"} & set(addresses), answer
+
+
+@contextlib.contextmanager
+def on_each_worker(site):
+    """Connections go to the worker that has the fewest."""
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(site.connect()) for _ in range(8)]
+        same({site.ask("/near", over=connection).status for connection in connections}, {200})
+        yield connections
+
+
+@case
+def a_loop_stalls_one_worker_only(site):
+    for fault in ["loop", "slow"]:
+        with site.applied(site.plugin("faulty", "near")), on_each_worker(site) as connections:
+            same(site.ask("/near", over=connections[0], x_fault=fault).status, 503)
+            eventually(lambda: {site.ask("/near", over=one).status for one in connections} == {503}, "no worker runs the plug-in")
+            same({site.ask("/far", over=one).status for one in connections}, {200})
+            assert 'filter="WasmPlugin default/faulty"} 1' in site.metrics("n1")
+    with site.applied(site.plugin("faulty", "near")), on_each_worker(site) as connections:
+        site.ask("/near", over=connections[0], x_fault="trap")
+        same({site.ask("/near", over=one).status for one in connections}, {200, 503})
+
+
+@case
+def a_filter_that_has_looped_gets_what_its_bytes_and_its_past_justify(site):
+    def after(faults, written):
+        """The statuses of requests with a large body and with work, each time in a VM that runs."""
+        def status(body, fault):
+            eventually(lambda: site.ask("/near", over=connection).status == 200, "the filter runs")
+            return site.ask("/near", body, over=connection, x_fault=fault).status
+        with site.applied(written), site.connect() as connection:
+            return [status(None, fault) for fault in faults] + [status(bytes(500_000), "none"), status(None, "work")]
+
+    plugin = site.plugin("faulty", "near", failStrategy="FAIL_RELOAD")
+    script = lua("faulty", "near", """function envoy_on_request(h)
+      for i = 1, ({work = 1e6, loop = 1e15})[h:headers():get("x-fault")] or 0 do end end""")
+    for written in [plugin, script]:
+        same(after([], written), [200, 200])
+        same(after(["loop"], written), [503, 200, 503])
+    same(after(["work", "loop"], plugin), [200, 503, 200, 200])
+
+
+@case
+def a_start_that_loops_is_not_repeated_like_one_that_traps(site):
+    with site.applied(lua("endless", "near", "while true do end"), site.plugin("clock", "far", failStrategy="FAIL_RELOAD")):
+        with site.connect() as connection:
+            eventually(lambda: 'default/endless"} 2' in site.metrics("n1"), "the script has failed on both workers")
+            same(site.ask("/far", over=connection, x_fault="trap").status, 503)
+            eventually(lambda: site.ask("/far", over=connection).status == 200, "the usual pause has passed")
+            same(site.ask("/near", over=connection).status, 503)
+        assert 'default/endless"} 2' in site.metrics("n1")
+
+
+def passes(site, path, connection):
+    return site.ask(path, b"passes=0 ", over=connection).body
+
+
+def is_closed_for(site, path, connection):
+    try:
+        site.ask(path, over=connection, x_word="forbidden")
+    except (ConnectionError, ssl.SSLError):
+        return not Echo.bodies["/" + path.split("/", 3)[-1] if "://" in path else path]
+    return False
+
+
+@case
+def network_plugins_see_the_http_connections_of_a_gateway(site):
+    openssl(site, "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -addext subjectAltName=DNS:a -keyout tls.key -out tls.crt")
+    files = {name: pathlib.Path(site.directory, name).read_text() for name in ["tls.key", "tls.crt"]}
+    secret = {**resource("Secret", "tls", type="kubernetes.io/tls", stringData=files), "metadata": {"name": "tls", "namespace": "istio-system"}}
+    server = {"port": {"number": 8443, "name": "https", "protocol": "HTTPS"}, "hosts": ["*"], "tls": {"mode": "SIMPLE", "credentialName": "tls"}}
+    routes = [{"match": [{"uri": {"prefix": prefix}}], "route": [{"destination": {"host": host}}]} for prefix, host in [("/near", "near"), ("/", "processor")]]
+    trust = ssl.create_default_context(cadata=files["tls.crt"])
+    trust.check_hostname = False
+    with site.applied(
+        secret, resource("Gateway", "secure", selector={"istio": "ingressgateway"}, servers=[server]),
+        resource("VirtualService", "secure", hosts=["*"], gateways=["secure"], http=routes), site.plugin("inspect", GATEWAY, type="NETWORK"),
+    ):
+        for connection in [http.client.HTTPConnection(site.front, HTTP_PORT, timeout=30), http.client.HTTPSConnection(site.front, 8443, timeout=30, context=trust)]:
+            with contextlib.closing(connection):
+                large = os.urandom(3_000_000)
+                same((passes(site, "/near", connection), site.ask("/near", large, over=connection).body), (b"passes=2 ", large))
+                site.ask("/near", b"who am I?", over=connection)
+                eventually(lambda: "%s:%d" % connection.sock.getsockname() in site.log("n1"), "the plug-in knows the client")
+                assert is_closed_for(site, "/near/forbidden", connection)
+        options = [("grpc.enable_http_proxy", 0), ("grpc.ssl_target_name_override", "a")]
+        for channel in [grpc.insecure_channel(f"{site.front}:{HTTP_PORT}", options),
+                        grpc.secure_channel(f"{site.front}:8443", grpc.ssl_channel_credentials(files["tls.crt"].encode()), options)]:
+            with channel:
+                same(list(channel.stream_stream("/test.Echo/Say")(iter([b"passes=0  "]), timeout=30)), [b"passes=2  "])
+    with site.applied(site.plugin("misconfigured", GATEWAY, type="NETWORK")), site.connect() as connection:
+        assert is_closed_for(site, "/near/unfiltered", connection)
+
+
+@case
+def a_client_cannot_keep_a_filtered_connection_that_http_has_ended(site):
+    def closings():
+        return site.log("n1", 100_000).count("default/client-v1: connection closed")
+
+    host, port = site.proxy.split(":")
+    with site.applied(site.plugin("inspect", "client", type="NETWORK")), socket.create_connection((host, port), timeout=30) as connection:
+        before = closings()
+        connection.sendall(b"GET http://far:%d/ HTTP/1.1\r\nhost: far\r\nconnection: close\r\n\r\n" % site.ports["far"])
+        with connection.makefile("rb") as answer:
+            assert answer.read().startswith(b"HTTP/1.1 200")
+        eventually(lambda: closings() > before, "the node closes the connection")
+
+
+@case
+def network_plugins_see_the_own_http_connections_of_a_workload_once(site):
+    far = f"far:{site.ports['far']}"
+    with site.applied(site.plugin("inspect", "client", type="NETWORK", match=[{"mode": "CLIENT"}])):
+        with site.connect(site.proxy) as connection:
+            same(passes(site, f"http://{far}/", connection), b"passes=2 ")
+            assert is_closed_for(site, f"http://{far}/forbidden", connection)
+        with site.connect(site.proxy) as connection:
+            connection.set_tunnel(far)
+            same(passes(site, "/", connection), b"passes=2 ")
+    ingress = {"port": {"number": 8085, "name": "http", "protocol": "HTTP"}, "bind": site.addresses["n2"],
+               "defaultEndpoint": f"0.0.0.0:{site.ports['far']}"}
+    server = {"port": {"number": 8084, "name": "tcp", "protocol": "TCP"}, "hosts": ["*"]}
+    with site.applied(site.plugin("inspect", "far", type="NETWORK", match=[{"mode": "SERVER"}])):
+        with site.applied(
+            resource("Gateway", "bytes", selector={"istio": "ingressgateway"}, servers=[server]),
+            resource("VirtualService", "bytes", hosts=["*"], gateways=["bytes"], tcp=[{"route": [{"destination": {"host": "far"}}]}]),
+        ), site.connect(f"{site.front}:8084") as connection:
+            same(passes(site, "/", connection), b"passes=2 ")
+        with site.applied(resource("Sidecar", "own", workloadSelector={"labels": {"app": "far"}}, ingress=[ingress])):
+            with site.connect(f"{site.addresses['n2']}:8085") as connection:
+                same(passes(site, "/", connection), b"passes=2 ")
+
+
+@case
+def apply_and_analyze_name_the_requests_that_a_network_plugin_misses(site):
+    ports = [{"number": 80}]
+    for match, missed in [
+        ([], ["from the mesh"]), ([{"mode": "CLIENT"}], []), ([{"mode": "CLIENT", "ports": ports}], ["by http_proxy"]),
+        ([{"ports": ports}], ["from the mesh", "by http_proxy"]),
+    ]:
+        with site.applied(site.plugin("inspect", "far", type="NETWORK", match=match)):
+            for command in [["apply", "-f", "change.yaml"], ["analyze"]]:
+                done = subprocess.run([site.program, *command, "--node", "n1"], cwd=site.directory, capture_output=True, text=True, timeout=30)
+                same([words for words in ["from the mesh", "by http_proxy"] if words in done.stdout + done.stderr], missed)
