@@ -10,6 +10,7 @@ import http.client
 import json
 import os
 import re
+import signal
 import socket
 import ssl
 import subprocess
@@ -21,7 +22,7 @@ import traceback
 import xds_apps
 import xds_cases as cases
 import yaml
-from replaceable import has_ipv6
+from replaceable import has_ended, has_ipv6
 from steady_load import observed_during_reloads
 from xds_mesh import HERE, ONE_THREAD, SIDECAR, XDSMesh, becomes, document, request
 
@@ -447,6 +448,67 @@ def no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
             stop.set()
             running.result()
     assert set().union(*seen) <= {"v1", "v2", "v3"}, collections.Counter(name for names in seen for name in names)
+
+
+@test
+def no_call_fails_while_the_holder_of_each_role_dies(mesh):
+    def holder(role, asked):
+        members = json.loads(mesh.command("members", "-o", "json", node=asked))
+        return next((member["name"] for member in members if role in member["roles"]), None)
+
+    def transfer(role, node):
+        mesh.command("roles", "transfer", role, node, check=False)
+        return holder(role, node)
+
+    def routes(version, refused):
+        refusal = {"match": [{"headers": {"user": {"exact": refused}}}], "directResponse": {"status": 403}}
+        return [document("VirtualService", host, {"hosts": [f"{host}.default.svc.cluster.local"], "gateways": ["mesh", "entrance"],
+                                                  "http": [refusal, {"route": [{"destination": {"host": host, "subset": version}}]}]})
+                for host in ("web", "echo")]
+
+    def answers(user="anyone"):
+        found = [request(proxy, "http://web:9080/", {"user": user}),
+                 request((mesh.envoy_gateway, 8080), "/", {"host": "web.default.svc.cluster.local", "user": user})]
+        return (*(json.loads(body)["name"] if status == 200 else status for status, _, body in found), *call(mesh, "echo", metadata={"user": user}))
+
+    def load(stop):
+        seen = collections.Counter()
+        while not stop.wait(0.005):
+            seen[answers()] += 1
+        return seen
+
+    proxy = mesh.proxy("sidecar")
+    # The clients' own node is among the victims. What they call is on a node that lives.
+    for role, victim, version in (("configuration", "n1", "v1"), ("configuration", "n2", "v3"), ("certificate-authority", "n3", "v1"),
+                                  ("discovery", "n2", "v3")):
+        witness, stop, expected = "n3" if victim == "n1" else "n1", threading.Event(), (f"web-{version}",) * 2 + (f"echo-{version}",)
+        with mesh.applied(*routes(version, "nobody")), concurrent.futures.ThreadPoolExecutor() as pool:
+            becomes(lambda: answers("nobody"), (403, 403, "PERMISSION_DENIED"))
+            becomes(answers, expected, seconds=120)
+            running = pool.submit(load, stop)
+            try:
+                becomes(lambda: (transfer(role, victim), holder(role, witness)), (victim, victim), role)
+                os.kill(pid := mesh.pid(victim), signal.SIGKILL)
+                becomes(lambda: has_ended(pid), True, f"{victim} ends")
+                becomes(lambda: holder(role, witness) not in (victim, None), True, f"another node holds {role}", 120)
+                mesh.change("apply", routes(version, role), node=witness)
+                if victim != "n1":
+                    becomes(lambda: answers(role), (403, 403, "PERMISSION_DENIED"), f"a change without {victim}")
+                mesh.start_node(victim)
+                becomes(lambda: mesh.is_ready(victim), True, "the node is ready", 120)
+                becomes(lambda: answers(role), (403, 403, "PERMISSION_DENIED"), f"a change after the death of {victim}", 120)
+                mesh.await_workloads(but=["edge-v1", "leaving-v1"])
+            finally:
+                stop.set()
+            assert set(running.result()) == {expected}, (role, victim, running.result())
+
+
+@test
+def an_envoy_gateway_denies_requests_that_need_a_network_plugin(mesh):
+    spec = {"selector": {"matchLabels": {"app": "edge"}}, "url": "file:///absent.wasm", "type": "NETWORK"}
+    becomes(lambda: request((mesh.envoy_gateway, 8080), "/")[0], 404)
+    with mesh.applied({**document("WasmPlugin", "bytes", spec), "apiVersion": "extensions.istio.io/v1alpha1"}):
+        becomes(lambda: request((mesh.envoy_gateway, 8080), "/")[0], 403)
 
 
 @test

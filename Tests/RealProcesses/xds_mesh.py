@@ -1,13 +1,16 @@
 """A cluster with workloads of xds_apps.py, and the means to call them."""
 
 import contextlib
+import glob
 import http.client
 import json
 import os
+import pathlib
 import sys
 import time
 import urllib.parse
 
+import wasmtime
 import yaml
 from replaceable import ReloadableMesh
 
@@ -47,6 +50,9 @@ class XDSMesh(ReloadableMesh):
     def __init__(self, program, nodes):
         super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
         self.places = {}
+        file = pathlib.Path(self.cluster_file)
+        [library] = glob.glob(f"{os.path.dirname(wasmtime.__file__)}/linux-*/_libwasmtime.so")
+        file.write_text(json.dumps({**json.loads(file.read_text()), "wasmtimeLibrary": library}))
         self.socket = f"{self.directory}/.mesh/n1.xds.sock"
 
     def workload(self, service, node, *options, version="v1", kind="http", command=None, address=None):
@@ -66,10 +72,10 @@ class XDSMesh(ReloadableMesh):
         for node in self.addresses:
             becomes(lambda: missing(node), set(), f"workloads that {node} lacks", 120)
 
-    def change(self, verb, documents):
+    def change(self, verb, documents, node="n1"):
         with open(f"{self.directory}/change.json", "w") as out:
             json.dump({"apiVersion": "v1", "kind": "List", "items": documents}, out)
-        self.command(verb, "--wait", "-f", "change.json")
+        self.command(verb, "--wait", "-f", "change.json", node=node)
 
     @contextlib.contextmanager
     def applied(self, *documents):
