@@ -26,7 +26,7 @@ extension ClusterCore {
   private func bundleVersions(of members: [Member]) -> [UInt64] {
     let now = EventLoop.monotonicNow()
     let known = Dictionary(registry.registry.nodes.map { ($0.owner, $0.row.trustBundleVersion) }) { first, _ in first }
-    let live = members.filter(\.state.isLive).map(\.name)
+    let live = Set(members.filter(\.state.isLive).map(\.name))
     rowlessSince = rowlessSince.filter { known[$0.key] == nil && live.contains($0.key) }
     return live.compactMap { name in
       if let version = known[name] { return version }

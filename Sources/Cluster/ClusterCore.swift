@@ -230,9 +230,12 @@ final class ClusterCore: TurnHandler {
 
   func registryDiffers(_ node: NodeName, _ digest: UInt64) { registry.heard(digest: digest, from: node) }
 
-  func registryChanged() {
+  func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
-    candidatesChanged()
+    // That looks at all members, and each of them writes its row after every revision.
+    if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
+      candidatesChanged()
+    }
     publish(.registry)
   }
 

@@ -50,7 +50,7 @@ final class DriverOutputs {
   var registryOutputs: RegistryDriver.Outputs {
     RegistryDriver.Outputs(
       send: { [self] message, node in core?.send(.registry, .bulk, message, to: node) },
-      changed: { [self] in core?.registryChanged() },
+      changed: { [self] in core?.registryChanged($0) },
       digestChanged: { [self] digest in core?.registryDigest(digest) },
       rejected: { _, _ in })
   }

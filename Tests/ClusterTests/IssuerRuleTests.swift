@@ -1,4 +1,5 @@
 import Consensus
+import Membership
 import Primitives
 import Testing
 import Transport
@@ -24,6 +25,17 @@ struct IssuerRuleTests {
   func `only authorities that every live node has may issue`(versions: [UInt64], issuers: [String]) throws {
     let found = IssuerRule.issuers(anchors: try anchors(["n1", "n2", "n3"]), bundleVersions: versions)
     #expect(found.map(\.string).sorted() == issuers)
+  }
+
+  @Test func `only a node's row that comes, goes or has another trust bundle makes the issuers be decided again`() {
+    func row(revision: UInt64, bundle: UInt64) -> Row.Content {
+      .node(NodeRow(certificates: [], revisionServed: revision, trustBundleVersion: bundle))
+    }
+    let first = row(revision: 1, bundle: 0)
+    #expect(IssuerRule.isConcerned(byChangeFrom: nil, to: first) && IssuerRule.isConcerned(byChangeFrom: first, to: nil))
+    #expect(IssuerRule.isConcerned(byChangeFrom: first, to: row(revision: 1, bundle: 2)))
+    #expect(!IssuerRule.isConcerned(byChangeFrom: first, to: row(revision: 2, bundle: 0)))
+    #expect(!IssuerRule.isConcerned(byChangeFrom: nil, to: .tombstone(deletedAtMilliseconds: 1)))
   }
 
   @Test func `while its authority is renewed a node goes on issuing`() throws {

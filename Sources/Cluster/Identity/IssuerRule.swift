@@ -14,6 +14,14 @@ enum IssuerRule {
     return Set(first.filter { $0.value <= oldest }.keys)
   }
 
+  /// Whether a row that comes, goes or changes may alter `bundleVersions`.
+  static func isConcerned(byChangeFrom old: Row.Content?, to new: Row.Content?) -> Bool {
+    func version(_ content: Row.Content?) -> UInt64? {
+      if case .node(let row)? = content { row.trustBundleVersion } else { nil }
+    }
+    return version(old) != version(new)
+  }
+
   /// Authorities whose renewed certificate every live node trusts: they are needed no more, and make room for the next renewal.
   static func replaced(anchors: [TrustAnchor], bundleVersions: [UInt64]) -> [TrustAnchor] {
     guard let oldest = bundleVersions.min() else { return [] }

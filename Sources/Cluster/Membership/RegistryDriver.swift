@@ -6,7 +6,7 @@ import Transport
 final class RegistryDriver: TimerHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName) -> Void
-    var changed: () -> Void
+    var changed: ([RowChange]) -> Void
     /// The membership shows this to peers, so that they notice differences.
     var digestChanged: (UInt64) -> Void
     var rejected: (RowRejection, NodeName) -> Void
@@ -101,11 +101,11 @@ final class RegistryDriver: TimerHandler {
   }
 
   private func perform(_ effects: [Registry.Effect]) {
-    var isChanged = false
+    var changes: [RowChange]?
     for effect in effects {
       switch effect {
       case .send(let message, let node): outputs.send(message.encoded(), node)
-      case .changed: isChanged = true
+      case .changed(let more): changes = (changes ?? []) + more
       case .rejected(.ownRowAhead(let version), _): raiseIncarnation(to: version.incarnation &+ 1)
       case .rejected(let rejection, let node): outputs.rejected(rejection, node)
       case .compactionDue: compact()
@@ -115,7 +115,7 @@ final class RegistryDriver: TimerHandler {
       shownDigest = registry.digestHash
       outputs.digestChanged(shownDigest)
     }
-    if isChanged { outputs.changed() }
+    if let changes { outputs.changed(changes) }
     arm()
   }
 
