@@ -9,6 +9,8 @@ public struct ConfigurationIndex: Sendable {
     case host(String)
     /// What stands after the first label of a host.
     case domain(Substring)
+    /// The name of a Service, whatever its namespace.
+    case serviceName(String)
     /// An object that others name.
     case object(ObjectKey)
     /// A port that a Gateway opens, and a certificate that it shows.
@@ -70,6 +72,7 @@ public struct ConfigurationIndex: Sendable {
 
   /// In the order of keys.
   func definitions(of name: Name) -> [ObjectKey] { (definers[name] ?? []).sorted() }
+  func count(of name: Name) -> Int { definers[name]?.count ?? 0 }
 
   /// Objects that say something of a host: under its name or a wildcard that covers it; of a wildcard, all that it covers, too.
   func definitions(ofHost host: String) -> [ObjectKey] {
@@ -98,7 +101,7 @@ public struct ConfigurationIndex: Sendable {
     for name in defined(by: object) + used(by: object) {
       switch name {
       case .host(let host): found.formUnion(definitions(ofHost: host))
-      case .domain: break
+      case .domain, .serviceName: break
       default: found.formUnion(definers[name] ?? [])
       }
     }
@@ -123,7 +126,7 @@ public struct ConfigurationIndex: Sendable {
     let key = object.key
     func named(_ hosts: [String]) -> [Name] { hosts.flatMap { [.host($0), .domain($0.drop { $0 != "." })] } }
     switch object.spec {
-    case .service: return named(["\(key.name).\(key.namespace).svc.\(domain)"])
+    case .service: return named(["\(key.name).\(key.namespace).svc.\(domain)"]) + [.serviceName(key.name)]
     case .serviceEntry(let entry): return named(entry.hosts.map { $0.lowercased() })
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .virtualService(let service):

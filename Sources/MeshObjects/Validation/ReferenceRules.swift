@@ -84,7 +84,7 @@ struct References {
   private let tenants: TenantRules?
   /// First labels of hosts by the rest of the name, once somebody asks for a hint.
   private var registered: [Substring: [String]]?
-  /// Hosts of services by their first label, likewise.
+  /// Registered hosts by their first label, likewise.
   private var namesakes: [Substring: [String]]?
 
   init(_ settings: ReferenceRules.Settings, _ index: ConfigurationIndex) {
@@ -180,11 +180,11 @@ struct References {
   private mutating func namesake(of host: String, _ index: ConfigurationIndex) -> String? {
     let end = ".svc.\(settings.domain)"
     guard host.hasSuffix(end) else { return nil }
-    if namesakes == nil {
-      let services = index.all.filter { $0.key.kind == .service }.map { "\($0.key.name).\($0.key.namespace)\(end)" }
-      namesakes = Dictionary(grouping: settings.registeredHosts.union(services).sorted()) { $0.prefix { $0 != "." } }
-    }
-    return namesakes?[host.prefix { $0 != "." }]?.first
+    let name = host.prefix { $0 != "." }
+    let known = namesakes ?? Dictionary(grouping: settings.registeredHosts) { $0.prefix { $0 != "." } }
+    namesakes = known
+    let defined = index.definitions(of: .serviceName(String(name))).map { "\($0.name).\($0.namespace)\(end)" }
+    return (defined + (known[name] ?? [])).min()
   }
 
   private static func rest(_ host: String) -> Substring { host.drop { $0 != "." } }
@@ -192,11 +192,10 @@ struct References {
   /// The known host that differs least in its first label.
   private mutating func nearest(to host: String, _ index: ConfigurationIndex) -> String? {
     let rest = Self.rest(host)
-    let known = registered ?? Dictionary(grouping: settings.registeredHosts.sorted(), by: Self.rest)
+    let known = registered ?? Dictionary(grouping: settings.registeredHosts, by: Self.rest)
     registered = known
-    let defining = index.definitions(of: .domain(rest))
-    guard defining.count + (known[rest]?.count ?? 0) <= ConfigLimits.hintCandidatesMax else { return nil }
-    let hosts = defining.flatMap { key -> [String] in
+    guard index.count(of: .domain(rest)) + (known[rest]?.count ?? 0) <= ConfigLimits.hintCandidatesMax else { return nil }
+    let hosts = index.definitions(of: .domain(rest)).flatMap { key -> [String] in
       if case .serviceEntry(let entry)? = index[key]?.object.spec { return entry.hosts.map { $0.lowercased() } }
       return ["\(key.name)\(rest)"]
     }
