@@ -9,10 +9,12 @@ import glob
 import http.client
 import json
 import os
+import select
 import signal
 import sys
 import threading
 import time
+import typing
 
 from chaos import UnixConnection
 from mesh import Mesh, eventually
@@ -28,6 +30,8 @@ PAUSE = 0.01
 # More than the log keeps between two of its snapshots.
 LONG_RUN = 2200
 KILLED = 5
+# Services from this number on are in no mesh at first, so that each is allocated an address.
+NEW_HOSTS = 60_000
 
 
 def istio(kind, name, spec, namespace="default", group="networking"):
@@ -44,10 +48,10 @@ def namespace_of(number):
     return f"team{number // SERVICES_A_NAMESPACE}"
 
 
-def service(number, weight=1):
+def service(number, weight=1, port=80):
     endpoints = [{"address": f"127.{i + 1}.{number >> 8}.{number & 255}", "weight": weight} for i in range(ENDPOINTS)]
     return istio("ServiceEntry", f"s{number}", {
-        "hosts": [f"s{number}.test"], "ports": [{"number": 80, "name": "http", "protocol": "HTTP"}],
+        "hosts": [f"s{number}.test"], "ports": [{"number": port, "name": "http", "protocol": "HTTP"}],
         "resolution": "STATIC", "endpoints": endpoints,
     }, namespace_of(number))
 
@@ -70,6 +74,8 @@ CHANGES = {
         "rules": [{"to": [{"operation": {"paths": [f"/{n}"]}}]}]}, group="security")),
     "endpoints of a ServiceEntry changed": lambda n: ("apply", service(4, n + 2)),
     "ServiceEntry removed, added": lambda n: ("apply" if n % 2 else "delete", service(3)),
+    "port of a ServiceEntry changed": lambda n: ("apply", service(4, port=81 - n % 2)),
+    "ServiceEntry of a new host added": lambda n: ("apply", service(NEW_HOSTS + n)),
 }
 
 
@@ -161,15 +167,34 @@ class Client:
     def __init__(self, address):
         self.connection = http.client.HTTPConnection(address, GATEWAY_PORT, timeout=10)
 
-    def get(self, host):
+    def ask(self, host):
         try:
             self.connection.request("GET", "/", headers={"Host": host})
-            response = self.connection.getresponse()
-            response.read()
-            return response.status, response.getheader("x-version")
-        except (OSError, http.client.HTTPException):
+        except OSError:
             self.connection.close()
-            return 0, None
+
+    def answer(self):
+        """Status, version and body."""
+        try:
+            response = self.connection.getresponse()
+            return response.status, response.getheader("x-version"), response.read().decode()
+        except (OSError, http.client.HTTPException) as error:
+            self.connection.close()
+            return 0, None, repr(error)
+
+    def get(self, host):
+        self.ask(host)
+        return self.answer()
+
+
+class Failure(typing.NamedTuple):
+    began: float
+    ended: float
+    answer: str
+
+    def is_cut_off(self, killed, gone):
+        """Whether it had been sent to a process when that was killed. Istio's default policy does not send such a request again."""
+        return self.began < gone and self.ended > killed and self.answer.endswith(("connection termination", "remote reset"))
 
 
 class Load(threading.Thread):
@@ -178,12 +203,16 @@ class Load(threading.Thread):
     def __init__(self, mesh):
         super().__init__(daemon=True)
         self.clients = [Client(address) for address in mesh.addresses.values()]
-        self.requests = self.errors = 0
+        self.requests = 0
+        self.failures = []
         self.ended = threading.Event()
 
     def run(self):
         while not self.ended.wait(0.001):
-            self.errors += self.clients[self.requests % len(self.clients)].get("steady.test")[0] != 200
+            began = time.monotonic()
+            status, _, body = self.clients[self.requests % len(self.clients)].get("steady.test")
+            if status != 200:
+                self.failures.append(Failure(began, time.monotonic(), f"{status} {body}"))
             self.requests += 1
 
 
@@ -214,21 +243,33 @@ def served(options, nodes):
         def serve(verb, name, version):
             mesh.change(verb, versioned_route(name, version), wait=False)
             expected = (200, version) if verb == "apply" else (404, None)
-            for client in clients:
-                poll(lambda: client.get(f"{name}.test") == expected)
+            waiting = list(clients)
 
+            def is_served():
+                # All at once: ten round trips in a row would be a good part of the time that is measured.
+                for client in waiting:
+                    client.ask(f"{name}.test")
+                waiting[:] = [client for client in waiting if client.answer()[:2] != expected]
+                return not waiting
+
+            poll(is_served)
+
+        kills = []
         for name, measure in {
             "route added": lambda: repeat(mesh, options.turns, lambda n: serve("apply", f"new{n}", "first")),
             "route changed": lambda: repeat(mesh, options.turns, lambda n: serve("apply", "steady", f"v{n}")),
             "route removed": lambda: repeat(mesh, options.turns, lambda n: serve("delete", f"new{n}", "first")),
-            "killed endpoint left out": lambda: kill_endpoints(mesh),
+            "killed endpoint left out": lambda: kill_endpoints(mesh, kills),
         }.items():
             load = Load(mesh)
             load.start()
             row = measure()
             load.ended.set()
             load.join()
-            yield name, {**row, "requests": load.requests, "errors": load.errors}
+            errors = [failure for failure in load.failures if not any(failure.is_cut_off(*kill) for kill in kills)]
+            for error in errors:
+                print(f"{name}: {error.answer}", file=sys.stderr)
+            yield name, {**row, "requests": load.requests, "errors": len(errors), "cut off": len(load.failures) - len(errors)}
 
 
 def poll(condition):
@@ -240,7 +281,8 @@ def poll(condition):
         time.sleep(0.0005)
 
 
-def kill_endpoints(mesh):
+def kill_endpoints(mesh, kills):
+    """Adds to `kills` when each process was killed, and when it was gone with its sockets."""
     addresses = [f"{mesh.addresses['n1']}0{turn}" for turn in range(KILLED)]
     for turn, address in enumerate(addresses):
         mesh.spawn(address, [mesh.program, "run", "--node", "n1", "--service", "origin", "--version", f"v{turn + 2}", "--port", "9000",
@@ -249,7 +291,12 @@ def kill_endpoints(mesh):
 
     def kill(turn):
         with open(f"{mesh.directory}/{addresses[turn]}.pid") as file:
-            os.kill(int(file.read()), signal.SIGKILL)
+            process = os.pidfd_open(int(file.read()))
+        killed = time.monotonic()
+        signal.pidfd_send_signal(process, signal.SIGKILL)
+        select.select([process], [], [], 30)
+        kills.append((killed, time.monotonic()))
+        os.close(process)
         for node in mesh.addresses:
             poll(lambda: not mesh.routes_to(node, f"{addresses[turn]}:9000"))
 
