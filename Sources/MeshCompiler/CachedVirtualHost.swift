@@ -43,8 +43,6 @@ final class CachedVirtualHost: Sendable {
   /// Istio's naming.
   var name: String { "\(host):\(port)" }
 
-  func isCalled(_ other: CachedVirtualHost) -> Bool { port == other.port && host == other.host }
-
   /// Destinations of routes that lead nowhere.
   private static func unresolved(_ routes: [Route], _ dependencies: DestinationDependencies) -> [Finding] {
     var result: [Finding] = []

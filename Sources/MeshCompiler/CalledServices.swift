@@ -50,7 +50,7 @@ extension ClusterPool {
   private mutating func cluster(of service: CalledService, client: ClientScope, _ domain: String) -> ClusterIndex? {
     // Istio's own default address of Zipkin leaves out the domain: `zipkin.istio-system:9411`.
     let host = catalog.byHost[service.host] == nil ? "\(service.host).svc.\(domain)" : service.host
-    let candidates = (catalog.byHost[host] ?? 0..<0).filter { index in
+    let candidates = (catalog.byHost[host] ?? []).filter { index in
       service.namespace.map { $0 == catalog.entries[index].service.namespace } ?? true
     }
     let own = candidates.count == 1 ? candidates[0] : catalog.index(ofHost: host, seenFrom: client.namespace)

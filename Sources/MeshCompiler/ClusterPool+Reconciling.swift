@@ -63,7 +63,7 @@ extension ClusterPool {
 
   private func unused() -> Set<ClusterIndex> {
     guard let reconciling else { return used.count == clusters.count ? [] : Set(clusters.indices).subtracting(used) }
-    let present = reconciling.flatMap { catalog.byHost[$0] ?? 0..<0 }.map { catalog.entries[$0].id }
+    let present = reconciling.flatMap { catalog.byHost[$0] ?? [] }.map { catalog.entries[$0].id }
     let affected = departed.union(present).flatMap { byService[$0] ?? [] }
     return Set(affected).subtracting(used)
   }

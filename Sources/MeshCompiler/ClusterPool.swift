@@ -78,7 +78,7 @@ struct ClusterPool {
   }
 
   init(workloads: WorkloadStore, settings: MeshSettings) {
-    catalog = ServiceCatalog([])
+    catalog = ServiceCatalog()
     destinationRules = DestinationRuleIndex(settings: settings)
     self.workloads = workloads
     compiler = ClusterCompiler(settings: settings)
@@ -160,7 +160,8 @@ struct ClusterPool {
 
   /// Names whose addresses are endpoints of clusters that are built, in their order.
   var namesToResolve: [String] {
-    let needed = catalog.byResolvedName.filter { $0.value.contains { byService[$0] != nil } }.keys.sorted()
+    func isResolved(_ id: ServiceID) -> Bool { byService[id] != nil && catalog.index(of: id).map(catalog.isAlias) == false }
+    let needed = catalog.byResolvedName.filter { $0.value.contains(where: isResolved) }.keys.sorted()
     return Array(needed.prefix(CompilerLimits.resolvedNamesMax))
   }
 
@@ -175,33 +176,19 @@ struct ClusterPool {
 
   // MARK: Over snapshots
 
-  /// - Returns: hosts that are other than before, and whether clients see other names or ports; see `ServiceCatalog.changes`.
-  mutating func use(catalog: ServiceCatalog) -> (hosts: Set<String>, ofNames: Bool) {
-    let changes = catalog.changes(since: self.catalog)
-    self.catalog = catalog
+  mutating func use(services updates: [ServiceCatalog.Update]) -> ServiceCatalog.Changes {
+    let changes = catalog.update(updates)
     forgetAnswers()
-    servicesIndexed += catalog.entries.count
-    if changes.ofNames { renumberServices() }
+    servicesIndexed += changes.indices.count
+    for (id, entry) in updates where entry == nil && byService[id] != nil { departed.insert(id) }
+    for service in changes.indices where service < catalog.entries.count { renumber(service) }
     return changes
   }
 
-  /// Takes services that differ only in their endpoints. Returns their hosts, and every name for them.
-  mutating func use(revised entries: [ServiceCatalog.Entry]) -> Set<String> {
-    for entry in entries { catalog.replace(entry) }
-    servicesIndexed += entries.count
-    forgetAnswers()
-    return catalog.withAliases(Set(entries.map(\.service.host)))
-  }
-
-  /// Other services came before some, or are gone.
-  private mutating func renumberServices() {
-    for index in clusters.indices {
-      guard let input = inputs[index] else { continue }
-      guard let service = catalog.index(of: input.key.service) else {
-        departed.insert(input.key.service)
-        continue
-      }
-      if input.service == service { continue }
+  /// Tells the clusters of a service its index, which may be that of one that has gone.
+  private mutating func renumber(_ service: Int) {
+    for index in byService[catalog.entries[service].id] ?? [] {
+      guard let input = inputs[index], input.service != service else { continue }
       let moved = input.moved(to: service)
       clusters.renumber(at: index, service: service, moved)
       inputs[index] = moved

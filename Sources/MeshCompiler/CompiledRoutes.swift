@@ -50,7 +50,7 @@ struct CompiledRoutes {
   ) {
     let before = clients
     assignTables(&local)
-    let isSame = clients == before
+    let isSame = clients == before || reorderTables(of: before)
     if isSame, edited.isEmpty, invalidation.isNothing { return }
     let compilers = clients.map { MeshRouteCompiler($0, sources, catalog: pool.catalog) }
     if !isSame {
@@ -63,7 +63,8 @@ struct CompiledRoutes {
     for (index, compiler) in compilers.enumerated() {
       let seen = invalidation.hostsByClient[compiler.client]
       let invalidated = hosts.map { $0.union(seen ?? []) }
-      if isSame, !invalidation.names, seen == nil, let invalidated, revise(index, compiler, edited, invalidated, sources, &pool)
+      if isSame, seen == nil, let invalidated,
+        revise(index, compiler, edited, invalidated, invalidation.renamed, sources, &pool)
       {
         continue
       }
@@ -71,7 +72,9 @@ struct CompiledRoutes {
       compile(index, compiler, invalidated, peer.flatMap { caches[$0] }, sources, &pool)
     }
     if !isSame { forget(caches.filter { !clients.contains($0.key) }) }
-    if invalidation.gateways || !isSame || hosts?.isEmpty != true || edited.contains(where: \.isForGateways) {
+    if invalidation.gateways || invalidation.workloads || !isSame || hosts?.isEmpty != true
+      || edited.contains(where: \.isForGateways)
+    {
       let delta = invalidation.gateways || !isSame ? nil : hosts.map { GatewayCompiler.Delta(edited: edited, invalidated: $0) }
       compileGateways(local, hosts, delta, sources, &pool)
     }
@@ -91,6 +94,14 @@ struct CompiledRoutes {
       local[index].table = table(of: local[index].scope)
       for own in local[index].egress.indices { local[index].egress[own].table = table(of: local[index].egress[own].scope) }
     }
+  }
+
+  /// False unless the clients are those of before, in another order.
+  private mutating func reorderTables(of before: [ClientScope]) -> Bool {
+    let places = clients.compactMap(before.firstIndex)
+    guard places.count == clients.count, places.count == before.count else { return false }
+    (tables, tcp, conflicts) = (places.map { tables[$0] }, places.map { tcp[$0] }, places.map { conflicts[$0] })
+    return true
   }
 
   private mutating func forget(_ gone: [ClientScope: VirtualHostCache]) {
@@ -113,7 +124,7 @@ struct CompiledRoutes {
     if compilers.isEmpty {
       // A node without workloads routes nothing, but commands and the dashboard read endpoints from its clusters.
       let catalog = pool.catalog
-      for service in hosts?.flatMap({ catalog.byHost[$0] ?? 0..<0 }).sorted() ?? Array(catalog.entries.indices) {
+      for service in hosts?.flatMap({ catalog.byHost[$0] ?? [] }).sorted() ?? Array(catalog.entries.indices) {
         pool.require(service: service, client: ClientScope(namespace: catalog.entries[service].service.namespace, labels: [:]))
       }
     }
@@ -135,23 +146,24 @@ struct CompiledRoutes {
     conflicts[index] = compiler.virtualServices.findings
   }
 
-  /// Compiles only the invalidated services of a client. False when there is more to it, and nothing was changed.
+  /// Compiles only the invalidated hosts of a client. False when there is more to it, and its tables have to be put together anew.
   private mutating func revise(
     _ index: Int, _ compiler: MeshRouteCompiler, _ edited: [VirtualServiceIndex.Entry], _ invalidated: Set<String>,
-    _ sources: RouteSources, _ pool: inout ClusterPool
+    _ renamed: [String: Set<UInt16>], _ sources: RouteSources, _ pool: inout ClusterPool
   ) -> Bool {
     if edited.isEmpty && invalidated.isEmpty { return true }
-    let opaque = TCPRouteCompiler(compiler, sources)
-    guard invalidated.isEmpty || opaque.hasOnlyServices,
-      let services = caches[compiler.client].flatMap({ compiler.services(decidedBy: edited, leadingTo: invalidated, $0) })
+    guard invalidated.isEmpty || sources.gatewayAPI == nil, renamed.count <= CompilerLimits.renamedHostsMax,
+      caches[compiler.client]?.tcp.hasServerNames(dependingOn: invalidated) == false,
+      let hosts = caches[compiler.client].flatMap({
+        compiler.hosts(decidedBy: edited, invalidated: invalidated, renamed: renamed, $0)
+      })
     else { return false }
+    let opaque = TCPRouteCompiler(compiler, sources)
     let peer = peer(of: index).flatMap { caches[$0] }
-    caches[compiler.client, default: VirtualHostCache()].sharing(with: peer, invalidated: invalidated) { cache in
-      compiler.revise(services, &tables[index], &cache, pool: &pool)
-      if !invalidated.isEmpty { opaque.revise(services, &tcp[index], &cache.tcp, pool: &pool) }
-    }
     conflicts[index] = compiler.virtualServices.findings
-    return true
+    return caches[compiler.client, default: VirtualHostCache()].sharing(with: peer, invalidated: invalidated) { cache in
+      compiler.revise(hosts, &tables[index], &cache, pool: &pool) && opaque.revise(hosts, &tcp[index], &cache.tcp, pool: &pool)
+    }
   }
 
   /// A client before this one whose caches may be shared: of the same namespace, because names are the same there.

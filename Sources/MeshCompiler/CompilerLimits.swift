@@ -4,6 +4,11 @@ enum CompilerLimits {
   static let resolvedNamesMax = 4_096
   /// Destinations whose answers are remembered for one kind of client: beyond it they are looked up anew.
   static let answersMax = 65_536
+  /// Services with one first label whose selectors are compared pair by pair: beyond it all are taken to share workloads.
+  static let comparedSelectorsMax = 32
+  /// Hosts that may come, go or get other names in one snapshot and still be changed in place. Each wildcard among them has all
+  /// wildcards of its port indexed again, so beyond it tables are put together anew.
+  static let renamedHostsMax = 256
   /// How long a route waits for the service that decides about its requests: the Gateway API names no time, and a client would not wait
   /// for longer.
   static let externalAuthTime: Duration = .seconds(10)

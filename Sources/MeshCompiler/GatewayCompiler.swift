@@ -198,7 +198,7 @@ struct GatewayCompiler {
       let now = (before + entries).filter(virtualServices.isCurrent).sorted(by: VirtualServiceIndex.Entry.isOlder)
       if !now.isEmpty {
         let made = virtualHost(host, now, site, &cache, &pool)
-        if before.isEmpty { added.append(made) } else { _ = cache.replace(made, port: site.port, scope: site.scope) }
+        if before.isEmpty { added.append(made) } else { cache.replace(made, port: site.port, scope: site.scope) }
       } else if !before.isEmpty {
         removed.insert(host)
       }

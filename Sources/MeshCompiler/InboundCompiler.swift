@@ -7,7 +7,7 @@ import SnapshotModel
 struct InboundCompiler {
   let sidecars: SidecarIndex
   let rules: DestinationRuleIndex
-  let services: [Service]
+  let services: ChunkedArray<Service>
   let settings: MeshSettings
 
   /// A destination for the port at `index`; nil when it is called as it was registered, without limits.

@@ -50,25 +50,26 @@ final class MeshRouteCompiler {
 
   // MARK: What some rules decide
 
-  /// Services for which these entries, old ones or new ones, decide something for this client, and those whose requests are led to one of
-  /// these hosts; nil when they decide more than the requests of single services.
-  func services(decidedBy entries: [VirtualServiceIndex.Entry], leadingTo hosts: Set<String>, _ cache: VirtualHostCache)
-    -> [VisibleService]?
-  {
-    var found = Set(hosts.compactMap(service))
+  /// Hosts for which these entries, old ones or new ones, decide something for this client, those that are invalidated, and those whose
+  /// requests are led there; nil when the entries decide more than the requests of single hosts.
+  func hosts(
+    decidedBy entries: [VirtualServiceIndex.Entry], invalidated: Set<String>, renamed: [String: Set<UInt16>],
+    _ cache: VirtualHostCache
+  ) -> [RevisedHost]? {
+    var found = invalidated.union(cache.hosts(dependingOn: invalidated))
     for entry in entries where entry.isForMesh {
       // Server names are looked at on whole ports, whatever a Sidecar lets the client see.
       guard !entry.routesConnections else { return nil }
       for host in entry.hosts where virtualServices.admits(entry, for: host) {
-        guard !host.hasPrefix("*"), let service = service(host) else { return nil }
-        found.insert(service)
+        guard !host.hasPrefix("*") else { return nil }
+        found.insert(host)
       }
     }
-    for host in cache.hosts(dependingOn: hosts) {
-      guard let service = service(host) else { return nil }
-      found.insert(service)
+    if virtualServices.hasWildcards {
+      // Rules for a wildcard stand by themselves only while they cover no service.
+      found.formUnion(renamed.keys.flatMap(HostName.wildcards).filter { virtualServices[$0] != nil })
     }
-    return found.sorted().map(named)
+    return found.sorted().map { RevisedHost(host: $0, service: service($0).map(named), ports: renamed[$0]) }
   }
 
   /// The service of just this host that the client sees, if any.
@@ -82,17 +83,33 @@ final class MeshRouteCompiler {
   /// Services of these hosts that the client sees; nil: of all hosts.
   func services(of hosts: Set<String>?) -> [Int] { hosts.map { $0.compactMap(service).sorted() } ?? visible }
 
-  /// Compiles the routes of these services again, within a table that stays as it is otherwise.
-  func revise(_ services: [VisibleService], _ table: inout RouteTable, _ cache: inout VirtualHostCache, pool: inout ClusterPool)
+  /// Compiles the routes of these hosts again, within a table that stays as it is otherwise. False when that is not enough, and the
+  /// table has to be put together anew.
+  func revise(_ hosts: [RevisedHost], _ table: inout RouteTable, _ cache: inout VirtualHostCache, pool: inout ClusterPool)
+    -> Bool
   {
-    for service in services {
-      for (port, virtualHost) in compiled(service, &cache, &pool) {
-        guard let place = table.ports.firstIndex(where: { $0.port == port }),
-          let changed = cache.replace(virtualHost, port: port)
-        else { continue }
-        table.ports[place] = changed
+    for revised in hosts {
+      var now = Dictionary(revised.service.map { compiled($0, &cache, &pool) } ?? []) { first, _ in first }
+      var ports = Set(now.keys).union(revised.ports ?? [])
+      for port in ports where now[port] == nil { cache.forget(revised.host, port: port) }
+      if revised.service == nil || revised.isRenamed {
+        ports.insert(Self.unregisteredPort)
+        if revised.service == nil, let entry = unregisteredRules(revised.host), !coversService(revised.host) {
+          now[Self.unregisteredPort] = unregistered(revised.host, entry, &cache, &pool)
+        } else {
+          cache.forget(revised.host, port: Self.unregisteredPort, scope: Self.unregisteredScope)
+        }
       }
+      for port in ports where !cache.put(now[port], as: revised, port: port, in: &table) { return false }
     }
+    return true
+  }
+
+  private func coversService(_ pattern: String) -> Bool {
+    pattern.hasPrefix("*")
+      && catalog.byHost.keys.contains { host in
+        HostName.covers(pattern, host) && HostName.wildcards(covering: host).contains(pattern) && service(host) != nil
+      }
   }
 
   private var allowsAny: Bool {
@@ -197,26 +214,36 @@ final class MeshRouteCompiler {
   }
 
   /// Tells such virtual hosts from those of services, which answer with the service where their rules say nothing.
-  private static let unregistered = "unregistered"
+  private static let unregisteredScope = "unregistered"
 
   private func addUnregistered(
     _ visible: [VisibleService], _ hosts: inout [UInt16: [CachedVirtualHost]], _ cache: inout VirtualHostCache,
     _ pool: inout ClusterPool
   ) {
     if virtualServices.isEmpty { return }
-    let place = place(Self.unregisteredPort)
     let known = Set(visible.map { catalog.entries[$0.index].service.host })
     let covering = virtualServices.hasWildcards ? Set(known.flatMap(HostName.wildcards)) : []
     for host in virtualServices.patterns(besides: known.union(covering)) {
-      guard let entry = virtualServices[host],
-        scope?.admits(host, namespace: entry.key.namespace, port: Self.unregisteredPort) ?? true
-      else { continue }
-      let virtualHost = cache.virtualHost(
-        host, port: Self.unregisteredPort, domains: [host], scope: Self.unregistered, rules: [entry], client: client,
-        pool: &pool,
-        queries: { compiler.queries(entry.http, at: place) },
-        compile: { [compiler] answers in compiler.routes(entry.http, at: place) { answers[$0] } })
-      if !virtualHost.content.peek.routes.isEmpty { hosts[Self.unregisteredPort, default: []].append(virtualHost) }
+      guard let entry = unregisteredRules(host), let virtualHost = unregistered(host, entry, &cache, &pool) else { continue }
+      hosts[Self.unregisteredPort, default: []].append(virtualHost)
     }
+  }
+
+  private func unregisteredRules(_ host: String) -> VirtualServiceIndex.Entry? {
+    guard let entry = virtualServices[host] else { return nil }
+    return scope?.admits(host, namespace: entry.key.namespace, port: Self.unregisteredPort) ?? true ? entry : nil
+  }
+
+  /// The virtual host of rules for a host without a service; nil when none of them is for this client.
+  private func unregistered(
+    _ host: String, _ entry: VirtualServiceIndex.Entry, _ cache: inout VirtualHostCache, _ pool: inout ClusterPool
+  ) -> CachedVirtualHost? {
+    let place = place(Self.unregisteredPort)
+    let virtualHost = cache.virtualHost(
+      host, port: Self.unregisteredPort, domains: [host], scope: Self.unregisteredScope, rules: [entry], client: client,
+      pool: &pool,
+      queries: { compiler.queries(entry.http, at: place) },
+      compile: { [compiler] answers in compiler.routes(entry.http, at: place) { answers[$0] } })
+    return virtualHost.content.peek.routes.isEmpty ? nil : virtualHost
   }
 }

@@ -2,31 +2,65 @@ import MeshObjects
 import SnapshotModel
 
 extension ServiceCatalog {
-  /// Hosts that are other than in an earlier catalog, and every name for them in either.
-  ///
-  /// - Returns: with them, whether names, ports, or who sees them differ; if not, only what stands behind them does.
-  func changes(since old: ServiceCatalog) -> (hosts: Set<String>, ofNames: Bool) {
+  /// A service as it is now; nil when it is gone.
+  typealias Update = (id: ServiceID, entry: Entry?)
+
+  struct Changes {
+    /// Hosts that are other than before, and every name for them.
     var hosts: Set<String> = []
-    var ofNames = false
-    var (before, now) = (old.entries[...], entries[...])
-    while before.first != nil || now.first != nil {
-      if let a = before.first, let b = now.first, !Self.isBefore(a, b), !Self.isBefore(b, a) {
-        if a !== b {
-          hosts.insert(b.service.host)
-          if !a.isNamedAlike(b) { ofNames = true }
-        }
-        (before, now) = (before.dropFirst(), now.dropFirst())
-        continue
+    /// Those of them whose names, ports or clients may differ, each with all ports that it has or had.
+    var renamed: [String: Set<UInt16>] = [:]
+    /// Indices that have another entry, or none any more.
+    var indices: Set<Int> = []
+    /// The entries that came and those that went.
+    var entries: [Entry] = []
+  }
+
+  /// - Parameter all: one entry a host and namespace, in any order.
+  init(_ all: [Entry]) {
+    self.init()
+    _ = update(all.map { ($0.id, $0) })
+  }
+
+  /// New services are added in the order of their hosts.
+  mutating func update(_ updates: [Update]) -> Changes {
+    var changes = Changes()
+    for (id, entry) in updates.sorted(by: { $0.id < $1.id }) {
+      let index = index(of: id)
+      let old = index.map { entries[$0] }
+      if old === entry { continue }
+      if let entry {
+        changes.indices.insert(put(entry))
+      } else if let index {
+        remove(at: index)
+        changes.indices.formUnion([index, entries.count])
       }
-      ofNames = true
-      if let a = before.first, now.first.map({ Self.isBefore(a, $0) }) ?? true {
-        hosts.insert(a.service.host)
-        before = before.dropFirst()
-      } else if let b = now.popFirst() {
-        hosts.insert(b.service.host)
-      }
+      let both = [old, entry].compactMap { $0 }
+      changes.entries += both
+      changes.hosts.insert(id.host)
+      if let old, let entry, old.isNamedAlike(entry) { continue }
+      changes.renamed[id.host, default: []].formUnion(old?.service.ports.map(\.number) ?? [])
+      // An alias is among the names of what it stands for.
+      for target in both.compactMap(\.aliasTarget) where changes.renamed[target] == nil { changes.renamed[target] = [] }
     }
-    return (withAliases(old.withAliases(hosts)), ofNames)
+    shared.settle(entries)
+    for host in withAliases(withTargets(Set(changes.renamed.keys))) {
+      let ports = (byHost[host] ?? []).flatMap { entries[$0].service.ports.map(\.number) }
+      changes.renamed[host, default: []].formUnion(ports)
+    }
+    changes.hosts = withAliases(changes.hosts).union(changes.renamed.keys)
+    return changes
+  }
+
+  /// These hosts and all that they are aliases of.
+  private func withTargets(_ hosts: Set<String>) -> Set<String> {
+    if aliases.isEmpty { return hosts }
+    var found = hosts
+    var open = Array(hosts)
+    while let host = open.popLast() {
+      open += (byHost[host] ?? []).compactMap { entries[$0].aliasTarget }.filter { found.insert($0).inserted }
+    }
+    return found
   }
 
   /// These hosts and every name that stands for one of them, whoever may use it.

@@ -63,10 +63,7 @@ extension ServiceCatalog {
       aliasTarget == other.aliasTarget && created == other.created && exportTo == other.exportTo && service == other.service
     }
 
-    /// Whether the two select the same workloads on the same ports, too.
-    func canReplace(_ other: Entry) -> Bool { isNamedAlike(other) && selector == other.selector && targets == other.targets }
-
-    private var aliasTarget: String? { if case .alias(let host) = source { host } else { nil } }
+    var aliasTarget: String? { if case .alias(let host) = source { host } else { nil } }
   }
   enum Source: Sendable {
     /// Workloads of the namespace with these labels; without any, those registered under the service's name.
@@ -84,6 +81,18 @@ extension ServiceCatalog.Entry {
     case .workloads(let selector): selector
     case .entry(let written): written.workloadSelector ?? [:]
     case .alias: [:]
+    }
+  }
+
+  /// The name under which workloads are registered for it.
+  var registeredName: WorkloadStore.ServiceName? {
+    service.origin == .serviceEntry ? nil : WorkloadStore.ServiceName(namespace: service.namespace, name: service.name)
+  }
+
+  /// The label by which a selector of it is indexed.
+  func firstLabel(of selector: [String: String]) -> WorkloadStore.LabelValue? {
+    selector.min { $0.key < $1.key }.map {
+      WorkloadStore.LabelValue(namespace: service.namespace, key: $0.key, value: $0.value)
     }
   }
 
@@ -117,7 +126,7 @@ extension ServiceCatalog.Entry {
 
   /// The same entry with a virtual address that was allocated to its host.
   func withAddress(_ address: String?) -> ServiceCatalog.Entry {
-    guard let address, service.addresses.isEmpty, service.blocks.isEmpty, service.allocatesAddress else { return self }
+    guard let address, service.awaitsAddress else { return self }
     var service = service
     service.addresses = service.origin == .serviceEntry ? VirtualAddress.all(address) : [address]
     return ServiceCatalog.Entry(self, service: service)

@@ -2,89 +2,92 @@ import MeshObjects
 import SnapshotModel
 
 /// Names a service in every revision.
-struct ServiceID: Hashable {
+struct ServiceID: Hashable, Comparable {
   let host: String
   let namespace: String
+
+  /// As `Service.precedes`.
+  static func < (a: ServiceID, b: ServiceID) -> Bool {
+    a.host != b.host ? a.host.utf8.lexicographicallyPrecedes(b.host.utf8) : a.namespace < b.namespace
+  }
 }
 
 /// Every service of the mesh with what stands behind it, from Services, ServiceEntries and registrations (Istio, protocol selection).
 struct ServiceCatalog {
-  /// Sorted by host, then namespace; one entry a pair.
-  private(set) var entries: [Entry]
-  let byHost: [String: Range<Int>]
-  private let byName: [WorkloadStore.ServiceName: [Int]]
+  /// One for each host and namespace, in no order: the last one takes the index of one that goes.
+  private(set) var entries: [Entry] = []
+  /// Their services, as snapshots have them.
+  private(set) var services = ChunkedArray<Service>()
+  /// In the order of namespaces.
+  private(set) var byHost: [String: [Int]] = [:]
+  private var byName: [WorkloadStore.ServiceName: [Int]] = [:]
   /// By the first label of the selector.
-  private let bySelector: [WorkloadStore.LabelValue: [Int]]
-  /// Services whose endpoints are the addresses of a name.
-  private(set) var byResolvedName: [String: [ServiceID]]
+  private var bySelector: [WorkloadStore.LabelValue: [Int]] = [:]
+  /// Services whose endpoints are the addresses of a name, unless they are aliases of a service.
+  private(set) var byResolvedName: [String: [ServiceID]] = [:]
   /// Services with written endpoints that may be workloads of the mesh, by address.
-  private(set) var byMemberAddress: [String: [ServiceID]]
-  /// Services that are another name for one of the mesh, by the host of that one.
-  let aliases: [String: [Int]]
-  /// Services whose workloads may stand behind another one as well.
-  let sharing: Set<Int>
+  private(set) var byMemberAddress: [String: [ServiceID]] = [:]
+  /// Services that are another name for a host, whether that has a service or not.
+  private(set) var aliases: [String: [Int]] = [:]
+  /// Services that are headless or have no address.
+  private(set) var addressless: Set<Int> = []
+  var shared = SharedWorkloads()
 
-  /// - Parameter all: one entry a host and namespace, in any order.
-  init(_ all: [Entry]) {
-    let kept = all.sorted(by: Self.isBefore)
-    entries = kept
-    sharing = Self.sharing(kept)
-    var ranges: [String: Range<Int>] = [:]
-    ranges.reserveCapacity(kept.count)
-    var start = 0
-    while start < kept.count {
-      let host = kept[start].service.host
-      let end = kept[start...].firstIndex { $0.service.host != host } ?? kept.count
-      ranges[host] = start..<end
-      start = end
-    }
-    byHost = ranges
-    var names: [WorkloadStore.ServiceName: [Int]] = [:]
-    var selectors: [WorkloadStore.LabelValue: [Int]] = [:]
-    for (index, entry) in kept.enumerated() {
-      let namespace = entry.service.namespace
-      if entry.service.origin != .serviceEntry {
-        names[WorkloadStore.ServiceName(namespace: namespace, name: entry.service.name), default: []].append(index)
-      }
-      if let label = entry.selector.min(by: { $0.key < $1.key }) {
-        let value = WorkloadStore.LabelValue(namespace: namespace, key: label.key, value: label.value)
-        selectors[value, default: []].append(index)
-      }
-    }
-    byName = names
-    bySelector = selectors
-    var resolved: [String: [ServiceID]] = [:]
-    var members: [String: [ServiceID]] = [:]
-    var aliases: [String: [Int]] = [:]
-    for (index, entry) in kept.enumerated() {
-      if case .alias(let host) = entry.source, ranges[host] != nil {
-        aliases[host, default: []].append(index)
-        continue
-      }
-      for name in entry.resolvedNames { resolved[name, default: []].append(entry.id) }
-      for address in entry.memberAddresses { members[address, default: []].append(entry.id) }
-    }
-    byMemberAddress = members
-    byResolvedName = resolved
-    self.aliases = aliases
-  }
+  init() {}
 
-  /// Puts an entry in the place of one that differs only in its endpoints.
-  mutating func replace(_ entry: Entry) {
-    guard let index = index(of: entry.id) else { return }
-    let old = entries[index]
+  /// Puts an entry in the place of the one of its id, or after all others. Returns its index.
+  mutating func put(_ entry: Entry) -> Int {
+    guard let index = index(of: entry.id) else {
+      entries.append(entry)
+      services.append(entry.service)
+      addToIndexes(entries.count - 1)
+      return entries.count - 1
+    }
+    removeFromIndexes(index)
+    if entries[index].service != entry.service { services.replace(at: index, with: entry.service) }
     entries[index] = entry
-    if isAlias(index) { return }
-    func move(from before: Set<String>, to now: Set<String>, in table: inout [String: [ServiceID]]) {
-      for key in now.subtracting(before) { table[key, default: []].append(entry.id) }
-      for key in before.subtracting(now) {
-        table[key]?.removeAll { $0 == entry.id }
-        if table[key]?.isEmpty == true { table[key] = nil }
-      }
-    }
-    move(from: old.resolvedNames, to: entry.resolvedNames, in: &byResolvedName)
-    move(from: old.memberAddresses, to: entry.memberAddresses, in: &byMemberAddress)
+    addToIndexes(index)
+    return index
   }
+
+  /// Removes an entry; the last one takes its index.
+  mutating func remove(at index: Int) {
+    let last = entries.count - 1
+    removeFromIndexes(index)
+    if index != last { removeFromIndexes(last) }
+    entries.swapAt(index, last)
+    entries.removeLast()
+    services.swapRemove(at: index)
+    if index != last { addToIndexes(index) }
+  }
+
+  private mutating func addToIndexes(_ index: Int) {
+    let (entry, all) = (entries[index], entries)
+    func insert(into list: inout [Int]) { list.insert(index, at: list.firstIndex { entry.id < all[$0].id } ?? list.count) }
+    insert(into: &byHost[entry.service.host, default: []])
+    if let target = entry.aliasTarget { insert(into: &aliases[target, default: []]) }
+    if let name = entry.registeredName { byName[name, default: []].append(index) }
+    if let label = entry.firstLabel(of: entry.selector) { bySelector[label, default: []].append(index) }
+    for name in entry.resolvedNames { byResolvedName[name, default: []].append(entry.id) }
+    for address in entry.memberAddresses { byMemberAddress[address, default: []].append(entry.id) }
+    if entry.service.isAddressless { addressless.insert(index) }
+    shared.add(entry, at: index)
+  }
+
+  private mutating func removeFromIndexes(_ index: Int) {
+    let entry = entries[index]
+    byHost.remove(index, at: entry.service.host)
+    if let target = entry.aliasTarget { aliases.remove(index, at: target) }
+    if let name = entry.registeredName { byName.remove(index, at: name) }
+    if let label = entry.firstLabel(of: entry.selector) { bySelector.remove(index, at: label) }
+    for name in entry.resolvedNames { byResolvedName.remove(entry.id, at: name) }
+    for address in entry.memberAddresses { byMemberAddress.remove(entry.id, at: address) }
+    if entry.service.isAddressless { addressless.remove(index) }
+    shared.remove(entry, at: index)
+  }
+
+  /// By host, then namespace.
+  func sorted(_ indices: some Sequence<Int>) -> [Int] { indices.sorted { entries[$0].service.precedes(entries[$1].service) } }
 
   /// Services that may have the endpoints of a group.
   func services(for group: ConfiguredEndpoints.Group) -> [Int] {
@@ -123,25 +126,19 @@ struct ServiceCatalog {
       let label = WorkloadStore.LabelValue(namespace: record.namespace, key: key, value: value)
       for index in bySelector[label] ?? [] where EndpointCompiler.selects(entries[index], record) { found.insert(index) }
     }
-    return found.sorted()
-  }
-
-  /// By host, then namespace.
-  static func isBefore(_ a: Entry, _ b: Entry) -> Bool {
-    if a.service.host != b.service.host { return a.service.host.utf8.lexicographicallyPrecedes(b.service.host.utf8) }
-    return a.service.namespace < b.service.namespace
+    return sorted(found)
   }
 
   /// The service that a client in `namespace` means by `host`: its own namespace's, then by origin and age.
   func index(ofHost host: String, seenFrom namespace: String) -> Int? {
     var host = host
     for _ in 0..<Self.aliasDepthMax {
-      guard let range = byHost[host] else { return nil }
-      let found = range.lazy.filter { isVisible($0, from: namespace) }.min { a, b in
+      guard let candidates = byHost[host] else { return nil }
+      let found = candidates.lazy.filter { isVisible($0, from: namespace) }.min { a, b in
         let own = (entries[a].service.namespace == namespace, entries[b].service.namespace == namespace)
         if own.0 != own.1 { return own.0 }
-        let left = (entries[a].service.origin.rank, entries[a].created, a)
-        return left < (entries[b].service.origin.rank, entries[b].created, b)
+        let left = (entries[a].service.origin.rank, entries[a].created, entries[a].service.namespace)
+        return left < (entries[b].service.origin.rank, entries[b].created, entries[b].service.namespace)
       }
       guard let found, isAlias(found), case .alias(let target) = entries[found].source else { return found }
       host = target
@@ -151,21 +148,22 @@ struct ServiceCatalog {
 
   /// One service for each host that a client in `namespace` sees, in the order of hosts.
   func visible(from namespace: String) -> [Int] {
-    var result: [Int] = []
-    var start = 0
-    while start < entries.count {
-      let host = entries[start].service.host
-      // What an alias stands for is met under its own name.
-      if let index = index(ofHost: host, seenFrom: namespace), entries[index].service.host == host { result.append(index) }
-      start = byHost[host]?.upperBound ?? entries.count
-    }
-    return result
+    // What an alias stands for is met under its own name.
+    sorted(entries.indices.filter { index(ofHost: entries[$0].service.host, seenFrom: namespace) == $0 })
   }
 
   /// The entry of a service of just this host and namespace.
   func index(of id: ServiceID) -> Int? { byHost[id.host]?.first { entries[$0].service.namespace == id.namespace } }
 
   private func isVisible(_ index: Int, from namespace: String) -> Bool { Visibility.allows(entries[index].exportTo, namespace) }
+}
+
+extension Dictionary {
+  /// Takes an element out of the list of a key, and the key with its last element.
+  mutating func remove<Item: Equatable>(_ item: Item, at key: Key) where Value == [Item] {
+    self[key]?.removeAll { $0 == item }
+    if self[key]?.isEmpty == true { self[key] = nil }
+  }
 }
 
 extension Service.Origin {

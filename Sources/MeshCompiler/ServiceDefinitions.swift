@@ -10,106 +10,92 @@ struct ServiceDefinitions {
   static let kinds: Set<ObjectKind> = [.service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice]
 
   /// Virtual addresses that were allocated, by host.
-  var allocated: [String: String] = [:]
-  private var byObject: [ObjectKey: [Entry]] = [:]
+  private(set) var allocated: [String: String] = [:]
+  /// All definitions of each service.
+  private var byID: [ServiceID: [Entry]] = [:]
+  private var byObject: [ObjectKey: [ServiceID]] = [:]
+  private var implied: [WorkloadStore.ServiceName: Service] = [:]
   private var written = ConfiguredEndpoints()
-  /// Services that several objects define.
-  private var contested: Set<ServiceID> = []
-  private var implied: [WorkloadStore.ServiceName: Entry] = [:]
   /// Entries that several definitions were joined to.
   private var joined: [ServiceID: Entry] = [:]
   /// Entries that other objects put endpoints behind, and what they are without.
   private var extended: [ServiceID: (bare: Entry, entry: Entry)] = [:]
   /// Definitions that have no effect.
-  private(set) var findings: [Finding] = []
+  private var ignored: [ServiceID: [(entry: Entry, finding: Finding)]] = [:]
+  /// Services that may be other than the catalog has them.
+  private var stale: Set<ServiceID> = []
 
-  /// Takes the workloads that are registered under a name. False when the service that this implies is as it was.
-  mutating func imply(_ name: WorkloadStore.ServiceName, by workloads: [WorkloadStore.Entry], _ settings: MeshSettings) -> Bool
-  {
-    let found = ServiceCatalog.implied(name, by: workloads, settings)
-    let entry = found.map { $0.withAddress(allocated[$0.service.host]) }
-    if entry?.service == implied[name]?.service { return false }
-    implied[name] = entry
-    return true
+  var findings: [Finding] { ignored.values.joined().sorted { Entry.precedes($0.entry, $1.entry) }.map(\.finding) }
+
+  var hasChanges: Bool { !stale.isEmpty }
+
+  /// Takes the workloads that are registered under a name.
+  mutating func imply(_ name: WorkloadStore.ServiceName, by workloads: [WorkloadStore.Entry], _ settings: MeshSettings) {
+    let entry = ServiceCatalog.implied(name, by: workloads, settings)
+    let old = implied[name]
+    if entry?.service == old { return }
+    implied[name] = entry?.service
+    replace(old.map { [ServiceID(host: $0.host, namespace: $0.namespace)] } ?? [], of: nil, with: entry.map { [$0] } ?? [])
   }
 
-  /// Takes changed objects. Returns the entries that replace some of the catalog; nil when more than endpoints has changed, and the
-  /// catalog has to be made anew.
-  mutating func update(_ keys: Set<ObjectKey>, _ objects: ConfigStore, _ catalog: ServiceCatalog, _ settings: MeshSettings)
-    -> [Entry]?
-  {
-    var bare: [ServiceID: Entry] = [:]
+  /// Takes changed objects.
+  mutating func update(_ keys: Set<ObjectKey>, _ objects: ConfigStore, _ catalog: ServiceCatalog, _ settings: MeshSettings) {
     var groups: Set<ConfiguredEndpoints.Group> = []
-    var fitsCatalog = true
     for key in keys {
       groups.formUnion(written.update(key, to: objects[key]))
-      let made = addressed(objects[key].map { ServiceCatalog.entries(of: $0.stored, settings) } ?? [])
-      if !made.elementsEqual(byObject[key] ?? [], by: { $0.canReplace($1) && !contested.contains($0.id) }) {
-        fitsCatalog = false
-      }
-      byObject[key] = made.isEmpty ? nil : made
-      for entry in made { bare[entry.id] = entry }
+      let made = objects[key].map { ServiceCatalog.entries(of: $0.stored, settings) } ?? []
+      replace(byObject[key] ?? [], of: key, with: made)
+      byObject[key] = made.isEmpty ? nil : made.map(\.id)
     }
-    guard fitsCatalog else { return nil }
-    for index in groups.flatMap(catalog.services(for:)) {
-      let entry = catalog.entries[index]
-      if bare[entry.id] == nil { bare[entry.id] = extended[entry.id]?.bare ?? entry }
-    }
-    return bare.values.map { extend($0, after: extended[$0.id]) }.filter { entry in
-      catalog.index(of: entry.id).map { catalog.entries[$0] } !== entry
+    stale.formUnion(groups.flatMap(catalog.services(for:)).map { catalog.entries[$0].id })
+  }
+
+  /// Takes virtual addresses by host. A service keeps the one that it has until it is defined anew.
+  mutating func use(allocated more: [String: String], freed: [String], _ catalog: ServiceCatalog) {
+    for host in freed { allocated[host] = nil }
+    for (host, address) in more where allocated.updateValue(address, forKey: host) != address {
+      stale.formUnion((catalog.byHost[host] ?? []).map { catalog.entries[$0].id })
     }
   }
 
-  /// One entry for each host and namespace; those that the last catalog had come first and in its order, which is quick to sort.
-  mutating func entries(after catalog: ServiceCatalog) -> [Entry] {
-    byObject = byObject.mapValues(addressed)
-    for (name, entry) in implied { implied[name] = entry.withAddress(allocated[entry.service.host]) }
-    var all = join(byObject.values.flatMap { $0 } + implied.values)
-    let staying = catalog.entries.compactMap { all.removeValue(forKey: $0.id) }
-    let before = extended
-    extended = [:]
-    return (staying + all.values).map { extend($0, after: before[$0.id]) }
+  /// - Parameter definition: nil for what registrations imply.
+  private mutating func replace(_ old: [ServiceID], of definition: ObjectKey?, with new: [Entry]) {
+    for id in old { byID[id]?.removeAll { $0.definition == definition } }
+    for entry in new { byID[entry.id, default: []].append(entry) }
+    stale.formUnion(old + new.map(\.id))
   }
 
-  private func addressed(_ entries: [Entry]) -> [Entry] { entries.map { $0.withAddress(allocated[$0.service.host]) } }
+  /// The services that may have changed since the last call.
+  mutating func takeUpdates() -> [ServiceCatalog.Update] {
+    defer { stale = [] }
+    return stale.map { id in
+      let all = (byID[id] ?? []).map { $0.withAddress(allocated[id.host]) }
+      byID[id] = all.isEmpty ? nil : all
+      let known = extended.removeValue(forKey: id)
+      return (id, join(all, as: id).map { extend($0, after: known) })
+    }
+  }
 
   private mutating func extend(_ bare: Entry, after known: (bare: Entry, entry: Entry)?) -> Entry {
     var entry = written.adding(to: bare)
     if let known, known.bare === bare, known.entry.written == entry.written { entry = known.entry }
-    extended[bare.id] = entry === bare ? nil : (bare, entry)
+    if entry !== bare { extended[bare.id] = (bare, entry) }
     return entry
   }
 
   // MARK: Several definitions of one host
 
-  private mutating func join(_ all: [Entry]) -> [ServiceID: Entry] {
-    var first = [ServiceID: Entry](minimumCapacity: all.count)
-    var rivals: [ServiceID: [Entry]] = [:]
-    for entry in all {
-      guard let known = first[entry.id] else {
-        first[entry.id] = entry
-        continue
-      }
-      rivals[entry.id, default: [known]].append(entry)
-    }
-    var now: [ServiceID: Entry] = [:]
-    var found: [(Entry, Finding)] = []
-    for (id, entries) in rivals {
-      let (parts, others) = Self.parts(of: entries.sorted(by: Entry.precedes))
-      found += others.compactMap { other in other.isIgnored(for: parts[0]).map { (other, $0) } }
-      if parts.count == 1 {
-        first[id] = parts[0]
-      } else if let known = joined[id], known.parts.elementsEqual(parts, by: ===) {
-        (first[id], now[id]) = (known, known)
-      } else {
-        let entry = Entry(joining: parts)
-        (first[id], now[id]) = (entry, entry)
-      }
-    }
-    joined = now
-    contested = Set(rivals.filter { $0.value.count { $0.definition != nil } > 1 }.keys)
-    findings = found.sorted { Entry.precedes($0.0, $1.0) }.map(\.1)
-    return first
+  private mutating func join(_ all: [Entry], as id: ServiceID) -> Entry? {
+    let known = joined.removeValue(forKey: id)
+    ignored[id] = nil
+    if all.count < 2 { return all.first }
+    let (parts, others) = Self.parts(of: all.sorted(by: Entry.precedes))
+    let found = others.compactMap { other in other.isIgnored(for: parts[0]).map { (entry: other, finding: $0) } }
+    if !found.isEmpty { ignored[id] = found }
+    if parts.count == 1 { return parts[0] }
+    let entry = if let known, known.parts.elementsEqual(parts, by: ===) { known } else { Entry(joining: parts) }
+    joined[id] = entry
+    return entry
   }
 
   /// The definition that counts, with those that add to it, and all that have no effect.

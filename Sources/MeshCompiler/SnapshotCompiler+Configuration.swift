@@ -79,7 +79,7 @@ extension SnapshotCompiler {
     fresh.pool.workloads = pool.workloads
     fresh.pool.workloads.use(fresh.settings)
     fresh.pool.names = pool.names
-    fresh.definitions.allocated = definitions.allocated
+    fresh.use(allocated: definitions.allocated)
     for entry in pool.workloads.entries { fresh.markServices(of: entry.record) }
     fresh.discovery = discovery
     fresh.discovery.namespaces.selectors = fresh.settings.discoverySelectors

@@ -7,7 +7,7 @@ extension SnapshotCompiler {
   mutating func updateImplied() {
     for name in changedServiceNames {
       let workloads = pool.workloads.indices(named: name).map { pool.workloads.entries[$0] }
-      if definitions.imply(name, by: workloads, settings) { changed.insert(.catalog) }
+      definitions.imply(name, by: workloads, settings)
     }
     changedServiceNames = []
   }
@@ -17,7 +17,7 @@ extension SnapshotCompiler {
     defer { (changed, changedDestinationRules) = ([], []) }
     var invalidation = Invalidation.nothing
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
-    if changed.contains(.catalog) || !changedDefinitions.isEmpty { updateCatalog(&invalidation) }
+    let services = definitions.hasChanges || !changedDefinitions.isEmpty ? updateCatalog(&invalidation) : []
     // Rules may be for services that come with them.
     if !patterns.isEmpty { invalidation.add(hosts: pool.catalog.hosts(coveredBy: patterns)) }
     if changed.contains(.sidecars) { updateSidecars(&invalidation) }
@@ -30,7 +30,11 @@ extension SnapshotCompiler {
     }
     if changed.contains(.telemetry) { telemetry.use(objects.oldestFirst(.telemetry)) }
     access.update(changedPolicies, objects)
-    if !changedPolicies.isEmpty || !changed.isDisjoint(with: [.catalog, .gatewayAPI]) { access.use(pool.catalog, objects) }
+    if !changedPolicies.isEmpty || changed.contains(.gatewayAPI) {
+      access.use(pool.catalog, objects)
+    } else if changed.contains(.catalog) {
+      access.use(pool.catalog, objects, changedAt: services)
+    }
     changedPolicies = []
     if !changed.isDisjoint(with: [.gateways, .secrets]) {
       gatewayObjects = objects.oldestFirst([.gateway, .secret]).map(\.stored)
@@ -64,23 +68,26 @@ extension SnapshotCompiler {
     let isUsed = objects.kinds.contains { $0.group == GatewayAPI.group }
     if !isUsed && gatewayAPI == nil { return false }
     let relevant = objects.oldestFirst(objects.kinds.subtracting([.virtualService, .destinationRule])).map(\.stored)
-    gatewayAPI = isUsed ? GatewayAPI.Topology(objects: relevant, services: services, domain: settings.domain) : nil
+    gatewayAPI = isUsed ? GatewayAPI.Topology(objects: relevant, services: pool.catalog.services, domain: settings.domain) : nil
     pool.use(
       backendTLS: GatewayAPI.BackendTLSTable(
         gatewayAPI?.policies ?? [], gatewayAPI?.backendCertificates ?? [:], domain: settings.domain))
     return true
   }
 
-  private mutating func updateCatalog(_ invalidation: inout Invalidation) {
-    let revised = definitions.update(changedDefinitions, objects, pool.catalog, settings)
+  /// Returns the indices of the catalog that have another entry, or none any more.
+  private mutating func updateCatalog(_ invalidation: inout Invalidation) -> Set<Int> {
+    definitions.update(changedDefinitions, objects, pool.catalog, settings)
     changedDefinitions = []
-    defer { changed.insert(.catalog) }
-    if let revised, !changed.contains(.catalog) { return invalidation.add(hosts: pool.use(revised: revised)) }
-    let other = pool.use(catalog: ServiceCatalog(definitions.entries(after: pool.catalog)))
-    if other.ofNames { services = pool.catalog.entries.map(\.service) }
-    invalidation.add(hosts: other.hosts)
-    invalidation.names = other.ofNames
+    changed.insert(.catalog)
+    let changes = pool.use(services: definitions.takeUpdates())
+    invalidation.add(hosts: changes.hosts)
+    invalidation.renamed = changes.renamed
     // The Service of a gateway says which ports it opens.
-    invalidation.gateways = true
+    let gateways = pool.workloads.local.values.map { pool.workloads.entries[$0].record }.filter(\.isGateway)
+    if gateways.contains(where: { gateway in changes.entries.contains { EndpointCompiler.selects($0, gateway) } }) {
+      invalidation.gateways = true
+    }
+    return changes.indices
   }
 }

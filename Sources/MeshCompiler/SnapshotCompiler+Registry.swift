@@ -54,11 +54,9 @@ extension SnapshotCompiler {
   /// Takes the addresses of such names. One that is not known stands for itself: whoever connects looks it up.
   public mutating func use(names: [String: [String]]) { changedServices.formUnion(pool.use(names: names)) }
 
-  /// Takes the virtual addresses that were allocated, by host.
-  public mutating func use(allocated: [String: String]) {
-    if allocated == definitions.allocated { return }
-    definitions.allocated = allocated
-    changed.insert(.catalog)
+  /// Takes virtual addresses that were allocated since the last call, by host, and hosts that have lost theirs.
+  public mutating func use(allocated: [String: String], freed: [String] = []) {
+    definitions.use(allocated: allocated, freed: freed, pool.catalog)
   }
 
   mutating func markServices(of record: WorkloadRecord) {

@@ -61,7 +61,6 @@ public struct SnapshotCompiler: Sendable {
   var routes = CompiledRoutes()
   private let compiler: RouteCompiler
 
-  var services: [Service] = []
   private var local: [LocalClient] = []
   /// What the latest compilation took.
   public private(set) var work = CompileWork()
@@ -111,7 +110,10 @@ public struct SnapshotCompiler: Sendable {
     changedVirtualServices = []
     var invalidation = updateSources()
     local = locals()
-    if !local.elementsEqual(wereLocal, by: { $0.routesAlike($1) }) { invalidation.gateways = true }
+    invalidation.workloads = !local.elementsEqual(wereLocal) { $0.routesAlike($1) }
+    if !local.filter(\.isGateway).elementsEqual(wereLocal.filter(\.isGateway), by: { $0.routesAlike($1) }) {
+      invalidation.gateways = true
+    }
     updateRoutes(edited, invalidation)
     number += 1
     work = CompileWork(pool, routes).since(before)
@@ -127,9 +129,10 @@ public struct SnapshotCompiler: Sendable {
       for: &own, gateways, &leaving, local, known: definitions.allocated, metrics: shared.metricReceivers,
       domain: settings.domain)
     let snapshot = MeshSnapshot(
-      revision: revision, registryVersion: registryVersion, settings: shared, services: services,
+      revision: revision, registryVersion: registryVersion, settings: shared, services: pool.catalog.services,
+      addressless: pool.catalog.addressless,
       clusters: pool.clusters, workloads: workloads.table, outbound: routes.tables, localWorkloads: own,
-      gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: pool.catalog.sharing, leaving: leaving,
+      gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: pool.catalog.shared.services, leaving: leaving,
       changes: SnapshotChanges(compiler: id, number: number, clusters: pool.takeChangedClusters()))
     let refused = workloads.refused.keys.sorted().compactMap { workloads.refused[$0]?.why }
     let found =
@@ -170,7 +173,8 @@ public struct SnapshotCompiler: Sendable {
   }
 
   private func localWorkloads() -> ([LocalWorkload], inbound: [Cluster], findings: [Finding]) {
-    let inbound = InboundCompiler(sidecars: sidecars, rules: pool.destinationRules, services: services, settings: settings)
+    let inbound = InboundCompiler(
+      sidecars: sidecars, rules: pool.destinationRules, services: pool.catalog.services, settings: settings)
     let compiler = LocalWorkloadCompiler(
       workloads: pool.workloads, catalog: pool.catalog, sidecars: sidecars, rateLimits: rateLimits, inbound: inbound,
       routes: routes, settings: settings)

@@ -51,29 +51,34 @@ final class TCPRouteCompiler {
     var ports: [UInt16: Port] = [:]
     let visibleRules = VisibleVirtualServices(index: virtualServices, client: client, scope: scope)
     for service in visible { add(service, visibleRules, to: &ports, &cache, &pool) }
-    for entry in meshEntries { addServerNames(of: entry, visible, to: &ports, &pool) }
+    let entries = meshEntries
+    let queries = pool.recording { pool in
+      for entry in entries { addServerNames(of: entry, visible, to: &ports, &pool) }
+    }.queries
+    cache.serverNameHosts = Set(entries.flatMap(\.hosts) + queries.map(\.host))
     return TCPRouteTable(
       ports: ports.keys.sorted().map { number in
         cache.table(number, ports[number]?.services ?? [], Self.sorted(ports[number]?.serverNames ?? []))
       })
   }
 
-  /// Whether all that stands on ports is services, so that they can be compiled alone.
-  var hasOnlyServices: Bool { gatewayAPI == nil && virtualServices.meshTLSCount == 0 }
-
-  /// Compiles these services again, within a table that stays as it is otherwise.
-  func revise(
-    _ services: [VisibleService], _ table: inout TCPRouteTable, _ cache: inout TCPServiceCache, pool: inout ClusterPool
-  ) {
-    var ports: [UInt16: Port] = [:]
+  /// Compiles these hosts again, within a table that stays as it is otherwise. False when that is not enough, and the table has to be put
+  /// together anew.
+  func revise(_ hosts: [RevisedHost], _ table: inout TCPRouteTable, _ cache: inout TCPServiceCache, pool: inout ClusterPool)
+    -> Bool
+  {
     let visibleRules = VisibleVirtualServices(index: virtualServices, client: client, scope: scope)
-    for service in services { add(service, visibleRules, to: &ports, &cache, &pool) }
-    for number in ports.keys.sorted() {
-      guard let place = table.ports.firstIndex(where: { $0.port == number }),
-        let changed = cache.replace(ports[number]?.services ?? [], port: number)
-      else { continue }
-      table.ports[place] = changed
+    for revised in hosts {
+      var now: [UInt16: Port] = [:]
+      if let service = revised.service { add(service, visibleRules, to: &now, &cache, &pool) }
+      for port in Set(now.keys).union(revised.ports ?? []) {
+        let service = now[port]?.services.first
+        // The listener of an `egress` leads to the first service of its port, so there the order counts.
+        if client.egress != nil, revised.isRenamed, service != nil || cache.has(revised.host, port: port) { return false }
+        guard cache.put(service, as: revised, port: port, in: &table) else { return false }
+      }
     }
+    return true
   }
 
   /// Rules of the mesh that this client sees and that look at server names, oldest first.
@@ -120,7 +125,7 @@ final class TCPRouteCompiler {
       host: target.host, protocol: port.protocol, address: target.addresses.first.flatMap { AddressForm.parse($0) } ?? [],
       routes: found.routes + [TCPRoute(to: pool.destination(query(target, port.number), client: client))],
       serverNames: Self.sorted(found.serverNames))
-    service.blocks = target.blocks
+    service.takeAddresses(of: target)
     return CachedTCPService(service, names: names, rules: nil, dependencies: DestinationDependencies())
   }
 

@@ -1,3 +1,4 @@
+import MeshObjects
 import Primitives
 import SnapshotModel
 
@@ -9,30 +10,41 @@ struct TCPServiceCache {
   }
   private(set) var known: [Key: CachedTCPService] = [:]
   private(set) var dependents = DependentHosts()
-  private var next: [Key: CachedTCPService] = [:]
-  private(set) var tables: [UInt16: (services: [CachedTCPService], table: TCPRouteTable.PortTable)] = [:]
+  /// Of the compilation before, while one goes on.
+  private var last: [Key: CachedTCPService] = [:]
+  private(set) var tables: [UInt16: CachedTCPTable] = [:]
+  private var lastTables: [UInt16: CachedTCPTable] = [:]
   /// Of another client: what is alike is kept once.
   var peers: [Key: CachedTCPService] = [:]
-  var peerTables: [UInt16: (services: [CachedTCPService], table: TCPRouteTable.PortTable)] = [:]
-  private var nextTables: [UInt16: (services: [CachedTCPService], table: TCPRouteTable.PortTable)] = [:]
+  var peerTables: [UInt16: CachedTCPTable] = [:]
+  /// Hosts and wildcards that rules by server name are written for or lead to.
+  var serverNameHosts: Set<String> = []
 
   /// Hosts that may lead elsewhere than they did for the services that are known; nil: all.
   var invalidated: Set<String>? = []
 
+  /// Begins a compilation of all services: those that are not used until `end` are forgotten.
   mutating func begin() {
-    next = Dictionary(minimumCapacity: known.count)
-    nextTables = [:]
+    (last, lastTables) = (known, tables)
+    (known, tables) = (Dictionary(minimumCapacity: last.count), [:])
+    dependents = DependentHosts()
   }
 
-  mutating func end() {
-    known = next
-    dependents = DependentHosts()
-    for (key, cached) in known where cached.rules != nil {
-      dependents.replace(nil, with: cached.dependencies, of: key.host, isService: true)
+  mutating func end() { (last, lastTables) = ([:], [:]) }
+
+  /// Whether rules by server name may stand on other ports or lead elsewhere when these hosts change.
+  func hasServerNames(dependingOn hosts: Set<String>) -> Bool {
+    serverNameHosts.contains { pattern in
+      pattern.hasPrefix("*") ? hosts.contains { HostName.covers(pattern, $0) } : hosts.contains(pattern)
     }
-    tables = nextTables
-    next = [:]
-    nextTables = [:]
+  }
+
+  func has(_ host: String, port: UInt16) -> Bool { known[Key(host: host, port: port)] != nil }
+
+  private mutating func keep(_ service: CachedTCPService?, as key: Key) {
+    let old = if let service { known.updateValue(service, forKey: key) } else { known.removeValue(forKey: key) }
+    guard old !== service else { return }
+    dependents.replace(old?.dependencies, with: service?.dependencies, of: key.host, isService: true)
   }
 
   /// The service port for connections; the last one while it is valid.
@@ -46,13 +58,13 @@ struct TCPServiceCache {
   ) -> CachedTCPService {
     let key = Key(host: service.host, port: port.number)
     let address = service.addresses.first.flatMap { AddressForm.parse($0) } ?? []
-    let candidates = [(known[key], invalidated), (rules?.dependsOnClient == true ? nil : peers[key], nil)]
+    let candidates = [(last[key] ?? known[key], invalidated), (rules?.dependsOnClient == true ? nil : peers[key], nil)]
     for (cached, invalidated) in candidates {
       guard let cached, cached.rules === rules, cached.names == names, cached.service.protocol == service.declaration(of: port),
         cached.service.address == address, cached.service.blocks == service.blocks,
         cached.dependencies.areValid(for: client, &pool, invalidated: invalidated)
       else { continue }
-      next[key] = cached
+      keep(cached, as: key)
       return cached
     }
     let (routes, queries) = pool.recording { pool in rules.map { body($0, &pool) } ?? [] }
@@ -60,47 +72,42 @@ struct TCPServiceCache {
     // Most services have no rules, and few are ever called.
     let content = CallByNeed { TCPRoutes(routes + [TCPRoute(to: own)]) }
     var made = TCPService(host: service.host, protocol: service.declaration(of: port), address: address, content: content)
-    made.blocks = service.blocks
+    made.takeAddresses(of: service)
     let dependencies = DestinationDependencies(queries + [query], for: client, &pool)
     let cached = CachedTCPService(made, names: names, rules: rules, dependencies: dependencies)
-    next[key] = cached
+    keep(cached, as: key)
     return cached
   }
 
-  /// The table of a port with other services in the places of those of their names; nil when they are there already.
-  mutating func replace(_ services: [CachedTCPService], port: UInt16) -> TCPRouteTable.PortTable? {
-    var isOther = false
-    for cached in services {
-      let old = known.updateValue(cached, forKey: Key(host: cached.service.host, port: port))
-      if old === cached { continue }
-      dependents.replace(old?.dependencies, with: cached.dependencies, of: cached.service.host, isService: true)
-      guard let index = tables[port]?.services.firstIndex(where: { $0.service.host == cached.service.host }),
-        tables[port]?.services[index] !== cached
-      else { continue }
-      tables[port]?.services[index] = cached
-      tables[port]?.table.services[index] = cached.service
-      isOther = true
+  /// Adds, replaces or removes a service in the table of a client; see `CachedTCPTable.put`.
+  mutating func put(_ service: CachedTCPService?, as host: RevisedHost, port: UInt16, in routes: inout TCPRouteTable) -> Bool {
+    if service == nil {
+      keep(nil, as: Key(host: host.host, port: port))
+      if tables[port] == nil { return true }
     }
-    return isOther ? tables[port]?.table : nil
+    guard tables[port, default: CachedTCPTable(port: port, services: [])].put(service, as: host) else { return false }
+    if tables[port]?.isEmpty == true { tables[port] = nil }
+    routes.ports.put(tables[port]?.table, port: port, by: \.port)
+    return true
   }
 
   /// The table of a port; the last one when its services are the same.
   mutating func table(_ port: UInt16, _ services: [CachedTCPService], _ serverNames: [ServerNameRoute])
     -> TCPRouteTable.PortTable
   {
-    var table: TCPRouteTable.PortTable
-    if let known = [tables[port], peerTables[port]].lazy.compactMap({ $0 }).first(where: {
-      $0.services.elementsEqual(services, by: ===)
-    }) {
-      table = known.table
-    } else {
-      var names: [(key: [UInt8], value: Int)] = []
-      for (index, cached) in services.enumerated() { names += cached.names.map { (Array($0.utf8), index) } }
-      table = TCPRouteTable.PortTable(port: port, services: services.map(\.service), hosts: ByteTable(names), serverNames: [])
-    }
-    table.serverNames = serverNames
-    nextTables[port] = (services, table)
-    return table
+    let same = [lastTables[port], peerTables[port]].compactMap { $0 }.first { $0.isMade(of: services) }
+    var made = same ?? CachedTCPTable(port: port, services: services)
+    made.table.serverNames = serverNames
+    tables[port] = made
+    return made.table
+  }
+}
+
+extension TCPService {
+  /// Takes what stands for a service besides its first address.
+  mutating func takeAddresses(of service: Service) {
+    blocks = service.blocks
+    if service.addresses.count > 1 { allAddresses = service.addresses }
   }
 }
 

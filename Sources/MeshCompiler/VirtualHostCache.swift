@@ -106,11 +106,24 @@ struct VirtualHostCache {
     return made.table
   }
 
-  /// The table of a port with another virtual host in the place of the one of its name; nil when it is there already, or there is none.
-  mutating func replace(_ virtualHost: CachedVirtualHost, port: UInt16, scope: String = "") -> RouteTable.PortTable? {
-    let key = TableKey(scope: scope, port: port)
-    guard tables[key]?.replace(virtualHost) == true else { return nil }
-    return tables[key]?.table
+  /// Puts a virtual host of a gateway in the place of the one of its name.
+  mutating func replace(_ virtualHost: CachedVirtualHost, port: UInt16, scope: String) {
+    _ = tables[TableKey(scope: scope, port: port)]?.replace(virtualHost)
+  }
+
+  mutating func forget(_ host: String, port: UInt16, scope: String = "") {
+    keep(nil, as: Key(scope: scope, host: host, port: port))
+  }
+
+  /// Adds, replaces or removes a virtual host in the table of a client; see `CachedPortTable.put`.
+  mutating func put(_ virtualHost: CachedVirtualHost?, as host: RevisedHost, port: UInt16, in routes: inout RouteTable) -> Bool
+  {
+    let key = TableKey(scope: "", port: port)
+    if virtualHost == nil && tables[key] == nil { return true }
+    guard tables[key, default: CachedPortTable(port: port, virtualHosts: [])].put(virtualHost, as: host) else { return false }
+    if tables[key]?.isEmpty == true { tables[key] = nil }
+    routes.ports.put(tables[key]?.table, port: port, by: \.port)
+    return true
   }
 
   /// The virtual host of a name and port; the last one while it is valid.

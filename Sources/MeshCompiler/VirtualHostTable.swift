@@ -4,34 +4,79 @@ import SnapshotModel
 /// Collects virtual hosts of one port and indexes them by domain.
 struct VirtualHostTable {
   private var virtualHosts: [VirtualHost] = []
-  private var claimed: Set<String> = []
+  private var exact = NameIndex()
+  private var wildcards: [String: Int] = [:]
+  /// Names of the virtual hosts that have won or lost a domain.
+  private(set) var rivals: Set<String> = []
 
   var isEmpty: Bool { virtualHosts.isEmpty }
 
   /// Adds a virtual host; a domain that an earlier one claimed stays with that one. Returns its index, nil when nothing
   /// is left for it.
   @discardableResult mutating func add(name: String, domains: [String], content: CallByNeed<HostRoutes>) -> Int? {
-    let free = domains.filter { claimed.insert($0).inserted }
+    let index = virtualHosts.count
+    var free: [String] = []
+    for domain in domains {
+      let bytes = Array(domain.utf8)
+      let isWildcard = bytes.first == 0x2A
+      if let owner = isWildcard ? wildcards[domain] : exact[bytes] {
+        if owner != index { rivals.formUnion([name, virtualHosts[owner].name]) }
+        continue
+      }
+      if isWildcard { wildcards[domain] = index } else { exact.set(bytes, to: index) }
+      free.append(domain)
+    }
     guard !free.isEmpty else { return nil }
     virtualHosts.append(VirtualHost(name: name, domains: free, content: content))
-    return virtualHosts.count - 1
+    return index
   }
 
   func portTable(_ port: UInt16) -> RouteTable.PortTable {
-    var exact: [(key: [UInt8], value: Int)] = []
-    var wildcards: [(suffix: [UInt8], virtualHost: Int)] = []
-    for (index, host) in virtualHosts.enumerated() {
-      for domain in host.domains {
-        if domain.hasPrefix("*") {
-          wildcards.append((Array(domain.utf8.dropFirst()), index))
-        } else {
-          exact.append((Array(domain.utf8), index))
-        }
-      }
+    RouteTable.PortTable(
+      port: port, virtualHosts: virtualHosts, exact: exact,
+      wildcards: wildcards.map { (Array($0.key.utf8.dropFirst()), $0.value) })
+  }
+}
+
+/// Changes in place, which cost what the domains of one virtual host cost.
+extension RouteTable.PortTable {
+  /// The virtual host that has just this name or wildcard.
+  func owner(of domain: String) -> Int? {
+    guard domain.hasPrefix("*") else { return exact[Array(domain.utf8)] }
+    return wildcards.first { $0.suffix.elementsEqual(domain.utf8.dropFirst()) }?.virtualHost
+  }
+
+  /// Adds a virtual host whose domains no other one has.
+  mutating func append(name: String, domains: [String], content: CallByNeed<HostRoutes>) {
+    var own: [String] = []
+    for domain in domains where owner(of: domain) == nil {
+      assign(domain, to: virtualHosts.count)
+      own.append(domain)
     }
-    wildcards.sort { a, b in
-      a.suffix.count != b.suffix.count ? a.suffix.count > b.suffix.count : a.suffix.lexicographicallyPrecedes(b.suffix)
+    virtualHosts.append(VirtualHost(name: name, domains: own, content: content))
+  }
+
+  /// Removes a virtual host; the last one takes its index.
+  mutating func remove(at index: Int) {
+    for domain in virtualHosts[index].domains { assign(domain, to: nil) }
+    virtualHosts.swapRemove(at: index)
+    if index < virtualHosts.count { for domain in virtualHosts[index].domains { assign(domain, to: index) } }
+  }
+
+  mutating func replaceRoutes(at index: Int, with content: CallByNeed<HostRoutes>) {
+    var virtualHost = virtualHosts[index]
+    virtualHost.content = content
+    virtualHosts.replace(at: index, with: virtualHost)
+  }
+
+  private mutating func assign(_ domain: String, to index: Int?) {
+    if domain.hasPrefix("*") {
+      let suffix = Array(domain.utf8.dropFirst())
+      use(wildcards: wildcards.filter { $0.suffix != suffix } + (index.map { [(suffix, $0)] } ?? []))
+    } else if let index {
+      exact.set(Array(domain.utf8), to: index)
+    } else {
+      exact.remove(Array(domain.utf8))
     }
-    return RouteTable.PortTable(port: port, virtualHosts: virtualHosts, exact: ByteTable(exact), wildcards: wildcards)
   }
 }

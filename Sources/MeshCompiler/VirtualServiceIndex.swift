@@ -14,8 +14,6 @@ struct VirtualServiceIndex: Sendable {
   private var reporting: [ObjectKey: Entry] = [:]
   /// Hosts that more than one object names.
   private(set) var conflictingHosts: Set<String> = []
-  /// Entries of the mesh that have `tls` rules.
-  private(set) var meshTLSCount = 0
   private var byKey: [ObjectKey: Entry] = [:]
   /// Who takes rules from an object.
   private var users: [ObjectKey: Set<ObjectKey>] = [:]
@@ -74,7 +72,6 @@ struct VirtualServiceIndex: Sendable {
     }
     for entry in gone {
       reporting[entry.key] = nil
-      if entry.isForMesh, !entry.tls.isEmpty { meshTLSCount -= 1 }
       for key in entry.clientLabelKeys {
         let count = (labelKeys[key] ?? 1) - 1
         labelKeys[key] = count > 0 ? count : nil
@@ -103,7 +100,6 @@ struct VirtualServiceIndex: Sendable {
       if !entry.findings.isEmpty { reporting[entry.key] = entry }
       for key in entry.clientLabelKeys { labelKeys[key, default: 0] += 1 }
       if entry.isForMesh {
-        if !entry.tls.isEmpty { meshTLSCount += 1 }
         for host in Set(entry.hosts) {
           let known = byHost[host]?.entries ?? []
           byHost[host] = HostRules(host: host, entries: (known + [entry]).sorted(by: Entry.isOlder))

@@ -264,13 +264,10 @@ actor NodeRuntime {
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
-    var complete: [Service] = []
     for await _ in allocationWakeups.stream {
-      guard cluster.view.heldRoles.contains(.discovery), let snapshot = await snapshots.serving?.snapshot else { continue }
-      // Snapshots share the array until a service changes, so that this compares no element.
-      guard snapshot.services != complete else { continue }
-      let hosts = snapshot.services.filter { $0.addresses.isEmpty && $0.blocks.isEmpty && $0.allocatesAddress }.map(\.host)
-      complete = hosts.isEmpty ? snapshot.services : []
+      guard cluster.view.heldRoles.contains(.discovery), let hosts = await snapshots.serving?.snapshot.hostsAwaitingAddress,
+        !hosts.isEmpty
+      else { continue }
       do { try await discovery.allocateAddresses(for: hosts) } catch { log.warning("allocating service addresses: \(error)") }
     }
   }

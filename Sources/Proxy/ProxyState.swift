@@ -212,9 +212,10 @@ final class ServingState: Sendable {
   private static func upstreamTLS(
     _ snapshot: MeshSnapshot, after old: ServingState?, changed: [ClusterIndex]?
   ) -> Set<UpstreamTLS> {
-    if let old, let changed, snapshot.clusters.count >= old.snapshot.clusters.count {
+    if let old, let changed {
+      let visited = changed + old.snapshot.clusters.indices.dropFirst(snapshot.clusters.count)
       func originates(_ clusters: ClusterTable) -> Bool {
-        changed.contains { $0 < clusters.count && clusters.ifInUse($0)?.tls.originates == true }
+        visited.contains { $0 < clusters.count && clusters.ifInUse($0)?.tls.originates == true }
       }
       if !originates(snapshot.clusters) && !originates(old.snapshot.clusters) { return old.upstreamTLS }
     }

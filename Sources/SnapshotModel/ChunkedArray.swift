@@ -35,6 +35,19 @@ public struct ChunkedArray<Element: Sendable>: RandomAccessCollection, Sendable 
     chunks[total >> Self.shift].removeLast()
     if total & Self.mask == 0 { chunks.removeLast() }
   }
+
+  /// Removes an element; the last one takes its index.
+  public mutating func swapRemove(at index: Int) {
+    if index != total - 1 { replace(at: index, with: self[total - 1]) }
+    removeLast()
+  }
+}
+
+/// Chunks that two copies share are not looked into.
+extension ChunkedArray: Equatable where Element: Equatable {}
+
+extension ChunkedArray: ExpressibleByArrayLiteral {
+  public init(arrayLiteral elements: Element...) { self.init(elements) }
 }
 
 extension ChunkedArray where Element: AnyObject {

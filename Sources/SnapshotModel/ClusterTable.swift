@@ -79,10 +79,7 @@ extension ClusterTable {
   }
 
   /// Removes a cluster; the last one takes its index.
-  package mutating func remove(at index: Int) {
-    if index != cells.count - 1 { cells.replace(at: index, with: cells[cells.count - 1]) }
-    cells.removeLast()
-  }
+  package mutating func remove(at index: Int) { cells.swapRemove(at: index) }
 }
 
 /// A cluster, or what it is compiled from when it is called.

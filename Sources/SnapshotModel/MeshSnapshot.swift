@@ -10,8 +10,10 @@ public final class MeshSnapshot: Sendable {
   /// Counts registry states on this node; two snapshots with the same revision may differ in it.
   public let registryVersion: UInt64
   public let settings: SnapshotSettings
-  /// Sorted by host name, then namespace.
-  public let services: [Service]
+  /// In no order: a service keeps its index, but for the last one, which takes that of one that goes. See `servicesInOrder`.
+  public let services: ChunkedArray<Service>
+  /// Those of them that are headless or have no address.
+  public let addressless: Set<Int>
   /// Those of them whose workloads may stand behind another one, too: requests have to say which they are for.
   public let sharing: Set<Int>
   /// Destinations of routes: service × port × subset, and pass-through. Index = `ClusterIndex`.
@@ -41,13 +43,15 @@ public final class MeshSnapshot: Sendable {
     tcp: [TCPRouteTable] = [], inbound: [Cluster] = [], sharing: Set<Int> = [], leaving: [Int: AccessPolicies] = [:]
   ) {
     self.init(
-      revision: revision, registryVersion: registryVersion, settings: settings, services: services,
-      clusters: ClusterTable(clusters), workloads: WorkloadTable(workloads), outbound: outbound, localWorkloads: localWorkloads,
+      revision: revision, registryVersion: registryVersion, settings: settings, services: ChunkedArray(services),
+      addressless: Set(services.indices.filter { services[$0].isAddressless }), clusters: ClusterTable(clusters),
+      workloads: WorkloadTable(workloads), outbound: outbound, localWorkloads: localWorkloads,
       gateways: gateways, tcp: tcp, inbound: inbound, sharing: sharing, leaving: leaving, changes: nil)
   }
 
   package init(
-    revision: UInt64, registryVersion: UInt64, settings: SnapshotSettings, services: [Service], clusters: ClusterTable,
+    revision: UInt64, registryVersion: UInt64, settings: SnapshotSettings, services: ChunkedArray<Service>,
+    addressless: Set<Int>, clusters: ClusterTable,
     workloads: WorkloadTable, outbound: [RouteTable], localWorkloads: [LocalWorkload], gateways: [GatewayListener],
     tcp: [TCPRouteTable], inbound: [Cluster] = [], sharing: Set<Int>, leaving: [Int: AccessPolicies], changes: SnapshotChanges?
   ) {
@@ -55,6 +59,7 @@ public final class MeshSnapshot: Sendable {
     self.registryVersion = registryVersion
     self.settings = settings
     self.services = services
+    self.addressless = addressless
     self.sharing = sharing
     self.clusters = clusters
     self.workloads = workloads
@@ -83,6 +88,19 @@ public final class MeshSnapshot: Sendable {
 }
 
 extension MeshSnapshot {
+  /// Indices of all services by host, then namespace: alike on every node.
+  public var servicesInOrder: [Int] { services.indices.sorted { services[$0].precedes(services[$1]) } }
+
+  /// The index of the first service in that order that is wanted.
+  public func firstService(where isWanted: (Service) -> Bool) -> Int? {
+    services.indices.filter { isWanted(services[$0]) }.min { services[$0].precedes(services[$1]) }
+  }
+
+  /// Hosts of services that wait for a virtual address.
+  public var hostsAwaitingAddress: [String] {
+    addressless.map { services[$0] }.filter(\.awaitsAddress).map(\.host)
+  }
+
   /// Where a service of another snapshot stands in this one; nil when it is gone.
   public func index(ofService index: Int, in other: MeshSnapshot) -> Int? {
     let service = other.services[index]

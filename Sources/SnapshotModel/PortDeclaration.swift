@@ -9,7 +9,7 @@ extension Service {
 
 extension LocalWorkload {
   /// The same of one of the workload's own ports: by the Service in front of it, or as it was registered.
-  public func declaration(ofPort index: Int, behind all: [Service]) -> PortProtocol {
+  public func declaration(ofPort index: Int, behind all: ChunkedArray<Service>) -> PortProtocol {
     if services.indices.contains(index), servicePorts.indices.contains(index), let service = services[index],
       all.indices.contains(service), let port = all[service].ports.first(where: { $0.number == servicePorts[index] })
     {

@@ -20,19 +20,23 @@ public struct RouteTable: Sendable {
     public var port: UInt16
     public var virtualHosts: ChunkedArray<VirtualHost>
     /// Exact host names (without port) → index into `virtualHosts`.
-    public var exact: ByteTable<Int>
+    public var exact: NameIndex
     /// Wildcard suffixes such as `.example.com`, longest first; the bare `*` has an empty suffix and comes last.
-    public let wildcards: [(suffix: [UInt8], virtualHost: Int)]
+    public private(set) var wildcards: [(suffix: [UInt8], virtualHost: Int)] = []
     /// The same for looking up.
-    public let suffixes: SuffixIndex
+    public private(set) var suffixes = SuffixIndex([])
 
-    public init(
-      port: UInt16, virtualHosts: [VirtualHost], exact: ByteTable<Int>, wildcards: [(suffix: [UInt8], virtualHost: Int)]
-    ) {
+    public init(port: UInt16, virtualHosts: [VirtualHost], exact: NameIndex, wildcards: [(suffix: [UInt8], virtualHost: Int)]) {
       self.port = port
       self.virtualHosts = ChunkedArray(virtualHosts)
       self.exact = exact
-      self.wildcards = wildcards
+      use(wildcards: wildcards)
+    }
+
+    package mutating func use(wildcards all: [(suffix: [UInt8], virtualHost: Int)]) {
+      wildcards = all.sorted { a, b in
+        a.suffix.count != b.suffix.count ? a.suffix.count > b.suffix.count : a.suffix.lexicographicallyPrecedes(b.suffix)
+      }
       suffixes = SuffixIndex(wildcards.map { (suffix: $0.suffix, value: $0.virtualHost) })
     }
   }

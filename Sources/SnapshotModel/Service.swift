@@ -46,4 +46,13 @@ public struct Service: Sendable, Hashable {
     self.addresses = addresses
     self.isExternal = isExternal
   }
+
+  /// Whether its name resolves to no address of its own.
+  package var isAddressless: Bool { isHeadless || addresses.isEmpty }
+  package var awaitsAddress: Bool { addresses.isEmpty && blocks.isEmpty && allocatesAddress }
+
+  /// By host, then namespace.
+  public func precedes(_ other: Service) -> Bool {
+    host != other.host ? host.utf8.lexicographicallyPrecedes(other.host.utf8) : namespace < other.namespace
+  }
 }

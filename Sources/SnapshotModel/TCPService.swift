@@ -6,6 +6,8 @@ public struct TCPService: Sendable {
   public var `protocol`: PortProtocol
   /// The service's own address, for rules by destination; empty without one.
   public var address: [UInt8]
+  /// All of its addresses as written, where it has several.
+  public var allAddresses: [String] = []
   /// Its routes, made when a connection first needs them.
   public var content: CallByNeed<TCPRoutes>
   /// Rules of this service by the server name of a TLS client, most specific first.

@@ -5,7 +5,7 @@ import Testing
 @testable import MeshObjects
 @testable import SnapshotModel
 
-/// Changes of routes and endpoints, which leave the names of services as they are.
+/// Changes of routes, endpoints and services, which cost the same in a mesh of any size.
 @Suite struct ChangeCostTests {
   enum Change: CaseIterable {
     case meshRoute, gatewayRoute, destinationRule, serviceEntry, workloadEntry, endpointSlice
@@ -90,6 +90,57 @@ import Testing
     }
     #expect(work[0] == work[1])
     #expect(work[0].hostsCompiled + work[0].clustersBuilt > 0)
+  }
+
+  enum ServiceChange: CaseIterable {
+    case comes, goes, hasAnotherPort, wildcardComes, aliasComes, entryGoes, isGivenAddress
+    case firstWorkloadComes, firstLocalWorkloadComes, lastWorkloadGoes
+  }
+
+  /// Rules that look at many services, none of which makes it necessary to look at all.
+  private static let wideRules = [
+    Fixture.object(
+      "VirtualService", "wide", spec: "hosts: ['*.svc.cluster.local']\nhttp: [{route: [{destination: {host: s0}}]}]"),
+    Fixture.object(
+      "VirtualService", "tls",
+      spec: "hosts: [e0.test]\ntls: [{match: [{sniHosts: [e0.test]}], route: [{destination: {host: e0.test}}]}]"),
+    Fixture.object("VirtualService", "stays", spec: "hosts: [e2.test]\nhttp: [{route: [{destination: {host: e2.test}}]}]"),
+  ]
+
+  @Test(arguments: ServiceChange.allCases) func `a service that comes, goes or changes is the same work among five and eighty`(
+    change: ServiceChange
+  ) throws {
+    let costs = try [5, 80].map { services in
+      var mesh = try Mesh(services: services)
+      for rules in Self.wideRules { try mesh.put(rules) }
+      let only = try Fixture.workload("only", node: "n2")
+      mesh.compiler.put(only)
+      _ = mesh.compiler.compile(revision: 2, registryVersion: 1)
+      try make(change, in: &mesh, only: only)
+      let snapshot = mesh.compiler.compile(revision: 3, registryVersion: 2).snapshot
+      return (work: mesh.compiler.work, clusters: snapshot.changes?.clusters.count)
+    }
+    #expect(costs[0].work == costs[1].work && costs[0].clusters == costs[1].clusters, "\(costs)")
+    #expect((1...2).contains(costs[0].work.servicesIndexed))
+  }
+
+  private func make(_ change: ServiceChange, in mesh: inout Mesh, only: WorkloadRecord) throws {
+    switch change {
+    case .comes: try mesh.put(Fixture.object("Service", "a", spec: "selector: {app: a}\nports: [{name: http, port: 80}]"))
+    case .goes: mesh.compiler.remove(ObjectKey(kind: .service, namespace: "default", name: "s2"))
+    case .hasAnotherPort:
+      try mesh.put(Fixture.object("Service", "s2", spec: "selector: {app: s2}\nports: [{name: http, port: 81}]"))
+    case .wildcardComes:
+      try mesh.put(
+        Fixture.object("ServiceEntry", "a", spec: "hosts: ['*.a.org']\nports: [{number: 80, name: http, protocol: HTTP}]"))
+    case .aliasComes:
+      try mesh.put(Fixture.object("Service", "a", spec: "type: ExternalName\nexternalName: s2.default.svc.cluster.local"))
+    case .entryGoes: mesh.compiler.remove(ObjectKey(kind: .serviceEntry, namespace: "default", name: "e2"))
+    case .isGivenAddress: mesh.compiler.use(allocated: ["e2.test": "240.240.0.1"])
+    case .firstWorkloadComes: mesh.compiler.put(try Fixture.workload("a", node: "n2"))
+    case .firstLocalWorkloadComes: mesh.compiler.put(try Fixture.workload("a"))
+    case .lastWorkloadGoes: mesh.compiler.removeWorkload(only.key)
+    }
   }
 
   @Test(arguments: 1...3) func `any sequence of them gives what a full compilation gives`(seed: UInt64) throws {

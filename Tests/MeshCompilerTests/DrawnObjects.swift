@@ -9,6 +9,7 @@ struct DrawnObjects {
   var draws: SeededGenerator
   /// While there are objects of the Gateway API, most changes invalidate everything: few sequences have them.
   var usesGatewayAPI = false
+  var prefersServices = false
 
   static let namespaces = ["default", "other", "third"]
 
@@ -33,7 +34,8 @@ struct DrawnObjects {
   }
 
   mutating func object() -> String {
-    switch draws.below(usesGatewayAPI ? 23 : 21) {
+    if prefersServices, !isRare(3) { return isRare(8) ? serviceReference() : isRare(2) ? service() : serviceEntry() }
+    return switch draws.below(usesGatewayAPI ? 23 : 21) {
     case 0...2: service()
     case 3: serviceEntry()
     case 4: workloadEntry()
@@ -49,6 +51,18 @@ struct DrawnObjects {
     case 20: "{apiVersion: v1, kind: Namespace, metadata: {name: \(namespace()), labels: {tier: t\(draws.below(2))}}}\n"
     default: httpRoute()
     }
+  }
+
+  /// What names a service other than as a destination: a policy, or a Sidecar's listener for the first service of a port.
+  private mutating func serviceReference() -> String {
+    if isRare(3) {
+      return Fixture.object(
+        "Sidecar", "all", namespace: namespace(),
+        spec: "egress:\n- {bind: 127.0.0.9, port: {number: 80, name: tcp, protocol: TCP}, hosts: ['*/*']}\n- hosts: ['*/*']")
+    }
+    return
+      "{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: t\(draws.below(2)), namespace: \(namespace())}, "
+      + "spec: {targetRefs: [{group: '', kind: Service, name: s\(draws.below(4))}], rules: [{to: [{operation: {ports: ['1']}}]}]}}\n"
   }
 
   private mutating func secret() -> String {
@@ -72,7 +86,7 @@ struct DrawnObjects {
       return Fixture.object(
         "Service", "alias", namespace: namespace(),
         spec:
-          "type: ExternalName\nexternalName: '\(one(of: ["s0.default.svc.cluster.local", "s1.other.svc.cluster.local", "elsewhere.org"]))'\n"
+          "type: ExternalName\nexternalName: '\(one(of: ["s0.default.svc.cluster.local", "s1.other.svc.cluster.local", "elsewhere.org", "alias.third.svc.cluster.local", "e0.example.com"]))'\n"
           + "ports: [{name: http, port: 80}]")
     }
     let index = draws.below(4)
@@ -81,7 +95,9 @@ struct DrawnObjects {
       "{name: tcp, port: 9000, targetPort: 9080}", "{name: http, port: 80}, {name: grpc, port: 81, targetPort: 9080}",
       "{name: auto, port: 82, targetPort: 9080}",
     ])
-    let selector = isRare(4) ? "{app: s\(draws.below(4))}" : "{app: s\(index)}"
+    let selector = one(
+      of: ["{app: s\(draws.below(4))}", "{version: v1}", "{app: s\(index), version: v\(draws.below(2))}"]
+        + Array(repeating: "{app: s\(index)}", count: 5))
     let text = Fixture.object("Service", "s\(index)", namespace: namespace(), spec: "selector: \(selector)\nports: [\(ports)]")
     guard isRare(3) else { return text }
     return text.replacing(

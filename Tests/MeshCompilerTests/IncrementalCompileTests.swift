@@ -14,6 +14,7 @@ import Testing
     var revision: UInt64 = 0
     /// The mesh's own configuration is another, after which snapshots begin anew.
     var beganAnew = false
+    var allocated: [String: String] = [:]
 
     mutating func put(_ text: String, _ compiler: inout SnapshotCompiler) throws {
       let changeSet = Fixture.changeSet(text)
@@ -33,9 +34,11 @@ import Testing
     }
 
     func full(_ settings: MeshSettings) -> (snapshot: MeshSnapshot, findings: [Finding]) {
-      MeshSnapshot.compile(
-        revision: revision, registryVersion: 1, objects: objects.values.sorted { $0.key < $1.key },
-        workloads: workloads.values.sorted { $0.key < $1.key }, settings: settings)
+      var compiler = SnapshotCompiler(settings: settings)
+      compiler.use(allocated: allocated)
+      compiler.replace(objects: objects.values.sorted { $0.key < $1.key })
+      compiler.replace(workloads: workloads.values.sorted { $0.key < $1.key })
+      return compiler.compile(revision: revision, registryVersion: 1)
     }
   }
 
@@ -114,8 +117,35 @@ import Testing
   @Test(arguments: 1...Self.drawnSequences) func `any single change of any kind gives what a full compilation gives`(
     seed: UInt64
   ) throws {
+    try follow(DrawnObjects(draws: SeededGenerator(seed: seed), usesGatewayAPI: seed % 4 == 0), seed: seed)
+  }
+
+  @Test(arguments: 1...Self.drawnSequences) func `services that come and go give what a full compilation gives`(seed: UInt64)
+    throws
+  {
+    try follow(DrawnObjects(draws: SeededGenerator(seed: seed), prefersServices: true), seed: seed)
+  }
+
+  /// The older object has the host, whether it has rules for connections or not.
+  @Test func `rules for connections come into force when an older object for requests goes`() throws {
     let settings = try Fixture.settings()
-    var objects = DrawnObjects(draws: SeededGenerator(seed: seed), usesGatewayAPI: seed % 4 == 0)
+    var compiler = SnapshotCompiler(settings: settings)
+    var state = State()
+    state.put(try Fixture.workload("client"), &compiler)
+    for text in [
+      Fixture.object("Service", "a", spec: "ports: [{name: tcp, port: 9000}]"),
+      Fixture.object("VirtualService", "older", spec: "hosts: [a]\nhttp: [{route: [{destination: {host: a}}]}]"),
+      Fixture.object("VirtualService", "younger", spec: "hosts: [a]\ntcp: [{route: [{destination: {host: client}}]}]"),
+    ] { try state.put(text, &compiler) }
+    _ = compiler.compile(revision: 1, registryVersion: 1)
+    compiler.remove(ObjectKey(kind: .virtualService, namespace: "default", name: "older"))
+    let snapshot = compiler.compile(revision: 2, registryVersion: 1).snapshot
+    #expect(snapshot.tcp[0].port(9000)?.services.first?.routes.first?.origin?.name == "younger")
+  }
+
+  private func follow(_ drawn: DrawnObjects, seed: UInt64) throws {
+    let settings = try Fixture.settings()
+    var objects = drawn
     var compiler = SnapshotCompiler(settings: settings)
     var state = State()
     for (service, namespace) in [("s0", "default"), ("s0", "other"), ("s1", "third"), ("s2", "default")] {
@@ -128,6 +158,12 @@ import Testing
     for step in 0..<50 {
       var changes = ""
       for _ in 0...(objects.draws.below(4) == 0 ? 2 : 0) { changes += try change(&state, &compiler, &objects) }
+      if let host = last?.hostsAwaitingAddress.min(), state.allocated[host] == nil, objects.draws.below(3) == 0 {
+        let address = "240.240.0.\(state.allocated.count + 1)"
+        state.allocated[host] = address
+        compiler.use(allocated: [host: address])
+        changes += "\(host) at \(address)"
+      }
       let (snapshot, findings) = compiler.compile(revision: state.revision, registryVersion: 1)
       let expected = state.full(settings)
       let (lines, wanted) = (Rendering(snapshot).lines, Rendering(expected.snapshot).lines)
@@ -296,113 +332,5 @@ import Testing
         subsets:
         - {name: v\(draws.below(3)), labels: {version: v\(draws.below(3))}}
         """)
-  }
-}
-
-/// A snapshot in words that do not depend on indices.
-struct Rendering {
-  private(set) var lines: [String] = []
-
-  init(_ snapshot: MeshSnapshot) {
-    lines += snapshot.services.map { "service \($0)" }
-    lines += snapshot.workloads.map {
-      "workload \($0.key) \($0.principal) \($0.canonicalService) \($0.labels.sorted { $0.key < $1.key })"
-    }.sorted()
-    lines += snapshot.clusters.map { Self.text($0, snapshot) }.sorted()
-    for local in snapshot.localWorkloads {
-      lines.append("local \(snapshot.workloads[local.workload].key) \(local.ports) \(local.services) \(local.health)")
-      if let limit = local.rateLimit { lines.append("  \(limit)") }
-      lines.append("access \(Self.text(local.access))")
-      lines += Self.text(snapshot.outbound[local.outbound], snapshot)
-    }
-    for table in snapshot.outbound { lines += ["table \(table.fallback)"] + Self.text(table, snapshot) }
-    for table in snapshot.tcp { lines += ["connections"] + Self.text(table, snapshot) }
-    for gateway in snapshot.gateways {
-      lines += Self.text(gateway.role, snapshot)
-      lines.append("gateway \(gateway.port) \(gateway.gateways) \(gateway.httpsRedirectHosts)")
-      lines.append("access \(([gateway.access] + gateway.accessByGateway).map(Self.text)) \(gateway.owners)")
-      lines += Self.text(gateway.table, snapshot)
-    }
-    for workload in snapshot.workloads.indices {
-      let key = snapshot.workloads[workload].key
-      if snapshot.workloads.index(ofKey: Array(key.utf8)) != workload { lines.append("\(key) is not found by its key") }
-    }
-  }
-
-  static func text(_ access: AccessPolicies) -> String {
-    let rules = [access.requests, access.connections].map { policies in
-      "\(policies.external.map { ($0.provider, $0.rules.rules) }) \(policies.deny?.rules ?? []) "
-        + "\(policies.allow.map { "\($0.rules)" } ?? "all")"
-    }
-    return "\(access.mutualTLS.isStrict) \(access.mutualTLS.exceptions.sorted()) \(access.tokens) \(rules)"
-  }
-
-  static func text(_ cluster: Cluster) -> String {
-    "\(cluster.name) \(cluster.service ?? -1) \(cluster.protocol) \(cluster.discovery) \(cluster.destinationRule ?? "-") "
-      + "\(cluster.outlierDetection?.consecutive5xx ?? 0) \(cluster.tls) "
-      + cluster.endpoints.map { "\($0.key):\($0.address):\($0.port):\($0.priority):\($0.health):\($0.workload ?? -1)" }.joined(
-        separator: ",")
-  }
-
-  static func text(_ cluster: Cluster, _ snapshot: MeshSnapshot) -> String {
-    let endpoints = cluster.endpoints.map { endpoint in
-      let workload = endpoint.workload.map { snapshot.workloads[$0].key } ?? "external"
-      return "\(endpoint.key) \(endpoint.address):\(endpoint.port) \(endpoint.priority) \(endpoint.health) \(workload) "
-        + "\(endpoint.isLocal) \(endpoint.mesh?.serverName ?? "") \(endpoint.locality)"
-    }
-    return "cluster \(cluster.name) \(cluster.service ?? -1) \(cluster.protocol) \(cluster.discovery) "
-      + "\(cluster.destinationRule ?? "-") \(cluster.outlierDetection?.consecutive5xx ?? 0) \(cluster.tls) \(endpoints)"
-  }
-
-  private static func text(_ table: TCPRouteTable, _ snapshot: MeshSnapshot) -> [String] {
-    table.ports.flatMap { port in
-      port.services.enumerated().map { index, service in
-        let isFound = port.hosts[Array(service.host.utf8)] == index
-        return "  tcp \(port.port) \(service.host) \(service.protocol) \(service.address) \(service.blocks) \(isFound)"
-          + text(service.content.peek.routes, snapshot)
-      } + port.serverNames.map { "  \($0.pattern.text)" + text([$0.route], snapshot) }
-    }
-  }
-
-  private static func text(_ role: GatewayListener.Role, _ snapshot: MeshSnapshot) -> [String] {
-    switch role {
-    case .tcp(let routes): ["  tcp" + text(routes, snapshot)]
-    case .tls(let tls, let routes): ["  \(tls)" + text(routes, snapshot)]
-    case .passthrough(let names): names.map { "  \($0.pattern.text)" + text([$0.route], snapshot) }
-    case .https(let tls): ["  \(tls)"]
-    case .http: []
-    }
-  }
-
-  private static func text(_ routes: [TCPRoute], _ snapshot: MeshSnapshot) -> String {
-    routes.map { route in
-      " \(route.origin.map(\.description) ?? "-") \(route.subnets)" + route.destinations.map { text($0, snapshot) }.joined()
-    }.joined()
-  }
-
-  private static func text(_ destination: WeightedDestination, _ snapshot: MeshSnapshot) -> String {
-    let leads = destination.cluster.map {
-      "\(snapshot.clusters.name($0)) \(snapshot.clusters.peek($0).destinationRule ?? "-")"
-    }
-    return " \(destination.clusterName)=\(destination.weight) → \(leads ?? "nothing")"
-  }
-
-  private static func text(_ table: RouteTable, _ snapshot: MeshSnapshot) -> [String] {
-    table.ports.flatMap { port in
-      port.virtualHosts.flatMap { host -> [String] in
-        let found = host.domains.allSatisfy { domain in
-          domain.hasPrefix("*") || port.exact[Array(domain.utf8)].map { port.virtualHosts[$0].name == host.name } ?? false
-        }
-        return ["  \(port.port) \(host.name) \(host.domains) \(found)"]
-          + host.routes.map { route in
-            var text =
-              "    \(route.name) \(route.timeout as Any) \(route.origin.map(\.description) ?? "-") \(route.matches.count) \(route.matches.map { "\($0.path as Any)" })"
-            if case .forward(let destinations) = route.action {
-              for destination in destinations { text += Self.text(destination, snapshot) }
-            }
-            return text
-          }
-      } + port.wildcards.map { "  *\(String(decoding: $0.suffix, as: UTF8.self)) → \(port.virtualHosts[$0.virtualHost].name)" }
-    }
   }
 }

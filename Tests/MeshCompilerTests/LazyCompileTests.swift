@@ -111,19 +111,18 @@ import Testing
     #expect(host("s4", first)?.compiled.routes.first?.timeout == .seconds(1))
   }
 
-  @Test func `a service that came before others keeps who was called in use`() throws {
+  @Test func `a service that takes the index of one that goes stays in use`() throws {
     var compiler = try compiler(5)
+    for object in Fixture.stored(Fixture.object("Service", "a", spec: "ports: [{name: http, port: 80}]")) {
+      compiler.put(object)
+    }
     let first = compiler.compile(revision: 1, registryVersion: 1).snapshot
-    let called = first.clusters[try #require(cluster("s3", first))].service
-    compiler.put(
-      StoredObject(
-        Fixture.changeSet(Fixture.object("Service", "a", spec: "selector: {app: a}\nports: [{name: http, port: 80}]")).objects[
-          0],
-        created: 90))
+    #expect(first.clusters[try #require(cluster("s4", first))].service == 5)
+    compiler.remove(ObjectKey(kind: .service, namespace: "default", name: "a"))
     let second = compiler.compile(revision: 2, registryVersion: 1).snapshot
-    let index = try #require(cluster("s3", second))
-    #expect(second.clusters.ifInUse(index)?.service == called.map { $0 + 1 })
-    #expect(clustersInUse(second) == 2 && compiler.work.clustersBuilt == 1)
+    let index = try #require(cluster("s4", second))
+    #expect(second.clusters.ifInUse(index)?.service == 0 && second.services[0].name == "s4")
+    #expect(clustersInUse(second) == 2 && compiler.work.clustersBuilt == 0)
   }
 
   @Test func `destinations with certificates of their own, and those that start slowly, do not wait for a call`() throws {

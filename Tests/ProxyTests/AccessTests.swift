@@ -114,7 +114,7 @@ import Transport
     let service = TCPService(
       host: cluster.host, protocol: .auto, address: [], routes: [TCPRoute(origin: nil, destinations: [destination])])
     let table = TCPRouteTable.PortTable(
-      port: 80, services: [service], hosts: ByteTable([(Array("reviews".utf8), 0)]), serverNames: [])
+      port: 80, services: [service], hosts: NameIndex([(Array("reviews".utf8), 0)]), serverNames: [])
     mesh.tcp = [TCPRouteTable(ports: [table])]
     var workload = TestMesh.local(
       "reviews", workload: 1, ports: [WorkloadRecord.Port(name: "any", servicePort: 80, port: port, protocol: .auto)])

@@ -153,7 +153,7 @@ extension Doors {
         if case .forward = route.action { route.action = TestMesh.forward((1, 1)) }
         return route
       })
-    let names = ByteTable([(Array("reviews".utf8), 0), (Array("ratings".utf8), 1)])
+    let names = NameIndex([(Array("reviews".utf8), 0), (Array("ratings".utf8), 1)])
     return RouteTable(
       ports: (port == 80 ? [80, 8080] : [port]).map { number in
         RouteTable.PortTable(port: number, virtualHosts: [plain, binary], exact: names, wildcards: [])
@@ -189,7 +189,7 @@ extension Doors {
     mesh.configure = plan.configure
     let known = mesh.snapshot
     let snapshot = MeshSnapshot(
-      revision: 1, registryVersion: 1, settings: known.settings, services: known.services, clusters: mesh.clusters ?? [],
+      revision: 1, registryVersion: 1, settings: known.settings, services: Array(known.services), clusters: mesh.clusters ?? [],
       workloads: mesh.workloads, outbound: [table(plan, port: 80)], localWorkloads: mesh.locals ?? [], gateways: mesh.gateways,
       tcp: [])
     let kinds: [ProxyListener.Kind] = [TestMesh.client, .gateway(port: 8000), .gateway(port: 8443), .meshInbound]

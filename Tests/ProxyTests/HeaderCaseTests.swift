@@ -129,7 +129,7 @@ import Transport
     var clusters = Array(old.clusters)
     clusters[0].endpoints.append(TestMesh.endpoint(outside.port, key: 2))
     client.snapshot = MeshSnapshot(
-      revision: 1, registryVersion: 1, settings: old.settings, services: old.services, clusters: clusters,
+      revision: 1, registryVersion: 1, settings: old.settings, services: Array(old.services), clusters: clusters,
       workloads: Array(old.workloads), outbound: old.outbound, localWorkloads: old.localWorkloads, gateways: [])
     let runtime = try ProxyRuntime(workers: 1, serving: client)
     let port = await runtime.publish(client).address(of: TestMesh.client)?.port ?? 0

@@ -17,7 +17,7 @@ import Transport
     var settings = old.settings
     change(&settings)
     state.snapshot = MeshSnapshot(
-      revision: 1, registryVersion: 1, settings: settings, services: old.services, clusters: Array(old.clusters),
+      revision: 1, registryVersion: 1, settings: settings, services: Array(old.services), clusters: Array(old.clusters),
       workloads: Array(old.workloads), outbound: old.outbound, localWorkloads: locals ?? old.localWorkloads,
       gateways: old.gateways, tcp: old.tcp, inbound: inbound)
     return state
@@ -124,7 +124,7 @@ import Transport
     var local = old.localWorkloads[0]
     local.inbound = [0]
     server.snapshot = MeshSnapshot(
-      revision: 1, registryVersion: 1, settings: old.settings, services: old.services, clusters: Array(old.clusters),
+      revision: 1, registryVersion: 1, settings: old.settings, services: Array(old.services), clusters: Array(old.clusters),
       workloads: Array(old.workloads), outbound: old.outbound, localWorkloads: [local], gateways: [], inbound: [cluster])
     let far = try ProxyRuntime(workers: 1, serving: server)
     let meshPort = await far.publish(server).address(of: .meshInbound)?.port ?? 0

@@ -24,7 +24,7 @@ import Transport
     mesh.tcp = [
       TCPRouteTable(ports: [
         TCPRouteTable.PortTable(
-          port: 80, services: [service], hosts: ByteTable([(Array("reviews".utf8), 0)]), serverNames: [])
+          port: 80, services: [service], hosts: NameIndex([(Array("reviews".utf8), 0)]), serverNames: [])
       ])
     ]
     return mesh

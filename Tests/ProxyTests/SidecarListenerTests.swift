@@ -27,7 +27,7 @@ import Transport
     var client = base.localWorkloads[0]
     client.listeners = [listener]
     let snapshot = MeshSnapshot(
-      revision: 1, registryVersion: 1, settings: base.settings, services: base.services,
+      revision: 1, registryVersion: 1, settings: base.settings, services: Array(base.services),
       clusters: mesh.clusters ?? [mesh.cluster()],
       workloads: mesh.workloads, outbound: base.outbound + [mesh.table(port: listener.port)], localWorkloads: [client],
       gateways: [],

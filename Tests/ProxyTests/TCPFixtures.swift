@@ -26,7 +26,7 @@ extension TestMesh {
     mesh.tcp = [
       TCPRouteTable(ports: [
         TCPRouteTable.PortTable(
-          port: databasePort, services: [service], hosts: ByteTable([(Array("mysqldb".utf8), 0)]), serverNames: [])
+          port: databasePort, services: [service], hosts: NameIndex([(Array("mysqldb".utf8), 0)]), serverNames: [])
       ])
     ]
     return mesh

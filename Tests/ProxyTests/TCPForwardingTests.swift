@@ -209,7 +209,9 @@ import Transport
     var mesh = TestMesh.database([TestMesh.endpoint(other.port, key: 1)])
     let second = mesh.cluster("named", endpoints: [TestMesh.endpoint(named.port, key: 2)])
     mesh.clusters?.append(second)
-    mesh.tcp[0].ports[0].services[0].protocol = .tls
+    var service = mesh.tcp[0].ports[0].services[0]
+    service.protocol = .tls
+    mesh.tcp[0].ports[0].services.replace(at: 0, with: service)
     mesh.tcp[0].ports[0].serverNames = [
       ServerNameRoute(
         pattern: ServerNamePattern("*.example.com"),

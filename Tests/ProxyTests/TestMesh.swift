@@ -92,7 +92,7 @@ struct TestMesh {
       ports: [
         RouteTable.PortTable(
           port: port, virtualHosts: [host],
-          exact: ByteTable([(Array("reviews".utf8), 0)]), wildcards: [])
+          exact: NameIndex([(Array("reviews".utf8), 0)]), wildcards: [])
       ], fallback: fallback)
   }
 

@@ -86,7 +86,7 @@ import Transport
             return TCPService(
               host: serviceName, protocol: spoken, address: [], routes: [TCPRoute(origin: nil, destinations: [destination])])
           },
-          hosts: ByteTable([(Array("mysqldb".utf8), 0), (Array("entry".utf8), 1)]), serverNames: [])
+          hosts: NameIndex([(Array("mysqldb".utf8), 0), (Array("entry".utf8), 1)]), serverNames: [])
       ])
     ]
     var edge = GatewayListener(port: 8000, gateways: ["default/edge"], localWorkload: 0, table: mesh.table(port: 8000))

@@ -82,7 +82,7 @@ func table(
   }
   wildcards.sort { $0.suffix.count > $1.suffix.count }
   let portTable = RouteTable.PortTable(
-    port: port, virtualHosts: virtualHosts, exact: ByteTable(exact), wildcards: wildcards)
+    port: port, virtualHosts: virtualHosts, exact: NameIndex(exact), wildcards: wildcards)
   return RouteTable(ports: [portTable], fallback: fallback)
 }
 

@@ -80,7 +80,7 @@ import Testing
       host: "reviews.default.svc.cluster.local", protocol: .http, address: [240, 240, 0, 5], routes: [])
     let names = ["reviews", "reviews.default", "reviews.default.svc.cluster.local"].map { (key: Array($0.utf8), value: 0) }
     let table = TCPRouteTable(ports: [
-      TCPRouteTable.PortTable(port: 9080, services: [service], hosts: ByteTable(names), serverNames: [])
+      TCPRouteTable.PortTable(port: 9080, services: [service], hosts: NameIndex(names), serverNames: [])
     ])
     let known = NameTable(table, domain: "cluster.local")
     func answer(_ name: String) -> NameAnswer { known.answer(to: Array(name.utf8)) }

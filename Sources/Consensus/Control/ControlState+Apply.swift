@@ -167,10 +167,11 @@ extension ControlState {
     let new = allocations.filter { addresses[$0.host] != $0.address }
     guard !new.isEmpty else { return .unchanged(revision: revision) }
     guard addresses.count + new.count <= ControlLimits.serviceAddressesMax else { return .limit(.addresses) }
-    var taken = Set(addresses.values)
+    var taken: Set<ServiceAddress> = []
     for allocation in new {
       // An address once given stays: applications and resolvers remember it.
-      guard addresses[allocation.host] == nil, taken.insert(allocation.address).inserted else {
+      guard addresses[allocation.host] == nil, !addresses.isTaken(allocation.address), taken.insert(allocation.address).inserted
+      else {
         return .invalid(.addressTaken)
       }
     }
@@ -196,16 +197,17 @@ extension ControlState {
   /// Free addresses for hosts that have none: where the name's hash points, or the next free one after it, so that a
   /// host mostly gets the same address in every cluster. What the holder of the discovery role proposes.
   public func freeAddresses(for hosts: [String]) -> [AddressAllocation] {
-    var taken = Set(addresses.values)
+    var taken: Set<ServiceAddress> = []
     var allocations: [AddressAllocation] = []
-    for host in Set(hosts).subtracting(addresses.keys).sorted() {
-      guard taken.count < ControlLimits.serviceAddressesMax, allocations.count < ControlLimits.allocationsMax else {
+    for host in Set(hosts).sorted() where addresses[host] == nil {
+      guard addresses.count + taken.count < ControlLimits.serviceAddressesMax, allocations.count < ControlLimits.allocationsMax
+      else {
         break
       }
       let digest = Digest(of: Array(host.utf8)).bytes
       var candidate = UInt16(digest[0]) << 8 | UInt16(digest[1])
       while true {
-        if let address = ServiceAddress(host: candidate), taken.insert(address).inserted {
+        if let address = ServiceAddress(host: candidate), !addresses.isTaken(address), taken.insert(address).inserted {
           allocations.append(AddressAllocation(host: host, address: address))
           break
         }

@@ -15,7 +15,7 @@ public struct ControlState: Sendable, Equatable {
   public internal(set) var auxiliary = AuxiliaryStore()
   public internal(set) var roles: RoleTable
   public internal(set) var trust: TrustAnchors
-  public internal(set) var addresses: [String: ServiceAddress]
+  public internal(set) var addresses = AddressTable()
   public internal(set) var nodes: [NodeName: AdmittedNode]
   /// Sorted by id.
   public internal(set) var tokens: [JoinToken] = []
@@ -40,7 +40,6 @@ public struct ControlState: Sendable, Equatable {
     objects = ObjectTable()
     roles = RoleTable()
     trust = TrustAnchors()
-    addresses = [:]
     nodes = [:]
     outcomes = RecentOutcomes()
     objectBytes = 0

@@ -33,7 +33,7 @@ struct MeshState: Sendable {
     let versions: [UInt64?]
     let members: [Member]
     let postures: [NodeName: NodePosture]
-    let addresses: [String: ServiceAddress]
+    let addresses: AddressTable
   }
 
   var viewInputs: ViewInputs {

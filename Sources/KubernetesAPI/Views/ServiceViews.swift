@@ -9,7 +9,9 @@ struct ServiceViews {
   let mesh: MeshState
   let stored: [ObjectName: StoredObject]
 
-  private var compiled: [Service] { mesh.snapshot?.services.filter { $0.origin != .serviceEntry && !$0.isExternal } ?? [] }
+  private var compiled: [Service] {
+    mesh.snapshot?.services.filter { $0.origin != .serviceEntry && !$0.isExternal }.sorted { $0.precedes($1) } ?? []
+  }
 
   func services(_ resource: Resource) -> ComputedObjects {
     var computed = ComputedObjects(

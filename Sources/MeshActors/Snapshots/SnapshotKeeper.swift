@@ -60,7 +60,7 @@ public actor SnapshotKeeper {
   private let layout: Layout
   private(set) var decoded = DecodedObjects()
   /// The addresses that the compiler was told of.
-  private var allocated: [String: ServiceAddress] = [:]
+  private var allocated = AddressTable()
   private var workloadFeed: WorkloadFeed
   /// Keeps what it compiled last, so that a change costs what it touches.
   private var compiler: SnapshotCompiler
@@ -372,8 +372,9 @@ public actor SnapshotKeeper {
   /// Gives the compiler the objects that have changed.
   private func feed(_ control: ControlState) {
     if control.addresses != allocated {
+      let changes = control.addresses.changes(since: allocated)
       allocated = control.addresses
-      compiler.use(allocated: allocated.mapValues { "\($0)" })
+      compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
     switch decoded.change(to: control, secrets: cluster.secrets) {
     case .everything(let objects): compiler.replace(objects: objects)

@@ -41,7 +41,7 @@ struct TrafficNames {
   private func called(_ labels: ServiceLabels) -> CallParty {
     if labels.host.isEmpty { return .nowhere }
     guard labels.isRegistered else { return CallParty(.outside, namespace: "outside", name: labels.host) }
-    let isExternal = snapshot?.services.first { $0.host == labels.host }?.isExternal ?? false
+    let isExternal = snapshot?.firstService { $0.host == labels.host }.flatMap { snapshot?.services[$0].isExternal } ?? false
     return CallParty(isExternal ? .outside : .service, namespace: labels.namespace, name: labels.name)
   }
 }

@@ -78,6 +78,11 @@ struct AccessCompiler: Sendable {
     targeted = TargetedServices(policies.all, catalog, objects, rootNamespace: selection.rootNamespace)
   }
 
+  /// The same where only services have changed.
+  mutating func use(_ catalog: ServiceCatalog, _ objects: ConfigStore, changedAt indices: Set<Int>) {
+    targeted.update(indices, catalog, objects, rootNamespace: selection.rootNamespace)
+  }
+
   // MARK: Snapshots
 
   /// Tells workloads and gateways of their policies. Returns those for calls that leave the mesh, by service.

@@ -17,7 +17,7 @@ public struct AccessPreview: Sendable {
     records = Dictionary(pool.workloads.entries.map { ("\($0.record.namespace)/\($0.record.name)", $0.record) }) { first, _ in
       first
     }
-    services = Dictionary(pool.catalog.entries.enumerated().map { ($1.service.host, $0) }) { first, _ in first }
+    services = pool.catalog.byHost.compactMapValues(\.first)
     let passed = objects.oldestFirst(.kubernetesGateway).compactMap { object -> PolicySelection.PassedGateway? in
       guard case .kubernetesGateway(let gateway) = object.stored.object.spec else { return nil }
       return PolicySelection.PassedGateway(key: object.stored.key, className: gateway.className)

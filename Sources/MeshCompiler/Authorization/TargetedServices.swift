@@ -7,24 +7,32 @@ struct TargetedServices: Sendable {
   private(set) var names: [Int: [ObjectKey]] = [:]
   /// References that lead to nothing.
   private(set) var findings: [Finding] = []
+  /// Policies that have references, oldest first, and what these name.
+  private var referring: [SecurityPolicy] = []
+  private var wanted: Set<ObjectKey> = []
 
   init() {}
 
   init(_ policies: some Collection<SecurityPolicy>, _ catalog: ServiceCatalog, _ objects: ConfigStore, rootNamespace: String) {
-    let referring = policies.filter { !$0.target.references.isEmpty }
+    referring = policies.filter { !$0.target.references.isEmpty }.sorted(by: SecurityPolicy.isOlder)
+    wanted = Set(referring.flatMap { policy in policy.target.references.compactMap { $0.key(in: policy.namespace) } })
+    update(catalog.entries.indices, catalog, objects, rootNamespace: rootNamespace)
+  }
+
+  /// - Parameter indices: of the catalog, that have another entry or none any more.
+  mutating func update(_ indices: some Sequence<Int>, _ catalog: ServiceCatalog, _ objects: ConfigStore, rootNamespace: String)
+  {
     if referring.isEmpty { return }
-    var wanted = Set(referring.flatMap { policy in policy.target.references.compactMap { $0.key(in: policy.namespace) } })
-    var known: Set<ObjectKey> = []
-    for (index, entry) in catalog.entries.enumerated() {
-      let own = Self.names(of: entry, withWaypointIn: objects)
-      known.formUnion(own.filter(wanted.contains))
+    for index in indices {
+      let own = index < catalog.entries.count ? Self.names(of: catalog.entries[index], withWaypointIn: objects) : []
       let found = own.filter(wanted.contains)
-      if !found.isEmpty { names[index] = found }
+      names[index] = found.isEmpty ? nil : found
     }
-    wanted.subtract(known)
-    for policy in referring.sorted(by: SecurityPolicy.isOlder) {
+    let unknown = wanted.subtracting(names.values.joined())
+    findings = []
+    for policy in referring {
       for (index, reference) in policy.target.references.enumerated() {
-        guard let problem = Self.problem(of: reference, in: policy.namespace, wanted, objects, rootNamespace) else { continue }
+        guard let problem = Self.problem(of: reference, in: policy.namespace, unknown, objects, rootNamespace) else { continue }
         findings.append(
           Finding(
             severity: .warning, code: Finding.Code.referenceNotFound, object: policy.source.stored.key.description,

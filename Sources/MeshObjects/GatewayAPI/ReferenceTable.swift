@@ -20,7 +20,7 @@ extension GatewayAPI {
     private var namespaceLabels: [String: [String: String]] = [:]
     private var grants: [(namespace: String, grant: ReferenceGrant)] = []
 
-    init(objects: [StoredObject], services: [Service], domain: String) {
+    init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String) {
       self.domain = domain
       for service in services { ports[service.host, default: []].formUnion(service.ports.map(\.number)) }
       for stored in objects {

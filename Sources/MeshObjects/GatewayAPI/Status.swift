@@ -20,7 +20,7 @@ extension GatewayAPI {
     ///   - times: of the status before this one.
     ///   - seconds: now, since 1970.
     public init(
-      objects: [StoredObject], services: [Service], domain: String, address: String, secondAddress: String? = nil,
+      objects: [StoredObject], services: ChunkedArray<Service>, domain: String, address: String, secondAddress: String? = nil,
       nodes: Set<String>? = nil,
       after times: ConditionTimes = ConditionTimes(), at seconds: Int64 = 0
     ) {

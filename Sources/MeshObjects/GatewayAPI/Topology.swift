@@ -95,7 +95,7 @@ extension GatewayAPI {
     }
 
     /// - Parameter objects: oldest first.
-    package init(objects: [StoredObject], services: [Service], domain: String) {
+    package init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String) {
       references = ReferenceTable(objects: objects, services: services, domain: domain)
       findGateways(objects)
       for (key, gateway) in gateways {

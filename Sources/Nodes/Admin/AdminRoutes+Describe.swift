@@ -14,9 +14,9 @@ extension AdminRoutes {
     let (name, namespace) = (query["name"] ?? "", query["namespace"] ?? "default")
     switch query["kind"] {
     case "service", "svc", "services":
-      let found = snapshot.services.first { service in
+      let found = snapshot.firstService { service in
         service.host == name || service.name == name && service.namespace == namespace
-      }
+      }.map { snapshot.services[$0] }
       guard let found else {
         throw AdminFailure(code: .notFound, message: "there is no service '\(name)' in namespace \(namespace)")
       }

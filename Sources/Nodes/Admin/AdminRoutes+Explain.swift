@@ -63,7 +63,7 @@ extension AdminRoutes {
         let port = UInt16(endpoint.address[endpoint.address.index(after: colon)...])
       else { continue }
       let host = String(cluster.split(separator: "|").last ?? "")
-      let service = snapshot.services.firstIndex { $0.host == host }
+      let service = snapshot.firstService { $0.host == host }
       let call = target.call(from: caller, to: AddressForm.unbracketed(endpoint.address[..<colon]), port: port)
       if let workload = endpoint.workload, let node = endpoint.node {
         let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: service)

@@ -46,7 +46,7 @@ extension AdminRoutes {
   /// Workloads as Pods, and the Services that they imply, as YAML.
   func registeredObjects() async -> String {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return "" }
-    let services = snapshot.services.filter { $0.origin == .registration }.map(Self.service)
+    let services = snapshot.services.filter { $0.origin == .registration }.sorted { $0.precedes($1) }.map(Self.service)
     return (snapshot.workloads.map(Self.pod) + services).joined(separator: "---\n")
   }
 

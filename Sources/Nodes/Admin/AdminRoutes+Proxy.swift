@@ -40,7 +40,9 @@ extension AdminRoutes {
     let snapshot = try await snapshot()
     var list: [RouteConfigInfo] = []
     for local in snapshot.localWorkloads where !local.isGateway {
+      // A table has its virtual hosts in the order in which they came.
       list += rows(snapshot.outbound[local.outbound], from: snapshot.workloads[local.workload].name, snapshot)
+        .sorted { ($0.port, $0.virtualHost) < ($1.port, $1.virtualHost) }
     }
     for gateway in snapshot.gateways { list += rows(gateway.table, from: "gateway:\(gateway.place.name)", snapshot) }
     return list

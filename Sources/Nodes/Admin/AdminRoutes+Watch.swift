@@ -50,7 +50,7 @@ private struct ToldObjects {
   private var objects: [RecordKey: StoredObjectInfo] = [:]
   private var revision: LogIndex?
   /// Addresses come to hosts without a revision.
-  private var addresses: [String: ServiceAddress] = [:]
+  private var addresses = AddressTable()
 
   func isBehind(_ control: ControlState) -> Bool { revision != control.revision || addresses != control.addresses }
 

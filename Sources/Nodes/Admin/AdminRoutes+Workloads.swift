@@ -88,8 +88,9 @@ extension AdminRoutes {
   func services() async -> [ServiceInfo] {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return [] }
     let addresses = node.cluster.view.control.addresses
-    return snapshot.services.enumerated().map { index, service in
-      ServiceInfo(
+    return snapshot.servicesInOrder.map { index in
+      let service = snapshot.services[index]
+      return ServiceInfo(
         name: service.name, namespace: service.namespace, host: service.host,
         ports: service.ports.map { "\($0.number)/\($0.protocol.rawValue)" },
         address: service.addresses.first ?? addresses[service.host].map { "\($0)" },

@@ -11,7 +11,7 @@ public enum ObjectForm: String, Sendable {
 /// What the mesh says of objects besides what was written: Gateway API conditions, and addresses that were allocated.
 struct ObjectStatus {
   let gateways: GatewayAPI.Status?
-  let addresses: [String: ServiceAddress]
+  let addresses: AddressTable
 }
 
 extension StoredObjectInfo {

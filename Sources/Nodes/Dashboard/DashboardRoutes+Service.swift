@@ -66,7 +66,7 @@ extension DashboardRoutes {
     async let latest = failures(of: id)
     let service = overview.graph.services[index]
     let snapshot = node.proxy.snapshot
-    let known = snapshot?.services.first { "\($0.namespace)/\($0.name)" == id }
+    let known = snapshot?.firstService { "\($0.namespace)/\($0.name)" == id }.flatMap { snapshot?.services[$0] }
     let sums = await histories
     // Nobody calls a gateway from within.
     let numbers = service.callers.isEmpty ? sums[1] : sums[0]

@@ -34,7 +34,8 @@ struct ServiceEndpoints {
         found[service, default: []].append(Place(endpoint, snapshot))
       }
     }
-    for (index, service) in snapshot.services.enumerated() {
+    for index in snapshot.servicesInOrder {
+      let service = snapshot.services[index]
       let party = CallParty(service.isExternal ? .outside : .service, namespace: service.namespace, name: service.name)
       add(
         party,

@@ -71,7 +71,7 @@ extension Exchange {
       return snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
     }
     let host = wantedCluster.split(separator: "|").last.map(String.init) ?? head.headers.text(head.host)
-    return snapshot.services.firstIndex { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
+    return snapshot.firstService { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
   }
 
   /// The name of the cluster, whether it exists or not.

@@ -28,8 +28,6 @@ public struct NameTable: Sendable {
 
   public let routes: TCPRouteTable
   private let domain: [UInt8]
-  /// By host, of services that have more than the one address in `routes`.
-  private var allAddresses: [String: [[UInt8]]] = [:]
   private var headlessByHost: [String: [HeadlessEndpoint]] = [:]
   private var headlessByAddress: [[UInt8]: [HeadlessEndpoint]] = [:]
   /// Ports with an HTTP service that has no address, such as `*.example.com`: only a request's authority leads there.
@@ -45,14 +43,13 @@ public struct NameTable: Sendable {
 
   public init(_ routes: TCPRouteTable, in snapshot: MeshSnapshot) {
     self.init(routes, domain: snapshot.settings.domain)
-    for service in snapshot.services where service.isHeadless || service.addresses.count != 1 {
+    for service in snapshot.addressless.map({ snapshot.services[$0] }).sorted(by: { $0.precedes($1) }) {
       let addresses = service.addresses.compactMap { AddressForm.parse($0) }
       for port in service.ports {
         guard let table = routes.port(port.number), let index = table.hosts[Array(service.host.utf8)] else { continue }
         let visible = table.services[index]
         // Another namespace may define the same host.
         guard visible.address == addresses.first ?? [] else { continue }
-        if addresses.count > 1 { allAddresses[service.host] = addresses }
         if addresses.isEmpty, service.origin == .serviceEntry, port.protocol.isHTTP { authorityPorts.insert(port.number) }
         if service.isHeadless { addEndpoints(of: visible, port: port.number, in: snapshot) }
       }
@@ -109,7 +106,9 @@ public struct NameTable: Sendable {
   }
 
   private func virtualAddresses(of service: TCPService) -> NameAnswer? {
-    service.address.isEmpty ? nil : .addresses(allAddresses[service.host] ?? [service.address])
+    if service.address.isEmpty { return nil }
+    return .addresses(
+      service.allAddresses.isEmpty ? [service.address] : service.allAddresses.compactMap { AddressForm.parse($0) })
   }
 
   /// `db-0.db`: one workload of a headless service.

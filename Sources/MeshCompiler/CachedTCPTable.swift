@@ -1,0 +1,74 @@
+import SnapshotModel
+
+/// The services of one port and the table made of them.
+struct CachedTCPTable {
+  /// As the table has them.
+  private var services: [CachedTCPService]
+  /// Indices by host.
+  private var places: [String: Int] = [:]
+  /// Hosts whose order counts: two want one name, or they have blocks of addresses.
+  private var rivals: Set<String> = []
+  /// False once a service has come or gone in place.
+  private var isInOrder = true
+  var table: TCPRouteTable.PortTable
+
+  /// - Parameter services: a name that several want goes to the first.
+  init(port: UInt16, services: [CachedTCPService]) {
+    self.services = services
+    var names = NameIndex()
+    places.reserveCapacity(services.count)
+    for (index, cached) in services.enumerated() {
+      let host = cached.service.host
+      if places.updateValue(index, forKey: host) != nil || !cached.service.blocks.isEmpty { rivals.insert(host) }
+      for name in cached.names.map({ Array($0.utf8) }) {
+        guard let owner = names[name] else {
+          names.set(name, to: index)
+          continue
+        }
+        if owner != index { rivals.formUnion([host, services[owner].service.host]) }
+      }
+    }
+    table = TCPRouteTable.PortTable(port: port, services: services.map(\.service), hosts: names, serverNames: [])
+  }
+
+  var isEmpty: Bool { services.isEmpty && table.serverNames.isEmpty }
+
+  func isMade(of others: [CachedTCPService]) -> Bool { isInOrder && services.elementsEqual(others, by: ===) }
+
+  /// Adds, replaces or removes the service of a host. False when that takes the order of all hosts; nothing is changed then.
+  mutating func put(_ new: CachedTCPService?, as revised: RevisedHost) -> Bool {
+    let place = places[revised.host]
+    if let new, let place, !revised.isRenamed {
+      if services[place] !== new {
+        services[place] = new
+        table.services.replace(at: place, with: new.service)
+      }
+      return true
+    }
+    let names = new?.names.map { Array($0.utf8) } ?? []
+    guard !rivals.contains(revised.host), new?.service.blocks.isEmpty ?? true,
+      names.allSatisfy({ table.hosts[$0] ?? place == place })
+    else { return false }
+    if let place { remove(at: place) }
+    guard let new else { return true }
+    isInOrder = false
+    for name in names { table.hosts.set(name, to: services.count) }
+    places[revised.host] = services.count
+    services.append(new)
+    table.services.append(new.service)
+    return true
+  }
+
+  private mutating func remove(at place: Int) {
+    isInOrder = false
+    let last = services.count - 1
+    for name in services[place].names { table.hosts.remove(Array(name.utf8)) }
+    for name in services[last].names.map({ Array($0.utf8) }) where table.hosts[name] == last {
+      table.hosts.set(name, to: place)
+    }
+    table.removeService(at: place)
+    services.swapAt(place, last)
+    places[services[place].service.host] = place
+    places[services.removeLast().service.host] = nil
+  }
+}
