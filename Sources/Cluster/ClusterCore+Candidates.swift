@@ -21,6 +21,13 @@ extension ClusterCore {
         }))
   }
 
+  /// Candidates are decided by looking at all members, each of which writes its row after every revision: not for each row.
+  func rowsChanged(_ changes: [RowChange]) {
+    if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
+      candidatesChanged()
+    }
+  }
+
   /// The trust bundle that each live member says it has. One that has shown no row for long is not waited for: it takes
   /// no part in the mesh that its certificates could be refused in.
   private func bundleVersions(of members: [Member]) -> [UInt64] {

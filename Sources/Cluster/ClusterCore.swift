@@ -232,10 +232,7 @@ final class ClusterCore: TurnHandler {
 
   func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
-    // That looks at all members, and each of them writes its row after every revision.
-    if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
-      candidatesChanged()
-    }
+    rowsChanged(changes)
     publish(.registry)
   }
 
