@@ -21,12 +21,19 @@ extension ClusterCore {
         }))
   }
 
+  /// Candidates are decided by looking at all members, each of which writes its row after every revision: not for each row.
+  func rowsChanged(_ changes: [RowChange]) {
+    if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
+      candidatesChanged()
+    }
+  }
+
   /// The trust bundle that each live member says it has. One that has shown no row for long is not waited for: it takes
   /// no part in the mesh that its certificates could be refused in.
   private func bundleVersions(of members: [Member]) -> [UInt64] {
     let now = EventLoop.monotonicNow()
     let known = Dictionary(registry.registry.nodes.map { ($0.owner, $0.row.trustBundleVersion) }) { first, _ in first }
-    let live = members.filter(\.state.isLive).map(\.name)
+    let live = Set(members.filter(\.state.isLive).map(\.name))
     rowlessSince = rowlessSince.filter { known[$0.key] == nil && live.contains($0.key) }
     return live.compactMap { name in
       if let version = known[name] { return version }

@@ -230,9 +230,9 @@ final class ClusterCore: TurnHandler {
 
   func registryDiffers(_ node: NodeName, _ digest: UInt64) { registry.heard(digest: digest, from: node) }
 
-  func registryChanged() {
+  func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
-    candidatesChanged()
+    rowsChanged(changes)
     publish(.registry)
   }
 
