@@ -44,7 +44,7 @@ extension ProcessTests {
       try cluster.initialize()
       try cluster.startAll()
       let many = (0..<400).map { TestConfiguration.rule("rule-\($0)") }.joined(separator: "\n---\n")
-      let applied = try cluster.command(["apply", "-f", "-", "--wait"], node: "n1", input: many)
+      let applied = try cluster.command(["apply", "-f", "-", "--wait", "--timeout", "50s"], node: "n1", input: many)
       try #require(applied.status == 0, "\(applied.errors)")
       let log = "\(cluster.dataDirectory("n1"))/local.db-wal"
       // The first change of a process's life writes the whole, once.
