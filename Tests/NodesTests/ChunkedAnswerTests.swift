@@ -21,7 +21,9 @@ import Transport
     let (loop, progress) = (try EventLoop(name: "chunks"), Progress())
     let server = SmallHTTPServer(loop: loop, listener: try Listener(on: .unix(path: path)), bodyBytesMax: 0) { _, exchange in
       var numbers = 0..<parts
-      await exchange.respond(inChunksOf: "text/plain") { numbers.popFirst().map { Array(Self.part($0).utf8) } }
+      await exchange.respond(inChunksWith: [HTTPField("content-type", "text/plain")]) {
+        numbers.popFirst().map { Array(Self.part($0).utf8) }
+      }
       progress.hasEnded.store(true, ordering: .relaxed)
     }
     nonisolated(unsafe) let confined = server

@@ -23,6 +23,7 @@ CALLED, CALL_PAUSE = (1, 17, 289), 10
 PAGE_PAUSE, PAGE_PATHS = 1.8, ("now", "numbers")
 WINDOW, WINDOWS = 10, 3
 REGISTERED_AT_ONCE = 100
+SCRAPES = 51
 
 
 def cpu_seconds(mesh):
@@ -81,9 +82,9 @@ def window(mesh, page):
     return [(after - one) / (time.monotonic() - began) * 100 for one, after in zip(before, cpu_seconds(mesh))]
 
 
-def scrape(address):
+def scrape(address, encoding):
     told = subprocess.check_output(["curl", "-sSf", "--noproxy", "*", "-o", "/dev/null", "-w", "%{time_total} %{size_download}",
-                                    f"http://{address}:{METRICS_PORT}/metrics"])
+                                    "-H", f"accept-encoding: {encoding}", f"http://{address}:{METRICS_PORT}/metrics"])
     return tuple(map(float, told.split()))
 
 
@@ -97,8 +98,9 @@ def measure(mesh, services, answers):
     print(f"{'% of a core, without workers':32}" + "".join(f"{node:>8}" for node in mesh.addresses))
     for column, name in enumerate(("nobody looks", "the map is open at n1")):
         print(f"{name:32}" + "".join(f"{statistics.median(node):8.2f}" for node in zip(*(one[column] for one in windows))))
-    scrapes = [scrape(mesh.addresses["n2"]) for _ in range(9)]
-    print(f"/metrics of n2: {scrapes[-1][1] / 1e6:.1f} MB in {statistics.median(one[0] for one in scrapes) * 1e3:.0f} ms")
+    for encoding, client in (("gzip", "as Prometheus asks"), ("identity", "uncompressed")):
+        scrapes = [scrape(mesh.addresses["n2"], encoding) for _ in range(SCRAPES)]
+        print(f"/metrics of n2, {client}: {scrapes[-1][1] / 1e6:.1f} MB in {statistics.median(one[0] for one in scrapes) * 1e3:.0f} ms")
 
 
 async def main(program, mesh_load, services="1000"):

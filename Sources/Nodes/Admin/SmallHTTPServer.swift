@@ -108,9 +108,9 @@ final class HTTPExchange: Sendable {
   /// Answers with a body of which one part exists at a time, and closes.
   ///
   /// - Parameter next: nil after the last part.
-  func respond(inChunksOf type: String, _ next: () -> [UInt8]?) async {
-    var framing = Array(
-      "HTTP/1.1 200 OK\r\ncontent-type: \(type)\r\ntransfer-encoding: chunked\r\nconnection: close\r\n\r\n".utf8)
+  func respond(inChunksWith fields: [HTTPField], _ next: () -> [UInt8]?) async {
+    let lines = fields.map { "\($0.name): \($0.value)\r\n" }.joined()
+    var framing = Array("HTTP/1.1 200 OK\r\n\(lines)transfer-encoding: chunked\r\nconnection: close\r\n\r\n".utf8)
     while wantsBody, let part = next() {
       if part.isEmpty { continue }
       ChunkedEncoder.writeSize(part.count, into: &framing)

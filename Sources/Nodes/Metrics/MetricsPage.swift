@@ -25,12 +25,14 @@ struct MetricsPage {
     // Nodes that take each other for an application would ask for ever.
     let (families, applications) = await read(
       withApplications: request.header("user-agent") != ApplicationMetricsReader.userAgent)
+    let isCompressed = format.isCompressed(for: (request.header("accept-encoding") ?? "").utf8)
+    let fields = [HTTPField("content-type", format.contentType)] + (isCompressed ? [HTTPField("content-encoding", "gzip")] : [])
     guard format != .protobuf, Exposition.textBytes(of: families) > AdminLimits.wholePageBytesMax else {
-      let page = Exposition.page(families, applications: applications, format: format)
-      return exchange.respond(HTTPResponse(status: 200, headers: [HTTPField("content-type", format.contentType)], body: page))
+      let page = Exposition.page(families, applications: applications, format: format, isCompressed: isCompressed)
+      return exchange.respond(HTTPResponse(status: 200, headers: fields, body: page))
     }
-    var parts = ExpositionParts(families, applications: applications, format: format)
-    await exchange.respond(inChunksOf: format.contentType) { parts.next(bytesMin: AdminLimits.pagePartBytes) }
+    var parts = ExpositionParts(families, applications: applications, format: format, isCompressed: isCompressed)
+    await exchange.respond(inChunksWith: fields) { parts.next(bytesMin: AdminLimits.pagePartBytes) }
   }
 
   /// The first part of the page, for a report.

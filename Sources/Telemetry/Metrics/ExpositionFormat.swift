@@ -38,6 +38,15 @@ public enum ExpositionFormat: Hashable, Sendable {
     self = best.quality > 0 ? best.format : .prometheus
   }
 
+  /// Whether a page is sent as gzip to a scraper with this `Accept-Encoding`. Messages name their labels only once.
+  public func isCompressed(for encodings: some Collection<UInt8>) -> Bool {
+    self != .protobuf
+      && encodings.split(separator: 0x2C).contains { encoding in
+        let parts = encoding.split(separator: 0x3B).map { Self.trimmedLowercase($0) }
+        return parts.first == "gzip" && parts.dropFirst().lazy.compactMap(Self.quality).first != 0
+      }
+  }
+
   private static func trimmedLowercase(_ bytes: some Collection<UInt8>) -> String {
     String(decoding: bytes.filter { $0 != 0x20 && $0 != 0x09 }.map(ASCII.lowercased), as: UTF8.self)
   }

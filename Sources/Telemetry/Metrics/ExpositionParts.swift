@@ -10,8 +10,10 @@ public struct ExpositionParts {
   /// Nil once they are written.
   private var others: [ApplicationFamily]?
 
-  public init(_ families: [MetricFamily], applications: [ApplicationFamily], format: ExpositionFormat) {
-    writer = TextExposition(format)
+  public init(
+    _ families: [MetricFamily], applications: [ApplicationFamily], format: ExpositionFormat, isCompressed: Bool = false
+  ) {
+    writer = TextExposition(format, isCompressed: isCompressed)
     self.families = families.filter { !$0.series.isEmpty }[...]
     joined = Dictionary(applications.map { ($0.name, $0) }) { first, _ in first }
     let own = Set(self.families.map(\.name))
@@ -26,13 +28,13 @@ public struct ExpositionParts {
     writer.beginPart()
     while let family = families.first {
       nextSeries = writer.append(family, from: nextSeries, untilBytes: bytesMin)
-      guard nextSeries == family.series.count else { return writer.out }
+      guard nextSeries == family.series.count else { return writer.part }
       if let same = joined[family.name] { writer.append(samplesOf: same) }
       families.removeFirst()
       nextSeries = 0
     }
     writer.finish(with: rest)
     others = nil
-    return writer.out
+    return writer.part
   }
 }

@@ -21,6 +21,9 @@ struct MetricSums {
   mutating func add(_ worker: MetricsReading) {
     var numbers: [Int] = []
     numbers.reserveCapacity(worker.flows.count)
+    flowIndex.reserveCapacity(worker.flows.count)
+    flows.reserveCapacity(worker.flows.count)
+    sums.reserveCapacity(worker.http.count + worker.tcp.count)
     worker.flows.forEach { _, labels in
       if let known = flowIndex[labels] { return numbers.append(known) }
       flowIndex[labels] = flows.count

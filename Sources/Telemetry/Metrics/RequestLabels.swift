@@ -79,6 +79,15 @@ public struct FlowLabels: Hashable, Sendable {
     self.destination = destination
     self.service = service
   }
+
+  /// The other labels nearly always follow from these.
+  public func hash(into hasher: inout Hasher) {
+    hasher.combine(source.workload)
+    hasher.combine(source.namespace)
+    hasher.combine(destination.workload)
+    hasher.combine(service.host)
+    hasher.combine(tagValues)
+  }
 }
 
 /// A flow's number in one worker's `RequestMetrics`; a plain integer, cheap to keep beside an endpoint.

@@ -28,6 +28,8 @@ public struct RequestMetrics: Sendable {
   private var unregisteredServices: Set<String> = []
   private var table = SeriesTable()
   private var countsNativeBuckets = false
+  /// One exemplar a millisecond is enough for a bucket.
+  private var lastExemplar = (place: MetricsReading.ExemplarPlace(row: -1, bucket: 0), unixMilliseconds: UInt64(0))
 
   public init() {}
 
@@ -119,6 +121,8 @@ public struct RequestMetrics: Sendable {
   ) {
     let nanoseconds = UInt64(max(0, duration.nanosecondsClamped))
     let place = MetricsReading.ExemplarPlace(row: row(of: flow, outcome), bucket: Self.durationScale.bucket(of: nanoseconds))
+    guard place != lastExemplar.place || unixMilliseconds != lastExemplar.unixMilliseconds else { return }
+    lastExemplar = (place, unixMilliseconds)
     // The newest say more than those of a busier hour.
     if reading.exemplars.count >= TelemetryLimits.exemplarsMax, reading.exemplars[place] == nil { reading.exemplars = [:] }
     reading.exemplars[place] = MetricsReading.TracedRequest(

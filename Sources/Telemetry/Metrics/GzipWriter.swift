@@ -1,0 +1,164 @@
+import Primitives
+
+/// Compresses a page of metrics as gzip (RFC 1952), with the fixed codes of deflate (RFC 1951).
+///
+/// Nearly all of such a page is labels that stand on the line before, too. Their writer knows that, so they are neither written nor
+/// read: zlib would search through all of them.
+struct GzipWriter {
+  var out: [UInt8] = []
+  private var hasBegun = false
+  private var codes = DeflateCodes()
+  private var checksum = GzipChecksum()
+  private var length = 0
+  private var lastText: [UInt8] = []
+  private var lastLabels: [UInt8] = []
+
+  /// Appends a text, which it leaves empty, and the labels that follow it.
+  mutating func write(_ text: inout [UInt8], labels: [UInt8]) {
+    if !exchange(&hasBegun, with: true) { out += [0x1F, 0x8B, 8, 0, 0, 0, 0, 0, 0, 0xFF] }
+    let isRepeated = labels == lastLabels
+    let distance = lastLabels.count + text.count
+    let isInReach = distance + labels.count <= DeflateCodes.distanceMax && distance > 0
+    let shared = isInReach ? Self.commonSuffix(text.span, lastText.span) : 0
+    checksum.add(text.span)
+    if isRepeated { checksum.repeatBlock() } else { checksum.add(block: labels.span) }
+    if isRepeated, isInReach, shared + labels.count >= DeflateCodes.copyLengths.lowerBound {
+      out.append(atMost: DeflateCodes.bytesMax(for: text.count + labels.count)) { out in
+        codes.write(text.span.extracting(droppingLast: shared), to: &out)
+        codes.copy(shared + labels.count, distance: distance, to: &out)
+      }
+    } else {
+      let before = exchange(&lastLabels, with: labels)
+      out.append(atMost: DeflateCodes.bytesMax(for: text.count + labels.count)) { out in
+        codes.write(text.span.extracting(droppingLast: shared), to: &out)
+        codes.write(text.span.extracting(last: shared), distance: distance, to: &out)
+        codes.write(labels.span, like: before.span.extracting(first: isInReach ? .max : 0), distance: distance, to: &out)
+      }
+    }
+    length += text.count + labels.count
+    swap(&text, &lastText)
+    text.removeAll(keepingCapacity: true)
+  }
+
+  mutating func finish(with text: inout [UInt8]) {
+    write(&text, labels: [])
+    out.append(atMost: DeflateCodes.bytesMax(for: 0) + 8) { [sum = checksum.value] out in
+      codes.finish(to: &out)
+      out.write(littleEndian: sum)
+      out.write(littleEndian: UInt32(truncatingIfNeeded: length))
+    }
+  }
+
+  private static func commonSuffix(_ a: Span<UInt8>, _ b: Span<UInt8>) -> Int {
+    var count = 0
+    let most = min(a.count, b.count)
+    while count + 8 <= most, a.word(at: a.count - count - 8) == b.word(at: b.count - count - 8) { count += 8 }
+    while count < most, a[a.count - count - 1] == b[b.count - count - 1] { count += 1 }
+    return count
+  }
+}
+
+/// The bits of one block with fixed codes, which is the last.
+private struct DeflateCodes {
+  static let distanceMax = 32_768
+  static var copyLengths: ClosedRange<Int> { 3...258 }
+  private static let endOfBlock = 256
+  private static let quote = UInt8(ascii: "\"")
+
+  /// For each symbol its code in the order of writing, above four bits with its length.
+  private let symbols: [UInt16] = (0..<288).map { symbol in
+    let (code, count) =
+      switch symbol {
+      case ..<144: (symbol + 0x30, 8)
+      case ..<256: (symbol + 0x100, 9)
+      case ..<280: (symbol - 256, 7)
+      default: (symbol - 88, 8)
+      }
+    return UInt16(reversed(code, count) << 4 | count)
+  }
+  private let distanceCodes = (0..<30).map { UInt8(reversed($0, 5)) }
+  private var bits: UInt64 = 0b011
+  private var bitCount = 3
+
+  /// The shortest copy takes up to 25 bits.
+  static func bytesMax(for count: Int) -> Int { count + count / 4 + 16 }
+
+  mutating func write(_ bytes: Span<UInt8>, to out: inout ByteCursor) {
+    for index in bytes.indices { write(symbol: Int(bytes[index]), to: &out) }
+  }
+
+  /// Bytes that stand `distance` before, too.
+  mutating func write(_ bytes: Span<UInt8>, distance: Int, to out: inout ByteCursor) {
+    if bytes.count < Self.copyLengths.lowerBound { return write(bytes, to: &out) }
+    copy(bytes.count, distance: distance, to: &out)
+  }
+
+  /// - Parameter count: at least the shortest length of a copy.
+  mutating func copy(_ count: Int, distance: Int, to out: inout ByteCursor) {
+    let (shortest, longest) = (Self.copyLengths.lowerBound, Self.copyLengths.upperBound)
+    let back = distance &- 1
+    let extra = max(0, Self.log2(back) &- 1)
+    let code = Int(distanceCodes[2 &* extra &+ back &>> extra])
+    let place = code | (back & (1 &<< extra &- 1)) &<< 5
+    var rest = count
+    while rest > 0 {
+      let length = rest <= longest ? rest : min(longest, rest &- shortest)
+      write(length: length, to: &out)
+      write(place, 5 &+ extra, to: &out)
+      rest &-= length
+    }
+  }
+
+  /// Labels that differ in some values from those that begin `distance` before them.
+  mutating func write(_ new: Span<UInt8>, like old: Span<UInt8>, distance: Int, to out: inout ByteCursor) {
+    var (here, there) = (0, 0)
+    while here < new.count, there < old.count {
+      let (start, back) = (here, distance + here - there)
+      while here + 8 <= new.count, there + 8 <= old.count, new.word(at: here) == old.word(at: there) {
+        (here, there) = (here + 8, there + 8)
+      }
+      while here < new.count, there < old.count, new[here] == old[there] { (here, there) = (here + 1, there + 1) }
+      write(new.extracting(start..<here), distance: back, to: &out)
+      let different = here
+      while here < new.count, new[here] != Self.quote { here += 1 }
+      while there < old.count, old[there] != Self.quote { there += 1 }
+      write(new.extracting(different..<here), to: &out)
+    }
+    write(new.extracting(droppingFirst: here), to: &out)
+  }
+
+  mutating func finish(to out: inout ByteCursor) {
+    write(symbol: Self.endOfBlock, to: &out)
+    for shift in stride(from: 0, to: bitCount, by: 8) { out.write(UInt8(truncatingIfNeeded: bits >> shift)) }
+  }
+
+  @inline(__always) private mutating func write(length: Int, to out: inout ByteCursor) {
+    if length == Self.copyLengths.upperBound { return write(symbol: 285, to: &out) }
+    let above = length - Self.copyLengths.lowerBound
+    let extra = max(0, Self.log2(above) - 2)
+    write(symbol: 257 &+ 4 &* extra &+ above &>> extra, to: &out)
+    write(above & (1 &<< extra &- 1), extra, to: &out)
+  }
+
+  @inline(__always) private mutating func write(symbol: Int, to out: inout ByteCursor) {
+    let entry = Int(symbols[symbol])
+    write(entry >> 4, entry & 15, to: &out)
+  }
+
+  @inline(__always) private mutating func write(_ value: Int, _ count: Int, to out: inout ByteCursor) {
+    bits |= UInt64(truncatingIfNeeded: value) &<< UInt64(truncatingIfNeeded: bitCount)
+    bitCount &+= count
+    guard bitCount >= 32 else { return }
+    out.write(littleEndian: UInt32(truncatingIfNeeded: bits))
+    bits >>= 32
+    bitCount &-= 32
+  }
+
+  private static func log2(_ value: Int) -> Int { Int.bitWidth - 1 - value.leadingZeroBitCount }
+
+  private static func reversed(_ code: Int, _ count: Int) -> Int {
+    var result = 0
+    for bit in 0..<count { result = result << 1 | (code &>> bit) & 1 }
+    return result
+  }
+}
