@@ -52,6 +52,7 @@ public final class WasmInstance {
   private static let externValueOffset = 8
 
   private let module: WasmModule
+  private let mayGoOn: () -> Bool
   private let api: WasmtimeAPI
   private let store: OpaquePointer
   private let context: OpaquePointer
@@ -60,19 +61,28 @@ public final class WasmInstance {
   private var imports: [Import] = []
   private var exportedMemory: UnsafeRawPointer?
 
-  /// - Parameter resolve: the host function for an import's module and name.
-  public init(_ module: WasmModule, within budget: WasmBudget, resolve: (String, String) -> HostFunction?) throws(WasmError) {
+  /// - Parameters:
+  ///   - mayGoOn: asked in each epoch of a call that has lasted a whole one; false ends the call.
+  ///   - resolve: the host function for an import's module and name.
+  public init(
+    _ module: WasmModule, instructions: UInt64, mayGoOn: @escaping () -> Bool, resolve: (String, String) -> HostFunction?
+  ) throws(WasmError) {
     self.module = module
+    self.mayGoOn = mayGoOn
     api = module.runtime.api
     store = api.storeNew(module.runtime.engine, nil, nil)
     context = api.storeContext(store)
-    module.runtime.countInstances(1)
+    let interruption: WasmtimeAPI.EpochCallback = { _, environment, epochs, _ in
+      epochs.pointee = 1
+      return Unmanaged<WasmInstance>.fromOpaque(environment).takeUnretainedValue().interrupted()
+    }
+    api.setEpochCallback(store, interruption, Unmanaged.passUnretained(self).toOpaque(), nil)
     api.storeLimiter(store, WasmLimits.memoryBytes, WasmLimits.tableElements, 1, WasmLimits.tables, 1)
     let linker = api.linkerNew(module.runtime.engine)
     defer { api.linkerDelete(linker) }
     api.linkerAllowShadowing(linker, true)
     try defineImports(in: linker, resolve)
-    allow(budget)
+    allow(instructions: instructions)
     var trap: OpaquePointer?
     let error = api.linkerInstantiate(linker, context, module.handle, instance, &trap)
     try api.check(error, trap: trap)
@@ -83,7 +93,12 @@ public final class WasmInstance {
     api.storeDelete(store)
     instance.deallocate()
     for extern in externs { extern.deallocate() }
-    module.runtime.countInstances(-1)
+  }
+
+  private func interrupted() -> OpaquePointer? {
+    guard mayGoOn() else { return api.errorNew(WasmError.timeLimit) }
+    module.runtime.keepCounting()
+    return nil
   }
 
   private func defineImports(in linker: OpaquePointer, _ resolve: (String, String) -> HostFunction?) throws(WasmError) {
@@ -126,16 +141,12 @@ public final class WasmInstance {
   }
 
   /// Sets the budget for the calls that follow.
-  public func allow(_ budget: WasmBudget) {
+  public func allow(instructions: UInt64) {
     // It fails only in an engine without fuel.
-    _ = api.setFuel(context, budget.instructions)
-    api.setEpochDeadline(context, budget.epochs)
-  }
-
-  public var instructionsLeft: UInt64 {
-    var fuel: UInt64 = 0
-    _ = api.getFuel(context, &fuel)
-    return fuel
+    _ = api.setFuel(context, instructions)
+    // The first may end at once.
+    api.setEpochDeadline(context, 2)
+    module.runtime.keepCounting()
   }
 
   /// Arguments that the function does not take are left out. Returns nil when it has no result.

@@ -8,11 +8,14 @@ public struct WasmError: Error, CustomStringConvertible {
   public init(_ text: String) { description = String(text.prefix(WasmLimits.errorLength)) }
 
   /// The module has used up its instructions or its time. The numbers of traps differ between versions; their texts do not.
-  public var isOverrun: Bool { description.contains("all fuel consumed") || description.contains("wasm trap: interrupt") }
+  public var isOverrun: Bool { description.contains("all fuel consumed") || description.contains(Self.timeLimit) }
+  static let timeLimit = "the module exceeded its time limit"
 }
 
 /// The process's Wasmtime engine. It is loaded when the first module needs it, and stays.
 public final class Wasmtime: @unchecked Sendable {
+  public static let epoch = Duration.milliseconds(WasmLimits.epochMilliseconds)
+
   private static let directory = "/usr/local/lib/mesh-node"
   static let advice = "install it on every node: sudo python3 -m pip install --target \(directory) wasmtime==51.0.0"
   private static let usualPaths =
@@ -21,7 +24,8 @@ public final class Wasmtime: @unchecked Sendable {
 
   let api: WasmtimeAPI
   let engine: OpaquePointer
-  private let clock = Mutex((instances: 0, isRunning: false))
+  private let epochsLeft = Atomic(0)
+  private let wakeUp = DispatchSemaphore(value: 0)
 
   /// Names the library's file, instead of the usual places.
   public static func use(library path: String?) { process.withLock { $0.path = path } }
@@ -31,7 +35,7 @@ public final class Wasmtime: @unchecked Sendable {
       if let loaded = process.loaded { return loaded }
       for path in process.path.map({ [$0] }) ?? usualPaths {
         guard let library = dlopen(path, RTLD_NOW | RTLD_LOCAL) else { continue }
-        let loaded = Wasmtime(try WasmtimeAPI(library))
+        let loaded = try Wasmtime(WasmtimeAPI(library))
         process.loaded = loaded
         return loaded
       }
@@ -40,7 +44,7 @@ public final class Wasmtime: @unchecked Sendable {
     }
   }
 
-  private init(_ api: WasmtimeAPI) {
+  private init(_ api: WasmtimeAPI) throws(WasmError) {
     self.api = api
     let config = api.configNew()
     api.configConsumeFuel(config, true)
@@ -52,26 +56,29 @@ public final class Wasmtime: @unchecked Sendable {
     api.configFunctionReferences(config, false)
     api.configExceptions(config, false)
     engine = api.engineNew(config)
+    var thread = pthread_t()
+    let code = pthread_create(
+      &thread, nil,
+      { raw in
+        if let raw { Unmanaged<Wasmtime>.fromOpaque(raw).takeUnretainedValue().countEpochs() }
+        return nil
+      }, Unmanaged.passRetained(self).toOpaque())
+    guard code == 0 else { throw WasmError("no thread for Wasmtime's clock: \(String(cString: strerror(code)))") }
   }
 
-  /// The epoch advances only while there are instances.
-  func countInstances(_ change: Int) {
-    let starts = clock.withLock { clock in
-      clock.instances += change
-      return !exchange(&clock.isRunning, with: true)
-    }
-    if starts { scheduleEpoch() }
+  /// The epoch advances only while modules run.
+  func keepCounting() {
+    guard epochsLeft.load(ordering: .relaxed) != WasmLimits.idleEpochs else { return }
+    if epochsLeft.exchange(WasmLimits.idleEpochs, ordering: .relaxed) == 0 { wakeUp.signal() }
   }
 
-  private func scheduleEpoch() {
-    DispatchQueue.global(qos: .userInteractive).asyncAfter(deadline: .now() + .milliseconds(WasmLimits.epochMilliseconds)) {
-      [self] in
-      api.engineIncrementEpoch(engine)
-      let continues = clock.withLock { clock in
-        clock.isRunning = clock.instances > 0
-        return clock.isRunning
-      }
-      if continues { scheduleEpoch() }
+  private func countEpochs() {
+    while true {
+      wakeUp.wait()
+      repeat {
+        _ = wakeUp.wait(timeout: .now() + .milliseconds(WasmLimits.epochMilliseconds))
+        api.engineIncrementEpoch(engine)
+      } while epochsLeft.subtract(1, ordering: .relaxed).newValue > 0
     }
   }
 }

@@ -7,6 +7,8 @@ final class WasmtimeAPI: @unchecked Sendable {
   typealias HandleOutput = UnsafeMutablePointer<OpaquePointer?>
   /// `wasmtime_func_unchecked_callback_t`: environment, caller, values and their count; returns a trap.
   typealias Callback = @convention(c) (UnsafeRawPointer, Handle, Output, Int) -> Handle?
+  /// Context, environment, the epochs until the next call, and whether to yield; returns an error.
+  typealias EpochCallback = @convention(c) (Handle, UnsafeRawPointer, UnsafeMutablePointer<UInt64>, Output) -> Handle?
 
   /// `wasm_…_vec_t`.
   struct Vector {
@@ -30,6 +32,7 @@ final class WasmtimeAPI: @unchecked Sendable {
   let configExceptions: @convention(c) (Handle, Bool) -> Void
   let engineNew: @convention(c) (Handle) -> Handle
   let engineIncrementEpoch: @convention(c) (Handle) -> Void
+  let errorNew: @convention(c) (UnsafePointer<CChar>) -> Handle
   let errorMessage: @convention(c) (Handle, Output) -> Void
   let errorDelete: @convention(c) (Handle) -> Void
   let trapNew: @convention(c) (UnsafePointer<CChar>, Int) -> Handle
@@ -55,8 +58,8 @@ final class WasmtimeAPI: @unchecked Sendable {
   let storeLimiter: @convention(c) (Handle, Int64, Int64, Int64, Int64, Int64) -> Void
   let storeDelete: @convention(c) (Handle) -> Void
   let setFuel: @convention(c) (Handle, UInt64) -> Handle?
-  let getFuel: @convention(c) (Handle, UnsafeMutablePointer<UInt64>) -> Handle?
   let setEpochDeadline: @convention(c) (Handle, UInt64) -> Void
+  let setEpochCallback: @convention(c) (Handle, EpochCallback, UnsafeRawPointer, Handle?) -> Void
   let linkerNew: @convention(c) (Handle) -> Handle
   let linkerAllowShadowing: @convention(c) (Handle, Bool) -> Void
   let linkerDefine:
@@ -86,6 +89,7 @@ final class WasmtimeAPI: @unchecked Sendable {
     configExceptions = try find("wasmtime_config_wasm_exceptions_set")
     engineNew = try find("wasm_engine_new_with_config")
     engineIncrementEpoch = try find("wasmtime_engine_increment_epoch")
+    errorNew = try find("wasmtime_error_new")
     errorMessage = try find("wasmtime_error_message")
     errorDelete = try find("wasmtime_error_delete")
     trapNew = try find("wasmtime_trap_new")
@@ -111,8 +115,8 @@ final class WasmtimeAPI: @unchecked Sendable {
     storeLimiter = try find("wasmtime_store_limiter")
     storeDelete = try find("wasmtime_store_delete")
     setFuel = try find("wasmtime_context_set_fuel")
-    getFuel = try find("wasmtime_context_get_fuel")
     setEpochDeadline = try find("wasmtime_context_set_epoch_deadline")
+    setEpochCallback = try find("wasmtime_store_epoch_deadline_callback")
     linkerNew = try find("wasmtime_linker_new")
     linkerAllowShadowing = try find("wasmtime_linker_allow_shadowing")
     linkerDefine = try find("wasmtime_linker_define_func_unchecked")

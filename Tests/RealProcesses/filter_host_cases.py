@@ -1,14 +1,17 @@
 """Further cases of filters.py: Envoy's own functions, loops, and network plug-ins in front of HTTP."""
 
 import contextlib
+import hashlib
 import http.client
 import os
 import pathlib
+import select
 import socket
 import ssl
 import struct
 import subprocess
 import zlib
+from concurrent import futures
 
 import grpc
 from filter_cases import case, lua, same
@@ -100,36 +103,74 @@ def on_each_worker(site):
         yield connections
 
 
-@case
-def a_loop_stalls_one_worker_only(site):
-    for fault in ["loop", "slow"]:
-        with site.applied(site.plugin("faulty", "near")), on_each_worker(site) as connections:
-            same(site.ask("/near", over=connections[0], x_fault=fault).status, 503)
-            eventually(lambda: {site.ask("/near", over=one).status for one in connections} == {503}, "no worker runs the plug-in")
-            same({site.ask("/far", over=one).status for one in connections}, {200})
-            assert 'filter="WasmPlugin default/faulty"} 1' in site.metrics("n1")
-    with site.applied(site.plugin("faulty", "near")), on_each_worker(site) as connections:
-        site.ask("/near", over=connections[0], x_fault="trap")
-        same({site.ask("/near", over=one).status for one in connections}, {200, 503})
+FAULTY_SCRIPT = """function envoy_on_request(h)
+  for i = 1, ({work = 5e6, loop = 1e15})[h:headers():get("x-fault")] or 0 do end
+  h:headers():add("x-plugins", "script")
+end"""
 
 
 @case
-def a_filter_that_has_looped_gets_what_its_bytes_and_its_past_justify(site):
-    def after(faults, written):
-        """The statuses of requests with a large body and with work, each time in a VM that runs."""
-        def status(body, fault):
-            eventually(lambda: site.ask("/near", over=connection).status == 200, "the filter runs")
-            return site.ask("/near", body, over=connection, x_fault=fault).status
-        with site.applied(written), site.connect() as connection:
-            return [status(None, fault) for fault in faults] + [status(bytes(500_000), "none"), status(None, "work")]
+def other_requests_are_served_while_a_filter_loops(site):
+    plugin = site.plugin("faulty", "near")
+    for written, fault in [(plugin, "loop"), (plugin, "slow"), (lua("faulty", "near", FAULTY_SCRIPT), "loop")]:
+        with site.applied(written), on_each_worker(site) as (looping, *others):
+            looping.request("GET", "/near", headers={"x-fault": fault})
+            rounds = 0
+            while not select.select([looping.sock], [], [], 0)[0]:
+                same({site.ask("/direct", over=one).status for one in others}, {200})
+                rounds += 1
+            same(looping.getresponse().status, 503)
+            # A worker that is kept by the loop ends the first round only after it.
+            assert rounds > 2, f"{rounds} rounds of requests beside '{fault}'"
 
-    plugin = site.plugin("faulty", "near", failStrategy="FAIL_RELOAD")
-    script = lua("faulty", "near", """function envoy_on_request(h)
-      for i = 1, ({work = 1e6, loop = 1e15})[h:headers():get("x-fault")] or 0 do end end""")
-    for written in [plugin, script]:
-        same(after([], written), [200, 200])
-        same(after(["loop"], written), [503, 200, 503])
-    same(after(["work", "loop"], plugin), [200, 503, 200, 200])
+
+@case
+def long_callbacks_of_several_filters_take_turns(site):
+    def ask(number):
+        body = b"%d" % number * 20_000
+        answer = site.ask("/near", body, x_fault="work" if number % 3 else "none")
+        return answer.status, answer.body == b"<<" + body + b">>", answer.seen["x-plugins"].replace(" ", "")
+
+    filters = [site.plugin("faulty", "near", priority=3), site.plugin("wrap", "near", priority=2),
+               lua("script", "near", FAULTY_SCRIPT, priority=1)]
+    with site.applied(*filters), futures.ThreadPoolExecutor(8) as pool:
+        same(set(pool.map(ask, range(24))), {(200, True, "faulty,wrap,script")})
+
+
+@case
+def a_plugin_that_is_always_busy_shuts_out_neither_its_streams_nor_others(site):
+    with site.applied(site.plugin("restless", "near", priority=2), site.plugin("faulty", "near", priority=1)):
+        same({site.ask("/near", x_fault=fault).seen["x-plugins"].replace(" ", "") for fault in ["none", "work"] * 2}, {"restless,faulty"})
+
+
+@case
+def a_stream_stands_still_during_a_long_callback(site):
+    with site.applied(site.plugin("faulty", "near")):
+        same(site.ask("/near", x_fault="early").seen.get("x-late"), "yes")
+
+
+@case
+def a_long_callback_outlives_its_stream(site):
+    with site.applied(site.plugin("faulty", "near")):
+        same(site.ask("/near", x_note="answered").status, 200)
+        eventually(lambda: ": answered" in site.log("n1"), "the plug-in has logged with the request's attributes")
+        for _ in range(4):
+            with site.connect() as connection:
+                same(site.ask("/near", over=connection).status, 200)
+                connection.request("GET", "/near", headers={"x-fault": "early"})
+                same(site.ask("/direct").status, 200)
+                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        with on_each_worker(site):
+            pass
+
+
+@case
+def requests_wait_for_a_slow_start(site):
+    spec = {"failStrategy": "FAIL_OPEN", "sha256": hashlib.sha256(site.module.read_bytes()).hexdigest()}
+    with site.applied(site.plugin("faulty", "near", **spec)), site.connect() as connection:
+        eventually(lambda: "x-plugins" in site.ask("/near", over=connection).seen, "the plug-in runs")
+        site.change("apply", [site.plugin("faulty", "near", pluginName="slow-start", **spec)])
+        same(site.ask("/near", over=connection).seen.get("x-plugins"), "slow-start")
 
 
 @case

@@ -90,6 +90,8 @@ int EXPORT(proxy_on_configure)(int root, int size) {
   get_property(S("plugin_root_id"), OUT(name));
   get_buffer_bytes(CONFIGURATION, 0, size, OUT(configuration));
   kept = used;
+  if (equals(name, "restless")) set_tick_period_milliseconds(1);
+  if (equals(name, "slow-start")) for (volatile int i = 0; i < 100000000; i++) {}
   if (equals(name, "host")) {
     define_metric(0, S("plugin.requests"), &counter);
     define_metric(2, S("plugin.sizes"), &histogram);
@@ -99,7 +101,13 @@ int EXPORT(proxy_on_configure)(int root, int size) {
   return !equals(name, "misconfigured");
 }
 
-void EXPORT(proxy_on_tick)(int root) { enqueue_shared_queue(queue, S("tick")); }
+// Some ten instructions a round.
+static void work(int rounds) { for (volatile int i = 0; i < rounds; i++) {} }
+
+void EXPORT(proxy_on_tick)(int root) {
+  if (equals(name, "restless")) work(20000000);
+  else enqueue_shared_queue(queue, S("tick"));
+}
 
 void EXPORT(proxy_on_queue_ready)(int root, int id) {
   text item;
@@ -205,14 +213,16 @@ void EXPORT(envoy_on_resolve_dns)(int root, int token, int size) {
 
 void EXPORT(proxy_on_foreign_function)(int id, int function, int size) { __builtin_trap(); }
 
-// Some ten instructions a round.
-static void work(int rounds) { for (volatile int i = 0; i < rounds; i++) {} }
-
 static int recurse(int depth) { return recurse(depth + 1) * used + recurse(depth + 2); }
 
 static void misbehave(text fault) {
   if (equals(fault, "loop")) for (volatile int i = 0;; i++) {}
-  if (equals(fault, "work")) work(3000000);
+  if (equals(fault, "work")) work(10000000);
+  if (equals(fault, "early")) {
+    continue_stream(0);
+    work(30000000);
+    add_header_map_value(REQUEST_HEADERS, S("x-late"), S("yes"));
+  }
   if (equals(fault, "slow")) for (;;) header(S("x-fault"));
   if (equals(fault, "recurse")) used = recurse(0);
   if (equals(fault, "address")) *(volatile int *)-8 = 1;
@@ -269,7 +279,6 @@ static void inspect(int buffer, int size) {
 
 int EXPORT(proxy_on_request_body)(int id, int size, int ends) {
   if (equals(name, "envoy")) return ends ? call_foreign(size) : PAUSE;
-  if (equals(name, "faulty")) work(size * 10);
   return rewrite(REQUEST_BODY, ends);
 }
 
@@ -288,6 +297,13 @@ int EXPORT(proxy_on_downstream_data)(int id, int size, int ends) {
   return rewrite(DOWNSTREAM, ends);
 }
 
-void EXPORT(proxy_on_log)(int id) { if (equals(name, "host")) log(INFO, S("request logged")); }
+void EXPORT(proxy_on_log)(int id) {
+  text peer = {0}, note = header(S("x-note"));
+  if (equals(name, "host")) log(INFO, S("request logged"));
+  if (!note.size) return;
+  work(30000000);
+  if (!get_property(S("source\0address"), OUT(peer)) && peer.size) log(INFO, IN(note));
+}
+
 void EXPORT(proxy_on_downstream_connection_close)(int id, int peer) { log(INFO, S("connection closed")); }
 #endif

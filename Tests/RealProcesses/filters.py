@@ -2,6 +2,7 @@
 """WebAssembly plug-ins, Lua scripts and external processors in a mesh of real processes."""
 
 import argparse
+import contextlib
 import ctypes.util
 import glob
 import importlib
@@ -9,6 +10,7 @@ import os
 import pathlib
 import re
 import shutil
+import statistics
 import subprocess
 import sys
 import threading
@@ -20,6 +22,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PACKAGES = ["wasmtime==51.0.0", "xds-protos==1.85.0"]
 # Those that the empty plug-in exports and a request without a body reaches.
 CALLBACKS = 7
+ROUNDS = 11
 
 
 def skip(reason):
@@ -63,18 +66,24 @@ def measure(site, url):
     def microseconds_a_request():
         assert site.ask("/direct").status == 200
         before = nanoseconds()
-        report = subprocess.run(["wrk", "-t1", "-c64", "-d2s", url], capture_output=True, text=True, check=True).stdout
+        report = subprocess.run(["taskset", "-c", "1", "wrk", "-t1", "-c64", "-d1s", url], capture_output=True, text=True, check=True).stdout
         assert "Non-2xx" not in report, report
         return (nanoseconds() - before) / int(re.search(r"(\d+) requests in", report)[1]) / 1000
 
     site.open_gateway()
+    subprocess.run(["taskset", "-apc", "0", str(site.processes["n1"].pid)], check=True, capture_output=True)
     module = site.compile("empty", "-DEMPTY").as_uri()
-    base = min(microseconds_a_request() for _ in range(3))
-    print(f"plug-ins  µs a request  µs a callback (goal: at most 1)\n{0:8}  {base:12.2f}")
+    rounds = {0: [], 1: [], 5: []}
+    # In turns, as the speed of a shared machine changes.
+    for _ in range(ROUNDS):
+        for count, costs in rounds.items():
+            plugins = [site.plugin(f"empty-{n}", "istio-ingressgateway", url=module) for n in range(count)]
+            with site.applied(*plugins) if plugins else contextlib.nullcontext():
+                costs.append(microseconds_a_request())
+    print(f"plug-ins  µs a request  µs a callback (goal: at most 1)\n{0:8}  {statistics.median(rounds[0]):12.2f}")
     for count in [1, 5]:
-        with site.applied(*[site.plugin(f"empty-{n}", "istio-ingressgateway", url=module) for n in range(count)]):
-            cost = min(microseconds_a_request() for _ in range(3))
-            print(f"{count:8}  {cost:12.2f}  {(cost - base) / count / CALLBACKS:13.2f}")
+        added = statistics.median(cost - base for cost, base in zip(rounds[count], rounds[0]))
+        print(f"{count:8}  {statistics.median(rounds[count]):12.2f}  {added / count / CALLBACKS:13.2f}")
 
 
 def measure_stalls(site):

@@ -28,9 +28,12 @@ extension Exchange {
     guard isGateway, let index = caller.gateway(in: state) else {
       return SelectedFilters(from: local, port: routeContext.port, passing: [], in: state)
     }
-    let listener = snapshot.gateways[index]
-    let passed = routing.plan.route.flatMap(listener.gateway(of:)).map { [listener.gateways[$0]] } ?? listener.gateways
-    return SelectedFilters(from: local, port: listener.port, passing: passed, in: state)
+    // A copy of the listener would count references to all of its parts.
+    var passed = snapshot.gateways[index].gateways
+    if passed.count > 1, let route = routing.plan.route, let one = snapshot.gateways[index].gateway(of: route) {
+      passed = [passed[one]]
+    }
+    return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passed, in: state)
   }
 
   private func routeAgain() {

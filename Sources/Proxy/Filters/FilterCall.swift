@@ -33,6 +33,8 @@ final class FilterCall: ClusterCallObserver {
   private var isHalfClosed = false
   /// Its share of `FilterInstance.callBytes`.
   private var charged = 0
+  /// Of the VM that the handler enters.
+  var queue: CallbackQueue?
 
   /// An HTTP request with `:method`, `:path` and `:authority`. nil when it is invalid, or the cluster unknown.
   convenience init?(
@@ -135,15 +137,20 @@ final class FilterCall: ClusterCallObserver {
     }
   }
 
-  private func tell(_ event: Event) { instance.worker.filters.later { [self] in handler?(event) } }
+  private func tell(_ event: Event, bytes: Int = 0) {
+    instance.callBytes += bytes
+    let job = { [self] in
+      instance.callBytes -= bytes
+      let handler = if case .ended = event { handler.take() } else { handler }
+      handler?(event)
+    }
+    instance.worker.filters.later { [queue] in if let queue { queue.run(job) } else { job() } }
+  }
 
   private func end(_ response: Response?) {
     guard call != nil else { return }
     release()
-    instance.worker.filters.later { [self] in
-      let handler = handler.take()
-      handler?(.ended(response))
-    }
+    tell(.ended(response), bytes: response?.body.count ?? 0)
   }
 
   func callOpened() {
@@ -161,8 +168,14 @@ final class FilterCall: ClusterCallObserver {
     guard messages != nil else {
       return response.body.count + bytes.count > FilterLimits.bodyBytes ? end(nil) : response.body.append(contentsOf: bytes)
     }
+    // Messages pile up while their VM is busy.
+    guard instance.callBytes <= FilterLimits.callBytes else { return end(nil) }
     messages?.append(bytes)
-    do { while let message = try messages?.next() { tell(.message(message)) } } catch { end(nil) }
+    do {
+      while let message = try messages?.next() {
+        tell(.message(message), bytes: message.count + FilterLimits.entryOverheadBytes)
+      }
+    } catch { end(nil) }
   }
 
   func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) {

@@ -30,7 +30,7 @@ final class FilterChain: TurnHandler {
 
   private let loop: EventLoop
   let isNetwork: Bool
-  let startNanoseconds = wallClockNanoseconds()
+  let startNanoseconds: UInt64
   /// nil once the chain is closed.
   var owner: (any FilterChainOwner)?
   var request = Message()
@@ -45,11 +45,22 @@ final class FilterChain: TurnHandler {
   private var mark: Int?
   /// The request as it has reached that filter; nil when it is too long to keep.
   private(set) var recorded: MessageParts?
+  private var lastAttributes: RecordedAttributes?
 
   init(on loop: EventLoop, isNetwork: Bool = false) {
     self.loop = loop
     self.isNetwork = isNetwork
+    startNanoseconds = wallClockNanoseconds()
   }
+
+  /// The stream as it is now, for a filter whose last callbacks run later.
+  private init(remainsOf chain: FilterChain) {
+    (loop, isNetwork, startNanoseconds) = (chain.loop, chain.isNetwork, chain.startNanoseconds)
+    (request, response, properties) = (chain.request, chain.response, chain.properties)
+    lastAttributes = chain.attributes.map(RecordedAttributes.init)
+  }
+
+  var attributes: (any CallAttributes)? { owner?.attributes ?? lastAttributes }
 
   subscript(direction: FilterDirection) -> Message {
     _read { if direction == .request { yield request } else { yield response } }
@@ -103,8 +114,12 @@ final class FilterChain: TurnHandler {
   }
 
   private func close(_ filter: StreamFilter) {
-    filter.onClose()
-    filter.chain = nil
+    let job = {
+      filter.onClose()
+      filter.chain = nil
+    }
+    if let queue = filter.queue { queue.run(job) } else { job() }
+    if filter.chain != nil { filter.chain = FilterChain(remainsOf: self) }
   }
 
   // MARK: Input
@@ -150,7 +165,10 @@ final class FilterChain: TurnHandler {
   }
 
   private func canRun(_ filter: StreamFilter, _ direction: FilterDirection) -> Bool {
-    guard interruption == nil, direction == .response || !isRequestStopped, !filter[direction].isFinished else { return false }
+    guard interruption == nil, direction == .response || !isRequestStopped, !filter[direction].isFinished, !filter.isWaiting
+    else {
+      return false
+    }
     switch filter[direction].flow {
     case .stopped: return false
     case .buffering: return !filter[direction].arrived.isEmpty
@@ -160,7 +178,7 @@ final class FilterChain: TurnHandler {
 
   private func run(_ index: Int, _ direction: FilterDirection) {
     let filter = filters[index]
-    while canRun(filter, direction) {
+    while canRun(filter, direction), !filter.waitsForVM() {
       if filter[direction].flow == .passing, !filter[direction].held.isEmpty {
         let parts = filter[direction].held.take()
         filter[direction].isFinished = parts.hasEnd
@@ -189,8 +207,11 @@ final class FilterChain: TurnHandler {
     filter[direction].held.append(event)
     filter[direction].flow = .stopped
     filter[direction].hasBegun = true
-    if event.hasHead { return filter.onHeaders(direction, ends: event.hasEnd) }
-    if isTrailers { filter.onTrailers(direction) } else { filter.onBody(direction, ends: event.hasEnd) }
+    let job = { [isHead = event.hasHead, ends = event.hasEnd] in
+      if isHead { return filter.onHeaders(direction, ends: ends) }
+      if isTrailers { filter.onTrailers(direction) } else { filter.onBody(direction, ends: ends) }
+    }
+    if let queue = filter.queue { queue.begin(job) } else { job() }
   }
 
   private func deliver(_ parts: MessageParts, _ direction: FilterDirection, to index: Int) {

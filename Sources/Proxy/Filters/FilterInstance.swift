@@ -24,6 +24,7 @@ final class FilterInstance {
 
   private enum State {
     case loading
+    case starting(CallbackQueue)
     case running(any FilterVM)
     case notLoaded
     case failed(String, reloadsAt: Instant)
@@ -40,10 +41,9 @@ final class FilterInstance {
   private var reloadPause = FilterLimits.reloadPause.lowerBound
   private var startedAt = Instant.zero
   private var logWindow = (start: Instant.zero, lines: 0)
-  var allowance = FilterAllowance()
   var waiting: [ObjectIdentifier: LoadingFilter] = [:]
   var calls: [ObjectIdentifier: FilterCall] = [:]
-  /// The request bytes that those hold.
+  /// The bytes that those hold.
   var callBytes = 0
 
   init(_ key: Key, _ definition: ExtensionFilter, of workload: WorkloadFacts, on worker: Worker) {
@@ -62,7 +62,6 @@ final class FilterInstance {
   func update(_ new: ExtensionFilter) {
     if new != definition {
       (definition, isOutdated, reloadPause) = (new, true, FilterLimits.reloadPause.lowerBound)
-      allowance = FilterAllowance()
       if case .running = state {} else { state = .loading }
     }
     if isOutdated { start() }
@@ -75,7 +74,8 @@ final class FilterInstance {
     if case .failed(_, let time) = state, worker.loop.now >= time { start() }
     switch state {
     case .running(let machine): return machine.makeFilter()
-    case .loading where definition.failStrategy != .open: return LoadingFilter(self)
+    case .starting: return LoadingFilter(self, definition.failStrategy)
+    case .loading where definition.failStrategy != .open: return LoadingFilter(self, definition.failStrategy)
     case .loading, .notLoaded: return UnavailableFilter(definition.failStrategy, .filterNotLoaded)
     case .failed: return UnavailableFilter(definition.failStrategy, .filterFailed)
     }
@@ -83,21 +83,30 @@ final class FilterInstance {
 
   private func start() {
     startedAt = worker.loop.now
-    do {
-      switch definition.code {
-      case .processor: enter(.notLoaded)
-      case .lua(let source): enter(.running(try LuaVM(source, self)))
-      case .wasm(let plugin):
-        guard let loaded = worker.filters.modules[plugin.module] else { return }
-        guard case .success(let module) = loaded else { return enter(.notLoaded) }
-        enter(.running(try WasmVM(module, plugin, definition.failStrategy, self)))
-      }
-    } catch {
-      // Starting has no smaller limit to go by.
-      let isOverrun = (error as? WasmError)?.isOverrun ?? (error as? LuaError)?.isOverrun ?? false
-      fail("\(error)", pause: isOverrun ? FilterLimits.restraint : nil)
+    switch definition.code {
+    case .processor: enter(.notLoaded)
+    case .lua(let source): start { [self] in try LuaVM(source, self, $0) }
+    case .wasm(let plugin):
+      guard let loaded = worker.filters.modules[plugin.module] else { return }
+      guard case .success(let module) = loaded else { return enter(.notLoaded) }
+      start { [self, strategy = definition.failStrategy] in try WasmVM(module, plugin, strategy, self, $0) }
     }
     isOutdated = false
+  }
+
+  private func start(_ make: @escaping (CallbackQueue) throws -> any FilterVM) {
+    let queue = CallbackQueue(worker.filters.fibers)
+    enter(.starting(queue))
+    queue.run { [self] in
+      var isWanted: Bool { if case .starting(let current) = state { current === queue } else { false } }
+      do {
+        let machine = try make(queue)
+        if isWanted { enter(.running(machine)) } else { machine.retire() }
+      } catch {
+        let isOverrun = (error as? WasmError)?.isOverrun ?? (error as? LuaError)?.isOverrun ?? false
+        if isWanted { fail("\(error)", pause: isOverrun ? FilterLimits.overrunStartPause : nil) }
+      }
+    }
   }
 
   private func enter(_ new: State) {
@@ -105,37 +114,17 @@ final class FilterInstance {
     for filter in waiting.values { worker.filters.later(filter.loaded) }
   }
 
-  func failed(_ machine: any FilterVM, _ reason: String, isOverrun: Bool) {
-    guard case .running(let current) = state, current === machine else { return }
-    fail(reason)
-    // The VM of an earlier definition says nothing of the present one.
-    guard isOverrun, !isOutdated else { return }
-    allowance.overran(at: EventLoop.monotonicNow())
-    let (key, definition) = (key, definition)
-    for index in 0..<worker.workerCount where index != worker.index {
-      guard let peer = worker.peer(index) else { continue }
-      peer.loop.post { peer.value.filters.instances[key]?.overranElsewhere(definition, reason) }
-    }
-  }
-
-  /// What has stalled one worker would stall the others. Streams under way finish in this worker's VM, restrained.
-  private func overranElsewhere(_ overrun: ExtensionFilter, _ reason: String) {
-    guard overrun == definition else { return }
-    allowance.overran(at: EventLoop.monotonicNow())
-    if case .running = state { stop(reason, pause: nil) }
+  func failed(_ machine: any FilterVM, _ reason: String) {
+    if case .running(let current) = state, current === machine { fail(reason) }
   }
 
   private func fail(_ reason: String, pause: Duration? = nil) {
-    stop(reason, pause: pause)
-    report(failure: Self.printable(reason))
-  }
-
-  private func stop(_ reason: String, pause: Duration?) {
     let now = EventLoop.monotonicNow()
     if now - startedAt > FilterLimits.reloadPause.upperBound { reloadPause = FilterLimits.reloadPause.lowerBound }
     let time = definition.failStrategy == .reload ? now + (pause ?? reloadPause) : .distantFuture
     enter(.failed(Self.printable(reason), reloadsAt: time))
     reloadPause = min(reloadPause * 2, FilterLimits.reloadPause.upperBound)
+    report(failure: Self.printable(reason))
   }
 
   private static func printable(_ text: String) -> String {
@@ -166,27 +155,28 @@ final class UnavailableFilter: StreamFilter {
   init(_ strategy: ExtensionFilter.FailStrategy, _ refusal: Admission.Refusal) {
     self.strategy = strategy
     self.refusal = refusal
+    super.init()
   }
 
   override func onHeaders(_ direction: FilterDirection, ends: Bool) { fail(strategy, with: refusal) }
 }
 
-/// Holds a stream until its plug-in's module is loaded.
+/// Holds a stream until its filter's module is loaded and its VM has started.
 final class LoadingFilter: StreamFilter {
   private let instance: FilterInstance
   private var timer = TimerToken.none
 
-  fileprivate init(_ instance: FilterInstance) {
+  fileprivate init(_ instance: FilterInstance, _ strategy: ExtensionFilter.FailStrategy) {
     self.instance = instance
     super.init()
     instance.waiting[ObjectIdentifier(self)] = self
     timer = instance.worker.loop.schedule(after: FilterLimits.loadWait) { [weak self] in
-      self?.fail(.close, with: .filterNotLoaded)
+      self?.fail(strategy, with: .filterNotLoaded)
     }
   }
 
   fileprivate func loaded() {
-    guard let chain, !chain.isRequestStopped else { return }
+    guard let chain, !chain.isRequestStopped, !isBypassed else { return }
     chain.replace(self, with: instance.worker.filters.makeFilter(instance.key))
   }
 

@@ -2,6 +2,12 @@ import WebAssembly
 
 /// Bounds of plug-ins, scripts and external processors.
 enum FilterLimits {
+  struct Budget {
+    let instructions: UInt64
+    /// Of the CPU.
+    let time: Duration
+  }
+
   /// A body that one filter holds: above gRPC's usual message limit of 4 MiB. Beyond it a request gets 413, a response 500.
   static let bodyBytes = 8 << 20
   /// A request body up to this length is collected and keeps a `content-length`, since some servers take no chunks.
@@ -12,22 +18,21 @@ enum FilterLimits {
   static let headerBytes = 1 << 20
   static let headerFields = 4_096
 
-  /// One callback blocks its worker. A firewall that inspects a large body needs some hundred million instructions.
-  static let callback = WasmBudget(instructions: 1_000_000_000, time: .seconds(1))
+  /// One callback holds up the other streams of its VM. A firewall that inspects a large body needs some hundred million
+  /// instructions.
+  static let callback = Budget(instructions: 1_000_000_000, time: .seconds(1))
   /// Starting a plug-in may compile thousands of rules.
-  static let start = WasmBudget(instructions: 20_000_000_000, time: .seconds(10))
+  static let start = Budget(instructions: 20_000_000_000, time: .seconds(10))
   /// A Lua instruction does the work of some twenty of WebAssembly.
-  static let luaInstructions: Int64 = 50_000_000
-  static let luaTime: Duration = .seconds(1)
-  /// After an overrun, how long callbacks get only a share of these limits, and how long a start that overran is not repeated: a
-  /// filter that always loops then takes about 1 % of a worker at most, and 3 % where it loops at its start.
-  static let restraint: Duration = .seconds(300)
-  /// That share for a callback without a body: some milliseconds.
-  static let restrainedShare = 0.01
-  /// A restrained callback with this much of a body still gets all: 1,000 instructions a byte.
-  static let bytesForWholeLimit = 1_000_000
-  /// A restrained script that waits for its CPU has not overrun.
-  static let luaTimeMin: Duration = .milliseconds(100)
+  static let luaCallback = Budget(instructions: 50_000_000, time: .seconds(1))
+  /// How long a callback keeps its worker from other work.
+  static let slice = Wasmtime.epoch
+  /// Between two slices: a request takes several turns of the loop.
+  static let slicePause: Duration = .milliseconds(1)
+  /// Of a fiber, as of a thread. Only the part that is used takes memory.
+  static let stackBytes = 8 << 20
+  /// How long a start that has passed its limit is not repeated: one that loops then takes 3 % of a core.
+  static let overrunStartPause: Duration = .seconds(300)
   /// Room for several buffered bodies and their copies.
   static let luaMemoryBytes = 128 << 20
 

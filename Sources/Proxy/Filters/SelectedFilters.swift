@@ -26,9 +26,9 @@ struct SelectedFilters {
   }
 
   private init(of local: Int, in state: ServingState, _ isNetwork: Bool, where applies: (FilterBinding) -> Bool) {
-    for (binding, key) in state.filters?.byWorkload[local] ?? [] where binding.filter.isNetwork == isNetwork && applies(binding)
-    {
-      entries.append(Entry(key: key, phase: binding.phase))
+    guard let all = state.filters?.byWorkload[local] else { return }
+    for index in all.indices where all[index].binding.filter.isNetwork == isNetwork && applies(all[index].binding) {
+      entries.append(Entry(key: all[index].key, phase: all[index].binding.phase))
     }
   }
 
@@ -36,6 +36,7 @@ struct SelectedFilters {
 
   /// Starts those that are left, up to the end of a phase.
   mutating func start(through phase: FilterPhase, on worker: Worker) -> [StreamFilter] {
+    guard let next = nextPhase, next.rawValue <= phase.rawValue else { return [] }
     let due = entries[passed...].prefix { $0.phase.rawValue <= phase.rawValue }
     passed += due.count
     let filters = due.map { worker.filters.makeFilter($0.key) }

@@ -46,13 +46,29 @@ class StreamFilter {
   private var response = Lane()
   /// It is shown nothing more.
   private(set) final var isBypassed = false
+  /// Of its VM, where it has one.
+  final let queue: CallbackQueue?
+  private(set) final var isWaiting = false
+
+  init(in queue: CallbackQueue? = nil) { self.queue = queue }
 
   final subscript(direction: FilterDirection) -> Lane {
     _read { if direction == .request { yield request } else { yield response } }
     _modify { if direction == .request { yield &request } else { yield &response } }
   }
 
-  final var heldBytes: Int { request.held.body.count + response.held.body.count }
+  /// True while its VM is in a callback, which must find the streams as it has left them. The chain is woken afterwards.
+  final func waitsForVM() -> Bool {
+    guard let queue, queue.isBusy else { return false }
+    isWaiting = true
+    queue.streams.append(self)
+    return true
+  }
+
+  final func stopWaiting() {
+    isWaiting = false
+    chain?.wake()
+  }
 
   // MARK: Events
 

@@ -32,7 +32,7 @@ struct ChainAttributes: CallAttributes {
   /// nil outside a stream.
   let chain: FilterChain?
 
-  func value(of fact: CallFact) -> AttributeValue { chain?.owner?.attributes?.value(of: fact) ?? .missing }
+  func value(of fact: CallFact) -> AttributeValue { chain?.attributes?.value(of: fact) ?? .missing }
 
   func append(_ command: CommandOperator, to out: inout [UInt8]) {
     if case .field(let message, let name, _, _) = command, name != Array(":scheme".utf8), let fields = fields(of: message) {
@@ -40,7 +40,7 @@ struct ChainAttributes: CallAttributes {
     } else if case .path(_, let hasQuery) = command, let path = chain?.request.headers?.value(":path".utf8) {
       out += path.prefix { hasQuery || $0 != UInt8(ascii: "?") }
     } else {
-      chain?.owner?.attributes?.append(command, to: &out)
+      chain?.attributes?.append(command, to: &out)
     }
   }
 

@@ -13,6 +13,7 @@ final class WorkerFilters: TurnHandler {
   /// Shared by all workers of the node.
   var stores = FilterStores()
   private(set) var instances: [FilterInstance.Key: FilterInstance] = [:]
+  private(set) lazy var fibers = Fibers(on: worker.loop)
   private(set) var modules = LoadedModules()
   private var deferred: [() -> Void] = []
   private var attributes: [String: AttributeExpression?] = [:]

@@ -12,7 +12,8 @@ extension Exchange {
   ///
   /// - Parameter agreed: how many have allowed the request.
   func askAuthorizers(of gateway: Int, after agreed: Int = 0) {
-    if agreed == 0 { route(at: gateway) }
+    // Filters were selected by the route.
+    if agreed == 0, filters == nil { route(at: gateway) }
     let policies = policies(at: gateway, on: routing.plan.route)
     let call = state.gatewayCall(InboundRequest(head), from: caller)
     switch policies?.question(from: agreed, about: call) {

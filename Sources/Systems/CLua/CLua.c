@@ -41,9 +41,10 @@ FUNCTIONS(DECLARE)
 struct clua_state {
   lua_State *lua;
   clua_host host;
+  clua_may_go_on may_go_on;
   void *context;
   size_t memory, memory_max;
-  int64_t instructions, deadline;
+  int64_t instructions, slice, slice_end;
   clua_strings arguments;
   bool has_entry;
   // The limit that was passed, or NULL.
@@ -89,7 +90,10 @@ static void check_budget(lua_State *lua, void *event) {
   clua_state *state = state_of(lua);
   state->instructions -= HOOK_INTERVAL;
   if (!state->exceeded && state->instructions < 0) state->exceeded = "the script exceeded its instruction limit";
-  if (!state->exceeded && now() > state->deadline) state->exceeded = "the script exceeded its time limit";
+  if (!state->exceeded && now() > state->slice_end) {
+    if (!state->may_go_on(state->context)) state->exceeded = "the script exceeded its time limit";
+    state->slice_end = now() + state->slice;
+  }
   if (!state->exceeded) return;
   // Every further instruction fails, so pcall cannot keep a loop alive.
   lua_sethook(lua, check_budget, LUA_MASKCOUNT, 1);
@@ -128,10 +132,10 @@ static int call_entry(lua_State *lua) {
   return 0;
 }
 
-clua_state *clua_new(size_t memory_max, clua_host host, void *context) {
+clua_state *clua_new(size_t memory_max, clua_host host, clua_may_go_on may_go_on, void *context) {
   clua_state *state = malloc(sizeof *state);
   if (!state) return NULL;
-  *state = (clua_state){.host = host, .context = context, .memory_max = memory_max};
+  *state = (clua_state){.host = host, .may_go_on = may_go_on, .context = context, .memory_max = memory_max};
   state->lua = lua_newstate(allocate, state);
   if (state->lua) return state;
   free(state);
@@ -143,11 +147,12 @@ void clua_free(clua_state *state) {
   free(state);
 }
 
-const char *clua_call(clua_state *state, clua_strings arguments, int64_t instructions, int64_t nanoseconds) {
+const char *clua_call(clua_state *state, clua_strings arguments, int64_t instructions, int64_t slice_nanoseconds) {
   if (state->exceeded) return state->exceeded;
   state->arguments = arguments;
   state->instructions = instructions;
-  state->deadline = now() + nanoseconds;
+  state->slice = slice_nanoseconds;
+  state->slice_end = now() + slice_nanoseconds;
   lua_settop(state->lua, 0);
   lua_sethook(state->lua, check_budget, LUA_MASKCOUNT, HOOK_INTERVAL);
   int status = lua_cpcall(state->lua, state->has_entry ? call_entry : load_entry, NULL);

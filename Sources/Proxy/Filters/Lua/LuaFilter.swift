@@ -14,6 +14,7 @@ final class LuaFilter: StreamFilter {
   init(_ machine: LuaVM, id: [UInt8]) {
     self.machine = machine
     self.id = id
+    super.init(in: machine.queue)
   }
 
   override func mayResizeBody(_ direction: FilterDirection) -> Bool {
@@ -36,7 +37,7 @@ final class LuaFilter: StreamFilter {
   /// Any string is true in Lua, and no value is false.
   private static func truth(_ value: Bool) -> LuaState.Strings { value ? [[]] : [] }
 
-  func perform(_ operation: String, _ arguments: inout LuaArguments, _ direction: FilterDirection) -> LuaState.Strings {
+  func execute(_ operation: String, _ arguments: inout LuaArguments, _ direction: FilterDirection) -> LuaState.Strings {
     guard let chain else { return [] }
     switch operation {
     case "pass": resume(direction)
@@ -86,6 +87,7 @@ final class LuaFilter: StreamFilter {
       let values = response.map { [$0.body] + $0.headers.pairs.flatMap { [$0.name, $0.value] } }
       machine.send("answer", to: self, direction, values ?? ["upstream failure", ":status", "503"].map { Array($0.utf8) })
     }
+    call?.queue = queue
     if let direction { calls[direction] = call }
     return call != nil
   }

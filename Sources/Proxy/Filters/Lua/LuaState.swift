@@ -15,11 +15,14 @@ package final class LuaState {
   private static let isLibraryLoaded = Mutex(false)
 
   private var state: OpaquePointer?
+  private let mayGoOn: () -> Bool
   private let host: (Strings) -> Strings
   /// The host's last results, which Lua copies.
   private var results: CStrings?
 
-  init(host: @escaping (Strings) -> Strings) throws(LuaError) {
+  /// - Parameter mayGoOn: asked after each slice of a call.
+  init(mayGoOn: @escaping () -> Bool, host: @escaping (Strings) -> Strings) throws(LuaError) {
+    self.mayGoOn = mayGoOn
     self.host = host
     let isLoaded = Self.isLibraryLoaded.withLock { isLoaded in
       if !isLoaded { isLoaded = clua_load_library() }
@@ -29,7 +32,8 @@ package final class LuaState {
       throw LuaError(description: "Lua filters need LuaJIT; install it on every node: sudo apt-get install libluajit-5.1-2")
     }
     let callback: clua_host = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().callHost($1) }
-    state = clua_new(FilterLimits.luaMemoryBytes, callback, Unmanaged.passUnretained(self).toOpaque())
+    let question: clua_may_go_on = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().mayGoOn() }
+    state = clua_new(FilterLimits.luaMemoryBytes, callback, question, Unmanaged.passUnretained(self).toOpaque())
     try call([Array(LuaPrelude.source.utf8)])
   }
 
@@ -37,16 +41,14 @@ package final class LuaState {
 
   /// Compiles a script without running it.
   package static func check(_ source: String) throws {
-    try LuaState { _ in [] }.call(["check", source].map { Array($0.utf8) })
+    try LuaState(mayGoOn: { true }, host: { _ in [] }).call(["check", source].map { Array($0.utf8) })
   }
 
-  /// - Parameter share: of the limits for one callback.
-  func call(_ arguments: Strings, share: Double = 1) throws(LuaError) {
+  func call(_ arguments: Strings) throws(LuaError) {
     guard let state else { throw LuaError(description: "this LuaJIT cannot limit memory; install version 2.1") }
     let strings = CStrings(arguments)
-    let time = share < 1 ? max(FilterLimits.luaTimeMin, FilterLimits.luaTime * share) : FilterLimits.luaTime
     let error = withExtendedLifetime(strings) {
-      clua_call(state, strings.list, Int64(Double(FilterLimits.luaInstructions) * share), Int64(time.nanosecondsClamped))
+      clua_call(state, strings.list, Int64(FilterLimits.luaCallback.instructions), Int64(FilterLimits.slice.nanosecondsClamped))
     }
     results = nil
     if let error { throw LuaError(description: String(String(cString: error).prefix(FilterLimits.nameBytes))) }

@@ -3,9 +3,10 @@ import SnapshotModel
 import Traffic
 import Transport
 
-/// One script in one interpreter. Each direction of a stream is a coroutine there.
+/// One script in one interpreter. Each direction of a stream is a coroutine there. Only jobs of `queue` call it.
 final class LuaVM: FilterVM {
   let instance: FilterInstance
+  let queue: CallbackQueue
   /// A script that never names `setBytes` keeps the lengths of bodies.
   let writesBodies: Bool
   /// nil once the script has exceeded a limit.
@@ -13,10 +14,12 @@ final class LuaVM: FilterVM {
   private var lastID = 0
   private var running: (filter: LuaFilter, direction: FilterDirection)?
 
-  init(_ source: String, _ instance: FilterInstance) throws {
+  init(_ source: String, _ instance: FilterInstance, _ queue: CallbackQueue) throws {
     self.instance = instance
+    self.queue = queue
     writesBodies = source.contains("setBytes")
-    let state = try LuaState { [unowned self] in host($0) }
+    queue.allow(FilterLimits.luaCallback.time)
+    let state = try LuaState(mayGoOn: queue.awaitSlice) { [unowned self] in host($0) }
     try state.call(["load", source].map { Array($0.utf8) })
     self.state = state
   }
@@ -32,10 +35,12 @@ final class LuaVM: FilterVM {
     running = (filter, direction)
     defer { running = nil }
     let name = direction == .request ? "request" : "response"
-    let share = instance.allowance.share(at: instance.worker.loop.now, bytes: values.reduce(filter.heldBytes) { $0 + $1.count })
-    do { try state?.call([Array(event.utf8), filter.id, Array(name.utf8)] + values, share: share) } catch {
-      state = nil
-      instance.failed(self, error.description, isOverrun: error.isOverrun)
+    queue.allow(FilterLimits.luaCallback.time)
+    if let current = state {
+      do { try current.call([Array(event.utf8), filter.id, Array(name.utf8)] + values) } catch {
+        state = nil
+        instance.failed(self, error.description)
+      }
     }
     if state == nil { filter.fail(.close, with: .filterFailed) }
   }
@@ -47,7 +52,7 @@ final class LuaVM: FilterVM {
     case "error": instance.report(failure: arguments.text())
     case "microseconds": return [Array(String(wallClockNanoseconds() / 1_000).utf8)]
     case "base64": return [Array(Base64.encode(arguments.bytes()).utf8)]
-    case let name: if let running { return running.filter.perform(name, &arguments, running.direction) }
+    case let name: if let running { return running.filter.execute(name, &arguments, running.direction) }
     }
     return []
   }

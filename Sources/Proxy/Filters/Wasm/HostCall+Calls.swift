@@ -14,6 +14,7 @@ extension HostCall {
       [machine] in machine.httpCallEnded(id, $0)
     }
     try require(call != nil)
+    call?.queue = machine.queue
     machine.calls[id] = call
     try put(id)
   }
@@ -30,6 +31,7 @@ extension HostCall {
       if case .ended(let response) = event { machine.grpcCallEnded(id, response, reply) }
     }
     guard let call else { throw WasmStatus.parseFailure }
+    call.queue = machine.queue
     machine.calls[id] = call
     try put(id)
   }

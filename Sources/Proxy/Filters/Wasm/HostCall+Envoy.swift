@@ -63,7 +63,9 @@ extension HostCall {
     try put(id)
     machine.lookups += 1
     // The resolver's thread holds the closure, and must not keep the VM.
-    let resolved: ([IPAddress], Duration) -> Void = { [weak machine] in machine?.resolved(id, $0, life: $1) }
+    let resolved: ([IPAddress], Duration) -> Void = { [weak machine] addresses, life in
+      machine?.queue.run { machine?.resolved(id, addresses, life: life) }
+    }
     let bound = LoopBound(resolved, on: worker.loop)
     worker.resolver.ask(name) { answer, life in bound.loop.post { bound.value(answer.addresses, life) } }
   }

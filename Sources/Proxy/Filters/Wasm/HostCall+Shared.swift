@@ -14,7 +14,9 @@ extension HostCall {
 
   mutating func registerQueue() throws {
     // Other workers hold the closure, and must not keep the VM.
-    let ready: (UInt32) -> Void = { [weak machine] in machine?.call(.queueReady, WasmVM.rootContext, Int($0)) }
+    let ready: (UInt32) -> Void = { [weak machine] id in
+      machine?.queue.run { machine?.call(.queueReady, WasmVM.rootContext, Int(id)) }
+    }
     let bound = LoopBound(ready, on: machine.instance.worker.loop)
     let id = try store.registerQueue(bytes()) { id in bound.loop.post { bound.value(id) } }
     try put(id)

@@ -8,6 +8,7 @@ final class WasmFilter: StreamFilter {
   init(_ machine: WasmVM, id: UInt32) {
     self.machine = machine
     self.id = id
+    super.init(in: machine.queue)
   }
 
   private var isNetwork: Bool { chain?.isNetwork ?? false }

@@ -4,12 +4,13 @@ import Traffic
 import Transport
 import WebAssembly
 
-/// One instance of a proxy-wasm module: its root context, and a context for each stream.
+/// One instance of a proxy-wasm module: its root context, and a context for each stream. Only jobs of `queue` call it.
 final class WasmVM: FilterVM {
   static let rootContext: UInt32 = 1
 
   let plugin: WasmPlugin
   let instance: FilterInstance
+  let queue: CallbackQueue
   let failStrategy: ExtensionFilter.FailStrategy
   /// nil once the VM has failed or ended.
   private(set) var guest: WasmInstance?
@@ -39,14 +40,18 @@ final class WasmVM: FilterVM {
   /// The allocator is running.
   var isAllocating = false
 
-  init(_ module: WasmModule, _ plugin: WasmPlugin, _ failStrategy: ExtensionFilter.FailStrategy, _ instance: FilterInstance)
-    throws
-  {
+  init(
+    _ module: WasmModule, _ plugin: WasmPlugin, _ failStrategy: ExtensionFilter.FailStrategy, _ instance: FilterInstance,
+    _ queue: CallbackQueue
+  ) throws {
     self.plugin = plugin
     self.failStrategy = failStrategy
     self.instance = instance
+    self.queue = queue
+    queue.allow(FilterLimits.start.time)
     do {
-      let guest = try WasmInstance(module, within: FilterLimits.start) { space, name in
+      let guest = try WasmInstance(module, instructions: FilterLimits.start.instructions, mayGoOn: queue.awaitSlice) {
+        space, name in
         if name == "proxy_set_buffer_bytes" { writesBuffers = true }
         return hostFunction(space, name)
       }
@@ -86,22 +91,14 @@ final class WasmVM: FilterVM {
   func call(_ callback: WasmCallback, _ context: UInt32, _ a: Int = 0, _ b: Int = 0, _ c: Int = 0, _ d: Int = 0) -> UInt32? {
     guard let guest, let function = callbacks[callback.rawValue] else { return nil }
     effectiveContext = context
-    let share = instance.allowance.share(at: instance.worker.loop.now, bytes: bytesShown(to: context))
-    let budget = share < 1 ? FilterLimits.callback.scaled(by: share) : FilterLimits.callback
-    guest.allow(budget)
-    do throws(WasmError) {
-      let result = try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d))
-      let used = Double(budget.instructions &- guest.instructionsLeft) / Double(FilterLimits.callback.instructions)
-      instance.allowance.finished(using: used, bytes: bytesShown(to: context))
-      return result
-    } catch {
+    queue.allow(FilterLimits.callback.time)
+    guest.allow(instructions: FilterLimits.callback.instructions)
+    do throws(WasmError) { return try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d)) } catch {
       shutDown()
-      instance.failed(self, "\(callback.exportName): \(error)", isOverrun: error.isOverrun)
+      instance.failed(self, "\(callback.exportName): \(error)")
       return nil
     }
   }
-
-  private func bytesShown(to context: UInt32) -> Int { streams[context]?.heldBytes ?? callResponse?.body.count ?? 0 }
 
   // MARK: Contexts
 
@@ -135,30 +132,35 @@ final class WasmVM: FilterVM {
   /// `proxy_done`.
   func finishEffectiveContext() throws {
     guard let id = lingering.remove(effectiveContext) else { throw WasmStatus.notFound }
-    instance.worker.filters.later { [self] in end(id, isDone: true) }
+    queue.run { [self] in end(id, isDone: true) }
   }
 
   func setTickPeriod(_ milliseconds: UInt32) {
     instance.worker.loop.cancel(exchange(&timer, with: .none))
     guard milliseconds > 0 else { return }
     timer = instance.worker.loop.schedule(after: .milliseconds(milliseconds)) { [self] in
-      setTickPeriod(milliseconds)
-      call(.tick, Self.rootContext)
+      queue.run { [self, fired = timer] in
+        guard fired == timer else { return }
+        setTickPeriod(milliseconds)
+        call(.tick, Self.rootContext)
+      }
     }
   }
 
   // MARK: The end
 
   func retire() {
-    isRetired = true
-    endIfUnused()
+    queue.run { [self] in
+      isRetired = true
+      endIfUnused()
+    }
   }
 
   private func endIfUnused() {
     guard isRetired, streams.isEmpty else { return }
     isRetired = false
     end(Self.rootContext, isDone: call(.done, Self.rootContext) != 0)
-    if guest != nil { instance.worker.loop.schedule(after: FilterLimits.closeWait) { [self] in shutDown() } }
+    if guest != nil { instance.worker.loop.schedule(after: FilterLimits.closeWait) { [self] in queue.run(shutDown) } }
   }
 
   private func shutDown() {

@@ -2,6 +2,7 @@
 #ifndef CLINUX_H
 #define CLINUX_H
 
+#include "CLinuxFiber.h"
 #include "CLinuxNetwork.h"
 
 #include <malloc.h>

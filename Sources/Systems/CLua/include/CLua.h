@@ -19,15 +19,17 @@ typedef struct {
 
 /// Called by scripts. The results have to stay valid until it is called again.
 typedef clua_strings (*clua_host)(void *context, clua_strings arguments);
+/// Called after each slice of a call. It may leave the stack for a while; false ends the script.
+typedef bool (*clua_may_go_on)(void *context);
 
 /// Whether the library is there. Callers serialise their calls.
 bool clua_load_library(void);
 
-clua_state *_Nullable clua_new(size_t memory_max, clua_host host, void *context);
+clua_state *_Nullable clua_new(size_t memory_max, clua_host host, clua_may_go_on may_go_on, void *context);
 void clua_free(clua_state *state);
 
 /// The first call takes a program, which gets the host function and returns a function; later calls call that function.
 /// Returns NULL, or an error message that is valid until the next call.
-const char *_Nullable clua_call(clua_state *state, clua_strings arguments, int64_t instructions, int64_t nanoseconds);
+const char *_Nullable clua_call(clua_state *state, clua_strings arguments, int64_t instructions, int64_t slice_nanoseconds);
 
 #pragma clang assume_nonnull end

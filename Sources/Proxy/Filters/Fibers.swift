@@ -1,0 +1,62 @@
+import CLinux
+import Primitives
+import Transport
+
+/// Runs the VMs of one worker on stacks of their own, so that the worker can leave one that takes long and come back to it.
+final class Fibers: TimerHandler {
+  private final class Fiber {
+    var queue: CallbackQueue?
+    private(set) var handle: OpaquePointer?
+
+    init?() {
+      handle = cl_fiber_new(
+        FilterLimits.stackBytes, { Unmanaged<Fiber>.fromOpaque($0)._withUnsafeGuaranteedRef { $0.work() } },
+        Unmanaged.passUnretained(self).toOpaque())
+      if handle == nil { return nil }
+    }
+
+    deinit { if let handle { cl_fiber_free(handle) } }
+
+    private func work() {
+      queue?.work()
+      queue = nil
+    }
+  }
+
+  let loop: EventLoop
+  private var spare: Fiber?
+  private var running: OpaquePointer?
+  /// Only the last one may go on: Wasmtime keeps the calls under way of a thread as a stack.
+  private var paused: [Fiber] = []
+  private var timer = TimerToken.none
+
+  init(on loop: EventLoop) { self.loop = loop }
+
+  /// Returns when the queue's work is done, or has paused.
+  func work(for queue: CallbackQueue) {
+    guard let fiber = spare.take() ?? Fiber() else { return queue.work() }
+    fiber.queue = queue
+    enter(fiber)
+  }
+
+  /// Returns after the worker has had a turn for others.
+  func pause() { if let running { cl_fiber_suspend(running) } }
+
+  private func enter(_ fiber: Fiber) {
+    guard let handle = fiber.handle else { return }
+    let outer = exchange(&running, with: handle)
+    cl_fiber_resume(handle)
+    running = outer
+    if fiber.queue == nil { spare = fiber } else { paused.append(fiber) }
+    if timer == .none, !paused.isEmpty { timer = loop.schedule(at: EventLoop.monotonicNow() + FilterLimits.slicePause, self) }
+  }
+
+  func timerFired(_ token: TimerToken) {
+    timer = .none
+    // Where one ends, the next gets a slice before a new one can lie on top of it.
+    while let fiber = paused.popLast() {
+      enter(fiber)
+      if fiber.queue != nil { return }
+    }
+  }
+}

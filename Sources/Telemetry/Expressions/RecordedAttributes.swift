@@ -1,0 +1,17 @@
+/// The attributes of a call that have a name of their own, kept beyond the call. Labels and other header fields are not among them.
+public struct RecordedAttributes: CallAttributes {
+  private var commands: [CommandOperator: [UInt8]] = [:]
+  private var facts: [CallFact: AttributeValue] = [:]
+
+  public init(_ call: any CallAttributes) {
+    for (node, _) in AttributeNames.attributes.values {
+      if case .fact(let fact) = node { facts[fact] = call.value(of: fact) }
+      if case .command(let command, _) = node, commands[command] == nil {
+        call.append(command, to: &commands[command, default: []])
+      }
+    }
+  }
+
+  public func value(of fact: CallFact) -> AttributeValue { facts[fact] ?? .missing }
+  public func append(_ command: CommandOperator, to out: inout [UInt8]) { out += commands[command] ?? [] }
+}
