@@ -125,11 +125,11 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
   }
 
   @Test func `the oldest make room for new ones, and one is found by its id or trace`() {
-    var ring = PastRequestRing()
+    var ring = PastRequestStore()
     for number in 0..<1_000 {
       var request = seen().request
       (request.id, request.trace, request.interest) = ("id\(number)", "trace\(number)", .failed)
-      ring.add(request, within: 100_000)
+      ring.add(request, workers: 60)
     }
     let kept = ring.latest(PastRequestQuestion(limit: 1_000))
     #expect(kept.first?.id == "id999" && (50...200).contains(kept.count), "\(kept.count)")
@@ -138,6 +138,21 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     #expect(ring.latest(PastRequestQuestion(id: "trace990", limit: 9)).map(\.id) == ["id990"])
     #expect(ring.latest(PastRequestQuestion(service: "default/reviews", isFailed: true, limit: 9)).count == 9)
     #expect(ring.latest(PastRequestQuestion(service: "ratings", limit: 9)).isEmpty)
+  }
+
+  @Test func `failed requests take their room from others, and are not pushed out by them`() {
+    var store = PastRequestStore()
+    func counts(after interest: PastRequest.Interest) -> (failed: Int, all: Int) {
+      var request = seen().request
+      request.interest = interest
+      for _ in 0..<1_000 { store.add(request, workers: 60) }
+      let kept = store.latest(PastRequestQuestion(limit: 1_000))
+      return (kept.count { $0.interest == .failed }, kept.count)
+    }
+    let (calm, failing, mended) = (counts(after: .sampled), counts(after: .failed), counts(after: .sampled))
+    #expect(calm.failed == 0 && failing.all == calm.all)
+    #expect(failing.failed > calm.all / 2 && failing.failed < calm.all)
+    #expect(mended == failing)
   }
 
   @Test func `a request is slow by what is usual, or after a second`() {

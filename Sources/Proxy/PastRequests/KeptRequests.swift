@@ -10,8 +10,7 @@ struct KeptRequests {
   private(set) var nextTraced = Instant.zero
   private(set) var isTapped = false
 
-  private var failed = PastRequestRing()
-  private var others = PastRequestRing()
+  private var store = PastRequestStore()
   private var failures = AuditBudget(burst: PastRequestLimits.failuresAtOnce)
   private var ordinary = AuditBudget(burst: PastRequestLimits.othersAtOnce)
   private var traced = AuditBudget(burst: PastRequestLimits.othersAtOnce)
@@ -64,14 +63,9 @@ struct KeptRequests {
     accounts.admits(at: now, perSecond: Self.share(of: PastRequestLimits.accountsPerSecond, workers))
   }
 
-  mutating func keep(_ request: PastRequest, workers: Int) {
-    let bytes = PastRequestLimits.bytesMax / max(1, workers)
-    if request.interest == .failed { failed.add(request, within: bytes) } else { others.add(request, within: bytes) }
-  }
+  mutating func keep(_ request: PastRequest, workers: Int) { store.add(request, workers: workers) }
 
-  func latest(_ question: PastRequestQuestion) -> [PastRequest] {
-    failed.latest(question) + (question.isFailed ? [] : others.latest(question))
-  }
+  func latest(_ question: PastRequestQuestion) -> [PastRequest] { store.latest(question) }
 
   /// Another snapshot has other clusters.
   mutating func forgetUsual() { usual.removeAll(keepingCapacity: true) }

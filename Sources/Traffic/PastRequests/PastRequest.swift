@@ -140,7 +140,7 @@ extension PastRequest {
   /// Bytes of memory that it takes, about.
   var cost: Int {
     let texts = [id, source, workload, service, path, host, details, transportFailure, trace ?? ""]
-    var sum = texts.reduce(700) { $0 + $1.utf8.count }
+    var sum = texts.reduce(850) { $0 + $1.utf8.count }
     for one in tries { sum += 100 + one.failure.utf8.count }
     if let routing {
       sum += 200 + routing.cluster.utf8.count + routing.obstacles.reduce(0) { $0 + 16 + $1.utf8.count }

@@ -2,17 +2,19 @@ import Primitives
 
 /// Bounds of what is kept of past requests.
 public enum PastRequestLimits {
-  /// Bytes of all that a node keeps of failed requests, and of others: some 8,000 of each, which lasts for minutes where a few fail in a
-  /// second, and is little beside the 100 MB that a node takes anyway.
-  public static let bytesMax = 8 << 20
+  /// Bytes of all requests that a node keeps: some 8,000, which lasts for minutes. A busy node reaches it soon, and then stays as large
+  /// as it is when failures come.
+  public static let bytesMax = 10 << 20
+  /// Of those, the part that failed requests may take from others.
+  public static let failedBytesMax = 6 << 20
   /// Failed requests that a node keeps in a second, and a worker some more at once: with 10 µs each they take half a percent of a core.
   public static let failuresPerSecond = 500
   public static let failuresAtOnce = 1_000
   /// Slow ones, and ordinary ones, so that a quiet mesh knows the whole way of a request.
   public static let othersPerSecond = 20
   public static let othersAtOnce = 100
-  /// Sampled ones beside those: a tenth of them would be a lot to export.
-  public static let tracedPerSecond = 100
+  /// Sampled ones beside those: more would push each other out of `bytesMax` within a minute or two.
+  public static let tracedPerSecond = 20
   /// Requests of which rules and policies are worked out once more: that may take a millisecond where there are thousands.
   public static let accountsPerSecond = 40
   public static let accountsAtOnce = 200

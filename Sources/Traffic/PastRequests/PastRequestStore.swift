@@ -1,20 +1,40 @@
 import Primitives
 
-/// The latest requests that a worker has kept, within a number of bytes: the oldest make room.
-public struct PastRequestRing: Sendable {
+/// The latest requests that a worker has kept. Failed ones are not pushed out by others.
+public struct PastRequestStore: Sendable {
+  private var failed = PastRequestRing()
+  private var others = PastRequestRing()
+
+  public init() {}
+
+  /// - Parameter workers: share the node's limits.
+  public mutating func add(_ request: PastRequest, workers: Int) {
+    if request.interest == .failed { failed.add(request) } else { others.add(request) }
+    failed.trim(to: PastRequestLimits.failedBytesMax / max(1, workers))
+    others.trim(to: PastRequestLimits.bytesMax / max(1, workers) - failed.bytes)
+  }
+
+  public func latest(_ question: PastRequestQuestion) -> [PastRequest] {
+    failed.latest(question) + (question.isFailed ? [] : others.latest(question))
+  }
+}
+
+/// Requests in the order of their ends: the oldest make room.
+private struct PastRequestRing: Sendable {
   /// Boxed: the array has up to four times as many places as there are requests.
   private var requests: [Shared<PastRequest>?] = []
   /// Hashes of their ids and traces: a look for one of thousands stays short.
   private var keys: [(id: Int, trace: Int)] = []
   private var first = 0
-  private var bytes = 0
+  private(set) var bytes = 0
 
-  public init() {}
-
-  public mutating func add(_ request: PastRequest, within bytesMax: Int) {
+  mutating func add(_ request: PastRequest) {
     requests.append(Shared(request))
     keys.append((request.id.hashValue, request.trace.hashValue))
     bytes += request.cost
+  }
+
+  mutating func trim(to bytesMax: Int) {
     while bytes > bytesMax, first < requests.count - 1 {
       bytes -= requests[first]?.value.cost ?? 0
       requests[first] = nil
@@ -29,7 +49,7 @@ public struct PastRequestRing: Sendable {
   }
 
   /// The newest first.
-  public func latest(_ question: PastRequestQuestion) -> [PastRequest] {
+  func latest(_ question: PastRequestQuestion) -> [PastRequest] {
     var found: [PastRequest] = []
     let id = question.id.map { ($0.hashValue, Optional($0).hashValue) }
     let oldest = id == nil ? max(first, requests.count - PastRequestLimits.searchedMax) : first
