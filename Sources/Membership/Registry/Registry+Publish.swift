@@ -101,14 +101,24 @@ extension Registry {
 
   mutating func send(_ rows: [SignedRow], toAsManyAs count: Int, except: NodeName?, into effects: inout [Effect]) {
     guard !rows.isEmpty else { return }
-    var chosen = peers.filter { $0 != except }
-    if chosen.count > count {
-      generator.shuffle(&chosen)
-      chosen = Array(chosen.prefix(count))
-    }
-    for peer in chosen {
+    for peer in choosePeers(count, except: except) {
       for page in Self.pages(of: rows) { effects.append(.send(.rows(page, continuations: []), to: peer)) }
     }
+  }
+
+  /// At random, in a time that does not grow with the cluster: each node does it for each row.
+  private mutating func choosePeers(_ count: Int, except: NodeName?) -> [NodeName] {
+    guard peers.count > 2 * count + 1 else {
+      var all = peers.filter { $0 != except }
+      if all.count > count { generator.shuffle(&all) }
+      return Array(all.prefix(count))
+    }
+    var chosen: [Int] = []
+    while chosen.count < count {
+      let index = generator.index(below: peers.count)
+      if !chosen.contains(index), peers[index] != except { chosen.append(index) }
+    }
+    return chosen.map { peers[$0] }
   }
 
   static func pages(of rows: [SignedRow]) -> [[SignedRow]] {
