@@ -272,7 +272,7 @@ final class ClusterCore: TurnHandler {
     guard !isReporting else { return }
     isReporting = true
     // For people who look: a signed row for each of many changes would cost every node more than the changes themselves.
-    loop.schedule(after: ClusterLimits.reportInterval) { [weak self] in
+    loop.schedule(after: .milliseconds(Int.random(in: ClusterLimits.reportDelay))) { [weak self] in
       guard let self, !isStopped else { return }
       isReporting = false
       try? registry.publish(node: nodeRow)

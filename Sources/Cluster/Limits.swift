@@ -29,8 +29,9 @@ public enum ClusterLimits {
   static let stall: Duration = .seconds(5)
   /// How long a new gossip key is known before it is used for sending: many times what the log takes to reach everybody.
   static let keySpread: Duration = .seconds(5)
-  /// Between two reports of the revision that this node serves.
-  static let reportInterval: Duration = .milliseconds(250)
+  /// Milliseconds until this node reports a revision that it serves. All nodes get a revision at once, and each verifies the report
+  /// of each: these must not come at once, too.
+  static let reportDelay = 200...1_000
   /// Between two words of the leader to nodes that follow from outside; each change is told at once besides, and so is who comes back.
   static let headInterval: Duration = .seconds(3)
   /// Without a word for this long a follower knows no leader, should membership not have called that one dead before.
