@@ -1,7 +1,8 @@
 """The cost of capture beside http_proxy, and the speed of DNS answers. usage: capture_bench.py MESH-NODE [SECONDS]
 
-wrk calls nginx through a node with one worker. Three ways take turns: http_proxy on a host without packet rules, http_proxy on a
-host that tracks connections, as any with a stateful firewall or containers does, and capture.
+wrk calls nginx through a node with one worker. The node has one core, and they have the other. Three ways take turns: http_proxy on a
+host without packet rules, http_proxy on a host that tracks connections, as any with a stateful firewall or containers does, and capture.
+Ratios are taken round by round.
 A Service declares the port HTTP: without that, a captured connection also connects to the server, which might speak first.
 """
 
@@ -17,7 +18,7 @@ from capture import obstacle
 from capture_lab import Lab, shell
 from mesh import eventually
 
-ROUNDS = 9
+ROUNDS = 15
 WAYS = ("http_proxy", "http_proxy, tracked", "captured")
 DNS_RATE = 10_000
 LOADS = {"kept connections": "", "a connection for each request": "-H 'Connection: close'"}
@@ -26,9 +27,12 @@ NGINX = """daemon off; master_process off; pid nginx.pid; error_log /dev/null; e
 http { access_log off; keepalive_requests 100000000; server { listen 127.0.0.1:9000; return 200 "ok"; } }"""
 
 
+def node_pid(lab):
+    return pathlib.Path(f"{lab.n1.group}/system.slice/mesh-node.service/cgroup.procs").read_text().split()[0]
+
+
 def node_seconds(lab):
-    pid = pathlib.Path(f"{lab.n1.group}/system.slice/mesh-node.service/cgroup.procs").read_text().split()[0]
-    return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{pid}/task/*/schedstat")) / 1e9
+    return sum(int(pathlib.Path(path).read_text().split()[0]) for path in glob.glob(f"/proc/{node_pid(lab)}/task/*/schedstat")) / 1e9
 
 
 def client_seconds():
@@ -39,7 +43,7 @@ def client_seconds():
 def measure(lab, command):
     """The output of a client, and the CPU seconds of the node and of the client, the kernel's work included."""
     node, client = node_seconds(lab), client_seconds()
-    output = shell(lab.n1.in_network(command)).stdout
+    output = shell(lab.n1.in_network(f"taskset -c 1 {command}")).stdout
     return output, node_seconds(lab) - node, client_seconds() - client
 
 
@@ -69,8 +73,9 @@ def requests(lab, seconds):
     print(f"{'µs of CPU a request, median (captured to it)':48}" + "".join(f"{way:>22}" for way in WAYS))
     for load in LOADS:
         for column, part in enumerate(("node", "node and client")):
-            medians = [statistics.median(cost[column] for cost in costs[load, way]) for way in WAYS]
-            print(f"{f'{load}: {part}':48}" + "".join(f"{f'{one:.1f} ({medians[-1] / one:.2f})':>22}" for one in medians), flush=True)
+            rounds = [[cost[column] for cost in costs[load, way]] for way in WAYS]
+            cells = [f"{statistics.median(way):.1f} ({statistics.median(a / b for a, b in zip(rounds[-1], way)):.2f})" for way in rounds]
+            print(f"{f'{load}: {part}':48}" + "".join(f"{cell:>22}" for cell in cells), flush=True)
 
 
 def queries(lab, seconds):
@@ -92,8 +97,9 @@ def main(program, seconds="1"):
         lab.start()
         lab.n1.run("""sed -i '/"accessLog"/d; 1s/{/{ "accessLog": "off",/' /etc/mesh/cluster.json
             echo START_OPTIONS=--workers=1 >/etc/default/mesh-node; systemctl stop mesh-node; systemctl start mesh-node""")
+        shell(f"taskset -apc 0 {node_pid(lab)}")
         pathlib.Path(f"{lab.directory}/nginx.conf").write_text(NGINX)
-        lab.spawn(lab.n1.in_network(f"nginx -p {lab.directory} -c nginx.conf", user=0))
+        lab.spawn(lab.n1.in_network(f"taskset -c 1 nginx -p {lab.directory} -c nginx.conf", user=0))
         lab.n1.register("origin", "--port 9000 --address 127.0.0.1")
         lab.n1.run("mesh-node apply --wait -f -", input=SERVICE)
         lab.n1.await_service("origin")

@@ -25,11 +25,14 @@ extension Worker {
       caller.pinnedEndpoint = endpoint.key
     }
     let declared = TCPRouter.declaration(request, in: names.routes)
-    // Filters of connections have to know the protocol before they see a byte.
-    if let declared, declared.isHTTP, state.filters == nil, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
+    if let declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = Caller.Destination(host: request.host, port: request.port)
-      caller.mayBeOpaque = true
-      return serveHTTP(ByteStream(socket), from: caller)
+      // Filters of connections have to know the protocol before they see a byte.
+      if state.filters == nil || SelectedFilters(forHTTPOf: caller, in: state) == nil {
+        caller.mayBeOpaque = true
+        return serveHTTP(ByteStream(socket), from: caller, isFiltered: true)
+      }
+      caller.destination = nil
     }
     caller.routesByAuthority = declared == nil && names.authorityPorts.contains(number)
     forwardCaptured(ByteStream(socket), from: caller, to: request)
