@@ -3,10 +3,10 @@
 /// Draws and shuffles are our own: the standard library may change its algorithms between releases, and a seed has to
 /// replay the same run for ever. Not for secrets.
 public struct SeededGenerator: RandomNumberGenerator, Hashable, Sendable {
-  private var s0: UInt64
-  private var s1: UInt64
-  private var s2: UInt64
-  private var s3: UInt64
+  @usableFromInline var s0: UInt64
+  @usableFromInline var s1: UInt64
+  @usableFromInline var s2: UInt64
+  @usableFromInline var s3: UInt64
 
   public init(seed: UInt64) {
     var x = seed
@@ -23,7 +23,7 @@ public struct SeededGenerator: RandomNumberGenerator, Hashable, Sendable {
     s3 = splitMix()
   }
 
-  public mutating func next() -> UInt64 {
+  @inlinable public mutating func next() -> UInt64 {
     let product = s1 &* 5
     let result = ((product << 7) | (product >> 57)) &* 9
     let t = s1 << 17

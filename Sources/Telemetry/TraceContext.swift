@@ -81,7 +81,7 @@ extension TraceContext {
     self.init(traceIDHigh: high, traceIDLow: low, spanID: span, isSampled: flags & 1 == 1)
   }
 
-  public static let traceparentBytes = 55
+  @inlinable public static var traceparentBytes: Int { 55 }
 
   /// Writes a version 00 `traceparent`.
   public func writeTraceparent(to out: inout ByteCursor) {

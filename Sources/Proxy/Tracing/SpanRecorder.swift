@@ -10,7 +10,8 @@ final class SpanRecorder {
   /// For a value that is put together from parts.
   var scratch: [UInt8] = []
   private var known: [SpanLabels.Key: SpanLabels] = [:]
-  private var latest: (key: SpanLabels.Key, labels: SpanLabels)?
+  private var latestKey = SpanLabels.Key.inbound(port: 0)
+  private var latest: SpanLabels?
 
   init(_ tracer: Tracer, _ export: Export) {
     self.tracer = tracer
@@ -19,11 +20,11 @@ final class SpanRecorder {
 
   /// A tracer belongs to one snapshot, so the indices in a key keep their meaning.
   func labels(for key: SpanLabels.Key, _ names: () -> (operation: [UInt8], cluster: String)) -> SpanLabels {
-    if let latest, latest.key == key { return latest.labels }
+    if latestKey == key, let latest { return latest }
     if known.count >= ProxyLimits.spanLabels { known = [:] }
     let labels = known[key] ?? SpanLabels(names(), tracer.form)
     known[key] = labels
-    latest = (key, labels)
+    (latestKey, latest) = (key, labels)
     return labels
   }
 }
