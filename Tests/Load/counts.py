@@ -4,7 +4,7 @@ Unlike times, these are the same on every run of one binary, so they are checked
 recorded number, or more system calls or allocations, fail.
 
 A debug build has other instructions and allocations, and is so slow that timers count. `--debug-build` checks what it shares with the
-release: the calls that move the bytes of a plain request.
+release: the calls that move the bytes of a request.
 
 usage: counts.py MESH_NODE MESH_LOAD [--write | --debug-build] [--keep FOLDER] [--only NAME]
 """
@@ -157,6 +157,8 @@ class HandshakingClient(Clients):
         self.address = address, port
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self.context.check_hostname, self.context.verify_mode = False, ssl.CERT_NONE
+        # Otherwise the host's openssl.cnf chooses, and P-384 alone costs 28 million instructions.
+        self.context.set_ecdh_curve("prime256v1")
 
     def ask(self, rounds):
         for _ in range(rounds):
@@ -221,7 +223,7 @@ def count(kind, mesh_node, mesh_load, keep, is_debug):
     origin = subprocess.Popen([mesh_load, "origin", "--listen", f"{site.origin}:{site.origin_port}"], stdout=subprocess.PIPE)
     peer = kind(site, 1, mesh_node)
     if is_debug:
-        peer.warm_up, peer.rounds = 10, DEBUG_ROUNDS
+        peer.warm_up, peer.rounds = min(10, peer.warm_up), DEBUG_ROUNDS[kind]
     try:
         peer.start()
         eventually(lambda: is_served(peer), "the node answers", 120)
@@ -273,7 +275,7 @@ WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authori
         "one hop, the whole URL as with http_proxy": CountedAbsolute}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
 TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "socketCalls": (1.05, 0.3), "allocations": (1.01, 0.05)}
-DEBUG_ROUNDS = 200
+DEBUG_ROUNDS = {CountedOneHop: 200, CountedCrowd: 1, CountedHTTP2: 200, CountedHandshakes: 50}
 
 
 def main():
@@ -292,7 +294,7 @@ def main():
         recorded = json.load(source)
     failures, is_debug = [], "--debug-build" in arguments
     for work, kind in WORK.items():
-        if option("--only") and option("--only") not in work or is_debug and kind is not CountedOneHop:
+        if option("--only") and option("--only") not in work or is_debug and kind not in DEBUG_ROUNDS:
             continue
         if kind is CountedHTTP2 and not shutil.which("h2load"):
             print(f"{work}: skipped, h2load is not installed (apt-get install nghttp2-client)")
