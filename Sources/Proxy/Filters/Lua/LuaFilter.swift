@@ -37,7 +37,7 @@ final class LuaFilter: StreamFilter {
   /// Any string is true in Lua, and no value is false.
   private static func truth(_ value: Bool) -> LuaState.Strings { value ? [[]] : [] }
 
-  func execute(_ operation: String, _ arguments: inout LuaArguments, _ direction: FilterDirection) -> LuaState.Strings {
+  func perform(_ operation: String, _ arguments: inout LuaArguments, _ direction: FilterDirection) -> LuaState.Strings {
     guard let chain else { return [] }
     switch operation {
     case "pass": resume(direction)

@@ -52,7 +52,7 @@ final class LuaVM: FilterVM {
     case "error": instance.report(failure: arguments.text())
     case "microseconds": return [Array(String(wallClockNanoseconds() / 1_000).utf8)]
     case "base64": return [Array(Base64.encode(arguments.bytes()).utf8)]
-    case let name: if let running { return running.filter.execute(name, &arguments, running.direction) }
+    case let name: if let running { return running.filter.perform(name, &arguments, running.direction) }
     }
     return []
   }
