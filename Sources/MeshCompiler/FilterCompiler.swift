@@ -13,6 +13,13 @@ struct FilterCompiler: Sendable {
     var priority: Int
 
     var order: (UInt8, Group, Int) { (binding.phase.rawValue, group, priority) }
+    var selector: Selector { Selector(namespace: namespace, target: target, isForGateways: isForGateways) }
+  }
+
+  private struct Selector: Hashable {
+    var namespace: String
+    var target: PolicyTarget
+    var isForGateways: Bool?
   }
 
   /// The order within one phase.
@@ -38,6 +45,14 @@ struct FilterCompiler: Sendable {
     }
     entries.sort { $0.order < $1.order }
     modules = Set(entries.compactMap(\.binding.filter.module))
+  }
+
+  /// Whether some workload may have needed clusters for those filters, and needs none for these.
+  func dropsCallers(of old: FilterCompiler) -> Bool {
+    func callers(_ entries: [Entry]) -> Set<Selector> {
+      Set(entries.filter(\.binding.filter.mayCallServices).map(\.selector))
+    }
+    return !callers(old.entries).isSubset(of: callers(entries))
   }
 
   private mutating func add(_ written: ProxyExtension, _ stored: StoredObject, _ objects: ConfigStore) {

@@ -26,7 +26,9 @@ extension SnapshotCompiler {
         objects: objects.oldestFirst([.envoyFilter, .configMap]).map(\.stored), rootNamespace: settings.rootNamespace)
     }
     if !changed.isDisjoint(with: [.policies, .secrets]) {
+      let old = filters
       filters = FilterCompiler(&objects, rootNamespace: settings.rootNamespace)
+      if filters.dropsCallers(of: old) { invalidation = .all }
     }
     if changed.contains(.telemetry) { telemetry.use(objects.oldestFirst(.telemetry)) }
     access.update(changedPolicies, objects)
