@@ -1,7 +1,8 @@
 import Primitives
-import Telemetry
 import Testing
 import WebAssembly
+
+@testable import Telemetry
 
 /// zlib is the judge of the pages that `Telemetry` compresses itself.
 @Suite(.enabled(if: Zlib.system != nil, "zlib is not installed")) struct CompressedPageTests {
@@ -20,9 +21,33 @@ import WebAssembly
       MetricFamily(
         name: "sizes", help: "", kind: .histogram, labelNames: names, scale: scale,
         series: series.map {
-          MetricSeries(labelValues: $0, value: .histogram(counts: (0..<4).map { _ in draws.below(2000) }, sum: 7))
+          var one = MetricSeries(labelValues: $0, value: .histogram(counts: (0..<4).map { _ in draws.below(2000) }, sum: 7))
+          one.exemplars = [Exemplar(bucket: draws.index(below: 8), traceID: "ab", value: 0.25, unixMilliseconds: 1001)]
+          return one
         }),
     ]
+  }
+
+  private let applications = ["own", "sizes"].map { name in
+    var family = ApplicationFamily(name: name)
+    family.samples = [["a": "x\"y"], ["a": "x\"y"], [:], ["b": ""]].map { labels in
+      ApplicationFamily.Sample(name: name, labels: labels.map { ApplicationFamily.Label($0, $1) }, value: -0.5)
+    }
+    return family
+  }
+
+  @Test func `labels of more lengths than the checksum has tables for`() throws {
+    let series = (0..<1100).map { length in
+      MetricSeries(
+        labelValues: (0..<6).map { String(repeating: "x", count: (length + $0) / 6) },
+        value: .histogram(counts: [1, 2], sum: 3))
+    }
+    let family = MetricFamily(
+      name: "sizes", help: "", kind: .histogram, labelNames: (0..<6).map { "label_\($0)" },
+      scale: HistogramScale(shownBounds: [1]), series: series)
+    let isPage =
+      try Zlib.system?.inflate(Exposition.page([family], isCompressed: true), .gzip, limit: .max) == Exposition.page([family])
+    #expect(isPage)
   }
 
   // The most labels are beyond deflate's window.
@@ -30,10 +55,11 @@ import WebAssembly
     for seed in 0..<UInt64(labelCount > 25 ? 3 : 40) {
       let families = families(seed: seed, labelCount: labelCount)
       let format: ExpositionFormat = seed % 2 == 0 ? .prometheus : .openMetrics
-      var parts = ExpositionParts(families, applications: [], format: format, isCompressed: true)
+      var parts = ExpositionParts(families, applications: applications, format: format, isCompressed: true)
       var packed: [UInt8] = []
       while let part = parts.next(bytesMin: seed % 3 == 0 ? .max : 1) { packed += part }
-      let isPage = try Zlib.system?.inflate(packed, .gzip, limit: .max) == Exposition.page(families, format: format)
+      let page = Exposition.page(families, applications: applications, format: format)
+      let isPage = try Zlib.system?.inflate(packed, .gzip, limit: .max) == page
       #expect(isPage, "seed \(seed)")
     }
   }

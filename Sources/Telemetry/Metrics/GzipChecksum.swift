@@ -1,12 +1,28 @@
 import Primitives
 
-/// The CRC-32 of RFC 1952, which takes a block that it has seen before without reading it again.
+/// Bytes that stand many times in a page.
+final class RepeatedText {
+  let bytes: [UInt8]
+  fileprivate let remainder: UInt32
+  /// Four tables, for the bytes of a state. Empty where the checksum has to read the text.
+  fileprivate let shift: [UInt32]
+
+  convenience init(_ bytes: [UInt8]) { self.init(bytes, remainder: 0, shift: []) }
+
+  fileprivate init(_ bytes: [UInt8], remainder: UInt32, shift: [UInt32]) {
+    self.bytes = bytes
+    self.remainder = remainder
+    self.shift = shift
+  }
+}
+
+/// The CRC-32 of RFC 1952, which takes a prepared text without reading it again.
 ///
-/// The checksum is linear: after a block it is the block's own remainder, plus the state before, shifted by the block's length.
+/// The checksum is linear: after a text it is the text's own remainder, plus the state before, shifted by the text's length.
 struct GzipChecksum {
   private static let polynomial: UInt32 = 0xEDB8_8320
-  /// Of 4 KiB each. The labels of a mesh have some dozen lengths.
-  private static let shiftTablesMax = 256
+  /// Of 4 KiB each. The labels of a mesh have up to some hundred lengths.
+  private static let shiftTablesMax = 1024
   /// Eight tables, for the bytes of a word.
   private static let slices: [UInt32] = {
     var table = (0..<256).map { (0..<8).reduce(UInt32($0)) { value, _ in timesX(value) } }
@@ -16,32 +32,31 @@ struct GzipChecksum {
 
   private let table = Self.slices
   private var state = UInt32.max
-  /// The last block, and the states around it.
-  private var block = (length: 0, before: UInt32(0), after: UInt32(0))
-  /// For that block: four tables for the bytes of a state. Empty until it is repeated.
-  private var shift: [UInt32] = []
   private var shiftTables: [Int: [UInt32]] = [:]
 
   var value: UInt32 { ~state }
 
   mutating func add(_ bytes: Span<UInt8>) { state = remainder(of: bytes, after: state) }
 
-  mutating func add(block bytes: Span<UInt8>) {
-    let before = state
-    add(bytes)
-    if bytes.count != block.length { shift = [] }
-    block = (bytes.count, before, state)
+  mutating func add(_ text: RepeatedText) { state = remainder(of: text, after: state) }
+
+  /// Adds bytes up to their last cut, with two texts at each cut.
+  mutating func add(_ bytes: Span<UInt8>, cuts: [Int], _ first: RepeatedText, _ second: RepeatedText) {
+    var (sum, start) = (state, 0)
+    for cut in cuts {
+      sum = remainder(of: second, after: remainder(of: first, after: remainder(of: bytes.extracting(start..<cut), after: sum)))
+      start = cut
+    }
+    state = sum
   }
 
-  mutating func repeatBlock() {
-    if shift.isEmpty { shift = shiftTable(for: block.length) }
-    let difference = state ^ block.before
-    state = block.after
-    for place in 0..<4 { state ^= shift[place &<< 8 | Int((difference &>> UInt32(8 &* place)) & 0xFF)] }
+  mutating func prepare(_ bytes: [UInt8]) -> RepeatedText {
+    RepeatedText(bytes, remainder: remainder(of: bytes.span, after: 0), shift: shiftTable(for: bytes.count))
   }
 
   private mutating func shiftTable(for length: Int) -> [UInt32] {
     if let known = shiftTables[length] { return known }
+    guard shiftTables.count < Self.shiftTablesMax else { return [] }
     var made = [UInt32](repeating: 0, count: 4 * 256)
     // The highest bit is the polynomial 1, and each lower one is x times the last.
     var shifted = remainder(of: [UInt8](repeating: 0, count: length).span, after: 1 << 31)
@@ -53,12 +68,21 @@ struct GzipChecksum {
       let lowest = index & -index
       if lowest != index & 0xFF { made[index] = made[index ^ lowest] ^ made[index & ~0xFF | lowest] }
     }
-    if shiftTables.count >= Self.shiftTablesMax { shiftTables = [:] }
     shiftTables[length] = made
     return made
   }
 
   private static func timesX(_ value: UInt32) -> UInt32 { value >> 1 ^ polynomial & (0 &- (value & 1)) }
+
+  @inline(__always) private func remainder(of text: RepeatedText, after start: UInt32) -> UInt32 {
+    guard text.shift.count == 4 * 256 else {
+      let bytes = text.bytes
+      return remainder(of: bytes.span, after: start)
+    }
+    var sum = text.remainder
+    for place in 0..<4 { sum ^= text.shift[place &<< 8 | Int((start &>> UInt32(8 &* place)) & 0xFF)] }
+    return sum
+  }
 
   private func remainder(of bytes: Span<UInt8>, after start: UInt32) -> UInt32 {
     let table = table.span

@@ -11,24 +11,29 @@ struct GzipWriter {
   private var checksum = GzipChecksum()
   private var length = 0
   private var lastText: [UInt8] = []
-  private var lastLabels: [UInt8] = []
+  private var lastLabels = RepeatedText([])
+
+  /// The longest start of a line that `repeatLine` takes; the rest of deflate's window is for the line's end.
+  static let lineStartBytesMax = DeflateCodes.distanceMax / 2
+
+  mutating func prepare(_ bytes: [UInt8]) -> RepeatedText { checksum.prepare(bytes) }
 
   /// Appends a text, which it leaves empty, and the labels that follow it.
-  mutating func write(_ text: inout [UInt8], labels: [UInt8]) {
+  mutating func write(_ text: inout [UInt8], labels repeated: RepeatedText) {
     if !exchange(&hasBegun, with: true) { out += [0x1F, 0x8B, 8, 0, 0, 0, 0, 0, 0, 0xFF] }
-    let isRepeated = labels == lastLabels
-    let distance = lastLabels.count + text.count
+    let (labels, isRepeated) = (repeated.bytes, repeated === lastLabels)
+    let distance = lastLabels.bytes.count + text.count
     let isInReach = distance + labels.count <= DeflateCodes.distanceMax && distance > 0
     let shared = isInReach ? Self.commonSuffix(text.span, lastText.span) : 0
     checksum.add(text.span)
-    if isRepeated { checksum.repeatBlock() } else { checksum.add(block: labels.span) }
+    checksum.add(repeated)
     if isRepeated, isInReach, shared + labels.count >= DeflateCodes.copyLengths.lowerBound {
       out.append(atMost: DeflateCodes.bytesMax(for: text.count + labels.count)) { out in
         codes.write(text.span.extracting(droppingLast: shared), to: &out)
         codes.copy(shared + labels.count, distance: distance, to: &out)
       }
     } else {
-      let before = exchange(&lastLabels, with: labels)
+      let before = exchange(&lastLabels, with: repeated).bytes
       out.append(atMost: DeflateCodes.bytesMax(for: text.count + labels.count)) { out in
         codes.write(text.span.extracting(droppingLast: shared), to: &out)
         codes.write(text.span.extracting(last: shared), distance: distance, to: &out)
@@ -40,8 +45,29 @@ struct GzipWriter {
     text.removeAll(keepingCapacity: true)
   }
 
+  /// Appends a text up to its last cut, with `name` and the last labels at each cut, and leaves the rest of it.
+  ///
+  /// - Parameter name: stands before the last labels, too.
+  mutating func repeatLine(_ text: inout [UInt8], cuts: [Int], name: RepeatedText) {
+    guard let end = cuts.last else { return }
+    let labels = lastLabels
+    let count = name.bytes.count + labels.bytes.count
+    checksum.add(text.span, cuts: cuts, name, labels)
+    out.append(atMost: DeflateCodes.bytesMax(for: end + cuts.count * count)) { out in
+      var start = 0
+      for cut in cuts {
+        codes.write(text.span.extracting(start..<cut), to: &out)
+        codes.copy(count, distance: count + cut - start, to: &out)
+        start = cut
+      }
+    }
+    length += end + cuts.count * count
+    lastText.removeFirst(lastText.count - name.bytes.count)
+    text.removeFirst(end)
+  }
+
   mutating func finish(with text: inout [UInt8]) {
-    write(&text, labels: [])
+    write(&text, labels: RepeatedText([]))
     out.append(atMost: DeflateCodes.bytesMax(for: 0) + 8) { [sum = checksum.value] out in
       codes.finish(to: &out)
       out.write(littleEndian: sum)
@@ -63,6 +89,7 @@ private struct DeflateCodes {
   static let distanceMax = 32_768
   static var copyLengths: ClosedRange<Int> { 3...258 }
   private static let endOfBlock = 256
+  private static let longestCopy = 285
   private static let quote = UInt8(ascii: "\"")
 
   /// For each symbol its code in the order of writing, above four bits with its length.
@@ -77,14 +104,28 @@ private struct DeflateCodes {
     return UInt16(reversed(code, count) << 4 | count)
   }
   private let distanceCodes = (0..<30).map { UInt8(reversed($0, 5)) }
-  private var bits: UInt64 = 0b011
-  private var bitCount = 3
+  private var pending = PendingBits(bits: 0b011, count: 3)
 
   /// The shortest copy takes up to 25 bits.
   static func bytesMax(for count: Int) -> Int { count + count / 4 + 16 }
 
   mutating func write(_ bytes: Span<UInt8>, to out: inout ByteCursor) {
-    for index in bytes.indices { write(symbol: Int(bytes[index]), to: &out) }
+    // Three codes a step, in locals: each write through the cursor would have the members loaded again.
+    let last = bytes.count &- 3
+    var (index, pending) = (0, pending)
+    while index <= last {
+      let (a, b, c) = (
+        Int(symbols[Int(bytes[index])]), Int(symbols[Int(bytes[index &+ 1])]), Int(symbols[Int(bytes[index &+ 2])])
+      )
+      pending.write(((c >> 4) &<< (b & 15) | b >> 4) &<< (a & 15) | a >> 4, (a & 15) &+ (b & 15) &+ (c & 15), to: &out)
+      index &+= 3
+    }
+    while index < bytes.count {
+      let entry = Int(symbols[Int(bytes[index])])
+      pending.write(entry >> 4, entry & 15, to: &out)
+      index &+= 1
+    }
+    self.pending = pending
   }
 
   /// Bytes that stand `distance` before, too.
@@ -100,11 +141,17 @@ private struct DeflateCodes {
     let extra = max(0, Self.log2(back) &- 1)
     let code = Int(distanceCodes[2 &* extra &+ back &>> extra])
     let place = code | (back & (1 &<< extra &- 1)) &<< 5
-    var rest = count
+    let whole = Int(symbols[Self.longestCopy])
+    var (rest, pending) = (count, pending)
+    while rest >= longest &+ shortest {
+      pending.write(place &<< (whole & 15) | whole >> 4, (whole & 15) &+ 5 &+ extra, to: &out)
+      rest &-= longest
+    }
+    self.pending = pending
     while rest > 0 {
-      let length = rest <= longest ? rest : min(longest, rest &- shortest)
+      let length = rest <= longest ? rest : rest &- shortest
       write(length: length, to: &out)
-      write(place, 5 &+ extra, to: &out)
+      self.pending.write(place, 5 &+ extra, to: &out)
       rest &-= length
     }
   }
@@ -129,29 +176,20 @@ private struct DeflateCodes {
 
   mutating func finish(to out: inout ByteCursor) {
     write(symbol: Self.endOfBlock, to: &out)
-    for shift in stride(from: 0, to: bitCount, by: 8) { out.write(UInt8(truncatingIfNeeded: bits >> shift)) }
+    for shift in stride(from: 0, to: pending.count, by: 8) { out.write(UInt8(truncatingIfNeeded: pending.bits >> shift)) }
   }
 
   @inline(__always) private mutating func write(length: Int, to out: inout ByteCursor) {
-    if length == Self.copyLengths.upperBound { return write(symbol: 285, to: &out) }
+    if length == Self.copyLengths.upperBound { return write(symbol: Self.longestCopy, to: &out) }
     let above = length - Self.copyLengths.lowerBound
     let extra = max(0, Self.log2(above) - 2)
     write(symbol: 257 &+ 4 &* extra &+ above &>> extra, to: &out)
-    write(above & (1 &<< extra &- 1), extra, to: &out)
+    pending.write(above & (1 &<< extra &- 1), extra, to: &out)
   }
 
   @inline(__always) private mutating func write(symbol: Int, to out: inout ByteCursor) {
     let entry = Int(symbols[symbol])
-    write(entry >> 4, entry & 15, to: &out)
-  }
-
-  @inline(__always) private mutating func write(_ value: Int, _ count: Int, to out: inout ByteCursor) {
-    bits |= UInt64(truncatingIfNeeded: value) &<< UInt64(truncatingIfNeeded: bitCount)
-    bitCount &+= count
-    guard bitCount >= 32 else { return }
-    out.write(littleEndian: UInt32(truncatingIfNeeded: bits))
-    bits >>= 32
-    bitCount &-= 32
+    pending.write(entry >> 4, entry & 15, to: &out)
   }
 
   private static func log2(_ value: Int) -> Int { Int.bitWidth - 1 - value.leadingZeroBitCount }
@@ -160,5 +198,21 @@ private struct DeflateCodes {
     var result = 0
     for bit in 0..<count { result = result << 1 | (code &>> bit) & 1 }
     return result
+  }
+}
+
+/// Bits that do not fill a word yet.
+private struct PendingBits {
+  var bits: UInt64
+  var count: Int
+
+  /// - Parameter length: at most 32.
+  @inline(__always) mutating func write(_ value: Int, _ length: Int, to out: inout ByteCursor) {
+    bits |= UInt64(truncatingIfNeeded: value) &<< UInt64(truncatingIfNeeded: count)
+    count &+= length
+    guard count >= 32 else { return }
+    out.write(littleEndian: UInt32(truncatingIfNeeded: bits))
+    bits >>= 32
+    count &-= 32
   }
 }

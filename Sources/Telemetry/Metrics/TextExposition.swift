@@ -7,7 +7,9 @@ struct TextExposition {
   private var gzip: GzipWriter?
   private let isOpenMetrics: Bool
   /// The labels of the series in the same place of the family before: the families of a kind of traffic share them.
-  private var written: [(names: [String], values: [String], text: [UInt8])] = []
+  private var written: [(names: [String], values: [String], text: RepeatedText)] = []
+  /// The places in `out` where a line begins like the one before.
+  private var cuts: [Int] = []
 
   init(_ format: ExpositionFormat, isCompressed: Bool) {
     isOpenMetrics = format == .openMetrics
@@ -35,7 +37,8 @@ struct TextExposition {
     let title = isOpenMetrics && type == "counter" && name.hasSuffix("_total") ? String(name.dropLast(6)) : name
     if !help.isEmpty {
       out.append(contentsOf: "# HELP \(title) ".utf8)
-      appendEscaped(help, quotes: isOpenMetrics)
+      let text = Array(help.utf8)
+      out.append(atMost: 2 * text.count) { [isOpenMetrics] in $0.write(escaping: text.span, quotes: isOpenMetrics) }
       out.append(0x0A)
     }
     out.append(contentsOf: "# TYPE \(title) \(type)\n".utf8)
@@ -47,22 +50,23 @@ struct TextExposition {
     let sample =
       isOpenMetrics && family.kind == .counter && !family.name.hasSuffix("_total") ? family.name + "_total" : family.name
     let bounds = (family.scale.map { $0.shownBounds + [.infinity] } ?? []).map { Array(",le=\"\(Self.decimal($0))\"} ".utf8) }
-    let bucket = Array("\(family.name)_bucket{".utf8)
-    for (index, series) in zip(first..., family.series[first...]) {
+    let bucket = repeated(Array("\(family.name)_bucket{".utf8))
+    let (plain, sumName, countName) = (Array(sample.utf8), Array("\(family.name)_sum".utf8), Array("\(family.name)_count".utf8))
+    for index in first..<family.series.count {
       if index > first, part.count >= limit { return index }
-      let labels = labels(of: series, at: index, in: family)
-      switch series.value {
+      let labels = labels(family.series[index].labelNames ?? family.labelNames, family.series[index].labelValues, at: index)
+      switch family.series[index].value {
       case .number(let value):
-        appendName(sample, labels)
+        appendName(plain, labels)
         appendNumber(value)
         out.append(0x0A)
       case .histogram(let counts, let sum):
         guard let scale = family.scale else { continue }
-        let count = append(bucket, labels, bounds, counts, series.exemplars)
-        appendName(family.name, suffix: "_sum", labels)
+        let count = append(bucket, labels, bounds, counts, family.series[index].exemplars)
+        appendName(sumName, labels)
         appendNumber(Double(sum) / Double(scale.unitsPerShown))
         out.append(0x0A)
-        appendName(family.name, suffix: "_count", labels)
+        appendName(countName, labels)
         out.appendDecimal(count)
         out.append(0x0A)
       }
@@ -74,17 +78,23 @@ struct TextExposition {
   ///
   /// - Parameter bounds: each with all that stands between the other labels and the number.
   private mutating func append(
-    _ name: [UInt8], _ labels: [UInt8], _ bounds: [[UInt8]], _ counts: [UInt64], _ exemplars: [Exemplar]
+    _ name: RepeatedText, _ labels: RepeatedText, _ bounds: [[UInt8]], _ counts: [UInt64], _ exemplars: [Exemplar]
   ) -> UInt64 {
     var cumulative: UInt64 = 0
     let showsExemplars = isOpenMetrics && !exemplars.isEmpty
+    let repeats = gzip != nil && name.bytes.count + labels.bytes.count <= GzipWriter.lineStartBytesMax
+    cuts.removeAll(keepingCapacity: true)
     for (index, count) in counts.enumerated() {
       cumulative &+= count
       let bound = bounds[min(index, bounds.count - 1)]
-      out.append(atMost: name.count) { $0.write(name.span) }
-      append(labels: labels)
+      if repeats, index > 0 {
+        cuts.append(out.count)
+      } else {
+        out.append(name.bytes)
+        append(labels: labels)
+      }
       out.append(atMost: bound.count + ByteCursor.decimalBytesMax + 1) { line in
-        line.write(bound.span.extracting(droppingFirst: labels.isEmpty ? 1 : 0))
+        line.write(bound.span.extracting(droppingFirst: labels.bytes.isEmpty ? 1 : 0))
         line.write(decimal: cumulative)
         line.write(0x0A)
       }
@@ -93,6 +103,7 @@ struct TextExposition {
       append(exemplar)
       out.append(0x0A)
     }
+    gzip?.repeatLine(&out, cuts: cuts, name: name)
     return cumulative
   }
 
@@ -106,68 +117,64 @@ struct TextExposition {
 
   // MARK: Labels
 
-  private mutating func labels(of series: MetricSeries, at index: Int, in family: MetricFamily) -> [UInt8] {
-    let names = series.labelNames ?? family.labelNames
+  private mutating func repeated(_ bytes: [UInt8]) -> RepeatedText { gzip?.prepare(bytes) ?? RepeatedText(bytes) }
+
+  private mutating func labels(_ names: [String], _ values: [String], at index: Int) -> RepeatedText {
     // Arrays that share their storage are equal at once.
-    if index < written.count, written[index].values == series.labelValues, written[index].names == names {
-      return written[index].text
+    if index < written.count, written[index].values == values, written[index].names == names { return written[index].text }
+    let start = out.count
+    for place in 0..<min(names.count, values.count) {
+      appendLabel(names[place], Exposition.shown(values[place]), isFirst: place == 0)
     }
-    let text = text(of: zip(names, series.labelValues).lazy.map { ($0, Exposition.shown($1)) })
+    let text = repeated(takeText(from: start))
     if index < written.count {
-      written[index] = (names, series.labelValues, text)
+      written[index] = (names, values, text)
     } else if index == written.count {
-      written.append((names, series.labelValues, text))
+      written.append((names, values, text))
     }
     return text
   }
 
-  private mutating func text(of labels: some Sequence<(String, String)>) -> [UInt8] {
-    let start = out.count
-    for (name, value) in labels {
-      if out.count > start { out.append(0x2C) }
-      out.append(name)
-      out.append(atMost: 2) { $0.write("=\"") }
-      appendEscaped(value, quotes: true)
-      out.append(0x22)
+  private mutating func appendLabel(_ name: String, _ value: String, isFirst: Bool) {
+    var (name, value) = (name, value)
+    name.withUTF8 { name in
+      value.withUTF8 { value in
+        out.append(atMost: name.count + 2 * value.count + 4) { label in
+          if !isFirst { label.write(0x2C) }
+          unsafe label.write(name.span)
+          label.write("=\"")
+          unsafe label.write(escaping: value.span, quotes: true)
+          label.write(0x22)
+        }
+      }
     }
+  }
+
+  private mutating func takeText(from start: Int) -> [UInt8] {
     defer { out.removeSubrange(start...) }
     return Array(out[start...])
   }
 
-  @inline(__always) private mutating func append(labels: [UInt8]) {
-    guard gzip != nil else { return out.append(atMost: labels.count) { $0.write(labels.span) } }
+  @inline(__always) private mutating func append(labels: RepeatedText) {
+    guard gzip != nil else { return out.append(labels.bytes) }
     gzip?.write(&out, labels: labels)
   }
 
-  private mutating func appendName(_ name: String, suffix: String = "", _ labels: [UInt8]) {
-    out.append(name)
-    out.append(suffix)
-    if !labels.isEmpty {
-      out.append(0x7B)
-      append(labels: labels)
-      out.append(0x7D)
+  private mutating func appendName(_ name: [UInt8], _ labels: RepeatedText) {
+    out.append(atMost: name.count + 1) { line in
+      line.write(name.span)
+      line.write(labels.bytes.isEmpty ? 0x20 : 0x7B)
     }
-    out.append(0x20)
+    if labels.bytes.isEmpty { return }
+    append(labels: labels)
+    out.append(atMost: 2) { $0.write("} ") }
   }
 
   // MARK: Values
 
-  private mutating func appendNumber(_ value: Double) { out.append(contentsOf: Self.decimal(value).utf8) }
-
-  /// Backslash, line feed and (in label values) the double quote are escaped (exposition format 0.0.4).
-  private mutating func appendEscaped(_ text: String, quotes: Bool) {
-    let start = out.count
-    out.append(text)
-    guard (start..<out.count).contains(where: { out[$0] == 0x5C || out[$0] == 0x0A || out[$0] == 0x22 }) else { return }
-    out.removeSubrange(start...)
-    for byte in text.utf8 {
-      switch byte {
-      case 0x5C: out.append(contentsOf: [0x5C, 0x5C])
-      case 0x0A: out.append(contentsOf: [0x5C, 0x6E])
-      case 0x22 where quotes: out.append(contentsOf: [0x5C, 0x22])
-      default: out.append(byte)
-      }
-    }
+  private mutating func appendNumber(_ value: Double) {
+    if value >= 0, value < 0x1p53, let whole = UInt64(exactly: value) { return out.appendDecimal(whole) }
+    out.append(contentsOf: Self.decimal(value).utf8)
   }
 
   static func decimal(_ value: Double) -> String {
@@ -181,7 +188,9 @@ struct TextExposition {
 
   mutating func append(samplesOf family: ApplicationFamily) {
     for sample in family.samples {
-      appendName(sample.name, text(of: sample.labels.lazy.map { ($0.name, $0.value) }))
+      let start = out.count
+      for (place, label) in sample.labels.enumerated() { appendLabel(label.name, label.value, isFirst: place == 0) }
+      appendName(Array(sample.name.utf8), RepeatedText(takeText(from: start)))
       appendNumber(sample.value)
       if let milliseconds = sample.unixMilliseconds {
         out.append(0x20)
@@ -196,9 +205,22 @@ struct TextExposition {
   }
 }
 
-extension [UInt8] {
-  fileprivate mutating func append(_ text: String) {
-    var text = text
-    text.withUTF8 { bytes in append(atMost: bytes.count) { unsafe $0.write(bytes.span) } }
+extension ByteCursor {
+  /// Backslash, line feed and (in label values) the double quote are escaped (exposition format 0.0.4).
+  @inline(__always) fileprivate mutating func write(escaping text: Span<UInt8>, quotes: Bool) {
+    var start = 0
+    for index in text.indices {
+      let byte = text[index]
+      guard byte == 0x5C || byte == 0x0A || byte == 0x22 && quotes else { continue }
+      write(text.extracting(start..<index))
+      write(0x5C)
+      write(byte == 0x0A ? 0x6E : byte)
+      start = index + 1
+    }
+    write(text.extracting(droppingFirst: start))
   }
+}
+
+extension [UInt8] {
+  @inline(__always) fileprivate mutating func append(_ bytes: [UInt8]) { append(atMost: bytes.count) { $0.write(bytes.span) } }
 }
