@@ -13,6 +13,7 @@ struct KeptRequests {
   private var store = PastRequestStore()
   private var failures = AuditBudget(burst: PastRequestLimits.failuresAtOnce)
   private var ordinary = AuditBudget(burst: PastRequestLimits.othersAtOnce)
+  private var slow = AuditBudget(burst: PastRequestLimits.othersAtOnce)
   private var traced = AuditBudget(burst: PastRequestLimits.othersAtOnce)
   private var accounts = AuditBudget(burst: PastRequestLimits.accountsAtOnce)
   /// How long requests to a cluster take, in nanoseconds: an average over the latest that were kept.
@@ -49,9 +50,12 @@ struct KeptRequests {
     let tracedRate = Self.share(of: PastRequestLimits.tracedPerSecond, workers)
     let isSampled = isTraced && traced.admits(at: now, perSecond: tracedRate)
     if isTraced, !isSampled { nextTraced = now + .nanoseconds(1_000_000_000 / Int64(tracedRate)) }
+    // A sampled request serves as an ordinary one, too.
+    if isSampled { ordinary.charge(at: now, perSecond: rate) }
     guard isSampled || ordinary.admits(at: now, perSecond: rate) else {
       if !isTapped { nextOrdinary = now + .nanoseconds(1_000_000_000 / Int64(rate)) }
-      return nil
+      // On a busy node the ordinary requests take all of their budget.
+      return isSlow && slow.admits(at: now, perSecond: rate) ? .slow : nil
     }
     let before = usual[cluster] ?? took
     usual[cluster] = before - before / 8 + took / 8

@@ -20,6 +20,11 @@ public struct AuditBudget: Sendable {
     return true
   }
 
+  /// Counts a line that was written in any case.
+  public mutating func charge(at now: Instant, perSecond rate: Int) {
+    caughtUp = max(caughtUp, now) + .nanoseconds(1_000_000_000 / Int64(max(1, rate)))
+  }
+
   /// How many lines were left out since this was last asked.
   public mutating func takeLeftOut() -> UInt64 {
     defer { leftOut = 0 }

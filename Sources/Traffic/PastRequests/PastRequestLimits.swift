@@ -10,10 +10,10 @@ public enum PastRequestLimits {
   /// Failed requests that a node keeps in a second, and a worker some more at once: with 10 µs each they take half a percent of a core.
   public static let failuresPerSecond = 500
   public static let failuresAtOnce = 1_000
-  /// Slow ones, and ordinary ones, so that a quiet mesh knows the whole way of a request.
+  /// Slow ones, and as many ordinary ones, so that a quiet mesh knows the whole way of a request.
   public static let othersPerSecond = 20
   public static let othersAtOnce = 100
-  /// Sampled ones beside those: more would push each other out of `bytesMax` within a minute or two.
+  /// Sampled ones, which take the place of ordinary ones: more would push each other out of `bytesMax` within a minute or two.
   public static let tracedPerSecond = 20
   /// Requests of which rules and policies are worked out once more: that may take a millisecond where there are thousands.
   public static let accountsPerSecond = 40
