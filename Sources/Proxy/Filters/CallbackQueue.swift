@@ -8,6 +8,8 @@ final class CallbackQueue: TurnHandler {
   /// A job has begun and not ended.
   private(set) var isBusy = false
   private var first: (() -> Void)?
+  /// In the place of a first job, which would be allocated.
+  private var event: (kind: StreamFilter.Event, filter: StreamFilter)?
   private var waiting: [() -> Void] = []
   /// Have events for the VM; they are woken when it is no longer busy.
   var streams: [StreamFilter] = []
@@ -20,22 +22,31 @@ final class CallbackQueue: TurnHandler {
   /// Begins the job at once, unless others come before it.
   func run(_ job: @escaping () -> Void) { if isBusy || !waiting.isEmpty { waiting.append(job) } else { begin(job) } }
 
+  func run(_ kind: StreamFilter.Event, of filter: StreamFilter) {
+    if isBusy || !waiting.isEmpty { waiting.append { filter.handle(kind) } } else { begin(kind, of: filter) }
+  }
+
   /// Ahead of the jobs that wait, while the queue is not busy: a backlog of those must not shut out the VM's streams.
-  func begin(_ job: @escaping () -> Void) {
+  func begin(_ kind: StreamFilter.Event, of filter: StreamFilter) {
+    event = (kind, filter)
+    begin(nil)
+  }
+
+  private func begin(_ job: (() -> Void)?) {
     (isBusy, first) = (true, job)
     fibers.work(for: self)
   }
 
   /// Called by `Fibers`. It always ends, so that streams and other VMs get their turn.
   func work() {
-    first.take()?()
+    if let event = event.take() { event.filter.handle(event.kind) } else { first.take()?() }
     if !waiting.isEmpty { runWaiting() }
     isBusy = false
     if !streams.isEmpty { for stream in exchange(&streams, with: []) { stream.stopWaiting() } }
     if !waiting.isEmpty { fibers.loop.atEndOfTurn(self) }
   }
 
-  func turnEnded() { if !isBusy, !waiting.isEmpty { begin {} } }
+  func turnEnded() { if !isBusy, !waiting.isEmpty { begin(nil) } }
 
   private func runWaiting() {
     var sliceEnd = EventLoop.monotonicNow() + FilterLimits.slice

@@ -47,16 +47,20 @@ extension Exchange {
 
   /// A gateway's steps after its external authorizers.
   func passFilters(_ filters: ExchangeFilters, of gateway: Int) {
-    runClientFilters(filters, through: .authentication) { [self] in
-      guard passesAuthentication(at: gateway) else { return }
-      if routing.claims != nil, !changeRoute(filters) { return }
-      runClientFilters(filters, through: .authorization) { [self] in if passesGateway(gateway) { follow() } }
+    if filters.client.hasSome(through: .authentication) {
+      return runClientFilters(filters, through: .authentication) { [self] in passFilters(filters, of: gateway) }
     }
+    guard passesAuthentication(at: gateway) else { return }
+    if routing.claims != nil, !changeRoute(filters) { return }
+    if filters.client.hasSome(through: .authorization) {
+      return runClientFilters(filters, through: .authorization) { [self] in if passesGateway(gateway) { follow() } }
+    }
+    if passesGateway(gateway) { follow() }
   }
 
+  /// Some are left up to the end of that phase.
   func runClientFilters(_ filters: ExchangeFilters, through phase: FilterPhase, then next: @escaping () -> Void) {
     let due = filters.client.start(through: phase, on: worker)
-    if due.isEmpty { return next() }
     if phase == .admitted { keepForGateway() }
     filters.run(due) { [self] in if !filters.isRouteStale || changeRoute(filters) { next() } }
   }
@@ -71,7 +75,8 @@ extension Exchange {
     }
     let hasSamePolicies = before != nil && policies(at: gateway, on: before) === policies(at: gateway, on: after)
     if hasSamePolicies || state.gatewayPolicies[gateway]?.areForAll ?? true,
-      clientFilters.entries.allSatisfy(filters.client.entries.contains)
+      clientFilters.entries.allSatisfy({ due in filters.client.entries.contains { $0.key == due.key && $0.phase == due.phase } }
+      )
     {
       return true
     }

@@ -34,12 +34,12 @@ final class FilterCall: ClusterCallObserver {
   /// Its share of `FilterInstance.callBytes`.
   private var charged = 0
   /// Of the VM that the handler enters.
-  var queue: CallbackQueue?
+  private let queue: CallbackQueue?
 
   /// An HTTP request with `:method`, `:path` and `:authority`. nil when it is invalid, or the cluster unknown.
   convenience init?(
     _ cluster: String, headers: [HeaderPair], body: [UInt8], trailers: HeaderBlock? = nil, milliseconds: UInt32,
-    of instance: FilterInstance,
+    of instance: FilterInstance, in queue: CallbackQueue?,
     handler: @escaping (Response?) -> Void
   ) {
     guard let method = headers.first(named: ":method"), let path = headers.first(named: ":path"),
@@ -48,13 +48,13 @@ final class FilterCall: ClusterCallObserver {
         method, path, authority: authority, headers.ordinaryFields, bodyBytes: trailers == nil ? body.count : nil)
     else { return nil }
     let terms = ClusterCall.Terms(timeout: Self.timeout(milliseconds), trailers: trailers)
-    self.init(cluster, head, body, terms, instance) { if case .ended(let response) = $0 { handler(response) } }
+    self.init(cluster, head, body, terms, instance, queue) { if case .ended(let response) = $0 { handler(response) } }
   }
 
   /// A gRPC call with one request message, or a stream where `unary` is nil.
   convenience init?(
     _ cluster: String, grpc path: String, metadata: [HeaderPair] = [], unary: (message: [UInt8], milliseconds: UInt32)? = nil,
-    of instance: FilterInstance, handler: @escaping (Event) -> Void
+    of instance: FilterInstance, in queue: CallbackQueue?, handler: @escaping (Event) -> Void
   ) {
     let fields: [HeaderPair] =
       [(Names.contentType.bytes, Names.grpc), (Names.te.bytes, Names.trailers)] + metadata.ordinaryFields
@@ -63,13 +63,13 @@ final class FilterCall: ClusterCallObserver {
     else { return nil }
     let timeout = unary.map { Self.timeout($0.milliseconds) } ?? FilterLimits.streamTime
     let terms = ClusterCall.Terms(timeout: timeout, isGRPC: true, isStream: unary == nil)
-    self.init(cluster, head, unary.map { GRPCMessages.framed($0.message) } ?? [], terms, instance, handler)
+    self.init(cluster, head, unary.map { GRPCMessages.framed($0.message) } ?? [], terms, instance, queue, handler)
     messages = GRPCMessages(limit: FilterLimits.bodyBytes + FilterLimits.headerBytes)
   }
 
   private init?(
     _ name: String, _ head: RequestHead, _ body: [UInt8], _ terms: ClusterCall.Terms, _ instance: FilterInstance,
-    _ handler: @escaping (Event) -> Void
+    _ queue: CallbackQueue?, _ handler: @escaping (Event) -> Void
   ) {
     let state = instance.worker.state
     guard instance.calls.count < FilterLimits.calls, instance.callBytes + body.count <= FilterLimits.callBytes,
@@ -77,6 +77,7 @@ final class FilterCall: ClusterCallObserver {
       let cluster = state.snapshot.localWorkloads[local].filterClusters[name]
     else { return nil }
     self.instance = instance
+    self.queue = queue
     self.handler = handler
     isStream = terms.isStream
     var terms = terms

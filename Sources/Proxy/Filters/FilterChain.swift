@@ -63,8 +63,8 @@ final class FilterChain: TurnHandler {
   var attributes: (any CallAttributes)? { owner?.attributes ?? lastAttributes }
 
   subscript(direction: FilterDirection) -> Message {
-    _read { if direction == .request { yield request } else { yield response } }
-    _modify { if direction == .request { yield &request } else { yield &response } }
+    @inline(__always) _read { if direction == .request { yield request } else { yield response } }
+    @inline(__always) _modify { if direction == .request { yield &request } else { yield &response } }
   }
 
   // MARK: Filters
@@ -73,7 +73,7 @@ final class FilterChain: TurnHandler {
   func append(_ more: [StreamFilter]) {
     let first = filters.count
     for filter in more { filter.chain = self }
-    filters += more
+    if filters.isEmpty { filters = more } else { filters += more }
     deliver(request.output.take(), .request, to: first)
     wake()
   }
@@ -114,11 +114,7 @@ final class FilterChain: TurnHandler {
   }
 
   private func close(_ filter: StreamFilter) {
-    let job = {
-      filter.onClose()
-      filter.chain = nil
-    }
-    if let queue = filter.queue { queue.run(job) } else { job() }
+    if let queue = filter.queue { queue.run(.close, of: filter) } else { filter.handle(.close) }
     if filter.chain != nil { filter.chain = FilterChain(remainsOf: self) }
   }
 
@@ -207,11 +203,10 @@ final class FilterChain: TurnHandler {
     filter[direction].held.append(event)
     filter[direction].flow = .stopped
     filter[direction].hasBegun = true
-    let job = { [isHead = event.hasHead, ends = event.hasEnd] in
-      if isHead { return filter.onHeaders(direction, ends: ends) }
-      if isTrailers { filter.onTrailers(direction) } else { filter.onBody(direction, ends: ends) }
-    }
-    if let queue = filter.queue { queue.begin(job) } else { job() }
+    let shown: StreamFilter.Event =
+      event.hasHead
+      ? .headers(direction, ends: event.hasEnd) : isTrailers ? .trailers(direction) : .body(direction, ends: event.hasEnd)
+    if let queue = filter.queue { queue.begin(shown, of: filter) } else { filter.handle(shown) }
   }
 
   private func deliver(_ parts: MessageParts, _ direction: FilterDirection, to index: Int) {

@@ -17,6 +17,15 @@ final class FilterInstance {
     /// `WorkloadFacts.key`.
     let workload: String
     let filter: String
+    /// Each stream looks its filters up.
+    private let hash: Int
+
+    init(workload: String, filter: String) {
+      (self.workload, self.filter) = (workload, filter)
+      hash = [workload, filter].hashValue
+    }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(hash) }
   }
 
   /// proxy-wasm's numbers.

@@ -7,6 +7,12 @@ typealias HeaderPair = (name: [UInt8], value: [UInt8])
 ///
 /// Changes of fields that frame a message or that nodes tell each other are ignored: the proxy writes those.
 final class HeaderMap {
+  private enum StartLine {
+    case none
+    case request(authority: Range<Int>, path: Range<Int>, method: Range<Int>, scheme: Range<Int>)
+    case response(status: Int)
+  }
+
   private struct Pseudo {
     let name: String
     var original: Range<Int> = 0..<0
@@ -14,25 +20,38 @@ final class HeaderMap {
   }
 
   private(set) var block: HeaderBlock
-  private var pseudo: [Pseudo] = []
+  private let startLine: StartLine
+  /// Made when a filter asks: many look at no header.
+  private lazy var pseudo: [Pseudo] =
+    switch startLine {
+    case .none: []
+    case .request(let authority, let path, let method, let scheme):
+      [
+        Pseudo(name: ":authority", original: authority), Pseudo(name: ":path", original: path),
+        Pseudo(name: ":method", original: method), Pseudo(name: ":scheme", original: scheme),
+      ]
+    case .response(let status): [Pseudo(name: ":status", replacement: Array(String(status).utf8))]
+    }
   private(set) var isChanged = false
 
-  init(_ block: HeaderBlock = HeaderBlock()) { self.block = block }
+  init(_ block: HeaderBlock = HeaderBlock()) { (self.block, startLine) = (block, .none) }
 
-  convenience init(_ head: RequestHead) {
-    self.init(head.headers)
-    pseudo = [
-      Pseudo(name: ":authority", original: head.authority), Pseudo(name: ":path", original: head.target),
-      Pseudo(name: ":method", original: head.methodName), Pseudo(name: ":scheme", original: head.scheme),
-    ]
+  init(_ head: RequestHead) {
+    block = head.headers
+    startLine = .request(authority: head.authority, path: head.target, method: head.methodName, scheme: head.scheme)
   }
 
-  convenience init(_ head: ResponseHead) {
-    self.init(head.headers)
-    pseudo = [Pseudo(name: ":status", replacement: Array(String(head.status).utf8))]
-  }
+  init(_ head: ResponseHead) { (block, startLine) = (head.headers, .response(status: head.status)) }
 
-  var count: Int { pseudo.count + block.fields.count(where: Self.isShown) }
+  var count: Int {
+    let pseudoCount =
+      switch startLine {
+      case .none: 0
+      case .request: 4
+      case .response: 1
+      }
+    return pseudoCount + block.fields.count(where: Self.isShown)
+  }
 
   var pairs: [HeaderPair] {
     pseudo.map { (Array($0.name.utf8), value(of: $0)) }

@@ -2,12 +2,7 @@ import SnapshotModel
 
 /// The filters of one workload that apply to a stream, and how far the stream has come.
 struct SelectedFilters {
-  struct Entry: Equatable {
-    let key: FilterInstance.Key
-    let phase: FilterPhase
-  }
-
-  private(set) var entries: [Entry] = []
+  private(set) var entries: [FilterTable.Entry] = []
   private var isInbound = false
   private var passed = 0
 
@@ -27,34 +22,51 @@ struct SelectedFilters {
 
   private init(of local: Int, in state: ServingState, _ isNetwork: Bool, where applies: (FilterBinding) -> Bool) {
     guard let all = state.filters?.byWorkload[local] else { return }
-    for index in all.indices where all[index].binding.filter.isNetwork == isNetwork && applies(all[index].binding) {
-      entries.append(Entry(key: all[index].key, phase: all[index].binding.phase))
+    func isSelected(_ entry: FilterTable.Entry) -> Bool {
+      entry.binding.filter.isNetwork == isNetwork && applies(entry.binding)
     }
+    entries = all.allSatisfy(isSelected) ? all : all.filter(isSelected)
   }
 
   var nextPhase: FilterPhase? { passed < entries.count ? entries[passed].phase : nil }
 
+  func hasSome(through phase: FilterPhase) -> Bool { nextPhase.map { $0.rawValue <= phase.rawValue } ?? false }
+
   /// Starts those that are left, up to the end of a phase.
   mutating func start(through phase: FilterPhase, on worker: Worker) -> [StreamFilter] {
-    guard let next = nextPhase, next.rawValue <= phase.rawValue else { return [] }
-    let due = entries[passed...].prefix { $0.phase.rawValue <= phase.rawValue }
-    passed += due.count
-    let filters = due.map { worker.filters.makeFilter($0.key) }
-    for filter in filters { filter.isInbound = isInbound }
+    var filters: [StreamFilter] = []
+    while hasSome(through: phase) {
+      let filter = worker.filters.makeFilter(entries[passed].key)
+      filter.isInbound = isInbound
+      filters.append(filter)
+      passed += 1
+    }
     return filters
   }
 }
 
 /// The filters of this node's workloads in one state.
 final class FilterTable: Sendable {
+  /// A class, so that a stream selects it without copying the filter's definition.
+  final class Entry: Sendable {
+    let binding: FilterBinding
+    let key: FilterInstance.Key
+    var phase: FilterPhase { binding.phase }
+
+    fileprivate init(_ binding: FilterBinding, of workload: String) {
+      self.binding = binding
+      key = FilterInstance.Key(workload: workload, filter: binding.filter.name)
+    }
+  }
+
   /// Parallel to `MeshSnapshot.localWorkloads`.
-  let byWorkload: [[(binding: FilterBinding, key: FilterInstance.Key)]]
+  let byWorkload: [[Entry]]
 
   /// nil where no workload has any.
   init?(_ snapshot: MeshSnapshot) {
     guard snapshot.localWorkloads.contains(where: { !$0.filters.isEmpty }) else { return nil }
     byWorkload = snapshot.localWorkloads.map { local in
-      local.filters.map { ($0, FilterInstance.Key(workload: snapshot.workloads[local.workload].key, filter: $0.filter.name)) }
+      local.filters.map { Entry($0, of: snapshot.workloads[local.workload].key) }
     }
   }
 }

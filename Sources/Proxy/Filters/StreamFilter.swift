@@ -28,6 +28,13 @@ struct MessageParts {
 class StreamFilter {
   enum Flow { case passing, buffering, stopped }
 
+  enum Event {
+    case headers(FilterDirection, ends: Bool)
+    case body(FilterDirection, ends: Bool)
+    case trailers(FilterDirection)
+    case close
+  }
+
   struct Lane {
     /// Not shown to the filter yet.
     var arrived = MessageParts()
@@ -53,8 +60,9 @@ class StreamFilter {
   init(in queue: CallbackQueue? = nil) { self.queue = queue }
 
   final subscript(direction: FilterDirection) -> Lane {
-    _read { if direction == .request { yield request } else { yield response } }
-    _modify { if direction == .request { yield &request } else { yield &response } }
+    // A coroutine that is not inlined allocates its frame.
+    @inline(__always) _read { if direction == .request { yield request } else { yield response } }
+    @inline(__always) _modify { if direction == .request { yield &request } else { yield &response } }
   }
 
   /// True while its VM is in a callback, which must find the streams as it has left them. The chain is woken afterwards.
@@ -71,6 +79,17 @@ class StreamFilter {
   }
 
   // MARK: Events
+
+  final func handle(_ event: Event) {
+    switch event {
+    case .headers(let direction, let ends): onHeaders(direction, ends: ends)
+    case .body(let direction, let ends): onBody(direction, ends: ends)
+    case .trailers(let direction): onTrailers(direction)
+    case .close:
+      onClose()
+      chain = nil
+    }
+  }
 
   func onHeaders(_ direction: FilterDirection, ends: Bool) { resume(direction) }
   func onBody(_ direction: FilterDirection, ends: Bool) { resume(direction) }

@@ -29,7 +29,8 @@ final class WorkerFilters: TurnHandler {
     var old = exchange(&instances, with: [:])
     for (local, filters) in (state.filters?.byWorkload ?? []).enumerated() {
       let facts = state.snapshot.workloads[state.snapshot.localWorkloads[local].workload]
-      for (binding, key) in filters {
+      for entry in filters {
+        let (binding, key) = (entry.binding, entry.key)
         let instance = old.removeValue(forKey: key) ?? FilterInstance(key, binding.filter, of: facts, on: worker)
         instances[key] = instance
         instance.update(binding.filter)

@@ -15,13 +15,15 @@ extension Exchange {
     // Filters were selected by the route.
     if agreed == 0, filters == nil { route(at: gateway) }
     let policies = policies(at: gateway, on: routing.plan.route)
-    let call = state.gatewayCall(InboundRequest(head), from: caller)
-    switch policies?.question(from: agreed, about: call) {
-    case .undecided(let question): return ask(question, at: .gateway(gateway, state))
-    case .refused(let refusal):
-      _ = worker.trace(.refused(refusal), by: policies, at: DecisionTrace.Place(gateway: gateway, in: state)) { call }
-      return reply(ProxyReply(refusal))
-    case .admitted, nil: break
+    if let policies, policies.asksOthers {
+      let call = state.gatewayCall(InboundRequest(head), from: caller)
+      switch policies.question(from: agreed, about: call) {
+      case .undecided(let question): return ask(question, at: .gateway(gateway, state))
+      case .refused(let refusal):
+        _ = worker.trace(.refused(refusal), by: policies, at: DecisionTrace.Place(gateway: gateway, in: state)) { call }
+        return reply(ProxyReply(refusal))
+      case .admitted, nil: break
+      }
     }
     if let filters { return passFilters(filters, of: gateway) }
     guard passesAuthentication(at: gateway) else { return }

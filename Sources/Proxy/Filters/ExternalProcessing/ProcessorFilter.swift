@@ -85,7 +85,7 @@ final class ProcessorFilter: StreamFilter {
   // MARK: The stream
 
   private func send(_ message: [UInt8], _ step: ProcessingStep) {
-    if call == nil { call = FilterCall(processor.cluster, grpc: Self.method, of: instance) { [self] in handle($0) } }
+    if call == nil { call = FilterCall(processor.cluster, grpc: Self.method, of: instance, in: nil) { [self] in handle($0) } }
     guard let call else { return fail("the cluster \(processor.cluster) does not exist or has too many calls") }
     // The end of a stream is told in a moment, and says whether it is a failure.
     guard call.send(message) || call.hasEnded else { return fail("the service does not take its messages") }

@@ -81,13 +81,12 @@ final class LuaFilter: StreamFilter {
   /// - Parameter direction: nil: the script does not wait, and the call may outlive the request.
   private func call(_ arguments: inout LuaArguments, resuming direction: FilterDirection?) -> Bool {
     let (cluster, milliseconds, body, headers) = (arguments.text(), arguments.number(), arguments.bytes(), arguments.pairs())
-    let call = FilterCall(cluster, headers: headers, body: body, milliseconds: milliseconds, of: machine.instance) {
+    let call = FilterCall(cluster, headers: headers, body: body, milliseconds: milliseconds, of: machine.instance, in: queue) {
       [self] response in
       guard let direction else { return }
       let values = response.map { [$0.body] + $0.headers.pairs.flatMap { [$0.name, $0.value] } }
       machine.send("answer", to: self, direction, values ?? ["upstream failure", ":status", "503"].map { Array($0.utf8) })
     }
-    call?.queue = queue
     if let direction { calls[direction] = call }
     return call != nil
   }

@@ -9,12 +9,12 @@ extension HostCall {
     try require(map?.replaceAll(with: trailers) ?? true)
     let id = machine.nextID()
     let call = FilterCall(
-      cluster, headers: headers, body: body, trailers: map?.block, milliseconds: milliseconds, of: machine.instance
+      cluster, headers: headers, body: body, trailers: map?.block, milliseconds: milliseconds, of: machine.instance,
+      in: machine.queue
     ) {
       [machine] in machine.httpCallEnded(id, $0)
     }
     try require(call != nil)
-    call?.queue = machine.queue
     machine.calls[id] = call
     try put(id)
   }
@@ -24,14 +24,15 @@ extension HostCall {
     let unary = isStream ? nil : (message: try bytes(), milliseconds: number())
     let id = machine.nextID()
     var reply: [UInt8]?
-    let call = FilterCall(cluster, grpc: "/\(service)/\(method)", metadata: metadata, unary: unary, of: machine.instance) {
+    let call = FilterCall(
+      cluster, grpc: "/\(service)/\(method)", metadata: metadata, unary: unary, of: machine.instance, in: machine.queue
+    ) {
       [machine] event in
       if isStream { return machine.grpcStreamEvent(id, event) }
       if case .message(let message) = event { reply = message }
       if case .ended(let response) = event { machine.grpcCallEnded(id, response, reply) }
     }
     guard let call else { throw WasmStatus.parseFailure }
-    call.queue = machine.queue
     machine.calls[id] = call
     try put(id)
   }
