@@ -126,7 +126,7 @@ extension HTTP2Session {
   public func write(_ stream: HTTP2Stream, _ bytes: UnsafeBufferPointer<UInt8>) -> Bool {
     guard canAct(stream), !stream.sendEnds else { return true }
     if !bytes.isEmpty {
-      stream.sendBuffer.append(contentsOf: bytes)
+      stream.sendBuffer.append(bytes.span)
       bufferedBytes += bytes.count
       resume(stream)
     }

@@ -1,5 +1,6 @@
 import CNGHTTP2
 import HTTPCodec
+import Primitives
 
 // nghttp2's callbacks for frames, turned into events and budgets.
 extension HTTP2Session {
@@ -277,10 +278,10 @@ extension HTTP2Session {
   /// Writes a DATA frame from the stream's buffer, without a copy in between.
   func sendData(_ stream: HTTP2Stream, _ head: UnsafePointer<UInt8>, _ length: Int) -> Int32 {
     guard let output, length <= stream.pending else { return Callbacks.failure }
-    output.pointee.append(contentsOf: UnsafeBufferPointer(start: head, count: 9))
-    stream.sendBuffer.withUnsafeBufferPointer { buffer in
-      output.pointee.append(
-        contentsOf: UnsafeBufferPointer(rebasing: buffer[stream.sendStart..<(stream.sendStart + length)]))
+    output.pointee.append(atMost: 9 + length) { frame in
+      let (frameHead, buffer) = (UnsafeBufferPointer(start: head, count: 9), stream.sendBuffer)
+      frame.write(frameHead.span)
+      frame.write(buffer.span.extracting(stream.sendStart..<(stream.sendStart + length)))
     }
     stream.sendStart += length
     bufferedBytes -= length

@@ -237,7 +237,8 @@ public final class HTTP2Session {
       let before = output.pointee.count
       let count = nghttp2_session_mem_send(session, &frame)
       if count < 0 { return fail(.codecFailure, .internalError) }
-      if count > 0 { output.pointee.append(contentsOf: UnsafeBufferPointer(start: frame, count: count)) }
+      let bytes = UnsafeBufferPointer(start: frame, count: count)
+      if count > 0 { output.pointee.append(bytes.span) }
       if failure != nil { return }
       if output.pointee.count == before { return }
       madeProgress = true

@@ -106,11 +106,11 @@ public enum Bytes {
 extension [UInt8] {
   /// Appends the bytes of `span` in one copy.
   public mutating func append(_ span: Span<UInt8>) {
-    unsafe span.withUnsafeBufferPointer { unsafe append(contentsOf: $0) }
+    append(atMost: span.count) { $0.write(span) }
   }
 
   /// Appends a field line with its CRLF, growing once.
-  mutating func appendLine(name: Span<UInt8>, value: Span<UInt8>) {
+  @inline(__always) mutating func appendLine(name: Span<UInt8>, value: Span<UInt8>) {
     append(atMost: name.count + value.count + 4) { line in
       line.write(name)
       line.write(": ")

@@ -150,7 +150,7 @@ public struct HeaderBlock: Sendable {
   }
 
   /// Makes a field of the line that stands between `start` and the end of the bytes.
-  private mutating func noteLine(from start: Int, _ name: HeaderName) {
+  @inline(__always) private mutating func noteLine(from start: Int, _ name: HeaderName) {
     append(
       HeaderField(
         line: start..<bytes.count, nameLength: name.count, value: (start + name.prefix.count)..<(bytes.count - 2),
@@ -160,7 +160,7 @@ public struct HeaderBlock: Sendable {
   /// Appends a field that was made ready before.
   public mutating func add(_ line: HeaderLine) {
     let start = bytes.count
-    bytes.append(line.bytes.span)
+    bytes.append(atMost: line.bytes.count) { $0.write(line.bytes.span) }
     append(
       HeaderField(
         line: start..<bytes.count, nameLength: line.nameLength, value: (start + line.nameLength + 2)..<(bytes.count - 2),

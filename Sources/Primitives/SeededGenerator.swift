@@ -23,7 +23,7 @@ public struct SeededGenerator: RandomNumberGenerator, Hashable, Sendable {
     s3 = splitMix()
   }
 
-  @inlinable public mutating func next() -> UInt64 {
+  @inlinable @inline(__always) public mutating func next() -> UInt64 {
     let product = s1 &* 5
     let result = ((product << 7) | (product >> 57)) &* 9
     let t = s1 << 17

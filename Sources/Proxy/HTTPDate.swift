@@ -1,21 +1,22 @@
 import Glibc
+import HTTPCodec
 
-/// The value of `date`, in the form of RFC 9110 5.6.7, made once a second.
+/// The field `date`, in the form of RFC 9110 5.6.7, made once a second.
 struct HTTPDate {
   private static let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
   private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
 
   private var second: time_t = -1
-  private var text: [UInt8] = []
+  private var line: HeaderLine?
 
-  var now: [UInt8] {
+  var now: HeaderLine? {
     mutating get {
       let current = time(nil)
       if current != second {
         second = current
-        text = Self.text(unixSeconds: current)
+        line = HeaderLine(Names.date, Self.text(unixSeconds: current))
       }
-      return text
+      return line
     }
   }
 

@@ -17,8 +17,8 @@ public enum ProxyLimits {
   /// Bytes of a body from which a system call of their own costs less than a copy into the output buffer.
   static let writeThroughBytes = 8 * 1024
   /// An HTTP/1 connection that is idle from one sweep to the next gives memory back. Sweeps are this time, or so many new
-  /// connections, apart: allocating again costs about as much as a request.
-  static let idleSweepInterval: Duration = .seconds(1)
+  /// connections, apart: clients that ask every few seconds would have it allocated again for each request.
+  static let idleSweepInterval: Duration = .seconds(10)
   static let acceptsPerIdleSweep = 64
   /// Pairs of route and cluster whose span names a worker keeps encoded for one tracer, 600 bytes each.
   static let spanLabels = 4096

@@ -20,7 +20,7 @@ struct OutputBuffer {
   @discardableResult
   mutating func appendBody(_ body: UnsafeBufferPointer<UInt8>, chunked: Bool, to stream: borrowing ByteStream) -> Bool {
     guard body.count >= ProxyLimits.writeThroughBytes, !isBlocked, !stream.isTLS else {
-      if chunked { ChunkedEncoder.write(body.span, into: &bytes) } else { bytes.append(contentsOf: body) }
+      if chunked { ChunkedEncoder.write(body.span, into: &bytes) } else { bytes.append(body.span) }
       return false
     }
     if chunked { ChunkedEncoder.writeSize(body.count, into: &bytes) }

@@ -211,8 +211,9 @@ final class Worker: TurnHandler {
     turnEnded()
   }
 
-  /// The value of `date` now.
-  var date: [UInt8] { clock.now }
+  func addDate(to headers: inout HeaderBlock) {
+    if !headers.contains(.date), let line = clock.now { headers.add(line) }
+  }
 
   // MARK: Connections
 

@@ -33,6 +33,9 @@ public struct RouteTable: Sendable {
       use(wildcards: wildcards)
     }
 
+    /// Exact name first, then the longest wildcard, then `*`.
+    @inline(never) public func virtualHost(for host: Span<UInt8>) -> Int? { exact[host] ?? suffixes.value(for: host) }
+
     package mutating func use(wildcards all: [(suffix: [UInt8], virtualHost: Int)]) {
       wildcards = all.sorted { a, b in
         a.suffix.count != b.suffix.count ? a.suffix.count > b.suffix.count : a.suffix.lexicographicallyPrecedes(b.suffix)

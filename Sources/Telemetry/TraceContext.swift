@@ -37,7 +37,7 @@ public struct TraceContext: Hashable, Sendable {
   }
 
   /// The root of a new trace.
-  public init(using generator: inout SeededGenerator, isSampled: Bool) {
+  @inlinable @inline(__always) public init(using generator: inout SeededGenerator, isSampled: Bool) {
     self.init(
       traceIDHigh: generator.next(), traceIDLow: Self.nonZero(&generator), spanID: Self.nonZero(&generator),
       isSampled: isSampled)
@@ -50,7 +50,7 @@ public struct TraceContext: Hashable, Sendable {
       isSampled: isSampled)
   }
 
-  private static func nonZero(_ generator: inout SeededGenerator) -> UInt64 { max(1, generator.next()) }
+  @inlinable @inline(__always) static func nonZero(_ generator: inout SeededGenerator) -> UInt64 { max(1, generator.next()) }
 
   /// Of the same span, for what must not be traced on its account.
   public var unsampled: TraceContext {
@@ -84,7 +84,7 @@ extension TraceContext {
   @inlinable public static var traceparentBytes: Int { 55 }
 
   /// Writes a version 00 `traceparent`.
-  public func writeTraceparent(to out: inout ByteCursor) {
+  @inlinable @inline(__always) public func writeTraceparent(to out: inout ByteCursor) {
     out.write("00-")
     out.write(hex: traceIDHigh)
     out.write(hex: traceIDLow)

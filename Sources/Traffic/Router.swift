@@ -222,12 +222,9 @@ extension RouteTable {
     return low < ports.count && ports[low].port == port ? low : nil
   }
 
-  /// Exact name first, then the longest wildcard, then `*`.
-  ///
   /// - Parameter index: of the port in `ports`.
   func virtualHost(for host: Span<UInt8>, onPort index: Int) -> Int? {
-    if let exact = ports[index].exact[host] { return exact }
-    return ports[index].suffixes.value(for: host)
+    ports.span[index].virtualHost(for: host)
   }
 }
 

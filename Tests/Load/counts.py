@@ -28,13 +28,15 @@ RECORDED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "counts.json
 SOCKET_CALLS = {"readv", "writev", "send", "__send", "recv", "__recv", "epoll_ctl", "accept4", "connect", "setsockopt", "sendto",
                 "recvfrom", "getsockname", "sendmsg", "syscall"}
 SYSTEM_CALLS = SOCKET_CALLS | {"read", "write", "epoll_wait", "close"}
-# Done so many times a second, not a request: it is left out, or a slow machine would count more.
-TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTell8isTracedySb_tF"]
+# Done after so much time, not for a request: it is left out, or a slow machine would count more.
+TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTell8isTracedySb_tF", "$s5Proxy13HTTP1UpstreamC7isStaleSbyF"]
 ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
 
 
 class Counted:
     """A peer whose nodes run under callgrind, which counts only while it is told to."""
+
+    uncounted_callers = TIMED
 
     def start(self):
         # Debug information is removed: this valgrind does not read DWARF 5.
@@ -103,6 +105,8 @@ class CountedTwoHops(Counted, OursTwoHops):
 
     connections, host = 32, "echo:9080"
     warm_up, rounds = 20, 80
+    # OpenSSL takes a buffer for each batch of records, and the size of a batch depends on how the nodes' turns meet.
+    uncounted_callers = [*TIMED, "CRYPTO_malloc"]
 
     def start(self):
         super().start()
@@ -182,7 +186,7 @@ class HTTP2Client:
         pass
 
 
-def read_profile(path):
+def read_profile(path, uncounted_callers):
     """Instructions of one thread, and calls of functions by name.
 
     Calls within what is left out are counted by callgrind as well, but cost nothing: an allocation takes at least 30 instructions.
@@ -205,7 +209,8 @@ def read_profile(path):
                 else:
                     function = names.get(number, "")
             elif line.startswith("calls="):
-                calls[callee] = calls.get(callee, 0) + int(line[6:].split()[0])
+                if function not in uncounted_callers:
+                    calls[callee] = calls.get(callee, 0) + int(line[6:].split()[0])
                 is_call = True
     for name in calls:
         if name.split("@")[0] in ALLOCATIONS:
@@ -235,7 +240,8 @@ def count(kind, mesh_node, mesh_load, keep, is_debug):
         peer.control("-d")
         eventually(lambda: len(glob.glob(site.path("callgrind.*-*"))) >= len(peer.processes), "the profile is written", 20)
         time.sleep(1)
-        workers = [max(map(read_profile, glob.glob(site.path(f"callgrind.{process.pid}*-*"))), key=calls_into_proxy)
+        workers = [max((read_profile(path, peer.uncounted_callers) for path in glob.glob(site.path(f"callgrind.{process.pid}*-*"))),
+                       key=calls_into_proxy)
                    for process in peer.processes]
         if keep:
             for path in glob.glob(site.path("callgrind.*-*")):

@@ -33,7 +33,7 @@ struct GRPCRoutes {
     }
     guard let hosts = table.ports.first(where: { $0.port == port }) else { return nil }
     let name = Array(host.lowercased().utf8)
-    return (hosts.exact[name] ?? hosts.suffixes.value(for: name.span)).map { hosts.virtualHosts[$0] }
+    return hosts.virtualHost(for: name.span).map { hosts.virtualHosts[$0] }
   }
 
   /// gRPC does not match pseudo-headers, but their values are known. It has neither a query nor verified claims.

@@ -74,7 +74,8 @@ extension Exchange {
     /// With the storage that the last request had.
     init(reusing tried: inout [UInt64]) {
       swap(&self.tried, &tried)
-      self.tried.removeAll(keepingCapacity: true)
+      // There is nearly always one, and `removeAll` costs as much as four.
+      while self.tried.popLast() != nil {}
     }
   }
 

@@ -30,7 +30,7 @@ extension Exchange {
       if answer.takesRouteChanges { applyResponseChanges(&headers) }
     }
     if !response.headers.contains(.server) { nameServer(&response.headers) }
-    if !response.headers.contains(.date) { response.headers.add(Names.date, worker.date) }
+    worker.addDate(to: &response.headers)
     if answer.answer.status >= 400 { tellRequestID(&response.headers) }
     grpc?.status = GRPCStatus.read(response.headers)
     if let web = grpc?.web { response.headers.set(Names.contentType, web.responseType) }

@@ -17,8 +17,10 @@ extension Exchange {
     uncount()
     if let filters = filters.take() { filters.close() }
     record()
-    reception?.end()
-    reception = nil
+    if reception != nil {
+      reception?.end()
+      reception = nil
+    }
     // Its connection may lie idle for long.
     if body.place != nil { (body.replay, body.place) = ([], nil) }
   }

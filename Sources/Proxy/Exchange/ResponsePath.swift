@@ -91,7 +91,7 @@ extension Exchange: UpstreamObserver {
       response.headers.set(Names.serviceTime, number: serviceMilliseconds)
     }
     if let stickyField = routing.stickyField { addSticky(stickyField, to: &response.headers) }
-    if !response.headers.contains(.date) { response.headers.add(Names.date, worker.date) }
+    worker.addDate(to: &response.headers)
     if response.status >= 400 { tellRequestID(&response.headers) }
     applyResponseChanges(&response.headers)
     if keepsCase { spell(&response.headers, as: told) }

@@ -174,7 +174,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   }
 
   /// Whether the peer closed or spoke while the connection lay idle, as far as the kernel knows now.
-  func isStale() -> Bool {
+  @inline(never) func isStale() -> Bool {
     var byte: UInt8 = 0
     if stream.isTLS { return isStaleTLS() }
     let count = recv(stream.descriptor, &byte, 1, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))

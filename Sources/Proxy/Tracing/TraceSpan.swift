@@ -43,17 +43,22 @@ extension Worker {
   /// Takes a request into its trace, or lets it begin one. The caller writes a span into the headers.
   ///
   /// - Returns: nil where it is not sampled.
-  func beginSpan(
+  @inline(__always) func beginSpan(
     _ tracer: Tracer, _ kind: SpanWriter.Kind, _ head: inout RequestHead, ownID: RequestID? = nil, at began: Instant
   ) -> TraceSpan? {
     let start = tracer.sampling.start(head.headers, ownID: ownID, draws: &draws)
     guard start.isSampled, tracer.hasReceiver else {
       // What was told before holds for the next as well.
-      if start.reason != nil {
-        TraceContext(using: &draws, isSampled: start.isSampled).write(to: &head.headers, tracer.policy.propagation)
-      }
+      if start.reason != nil { tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, draws: &draws) }
       return nil
     }
+    return beginSampledSpan(tracer, kind, &head, start, ownID: ownID, at: began)
+  }
+
+  @inline(never) private func beginSampledSpan(
+    _ tracer: Tracer, _ kind: SpanWriter.Kind, _ head: inout RequestHead, _ start: TraceStart, ownID: RequestID?,
+    at began: Instant
+  ) -> TraceSpan {
     if let reason = start.reason, tracer.policy.decidesByRequestID, ownID != nil || head.headers.hasMarkableRequestID {
       head.headers.replaceCharacter(at: RequestID.reasonIndex, of: .requestID, with: reason.rawValue)
     }

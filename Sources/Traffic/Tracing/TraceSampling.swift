@@ -18,7 +18,7 @@ public struct TraceSampling: Hashable, Sendable {
   private static let all: UInt64 = 10_000
   private let share: UInt64
   private let decidesByRequestID: Bool
-  private let readsB3First: Bool
+  private let propagation: TracingPolicy.Propagation
   private let deciding = KnownHeaders([.traceparent, .b3TraceID, .b3Sampled, .b3Flags, .clientTraceID, .forceTrace])
 
   public init(_ policy: TracingPolicy) {
@@ -26,7 +26,7 @@ public struct TraceSampling: Hashable, Sendable {
     let percentage = policy.receiver == nil ? 0 : min(100, max(0, policy.samplingPercentage))
     share = UInt64((percentage * 100).rounded())
     decidesByRequestID = policy.decidesByRequestID
-    readsB3First = policy.propagation == .b3
+    propagation = policy.propagation
   }
 
   /// - Parameter ownID: the request's id where this proxy has just made it, which spares reading it back.
@@ -36,8 +36,15 @@ public struct TraceSampling: Hashable, Sendable {
     return TraceStart(isSampled: isSampled, reason: isSampled ? .sampled : .notTraced)
   }
 
+  /// Begins a trace of which this proxy sends no span.
+  @inline(never) public func writeRoot(isSampled: Bool, to headers: inout HeaderBlock, draws: inout SeededGenerator) {
+    TraceContext(using: &draws, isSampled: isSampled).write(to: &headers, propagation)
+  }
+
   @inline(never) private func read(_ headers: HeaderBlock, _ draws: inout SeededGenerator) -> TraceStart {
-    if let told = readsB3First ? Self.b3(headers) ?? Self.w3c(headers) : Self.w3c(headers) ?? Self.b3(headers) { return told }
+    if let told = propagation == .b3 ? Self.b3(headers) ?? Self.w3c(headers) : Self.w3c(headers) ?? Self.b3(headers) {
+      return told
+    }
     let reason = decide(headers, &draws)
     let isSampled = reason != .notTraced
     return TraceStart(parent: Self.b3Parent(headers, isSampled: isSampled), isSampled: isSampled, reason: reason)
