@@ -149,6 +149,23 @@ final class DemoCluster {
 
   /// The admin client of the first node that runs.
   var anyClient: AdminClient? { plan.nodes.first { isRunning($0.name.string) }.flatMap { client($0.name.string) } }
+
+  /// Three alive nodes, every role held by a live one, every workload healthy, one revision everywhere.
+  func isWhole() throws -> Bool {
+    for node in plan.nodes {
+      guard let client = client(node.name.string) else { return false }
+      let members: [MemberInfo] = try client.get("/v1/members", timeout: .seconds(2))
+      let roles: [RoleInfo] = try client.get("/v1/roles", timeout: .seconds(2))
+      let services: [ServiceInfo] = try client.get("/v1/services", timeout: .seconds(2))
+      let status: NodeStatus = try client.get("/v1/status", timeout: .seconds(2))
+      let healthy = services.flatMap(\.endpoints).filter { $0.health == "healthy" }.count
+      guard members.filter({ $0.state == "alive" }).count == plan.nodes.count, roles.count == 3,
+        roles.allSatisfy({ $0.holder != nil && $0.holderState == "alive" }), healthy == plan.workloads.count, status.ready,
+        status.revision > 0, status.servedRevision == status.revision
+      else { return false }
+    }
+    return true
+  }
 }
 
 // MARK: - Checks before anything is started

@@ -78,6 +78,8 @@ final class DemoSession {
   private let rate: Double
   private let restartAfter: Duration
   private var screen = DemoScreen()
+  private let began = ContinuousClock.now
+  private static let startTime: Duration = .seconds(15)
 
   init(_ demo: DemoCluster, rate: Double, restartAfter: Duration) {
     self.demo = demo
@@ -115,7 +117,9 @@ final class DemoSession {
 
   /// Whether every gateway answers with the page: traffic before that would count the start as failures.
   private var isServing: Bool {
-    demo.plan.gateways.allSatisfy { gateway in
+    // The mesh would count these requests, too. A demo that was broken at once is not waited for.
+    guard (try? demo.isWhole()) == true || began.duration(to: .now) > Self.startTime else { return false }
+    return demo.plan.gateways.allSatisfy { gateway in
       PageClient(address: gateway.address, port: DemoPlan.gatewayPort, timeout: .seconds(1)).request("GET", "/productpage")?
         .status == 200
     }

@@ -128,23 +128,6 @@ final class Tour {
 
   func restoreAll() throws {
     for child in demo.children where child.process == nil { try demo.restart(child.name) }
-    _ = try eventually(within: .seconds(30), "all nodes and workloads are back", { try isWhole() ? true : nil })
-  }
-
-  /// Three alive nodes, every role held by a live one, every workload healthy, one revision everywhere.
-  func isWhole() throws -> Bool {
-    for node in demo.plan.nodes {
-      guard let client = demo.client(node.name.string) else { return false }
-      let members: [MemberInfo] = try client.get("/v1/members", timeout: .seconds(2))
-      let roles: [RoleInfo] = try client.get("/v1/roles", timeout: .seconds(2))
-      let services: [ServiceInfo] = try client.get("/v1/services", timeout: .seconds(2))
-      let status: NodeStatus = try client.get("/v1/status", timeout: .seconds(2))
-      let healthy = services.flatMap(\.endpoints).filter { $0.health == "healthy" }.count
-      guard members.filter({ $0.state == "alive" }).count == demo.plan.nodes.count, roles.count == 3,
-        roles.allSatisfy({ $0.holder != nil && $0.holderState == "alive" }), healthy == demo.plan.workloads.count, status.ready,
-        status.revision > 0, status.servedRevision == status.revision
-      else { return false }
-    }
-    return true
+    _ = try eventually(within: .seconds(30), "all nodes and workloads are back", { try demo.isWhole() ? true : nil })
   }
 }

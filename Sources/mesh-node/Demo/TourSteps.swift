@@ -3,7 +3,8 @@ import Primitives
 
 extension Tour {
   func formCluster() throws {
-    _ = try eventually(within: .seconds(90), "the cluster is whole", { try isWhole() ? true : nil }, describe: describeCluster)
+    _ = try eventually(
+      within: .seconds(90), "the cluster is whole", { try demo.isWhole() ? true : nil }, describe: describeCluster)
     let client = try client()
     let members: [MemberInfo] = try client.get("/v1/members")
     saw("members: " + members.map { "\($0.name) \($0.state)" }.joined(separator: ", "))
