@@ -84,47 +84,41 @@ final class Caller {
   /// Which workload that connection was for, by `WorkloadFacts.key`; what its requests say of that does not count.
   var sourceKey: [UInt8]?
 
-  /// Of its last request: what it said of its workload, and which that is in the state of this number.
-  var lastSource: (generation: UInt64, key: [UInt8], index: WorkloadIndex)?
-
   /// At a gateway that asks for one, the client's own, verified.
   var certificate: Certificate?
   /// The issuers that it showed, where the mesh's configuration has them told.
   var certificateIssuers: [Certificate] = []
-  /// What the gateway says of that.
-  var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
 
-  /// Its element of `x-forwarded-client-cert` for a workload of this node, in the state of this number.
-  var forwardedCertificate: (generation: UInt64, localWorkload: Int, text: [UInt8])?
-
-  /// What policies were told of its last call.
-  var lastFacts: (place: CallFacts.Place, facts: CallFacts)?
   /// How its last request is written down, in the state of this number.
   var lastEntrance: (generation: UInt64, isGRPC: Bool, entrance: CallRecord.Entrance)?
 
   /// Where its requests go by, in the state of this number.
   fileprivate var lastGateway: (generation: UInt64, index: Int?)?
-  /// Of its last request, whether the host was another server's, in the state of this number.
-  fileprivate var lastHost: (generation: UInt64, host: [UInt8], isMisdirected: Bool)?
 
   /// Tells its connection from others of this process, once a log has asked (`%CONNECTION_ID%`).
   var connectionNumber: UInt64?
 
+  private var madeCache: CallerCache?
+
+  var cache: CallerCache {
+    if let madeCache { return madeCache }
+    let made = CallerCache(self)
+    madeCache = made
+    return made
+  }
+
+  /// While its connection is idle.
+  func dropCache() { madeCache = nil }
+
   /// `x-forwarded-for` with its IP address; nil of a Unix socket.
   private(set) lazy var forwardedFor = address.ip.flatMap { HeaderLine(Names.forwardedFor, Array($0.description.utf8)) }
-  /// Its IP address in network order.
-  private(set) lazy var ipBytes: [UInt8] = address.ip?.unmapped.bytes ?? []
-  private(set) lazy var localIPBytes: [UInt8] = localAddress.ip?.unmapped.bytes ?? []
+  var ipBytes: [UInt8] { cache.ipBytes }
+  var localIPBytes: [UInt8] { cache.localIPBytes }
+  var hostText: [UInt8] { cache.hostText }
+  var addressText: String { cache.addressText }
+  var localAddressText: String { cache.localAddressText }
   /// Who it proved to be, as policies ask for it.
   private(set) lazy var identity = peer.map { PeerIdentity($0.identity) }
-  /// Its address without the port.
-  private(set) lazy var hostText: [UInt8] = {
-    var text: [UInt8] = []
-    address.append(.address(bits: nil), to: &text)
-    return text
-  }()
-  private(set) lazy var addressText = address.description
-  private(set) lazy var localAddressText = localAddress.description
 
   init(
     _ address: SocketAddress, connectedTo local: SocketAddress, isTLS: Bool, on port: ListeningPort, server: String = ""
@@ -167,7 +161,9 @@ extension Caller {
   /// that were shown one.
   func isMisdirected(_ head: borrowing RequestHead, _ gateway: Int, in state: ServingState) -> Bool {
     let bytes = head.headers.bytes
-    if let known = lastHost, known.generation == state.generation, Bytes.equal(bytes.span.extracting(head.host), known.host) {
+    if let known = cache.lastHost, known.generation == state.generation,
+      Bytes.equal(bytes.span.extracting(head.host), known.host)
+    {
       return known.isMisdirected
     }
     let host = head.headers.copy(head.host)
@@ -179,7 +175,7 @@ extension Caller {
           name.admits(host) && own.map { ServerNamePattern.isMoreSpecific(name, $0) } ?? true
         }
     }
-    lastHost = (state.generation, host, isMisdirected)
+    cache.lastHost = (state.generation, host, isMisdirected)
     return isMisdirected
   }
 }

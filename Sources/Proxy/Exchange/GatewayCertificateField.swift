@@ -39,7 +39,7 @@ extension Caller {
   /// `Hash`, `Cert`, `Chain`, `Subject`, `URI` and `DNS`, as Istio's gateways say them.
   fileprivate func provenElement(_ details: ProxyDefaults.CertificateDetails) -> [UInt8]? {
     guard let certificate else { return nil }
-    if let known = certificateElement, known.details == details { return known.text }
+    if let known = cache.certificateElement, known.details == details { return known.text }
     var text = Array("Hash=\(hexString(certificate.fingerprint))".utf8)
     if details.certificate ?? true { Self.append(";Cert", [certificate], to: &text) }
     if details.chain { Self.append(";Chain", [certificate] + certificateIssuers, to: &text) }
@@ -50,7 +50,7 @@ extension Caller {
         text += Array(key.utf8) + name
       }
     }
-    certificateElement = (details, text)
+    cache.certificateElement = (details, text)
     return text
   }
 

@@ -75,13 +75,15 @@ extension Exchange {
     guard let value = head.headers.value(.meshSource) else { return nil }
     let bytes = head.headers.bytes
     let key = bytes.span.extracting(value)
-    if let known = caller.lastSource, known.generation == state.generation, Bytes.equal(key, known.key) { return known.index }
+    if let known = caller.cache.lastSource, known.generation == state.generation, Bytes.equal(key, known.key) {
+      return known.index
+    }
     guard let index = snapshot.workloads.index(ofKey: head.headers.copy(value)),
       snapshot.workloads[index].principal == peer.identity.description
     else {
       return nil
     }
-    caller.lastSource = (state.generation, head.headers.copy(value), index)
+    caller.cache.lastSource = (state.generation, head.headers.copy(value), index)
     return index
   }
 

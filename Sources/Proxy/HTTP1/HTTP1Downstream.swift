@@ -463,6 +463,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     guard phase == .head, waitsSince <= moment, !isProcessing, input == nil, output.isEmpty else { return false }
     exchange.take()?.client = nil
     output = OutputBuffer()
+    caller.dropCache()
     return true
   }
 }

@@ -25,12 +25,12 @@ extension Worker {
   ) -> InboundCall<InboundRequest> {
     let place = CallFacts.Place(generation: own.generation, localWorkload: target.localWorkload, port: target.port)
     let client = state.forwardedClient(request)
-    if let known = caller?.lastFacts, known.place == place, known.facts.fits(client, claims) {
+    if let known = caller?.cache.lastFacts, known.place == place, known.facts.fits(client, claims) {
       return InboundCall(request, known.facts)
     }
     let new = call(
       request, from: caller, source, to: (own.localPeers[target.localWorkload].address, target.port), in: state, claims)
-    if !target.isNew { caller?.lastFacts = (place, new.facts) }
+    if !target.isNew { caller?.cache.lastFacts = (place, new.facts) }
     return new
   }
 
@@ -88,14 +88,14 @@ extension ServingState {
   ) -> InboundCall<InboundRequest> {
     let place = CallFacts.Place(generation: generation, localWorkload: -1, port: 0)
     let client = forwardedClient(request)
-    if serverName == nil, let known = caller.lastFacts, known.place == place, known.facts.fits(client, claims) {
+    if serverName == nil, let known = caller.cache.lastFacts, known.place == place, known.facts.fits(client, claims) {
       return InboundCall(request, known.facts)
     }
     let facts = CallFacts(
       peer: nil, sourceAddress: caller.ipBytes, remoteAddress: client ?? caller.ipBytes,
       destinationAddress: caller.localIPBytes, destinationPort: caller.localAddress.port ?? 0,
       serverName: serverName ?? caller.tls?.serverName.map { Array($0.utf8) }, claims: claims)
-    if serverName == nil { caller.lastFacts = (place, facts) }
+    if serverName == nil { caller.cache.lastFacts = (place, facts) }
     return InboundCall(request, facts)
   }
 

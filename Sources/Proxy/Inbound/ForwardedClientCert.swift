@@ -35,7 +35,7 @@ enum ForwardedClientCert {
   private static func element(
     of caller: Caller?, _ source: Int?, for target: InboundTarget, _ worker: Worker, _ state: ServingState
   ) -> [UInt8] {
-    if let known = caller?.forwardedCertificate, known.generation == state.generation,
+    if let known = caller?.cache.forwardedCertificate, known.generation == state.generation,
       known.localWorkload == target.localWorkload, !target.isNew
     {
       return known.text
@@ -48,7 +48,7 @@ enum ForwardedClientCert {
     if details.subject { text += ";Subject=\"\"" }
     if details.uri, let identity = state.identity(of: caller, source) { text += ";URI=\(identity)" }
     let element = Array(text.utf8)
-    if !target.isNew { caller?.forwardedCertificate = (state.generation, target.localWorkload, element) }
+    if !target.isNew { caller?.cache.forwardedCertificate = (state.generation, target.localWorkload, element) }
     return element
   }
 }

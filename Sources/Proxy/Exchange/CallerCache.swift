@@ -1,0 +1,36 @@
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+import Transport
+
+/// Values that are worked out once for many requests of a client. Apart from the `Caller`, so that an idle connection has none.
+final class CallerCache {
+  private let address: SocketAddress
+  private let localAddress: SocketAddress
+
+  /// Of its last request: what it said of its workload, and which that is in the state of this number.
+  var lastSource: (generation: UInt64, key: [UInt8], index: WorkloadIndex)?
+  /// Of its last request, whether the host was another server's, in the state of this number.
+  var lastHost: (generation: UInt64, host: [UInt8], isMisdirected: Bool)?
+  /// What policies were told of its last call.
+  var lastFacts: (place: CallFacts.Place, facts: CallFacts)?
+  /// What a gateway says of its certificate.
+  var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
+  /// Its element of `x-forwarded-client-cert` for a workload of this node, in the state of this number.
+  var forwardedCertificate: (generation: UInt64, localWorkload: Int, text: [UInt8])?
+
+  /// Its IP address in network order.
+  private(set) lazy var ipBytes: [UInt8] = address.ip?.unmapped.bytes ?? []
+  private(set) lazy var localIPBytes: [UInt8] = localAddress.ip?.unmapped.bytes ?? []
+  /// Its address without the port.
+  private(set) lazy var hostText: [UInt8] = {
+    var text: [UInt8] = []
+    address.append(.address(bits: nil), to: &text)
+    return text
+  }()
+  private(set) lazy var addressText = address.description
+  private(set) lazy var localAddressText = localAddress.description
+
+  init(_ caller: Caller) { (address, localAddress) = (caller.address, caller.localAddress) }
+}
