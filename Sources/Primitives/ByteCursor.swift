@@ -31,6 +31,12 @@
     unsafe claim(8).storeBytes(of: word.littleEndian, as: UInt64.self)
   }
 
+  /// Writes the first bytes of a word, without a branch on their count. There has to be room for all eight.
+  @inlinable @inline(__always) public mutating func write(littleEndian word: UInt64, first count: Int) {
+    precondition(remaining >= 8 && UInt(bitPattern: count) <= 8)
+    unsafe claim(count).storeBytes(of: word.littleEndian, as: UInt64.self)
+  }
+
   @inlinable @inline(__always) public mutating func write(bigEndian word: UInt64) { write(littleEndian: word.byteSwapped) }
 
   @inlinable @inline(__always) public mutating func write(_ bytes: Span<UInt8>) {

@@ -54,12 +54,16 @@ struct GzipWriter {
     let count = name.bytes.count + labels.bytes.count
     checksum.add(text.span, cuts: cuts, name, labels)
     out.append(atMost: DeflateCodes.bytesMax(for: end + cuts.count * count)) { out in
-      var start = 0
+      var (lineStart, start, codes) = (0, 0, codes)
       for cut in cuts {
-        codes.write(text.span.extracting(start..<cut), to: &out)
-        codes.copy(count, distance: count + cut - start, to: &out)
-        start = cut
+        // Most lines end with the number of the line before.
+        let line = text.span.extracting(start..<cut)
+        let shared = Self.commonSuffix(line, text.span.extracting(lineStart..<start))
+        codes.write(line.extracting(droppingLast: shared), to: &out)
+        codes.copy(shared + count, distance: count + line.count, to: &out)
+        (lineStart, start) = (start, cut)
       }
+      self.codes = codes
     }
     length += end + cuts.count * count
     lastText.removeFirst(lastText.count - name.bytes.count)
@@ -75,7 +79,7 @@ struct GzipWriter {
     }
   }
 
-  private static func commonSuffix(_ a: Span<UInt8>, _ b: Span<UInt8>) -> Int {
+  @inline(__always) private static func commonSuffix(_ a: Span<UInt8>, _ b: Span<UInt8>) -> Int {
     var count = 0
     let most = min(a.count, b.count)
     while count + 8 <= most, a.word(at: a.count - count - 8) == b.word(at: b.count - count - 8) { count += 8 }
@@ -107,25 +111,21 @@ private struct DeflateCodes {
   private var pending = PendingBits(bits: 0b011, count: 3)
 
   /// The shortest copy takes up to 25 bits.
-  static func bytesMax(for count: Int) -> Int { count + count / 4 + 16 }
+  static func bytesMax(for count: Int) -> Int { count + count / 4 + 24 }
 
-  mutating func write(_ bytes: Span<UInt8>, to out: inout ByteCursor) {
-    // Three codes a step, in locals: each write through the cursor would have the members loaded again.
-    let last = bytes.count &- 3
-    var (index, pending) = (0, pending)
-    while index <= last {
-      let (a, b, c) = (
-        Int(symbols[Int(bytes[index])]), Int(symbols[Int(bytes[index &+ 1])]), Int(symbols[Int(bytes[index &+ 2])])
-      )
-      pending.write(((c >> 4) &<< (b & 15) | b >> 4) &<< (a & 15) | a >> 4, (a & 15) &+ (b & 15) &+ (c & 15), to: &out)
-      index &+= 3
-    }
+  @inline(__always) mutating func write(_ bytes: Span<UInt8>, to out: inout ByteCursor) {
+    var index = 0
     while index < bytes.count {
-      let entry = Int(symbols[Int(bytes[index])])
-      pending.write(entry >> 4, entry & 15, to: &out)
-      index &+= 1
+      let end = min(bytes.count, index &+ 6)
+      var (bits, count) = (0, 0)
+      while index < end {
+        let entry = Int(symbols[Int(bytes[index])])
+        bits |= (entry >> 4) &<< count
+        count &+= entry & 15
+        index &+= 1
+      }
+      pending.write(bits, count, to: &out)
     }
-    self.pending = pending
   }
 
   /// Bytes that stand `distance` before, too.
@@ -135,23 +135,22 @@ private struct DeflateCodes {
   }
 
   /// - Parameter count: at least the shortest length of a copy.
-  mutating func copy(_ count: Int, distance: Int, to out: inout ByteCursor) {
+  @inline(__always) mutating func copy(_ count: Int, distance: Int, to out: inout ByteCursor) {
     let (shortest, longest) = (Self.copyLengths.lowerBound, Self.copyLengths.upperBound)
     let back = distance &- 1
     let extra = max(0, Self.log2(back) &- 1)
     let code = Int(distanceCodes[2 &* extra &+ back &>> extra])
     let place = code | (back & (1 &<< extra &- 1)) &<< 5
     let whole = Int(symbols[Self.longestCopy])
-    var (rest, pending) = (count, pending)
+    var rest = count
     while rest >= longest &+ shortest {
       pending.write(place &<< (whole & 15) | whole >> 4, (whole & 15) &+ 5 &+ extra, to: &out)
       rest &-= longest
     }
-    self.pending = pending
     while rest > 0 {
       let length = rest <= longest ? rest : rest &- shortest
       write(length: length, to: &out)
-      self.pending.write(place, 5 &+ extra, to: &out)
+      pending.write(place, 5 &+ extra, to: &out)
       rest &-= length
     }
   }
@@ -176,7 +175,7 @@ private struct DeflateCodes {
 
   mutating func finish(to out: inout ByteCursor) {
     write(symbol: Self.endOfBlock, to: &out)
-    for shift in stride(from: 0, to: pending.count, by: 8) { out.write(UInt8(truncatingIfNeeded: pending.bits >> shift)) }
+    if pending.count > 0 { out.write(UInt8(truncatingIfNeeded: pending.bits)) }
   }
 
   @inline(__always) private mutating func write(length: Int, to out: inout ByteCursor) {
@@ -201,18 +200,17 @@ private struct DeflateCodes {
   }
 }
 
-/// Bits that do not fill a word yet.
+/// Bits that do not fill a byte yet.
 private struct PendingBits {
   var bits: UInt64
   var count: Int
 
-  /// - Parameter length: at most 32.
+  /// - Parameter length: at most 56.
   @inline(__always) mutating func write(_ value: Int, _ length: Int, to out: inout ByteCursor) {
     bits |= UInt64(truncatingIfNeeded: value) &<< UInt64(truncatingIfNeeded: count)
     count &+= length
-    guard count >= 32 else { return }
-    out.write(littleEndian: UInt32(truncatingIfNeeded: bits))
-    bits >>= 32
-    count &-= 32
+    out.write(littleEndian: bits, first: count &>> 3)
+    bits &>>= UInt64(truncatingIfNeeded: count & ~7)
+    count &= 7
   }
 }

@@ -49,22 +49,23 @@ struct TextExposition {
     if first == 0 { appendTitle(family.name, help: family.help, type: family.kind.rawValue) }
     let sample =
       isOpenMetrics && family.kind == .counter && !family.name.hasSuffix("_total") ? family.name + "_total" : family.name
-    let bounds = (family.scale.map { $0.shownBounds + [.infinity] } ?? []).map { Array(",le=\"\(Self.decimal($0))\"} ".utf8) }
+    let bounds = Bounds(family.scale)
     let bucket = repeated(Array("\(family.name)_bucket{".utf8))
     let (plain, sumName, countName) = (Array(sample.utf8), Array("\(family.name)_sum".utf8), Array("\(family.name)_count".utf8))
     for index in first..<family.series.count {
       if index > first, part.count >= limit { return index }
-      let labels = labels(family.series[index].labelNames ?? family.labelNames, family.series[index].labelValues, at: index)
-      switch family.series[index].value {
+      let series = family.series[index]
+      let labels = labels(series.labelNames ?? family.labelNames, series.labelValues, at: index)
+      switch series.value {
       case .number(let value):
         appendName(plain, labels)
         appendNumber(value)
         out.append(0x0A)
       case .histogram(let counts, let sum):
-        guard let scale = family.scale else { continue }
-        let count = append(bucket, labels, bounds, counts, family.series[index].exemplars)
+        guard counts.count == bounds.starts.count - 1, let units = family.scale?.unitsPerShown else { continue }
+        let count = append(bucket, labels, bounds, counts, series.exemplars)
         appendName(sumName, labels)
-        appendNumber(Double(sum) / Double(scale.unitsPerShown))
+        appendNumber(Double(sum) / Double(units))
         out.append(0x0A)
         appendName(countName, labels)
         out.appendDecimal(count)
@@ -74,36 +75,54 @@ struct TextExposition {
     return family.series.count
   }
 
+  /// For each bucket, all that stands between the other labels and the number.
+  private struct Bounds {
+    var text: [UInt8] = []
+    var starts = [0]
+
+    init(_ scale: HistogramScale?) {
+      for bound in scale.map({ $0.shownBounds + [.infinity] }) ?? [] {
+        text += ",le=\"\(TextExposition.decimal(bound))\"} ".utf8
+        starts.append(text.count)
+      }
+    }
+  }
+
   /// Appends the buckets of a histogram, and returns its count.
-  ///
-  /// - Parameter bounds: each with all that stands between the other labels and the number.
   private mutating func append(
-    _ name: RepeatedText, _ labels: RepeatedText, _ bounds: [[UInt8]], _ counts: [UInt64], _ exemplars: [Exemplar]
+    _ name: RepeatedText, _ labels: RepeatedText, _ bounds: Bounds, _ counts: [UInt64], _ exemplars: [Exemplar]
   ) -> UInt64 {
-    var cumulative: UInt64 = 0
-    let showsExemplars = isOpenMetrics && !exemplars.isEmpty
     let repeats = gzip != nil && name.bytes.count + labels.bytes.count <= GzipWriter.lineStartBytesMax
-    cuts.removeAll(keepingCapacity: true)
-    for (index, count) in counts.enumerated() {
-      cumulative &+= count
-      let bound = bounds[min(index, bounds.count - 1)]
-      if repeats, index > 0 {
-        cuts.append(out.count)
-      } else {
+    let showsExemplars = isOpenMetrics && !exemplars.isEmpty
+    let skipped = labels.bytes.isEmpty ? 1 : 0
+    var (cumulative, next) = (UInt64(0), 0)
+    while next < counts.count {
+      if next == 0 || !repeats {
         out.append(name.bytes)
         append(labels: labels)
       }
-      out.append(atMost: bound.count + ByteCursor.decimalBytesMax + 1) { line in
-        line.write(bound.span.extracting(droppingFirst: labels.bytes.isEmpty ? 1 : 0))
-        line.write(decimal: cumulative)
-        line.write(0x0A)
+      // As many lines as follow each other without labels or exemplars between them.
+      let (first, end) = (next, repeats && !showsExemplars ? counts.count : next + 1)
+      var length = out.count
+      out.append(atMost: bounds.text.count + (end - first) * (ByteCursor.decimalBytesMax + 1)) { lines in
+        for index in first..<end {
+          if repeats, index > 0 { cuts.append(length) }
+          cumulative &+= counts[index]
+          let bound = (bounds.starts[index] + skipped)..<bounds.starts[index + 1]
+          lines.write(bounds.text.span.extracting(bound))
+          lines.write(decimal: cumulative)
+          lines.write(0x0A)
+          length &+= bound.count &+ cumulative.decimalDigitCount &+ 1
+        }
       }
-      guard showsExemplars, let exemplar = exemplars.first(where: { $0.bucket == index }) else { continue }
+      next = end
+      guard showsExemplars, let exemplar = exemplars.first(where: { $0.bucket == first }) else { continue }
       out.removeLast()
       append(exemplar)
       out.append(0x0A)
     }
     gzip?.repeatLine(&out, cuts: cuts, name: name)
+    cuts.removeAll(keepingCapacity: true)
     return cumulative
   }
 
