@@ -26,7 +26,7 @@ extension ProcessTests {
         #expect(explained.output.contains("AuthorizationPolicy") && !explained.output.contains("secret"))
       }
       let listed = try cluster.command(["explain", "--latest"], node: "n2")
-      #expect(listed.output.contains(id), "\(listed)")
+      #expect(listed.output.split(separator: "\n").count { $0.contains(id) } == 1, "\(listed)")
       let unknown = try cluster.command(["explain", "00000000-0000-4000-8000-000000000000"], node: "n1")
       #expect(unknown.status == 1 && unknown.errors.contains("no node has kept a request"), "\(unknown)")
 

@@ -83,6 +83,7 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     Failure(.rateLimit, ["rate limit"], seen(status: 429, flags: "RL", details: "local_rate_limited")),
     Failure(.slowUpstream, ["reviews-v1 took 3.0 s"], seen(took: 3_000_000) { $0.interest = .slow }),
     Failure(.clientGone, ["gave up after 100 ms"], seen(status: 0, flags: "DC", details: "downstream_remote_disconnect")),
+    Failure(.clientGone, ["limit of the client"], seen(.gateway, from: "gateway", status: 0, flags: "DC")),
     Failure(.fault, ["injected fault"], seen(status: 500, flags: "FI", details: "fault_filter_abort")),
     Failure(.application, ["has answered 500 itself"], seen(status: 500), seen(.workload, on: "n2", status: 500)),
   ]

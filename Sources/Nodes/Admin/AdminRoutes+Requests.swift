@@ -26,7 +26,8 @@ extension AdminRoutes {
     let question = PastRequestQuestion(
       service: query["service"], isFailed: query["all"] != "true", limit: PastRequestLimits.listedMax)
     let (seen, missing) = await RequestSearch(node).latest(question)
-    return LatestRequestsAnswer(requests: seen.prefix(PastRequestLimits.listedMax).map(RequestLine.init), missing: missing)
+    return LatestRequestsAnswer(
+      requests: seen.oneForEachCall.prefix(PastRequestLimits.listedMax).map(RequestLine.init), missing: missing)
   }
 
   /// Sends requests of all nodes as they pass, until the client leaves.

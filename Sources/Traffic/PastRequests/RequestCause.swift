@@ -100,9 +100,10 @@ private struct CauseWords {
   }
 
   private var clientGone: Words {
-    (
+    let client = request.source.isEmpty || request.side == .gateway ? "the client" : caller
+    return (
       .clientGone, "The client gave up after \(took), before \(service) had answered.",
-      "Look at the time limit of \(caller == "the caller" ? "the client" : caller), and at why \(service) takes so long."
+      "Look at the time limit of \(client), and at why \(service) takes so long."
     )
   }
 

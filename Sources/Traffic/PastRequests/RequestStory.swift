@@ -113,3 +113,11 @@ extension RequestStory.Hop {
     return inside + way
   }
 }
+
+extension [SeenRequest] {
+  /// Without the workload's side of calls whose calling side is there.
+  public var oneForEachCall: [SeenRequest] {
+    let called = Set(lazy.filter { $0.request.side != .workload }.map { [$0.request.id, $0.request.service] })
+    return filter { $0.request.side != .workload || !called.contains([$0.request.id, $0.request.service]) }
+  }
+}
