@@ -9,6 +9,7 @@ release: the calls that move the bytes of a request.
 usage: counts.py MESH_NODE MESH_LOAD [--write | --debug-build] [--keep FOLDER] [--only NAME]
 """
 
+import collections
 import glob
 import json
 import os
@@ -16,6 +17,7 @@ import random
 import re
 import resource
 import shutil
+import signal
 import socket
 import ssl
 import subprocess
@@ -36,14 +38,14 @@ ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
 class Counted:
     """A peer whose nodes run under callgrind, which counts only while it is told to."""
 
-    uncounted_callers = TIMED
+    uncounted_allocators = ()
 
     def start(self):
         # Debug information is removed: this valgrind does not read DWARF 5.
         plain, stripped = self.mesh.program, self.site.path("mesh-node")
         subprocess.run(["objcopy", "--strip-debug", plain, stripped], check=True)
         self.mesh.prefix = lambda node: [
-            "valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes",
+            "valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes", "--dump-instr=yes", "--compress-pos=no",
             *(f"--toggle-collect={name}" for name in TIMED), "--collect-atstart=yes", f"--callgrind-out-file={self.site.path('callgrind.%p')}"]
         self.mesh.program = stripped
         nodes = self.mesh.addresses
@@ -53,6 +55,9 @@ class Counted:
 
     def clients(self):
         return Clients(*self.entry(), self.connections, self.host)
+
+    def prepare(self, clients, origin):
+        clients.ask(self.warm_up)
 
     def control(self, *arguments):
         for process in self.processes:
@@ -87,6 +92,15 @@ class CountedAbsolute(CountedOneHop):
 class CountedCrowd(CountedOneHop):
     connections, warm_up, rounds = 2000, 3, 3
 
+    def prepare(self, clients, origin):
+        """All requests are under way at once, so that no later round needs more connections to the origin."""
+        origin.send_signal(signal.SIGSTOP)
+        clients.send()
+        eventually(lambda: len(os.listdir(f"/proc/{self.processes[0].pid}/fd")) > 2 * self.connections, "all are sent on", 300)
+        origin.send_signal(signal.SIGCONT)
+        clients.receive()
+        super().prepare(clients, origin)
+
 
 class CountedHTTP2(CountedOneHop):
     def clients(self):
@@ -106,7 +120,7 @@ class CountedTwoHops(Counted, OursTwoHops):
     connections, host = 32, "echo:9080"
     warm_up, rounds = 20, 80
     # OpenSSL takes a buffer for each batch of records, and the size of a batch depends on how the nodes' turns meet.
-    uncounted_callers = [*TIMED, "CRYPTO_malloc"]
+    uncounted_allocators = ("CRYPTO_malloc",)
 
     def start(self):
         super().start()
@@ -128,10 +142,16 @@ class Clients:
 
     def ask(self, rounds):
         for _ in range(rounds):
-            for one in self.sockets:
-                one.sendall(self.request)
-            for one in self.sockets:
-                self.read_answer(one)
+            self.send()
+            self.receive()
+
+    def send(self):
+        for one in self.sockets:
+            one.sendall(self.request)
+
+    def receive(self):
+        for one in self.sockets:
+            self.read_answer(one)
 
     @staticmethod
     def read_answer(one):
@@ -186,36 +206,30 @@ class HTTP2Client:
         pass
 
 
-def read_profile(path, uncounted_callers):
+def read_profile(path):
     """Instructions of one thread, and calls of functions by name.
 
-    Calls within what is left out are counted by callgrind as well, but cost nothing: an allocation takes at least 30 instructions.
+    Callgrind's own numbers of calls include those within what is left out. How often a function's first instruction ran does not.
     """
-    instructions, calls, own, names, function, callee, is_call = 0, {}, {}, {}, "", "", False
+    instructions, runs, names, function, is_call = 0, collections.defaultdict(collections.Counter), {}, "", False
     with open(path, errors="replace") as lines:
         for line in lines:
-            if line[0] in "+-*0123456789":
-                if not is_call:
-                    own[function] = own.get(function, 0) + int(line.split()[1])
+            if line.startswith("0x"):
+                address, _, *cost = line.split()
+                if cost and not is_call:
+                    runs[function][int(address, 16)] += int(cost[0])
                 is_call = False
             elif line.startswith("totals:"):
                 instructions = int(line.split()[1])
             elif line.startswith(("fn=", "cfn=")):
                 number, name = re.match(r"c?fn=\((\d+)\)(?: (.*))?", line).groups()
                 if name:
-                    names[number] = name.strip()
-                if line.startswith("cfn="):
-                    callee = names.get(number, "")
-                else:
+                    names[number] = re.split("[@']", name.strip())[0]
+                if line.startswith("fn="):
                     function = names.get(number, "")
             elif line.startswith("calls="):
-                if function not in uncounted_callers:
-                    calls[callee] = calls.get(callee, 0) + int(line[6:].split()[0])
                 is_call = True
-    for name in calls:
-        if name.split("@")[0] in ALLOCATIONS:
-            calls[name] = min(calls[name], own.get(name, 0) // 30)
-    return instructions, calls
+    return instructions, {name: counts[min(counts)] for name, counts in runs.items()}
 
 
 def calls_into_proxy(profile):
@@ -233,15 +247,14 @@ def count(kind, mesh_node, mesh_load, keep, is_debug):
         peer.start()
         eventually(lambda: is_served(peer), "the node answers", 120)
         clients = peer.clients()
-        clients.ask(peer.warm_up)
+        peer.prepare(clients, origin)
         peer.control("-i", "on")
         clients.ask(peer.rounds)
         peer.control("-i", "off")
         peer.control("-d")
         eventually(lambda: len(glob.glob(site.path("callgrind.*-*"))) >= len(peer.processes), "the profile is written", 20)
         time.sleep(1)
-        workers = [max((read_profile(path, peer.uncounted_callers) for path in glob.glob(site.path(f"callgrind.{process.pid}*-*"))),
-                       key=calls_into_proxy)
+        workers = [max(map(read_profile, glob.glob(site.path(f"callgrind.{process.pid}*-*"))), key=calls_into_proxy)
                    for process in peer.processes]
         if keep:
             for path in glob.glob(site.path("callgrind.*-*")):
@@ -256,12 +269,11 @@ def count(kind, mesh_node, mesh_load, keep, is_debug):
     requests = peer.rounds * peer.connections
 
     def each(names):
-        total = sum(number for _, calls in workers for name, number in calls.items()
-                    if name.split("@")[0].split("'")[0] in names)
+        total = sum(calls.get(name, 0) for _, calls in workers for name in names)
         return round(total / requests, 2)
 
     return {"instructions": sum(instructions for instructions, _ in workers) // requests, "systemCalls": each(SYSTEM_CALLS),
-            "socketCalls": each(SOCKET_CALLS), "allocations": each(ALLOCATIONS)}
+            "socketCalls": each(SOCKET_CALLS), "allocations": round(each(ALLOCATIONS) - each(peer.uncounted_allocators), 2)}
 
 
 def is_served(peer):
