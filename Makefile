@@ -110,6 +110,9 @@ bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRI
 	$(call python) Tests/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
 	  $(if $(ONLY),--only "$(ONLY)") $(if $(WRITE),--write $(WRITE))
 
+bench-turns: load ## the CPU of nginx, HAProxy and Envoy to mesh-node's, in short turns that cancel noise: ONLY=name
+	$(call python) Tests/Load/turns.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load "$(ONLY)"
+
 bench-observation: load ## the CPU of the dashboard and the time of /metrics on a living mesh of 1,000 services
 	$(call python) Tests/RealProcesses/observation_bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 

@@ -157,7 +157,7 @@ let package = Package(
       exclude: ["Peers", "bench.py"], swiftSettings: strict),
     .executableTarget(
       name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Transport", "CLinux"], path: "Tests/Load",
-      exclude: ["bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "peers.py", "soak.py"],
+      exclude: ["bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "peers.py", "soak.py", "turns.py"],
       swiftSettings: strict),
     .executableTarget(
       name: "simulate", dependencies: ["Simulation", "Primitives"], path: "Tests/Simulate", swiftSettings: strict + mutations),

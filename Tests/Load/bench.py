@@ -37,10 +37,12 @@ class Bench:
 
     # MARK: Loads
 
+    def execute(self, command):
+        return subprocess.run(command, capture_output=True, text=True, timeout=120)
+
     def load(self, *arguments):
         """Runs mesh-load on the second core and reads its line of JSON."""
-        done = subprocess.run(["taskset", "-c", "1", self.mesh_load, *map(str, arguments)], capture_output=True, text=True,
-                              timeout=120)
+        done = self.execute(["taskset", "-c", "1", self.mesh_load, *map(str, arguments)])
         if done.returncode != 0:
             raise RuntimeError(done.stderr.strip().splitlines()[0] if done.stderr else "mesh-load failed")
         return json.loads(done.stdout.strip().splitlines()[-1])
@@ -54,7 +56,7 @@ class Bench:
         address, port = peer.target(work)
         command = ["taskset", "-c", "1", "h2load", "-t", "1", "-c", clients, "-m", streams, "-D", self.seconds, *options,
                    f"http://{address}:{port}{path}"]
-        text = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=120).stdout
+        text = self.execute(list(map(str, command))).stdout
         done = re.search(r"(\d+) succeeded, (\d+) failed, (\d+) errored", text)
         if not done or int(done.group(1)) == 0:
             raise RuntimeError("no call succeeded")
