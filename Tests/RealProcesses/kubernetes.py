@@ -428,7 +428,13 @@ def without_quorum(cluster):
     api = cluster.api()
     cluster.kill("n2")
     cluster.kill("n3")
-    eventually(lambda: len(api("GET", "/api/v1/pods?resourceVersion=0&fieldSelector=status.phase=Running,spec.nodeName!=n1")["items"]) == 0, "n2 and n3 are missed")
+
+    def are_missed():
+        # A node that has just come back may die while its workloads are starting. Those stay Running, and never were ready.
+        running = api("GET", "/api/v1/pods?resourceVersion=0&fieldSelector=status.phase=Running,spec.nodeName!=n1")["items"]
+        return all(pod["status"]["conditions"][0].get("reason") == "starting" for pod in running)
+
+    eventually(are_missed, "n2 and n3 are missed")
     with api.open("GET", routes("default")) as response:
         assert response.status == 200 and "cannot confirm" in response.getheader("warning")
     eventually(lambda: api.open("POST", routes("default"), route("late")).status == 503, "writes are refused", 60)
