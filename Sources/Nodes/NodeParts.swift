@@ -53,9 +53,11 @@ struct NodeParts {
       storage = try NodeStorage(directory: directory, cluster: file.cluster.string, node: node.name)
       try Departed.check(storage, node.name, options)
       // Says whose directory this is, for people and for the demo's clean-up.
-      try replaceFile(
-        "\(directory)/node.json", with: Array("{\"cluster\": \"\(file.cluster)\", \"node\": \"\(node.name)\"}\n".utf8),
-        mode: 0o600)
+      let owner = Array("{\"cluster\": \"\(file.cluster)\", \"node\": \"\(node.name)\"}\n".utf8)
+      // A node that has run before starts on a full disk, too.
+      if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
+        try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)
+      }
       authority = try NodeAuthority(
         directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds,
         lifetime: file.certificates.authority)

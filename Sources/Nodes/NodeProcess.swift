@@ -91,7 +91,10 @@ public enum NodeProcess {
       }
       if case .prepared(let successor, let drain) = await runtime.reload {
         runtime.log.info("reloading: process \(successor.process) takes over")
-        try await runtime.handOver(to: successor)
+        guard await runtime.handOver(to: successor, isToldToEnd: { pending().contains(where: isEnd) }) else {
+          _ = await runtime.proxy.drain(within: ReloadLimits.restartDrain)
+          return await runtime.stopProxy()
+        }
         return await finishConnections(of: runtime, within: drain, pending)
       }
       try? await Task.sleep(for: pollInterval)

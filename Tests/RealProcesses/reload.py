@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import signal
 import socket
 import ssl
@@ -164,6 +165,47 @@ def a_program_that_dies_after_the_handover_is_rolled_back(mesh):
         mesh.ask("reload")
 
 
+def a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
+    def limit_files(pid, size):
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
+
+    pid = mesh.pid("n1")
+    with Load(mesh.addresses["n1"]):
+        limit_files(pid, 0)
+        assert re.search("runs as before.*make room", refusal(mesh, "reload"))
+        assert mesh.ask("status")["node"] == "n1" and mesh.pid("n1") == pid
+    mesh.stop_node("n1")
+    program = f"{mesh.directory}/mesh-node-n1"
+    node = mesh.spawn("n1", ["prlimit", "--fsize=0:", program, "start", "--config", mesh.cluster_file, "--node", "n1", "--workers", "2"])
+    eventually(lambda: node.poll() is not None or answers(mesh.addresses["n1"]), "the gateway answers", 60)
+    assert node.poll() is None
+    limit_files(node.pid, resource.RLIM_INFINITY)
+    mesh.await_endpoints(4)
+    mesh.ask("reload")
+
+
+def the_old_process_serves_while_no_program_starts(mesh):
+    path, pid = pathlib.Path(mesh.cluster_file), mesh.pid("n1")
+    good = path.read_text()
+    program = pathlib.Path(mesh.directory, "spoiling")
+    spoiled = json.dumps(json.loads(good) | {"adminGroup": "no-such"})
+    program.write_text(
+        f"#!{sys.executable}\nimport os, pathlib, select\npathlib.Path({str(path)!r}).write_text({spoiled!r})\n"
+        "os.write(0, bytes([1]))\nselect.select([0], [], [])\n")
+    program.chmod(0o755)
+    with Load(mesh.addresses["n1"]) as load:
+        mesh.install("n1", program)
+        assert re.search("serves its last configuration.*no group", refusal(mesh, "reload"))
+        load.advance()
+        with contextlib.closing(http.client.HTTPConnection(mesh.addresses["n1"], 15021)) as health:
+            health.request("GET", "/healthz/ready")
+            assert health.getresponse().status == 503
+        mesh.install("n1", mesh.program)
+        path.write_text(good)
+        eventually(lambda: has_ended(pid), "another process takes over", 60)
+    mesh.await_endpoints(4)
+
+
 def a_workload_that_does_not_return_is_dropped(mesh):
     front = mesh.processes["run-front-n2"]
     front.send_signal(signal.SIGSTOP)
@@ -219,6 +261,7 @@ STEPS = [
     the_kubernetes_api_refuses_no_connection_and_loses_no_object,
     reloads_fail_no_request_and_keep_open_connections, a_tcp_connection_outlasts_reloads_of_both_nodes, the_drain_time_ends_the_old_process,
     a_bad_cluster_file_or_program_changes_nothing, a_program_that_dies_after_the_handover_is_rolled_back,
+    a_full_disk_refuses_the_reload_and_allows_a_start, the_old_process_serves_while_no_program_starts,
     a_workload_that_does_not_return_is_dropped, a_private_network_outlasts_a_reload, check_names_a_peer_that_is_down,
     a_node_with_ipv6_is_checked_and_reloaded,
 ]

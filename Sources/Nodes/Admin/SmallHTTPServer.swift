@@ -20,7 +20,7 @@ final class SmallHTTPServer {
   private let loop: EventLoop
   private let socket: Acceptor.Box
   private var acceptor: Acceptor?
-  private let handler: Handler
+  private var handler: Handler
   private let bodyBytesMax: Int
   private let isForGroup: Bool
   private var connections: [ObjectIdentifier: SmallHTTPConnection] = [:]
@@ -52,6 +52,13 @@ final class SmallHTTPServer {
   func stop() {
     acceptor?.stop()
     for connection in connections.values { connection.close() }
+  }
+
+  /// Serves the same socket by another handler.
+  func restart(with handler: @escaping Handler) throws(SystemError) {
+    stop()
+    self.handler = handler
+    try start()
   }
 
   private func admit(_ socket: consuming Socket) {

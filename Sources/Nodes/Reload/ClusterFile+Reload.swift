@@ -1,6 +1,8 @@
 import Cluster
+import Glibc
 import Membership
 import Primitives
+import Transport
 
 extension ClusterFile {
   /// The settings that a reload cannot change. Different versions compare this text.
@@ -19,6 +21,17 @@ extension ClusterFile {
     for case let log? in [accessLog, auditLog?.replacing("{node}", with: node.name.string)]
     where log != "off" && log != "stdout" {
       _ = try NodeLog(node: "", path: resolved(log))
+    }
+    if !predecessor.isFallingBack { try checkRoom(in: dataDirectory(of: node)) }
+  }
+
+  /// The running process has state that it could not save. Only a write tells of quotas, inodes and a read-only file system.
+  private func checkRoom(in directory: String) throws(StartFailure) {
+    let probe = "\(directory)/reload-probe"
+    defer { unlink(probe) }
+    // Random, since some file systems compress.
+    do { try replaceFile(probe, with: secureRandom(count: ReloadLimits.roomBytesMin), mode: 0o600) } catch {
+      throw StartFailure("the data directory cannot be written (\(error)); make room on its disk, then reload again")
     }
   }
 }

@@ -20,6 +20,8 @@ final class HandoverChannel: Sendable {
 
   /// Tells a process that its standard input is such a channel. The value is `Predecessor.placement`.
   static let environmentVariable = "MESH_HANDOVER"
+  /// Is set when the predecessor has stopped its control plane already, so that a refusal would spare nothing.
+  static let fallbackVariable = "MESH_HANDOVER_FALLBACK"
   private static let pollInterval: Duration = .milliseconds(5)
 
   private let socket: Int32

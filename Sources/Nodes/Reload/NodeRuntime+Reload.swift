@@ -1,5 +1,6 @@
 import Cluster
 import Glibc
+import HTTPCodec
 import MeshActors
 import Primitives
 import Proxy
@@ -35,16 +36,53 @@ extension NodeRuntime {
     }
   }
 
-  /// Returns when another process accepts on the listeners, and this one has only its open connections.
-  func handOver(to successor: Successor) async throws {
+  /// Returns when another process accepts on the listeners, and this one has only its open connections; false when this process is
+  /// told to end before that.
+  func handOver(to successor: Successor, isToldToEnd: @Sendable () -> Bool) async -> Bool {
     let descriptors = await freeze()
     defer { for descriptor in descriptors.values { close(descriptor) } }
     do { try await successor.start(with: descriptors) } catch {
       log.error("the new program did not start, going back to the running one: \(error)")
-      try await Successor(program: Successor.runningProgram, of: parts).start(with: descriptors)
+      guard await fallBack(with: descriptors, isToldToEnd) else { return false }
     }
     _ = await proxy.drain(within: .zero)
     DescriptorStore.shared.relinquish()
+    return true
+  }
+
+  /// Starts the running program until it takes over. The proxy serves its last snapshot meanwhile.
+  private func fallBack(with descriptors: [String: Int32], _ isToldToEnd: @Sendable () -> Bool) async -> Bool {
+    var pause = ReloadLimits.fallbackPauses.lowerBound
+    while true {
+      do {
+        let successor = try await Successor(program: Successor.runningProgram, of: parts, isFallback: true)
+        for server in servers { loop.post { server.value.stop() } }
+        try await successor.start(with: descriptors)
+        return true
+      } catch {
+        let reason =
+          "node \(node.name) serves its last configuration and takes no changes, as no program could start after a reload; "
+          + "it tries again until this is mended: \(error)"
+        log.error(reason)
+        refuseRequests(because: reason)
+      }
+      let next = ContinuousClock.now + pause
+      while ContinuousClock.now < next {
+        if isToldToEnd() { return false }
+        try? await Task.sleep(for: ReloadLimits.signalInterval)
+      }
+      pause = min(pause * 2, ReloadLimits.fallbackPauses.upperBound)
+    }
+  }
+
+  /// Commands, health checks and scrapes would wait in the queues of sockets that nobody serves.
+  private func refuseRequests(because reason: String) {
+    let response = AdminRoutes.response(to: AdminFailure(code: .unavailable, message: reason))
+    for server in servers {
+      loop.post { [log] in
+        do throws(SystemError) { try server.value.restart { $1.respond(response) } } catch { log.error("\(error)") }
+      }
+    }
   }
 
   /// Ends quickly: callers wait in the queues of the stored listeners until the next process accepts.

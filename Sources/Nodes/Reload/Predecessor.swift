@@ -5,6 +5,8 @@ import Transport
 public struct Predecessor: Sendable {
   /// Its `ClusterFile.placement`.
   let placement: String
+  /// Another successor has failed before this one.
+  let isFallingBack: Bool
   private let channel: HandoverChannel
 
   /// nil unless a reload has started this process.
@@ -12,6 +14,8 @@ public struct Predecessor: Sendable {
     guard let value = getenv(HandoverChannel.environmentVariable) else { return nil }
     placement = String(cString: value)
     unsetenv(HandoverChannel.environmentVariable)
+    isFallingBack = getenv(HandoverChannel.fallbackVariable) != nil
+    unsetenv(HandoverChannel.fallbackVariable)
     channel = HandoverChannel(adopting: fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3))
     let empty = open("/dev/null", O_RDONLY)
     dup2(empty, STDIN_FILENO)

@@ -6,6 +6,12 @@ public enum ReloadLimits {
   static let start: Duration = .seconds(60)
   /// The longest reload: a start that fails, then one of the previous program.
   public static let total = (preparation + start) * 2
+  /// Between two starts of the running program after a reload that failed: a cause that passes costs little, one that stays fills no log.
+  static let fallbackPauses: ClosedRange<Duration> = .seconds(1) ... .seconds(15)
+  /// Between two looks for a signal in such a pause.
+  static let signalInterval: Duration = .milliseconds(100)
+  /// Bytes that the data directory has to take before a reload begins: what a voter needs to decide again after a full disk.
+  static let roomBytesMin = 1 << 20
   /// How long the replaced process serves its open connections by default: Envoy's parent shutdown time.
   public static let drain: Duration = .seconds(15 * 60)
   /// Its connections follow no change of policies, so they must end some time.

@@ -12,12 +12,12 @@ struct Successor: Sendable {
   private let channel: HandoverChannel
 
   /// Starts the process and waits until it has accepted the cluster file. Nothing is handed over yet.
-  init(program: String, of parts: NodeParts) async throws {
+  init(program: String, of parts: NodeParts, isFallback: Bool = false) async throws {
     var ends: [Int32] = [-1, -1]
     let type = Int32(SOCK_SEQPACKET.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
     guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw SystemError("create socket pair", code: errno) }
     channel = HandoverChannel(adopting: ends[0])
-    process = Self.spawn(program, parts, channel: ends[1])
+    process = Self.spawn(program, parts, channel: ends[1], isFallback: isFallback)
     close(ends[1])
     guard process > 0 else { throw SystemError("start \(program)", code: -process) }
     try await killOnFailure { try await channel.expect(.prepared, within: ReloadLimits.preparation) }
@@ -39,9 +39,10 @@ struct Successor: Sendable {
     }
   }
 
-  private static func spawn(_ program: String, _ parts: NodeParts, channel: Int32) -> pid_t {
+  private static func spawn(_ program: String, _ parts: NodeParts, channel: Int32, isFallback: Bool) -> pid_t {
     var environment = ProcessInfo.processInfo.environment
     environment[HandoverChannel.environmentVariable] = parts.file.placement(of: parts.node)
+    environment[HandoverChannel.fallbackVariable] = isFallback ? "1" : nil
     let words = parts.options.reloadCommand.map { strdup($0) }
     let variables = environment.map { strdup("\($0.key)=\($0.value)") }
     defer { for pointer in words + variables { free(pointer) } }
