@@ -168,17 +168,10 @@ let package = Package(
     .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
     .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
-    .target(
-      name: "FuzzTargets",
-      dependencies: [
-        "HTTP2", "HTTPClient", "HTTPCodec", "JOSE", "Primitives", "SnapshotModel", "Telemetry", "Traffic", "Transport",
-      ],
-      path: "Tests/Fuzz/Targets", swiftSettings: strict),
-    .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict),
     .testTarget(
       name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
       swiftSettings: strict),
-    .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets"], swiftSettings: strict),
+    .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets", "Primitives"], swiftSettings: strict),
     .testTarget(
       name: "KubernetesAPITests", dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "Primitives", "Protobuf"],
       swiftSettings: strict),
@@ -245,3 +238,20 @@ let package = Package(
   ],
   swiftLanguageModes: [.v6]
 )
+
+// Fuzz targets call internal parsers (`@testable`), which a plain release build hides. So they are a test target, except where
+// `scripts/fuzz` builds libFuzzer's program with testing enabled.
+let fuzzed: [Target.Dependency] = [
+  "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+  "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "EnvoyAPI",
+  "KubernetesAPI", "Nodes",
+]
+if Context.environment["MESH_FUZZING"] == nil {
+  package.targets.append(
+    .testTarget(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict))
+} else {
+  package.targets += [
+    .target(name: "FuzzTargets", dependencies: fuzzed, path: "Tests/Fuzz/Targets", swiftSettings: strict),
+    .executableTarget(name: "fuzz", dependencies: ["FuzzTargets"], path: "Tests/Fuzz/Runner", swiftSettings: strict),
+  ]
+}

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import FuzzTargets
+import Primitives
 import Testing
 
 /// Every input that fuzzing ever found worth keeping, and some noise around it, without a fuzzer.
@@ -30,6 +31,23 @@ import Testing
         changed[index] ^= UInt8(truncatingIfNeeded: 1 << (index % 8))
         target.run(changed)
       }
+    }
+  }
+
+  @Test(arguments: FuzzTarget.allCases) func `Nor do seeded mutations of its inputs`(_ target: FuzzTarget) throws {
+    let environment = ProcessInfo.processInfo.environment
+    guard environment["MESH_FUZZ_TARGET"] ?? target.rawValue == target.rawValue else { return }
+    let runs = environment["MESH_FUZZ_RUNS"].flatMap { Int($0) }
+    let corpus = try inputs(target).map(\.bytes)
+    try #require(!corpus.isEmpty)
+    var mutator = Mutator(
+      corpus: corpus, random: SeededGenerator(seed: environment["MESH_FUZZ_SEED"].flatMap { UInt64($0) } ?? 1))
+    // A broken promise ends the process, so a long run keeps the input that it is about to try.
+    let kept = Self.corpus.appending(path: "../../../.build/fuzz-input").standardized
+    for _ in 0..<(runs ?? 200) {
+      let input = mutator.next()
+      if runs != nil { try Data(input).write(to: kept) }
+      target.run(input)
     }
   }
 }

@@ -175,9 +175,9 @@ import Testing
     (
       "Fuzz",
       [
-        "Primitives", "HTTPCodec", "HTTP2", "HTTPClient", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport",
-        "FuzzTargets",
-        "Glibc",
+        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors",
+        "EnvoyAPI", "KubernetesAPI", "Nodes", "FuzzTargets", "Glibc", "Synchronization", "FoundationEssentials",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "CLinux", "Glibc"]),
