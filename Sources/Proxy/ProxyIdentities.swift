@@ -173,7 +173,8 @@ struct TLSMaterial: Sendable {
 
   private static func clientIdentity(_ certificate: String, _ key: String) throws -> TLSIdentity {
     guard certificate.hasPrefix("-----BEGIN ") else {
-      return try TLSIdentity(chain: Certificate.load(certificate), key: PrivateKey(contentsOf: key))
+      return try TLSIdentity(
+        chain: Certificate.parse(pem: ConfiguredFile.pem(certificate)), key: PrivateKey(pem: ConfiguredFile.pem(key)))
     }
     return try TLSIdentity(chain: Certificate.parse(pem: Array(certificate.utf8)), key: PrivateKey(pem: Array(key.utf8)))
   }
@@ -184,7 +185,7 @@ struct TLSMaterial: Sendable {
     // A BackendTLSPolicy carries its authorities itself.
     let isPEM = authorities.hasPrefix("-----BEGIN ")
     return Result {
-      .authorities(try isPEM ? Certificate.parse(pem: Array(authorities.utf8)) : Certificate.load(authorities))
+      .authorities(try Certificate.parse(pem: isPEM ? Array(authorities.utf8) : ConfiguredFile.pem(authorities)))
     }
   }
 

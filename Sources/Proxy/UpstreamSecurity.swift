@@ -1,5 +1,4 @@
 import CLinux
-import Glibc
 import Primitives
 import SnapshotModel
 import Traffic
@@ -90,8 +89,7 @@ extension Worker {
       if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else {
         try connect(to: address, security)
       }
-    // Addresses in the configuration must not reach this process's own sockets: a client of those acts as the owner of the node.
-    if case .unix = address, state.options.refusesOwnSockets, (try? socket.peerCredentials())?.process == getpid() {
+    if case .unix = address, state.options.refusesOwnSockets, NodeSockets.areReached(by: socket, at: address) {
       throw .unreachable
     }
     if let keepAlive {

@@ -15,11 +15,12 @@ import Transport
     let hasEnded = Atomic(false)
   }
 
-  /// Serves so many parts, each larger than a Unix socket's buffer.
-  private func serve(parts: Int, _ use: (_ path: String, Progress) throws -> Void) throws {
-    let path = "/tmp/mesh-chunks-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).sock"
+  /// Serves so many parts, each larger than a new socket's buffer.
+  private func serve(parts: Int, _ use: (_ port: UInt16, Progress) throws -> Void) throws {
+    let listener = try Listener(on: .ip(.loopback, port: 0))
+    let port = listener.address.port ?? 0
     let (loop, progress) = (try EventLoop(name: "chunks"), Progress())
-    let server = SmallHTTPServer(loop: loop, listener: try Listener(on: .unix(path: path)), bodyBytesMax: 0) { _, exchange in
+    let server = SmallHTTPServer(loop: loop, listener: listener, bodyBytesMax: 0) { _, exchange in
       var numbers = 0..<parts
       await exchange.respond(inChunksWith: [HTTPField("content-type", "text/plain")]) {
         numbers.popFirst().map { Array(Self.part($0).utf8) }
@@ -34,22 +35,40 @@ import Transport
       loop.stop()
       loop.join()
     }
-    try use(path, progress)
+    try use(port, progress)
   }
 
   @Test func `parts arrive whole and in order`() throws {
-    try serve(parts: 3) { path, _ in
-      let answer = try RawClient(path: path).request("GET", "/")
+    try serve(parts: 3) { port, _ in
+      let answer = try RawClient("127.0.0.1", port).request("GET", "/")
       #expect(answer.headers["transfer-encoding"] == "chunked")
       let isWhole = answer.body == (0..<3).map(Self.part).joined()
       #expect(isWhole)
     }
   }
 
+  @Test func `a Unix socket answers no client of its own process, which would be the proxy`() throws {
+    let path = "/tmp/mesh-own-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).sock"
+    let loop = try EventLoop(name: "own")
+    nonisolated(unsafe) let server = SmallHTTPServer(loop: loop, listener: try Listener(on: .unix(path: path)), bodyBytesMax: 0)
+    {
+      $1.respond(HTTPResponse(status: 200, headers: [], body: []))
+    }
+    loop.post { try? server.start() }
+    try loop.start()
+    let answer = try? RawClient(path: path).request("GET", "/")
+    #expect(answer == nil)
+    loop.post { server.stop() }
+    loop.stop()
+    loop.join()
+  }
+
   @Test func `a client that leaves ends the writing`() throws {
-    try serve(parts: .max) { path, progress in
+    try serve(parts: .max) { port, progress in
       do {
-        let socket = try Socket.connect(to: .unix(path: path))
+        let socket = try Socket.connect(to: .ip(.loopback, port: port))
+        var writable = pollfd(fd: socket.descriptor, events: Int16(POLLOUT), revents: 0)
+        poll(&writable, 1, -1)
         _ = Array("GET / HTTP/1.1\r\nhost: mesh\r\n\r\n".utf8).withUnsafeBytes { socket.write($0) }
         var readable = pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0)
         poll(&readable, 1, -1)

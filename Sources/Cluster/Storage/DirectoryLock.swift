@@ -1,5 +1,6 @@
 import Glibc
 import Primitives
+import Transport
 
 /// Holds a data directory for this process: two processes writing one Raft log would lose votes and entries.
 ///
@@ -8,7 +9,7 @@ final class DirectoryLock {
   private let descriptor: Int32
 
   init(directory: String) throws(StorageError) {
-    let path = directory + "/node.lock"
+    let path = "\(directory)/\(DataDirectories.lockName)"
     let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw .cannotOpen(file: path, detail: String(cString: strerror(errno))) }
     guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {

@@ -1,5 +1,4 @@
 import Cluster
-import Glibc
 import HTTPClient
 import HTTPCodec
 import Primitives
@@ -25,11 +24,8 @@ public struct ModuleFetcher: Sendable {
   func fetch(_ source: ModuleSource) async throws -> [UInt8] {
     switch source.scheme {
     case "file":
-      var status = stat()
-      guard stat(source.location, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
-        throw WasmError("there is no such file; put it on at least one node")
-      }
-      return try readFile(source.location, bytesMax: ModuleLimits.bytes)
+      guard fileExists(source.location) else { throw WasmError("there is no such file; put it on at least one node") }
+      return try ConfiguredFile.read(source.location, bytesMax: ModuleLimits.bytes)
     case "oci":
       var pull = ImagePull(try ImageReference(source.location), source, self)
       return try await pull.layer()

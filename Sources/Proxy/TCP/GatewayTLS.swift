@@ -175,7 +175,8 @@ struct GatewayContexts: Sendable {
   private static func identity(_ source: ServerTLS.Source) throws -> TLSIdentity {
     switch source {
     case .files(let certificate, let key):
-      try TLSIdentity(chain: Certificate.load(certificate), key: PrivateKey(contentsOf: key))
+      try TLSIdentity(
+        chain: Certificate.parse(pem: ConfiguredFile.pem(certificate)), key: PrivateKey(pem: ConfiguredFile.pem(key)))
     case .material(let certificate, let key):
       try TLSIdentity(chain: Certificate.parse(pem: certificate), key: PrivateKey(pem: key))
     case .workload: throw TLSError.configuration("the workload's certificate stands alone")
@@ -195,7 +196,7 @@ struct GatewayContexts: Sendable {
     guard tls.clientCertificate != .notAsked else { return .nobody }
     let authorities =
       switch tls.authorities {
-      case .file(let path): try Certificate.load(path)
+      case .file(let path): try Certificate.parse(pem: ConfiguredFile.pem(path))
       case .material(let pem): try Certificate.parse(pem: pem)
       case nil where tls.acceptsUnverified: [Certificate]()
       case nil: throw TLSError.configuration("no authorities to verify clients with")

@@ -1,3 +1,4 @@
+import Glibc
 import Primitives
 
 /// Takes the connections of a listening socket as they come. Confined to its loop.
@@ -30,10 +31,16 @@ public final class Acceptor: EventHandler {
     registration = nil
   }
 
+  /// A Unix socket judges clients by their user, and only the proxy would come from this process: with the bytes of a stranger.
+  private func isOwn(_ socket: borrowing Socket) -> Bool {
+    guard case .unix = box.address else { return false }
+    return (try? socket.peerCredentials())?.process == getpid()
+  }
+
   public func ready(_ readiness: Readiness) {
     while registration != nil {
       switch box.listener.accept() {
-      case .accepted(let socket, let peer): accepted(socket, peer)
+      case .accepted(let socket, let peer): if !isOwn(socket) { accepted(socket, peer) }
       case .wouldBlock: return
       default:
         // No edge comes for connections that already wait.

@@ -38,6 +38,7 @@ public struct Listener: ~Copyable {
       if address.ip != nil { _ = cl_set_no_delay(descriptor) }
       self.address = address
       storedName = inherited.name
+      NodeSockets.add(descriptor, at: address)
       return
     }
     let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), "listen on \(address)"))
@@ -58,10 +59,12 @@ public struct Listener: ~Copyable {
     self.address = bound ?? address
     storedName = StoredSocket.stream.keep(socket.descriptor, at: address)
     descriptor = socket.release()
+    NodeSockets.add(descriptor, at: address)
   }
 
   deinit {
     if let storedName { DescriptorStore.shared.remove(storedName) }
+    NodeSockets.remove(descriptor)
     close(descriptor)
     if case .unix(let path) = address, !address.isAbstract, !DescriptorStore.shared.isFrozen { unlink(path) }
   }

@@ -5,7 +5,12 @@ import Primitives
 /// Files of keys and certificates, bounded, and PEM text in and out of OpenSSL.
 enum PEMFile {
   static func read(_ path: String) throws(CertificateError) -> [UInt8] {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+    try read(path, shownAs: path, bytesMax: TLSLimits.pemBytesMax)
+  }
+
+  static func read(_ file: String, shownAs path: String, bytesMax: Int) throws(CertificateError) -> [UInt8] {
+    // A FIFO without a writer would keep the caller for ever.
+    let descriptor = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)
     guard descriptor >= 0 else { throw .file(.last("read \(path)")) }
     defer { close(descriptor) }
     var bytes: [UInt8] = []
@@ -16,7 +21,7 @@ enum PEMFile {
       guard count >= 0 else { throw .file(.last("read \(path)")) }
       if count == 0 { return bytes }
       bytes += buffer[..<count]
-      guard bytes.count <= TLSLimits.pemBytesMax else { throw .tooLarge(path, bytesMax: TLSLimits.pemBytesMax) }
+      guard bytes.count <= bytesMax else { throw .tooLarge(path, bytesMax: bytesMax) }
     }
   }
 

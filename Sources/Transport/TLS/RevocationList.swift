@@ -31,5 +31,7 @@ public struct RevocationList: Sendable {
     return lists
   }
 
-  public static func load(_ path: String) throws(CertificateError) -> [RevocationList] { try parse(pem: PEMFile.read(path)) }
+  public static func load(_ path: String) throws(CertificateError) -> [RevocationList] {
+    try parse(pem: ConfiguredFile.pem(path))
+  }
 }

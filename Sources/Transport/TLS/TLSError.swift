@@ -7,6 +7,8 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
   case malformed(String)
   case tooLarge(String, bytesMax: Int)
   case file(SystemError)
+  /// Objects of the configuration may not name it.
+  case forbiddenFile(String, reason: String)
   case weakKey(String)
   /// The private key is not the one the certificate was issued for.
   case keyMismatch
@@ -43,6 +45,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
     case .malformed(let what): "\(what) is malformed"
     case .tooLarge(let what, let max): "\(what) has more than \(max) bytes"
     case .file(let error): error.description
+    case .forbiddenFile(let path, let reason): "\(path) \(reason)"
     case .weakKey(let what): "the key is too weak: \(what)"
     case .keyMismatch: "the private key does not belong to the certificate"
     case .noCertificate: "the peer sent no certificate"

@@ -1,0 +1,47 @@
+import Glibc
+import Synchronization
+
+/// The Unix sockets on which nodes listen. A client of those acts as the node's owner, so no endpoint may lead there.
+///
+/// A socket's peer credentials do not tell: they name the process that began to listen, which after a reload is another one.
+public enum NodeSockets {
+  private enum Identity: Hashable {
+    case file(device: UInt64, inode: UInt64)
+    case abstract(String)
+
+    init?(_ address: SocketAddress) {
+      guard case .unix(let path) = address else { return nil }
+      var status = stat()
+      if address.isAbstract {
+        self = .abstract(path)
+      } else if stat(path, &status) == 0 {
+        self = .file(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
+      } else {
+        return nil
+      }
+    }
+  }
+
+  /// By the descriptor of the listener.
+  private static let own = Mutex<[Int32: Identity]>([:])
+
+  static func add(_ descriptor: Int32, at address: SocketAddress) {
+    if let identity = Identity(address) { own.withLock { $0[descriptor] = identity } }
+  }
+
+  static func remove(_ descriptor: Int32) { own.withLock { $0[descriptor] = nil } }
+
+  /// Whether a connection has reached a socket of this process, or one in the data directory of any node.
+  ///
+  /// - Parameter address: as it was dialled. The name that the listener was bound to counts as well, which no link can change.
+  public static func areReached(by socket: borrowing Socket, at address: SocketAddress) -> Bool {
+    guard case .unix = address else { return false }
+    var names = [address]
+    if case .unix(let bound)? = Socket.address(socket.descriptor, getpeername), !bound.isEmpty {
+      if DataDirectories.contain(bound) { return true }
+      names.append(.unix(path: bound))
+    }
+    let reached = names.compactMap(Identity.init)
+    return own.withLock { $0.values.contains(where: reached.contains) }
+  }
+}
