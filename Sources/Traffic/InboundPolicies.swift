@@ -266,7 +266,7 @@ public final class InboundPolicies: Sendable {
   ) -> Admission.Refusal? {
     if access.isEmpty || access == old?.access { return nil }
     let call = call()
-    if call.request != nil, call.facts.claims == nil, access.tokens.contains(where: \.isRequired) {
+    if call.request != nil, lacksRequiredToken(call.facts.claims, admittedBy: old) {
       return Admission.Refusal(answer: LocalReply(.tokenRefused(.missing)))
     }
     // The authorizer is asked when the client comes again.
@@ -278,6 +278,16 @@ public final class InboundPolicies: Sendable {
       }
     }
     return refusal(of: call)
+  }
+
+  /// A call is known to have had the token whose claims it carries, and those that were required when it came.
+  private func lacksRequiredToken(_ claims: VerifiedClaims?, admittedBy old: InboundPolicies?) -> Bool {
+    access.tokens.contains { rule in
+      guard rule.isRequired else { return false }
+      guard let claims else { return true }
+      if rule.issuer == nil || rule.issuer == claims.claims["iss"]?.string { return false }
+      return old?.access.tokens.contains { $0.isRequired && $0.issuer == rule.issuer } != true
+    }
   }
 
   fileprivate func refusal(

@@ -120,6 +120,30 @@ import Testing
     #expect(expired.refusal?.body == "Jwt is expired")
   }
 
+  @Test func `each rule that requires a token needs its own`() throws {
+    func rule(_ issuer: String, _ header: String, isRequired: Bool) -> TokenRule {
+      Self.rule {
+        ($0.issuer, $0.isRequired) = (issuer, isRequired)
+        $0.locations = [.header(name: bytes(header), prefix: [])]
+        $0.claimFields = [TokenRule.ClaimField(name: bytes("x-of-\(issuer)"), claim: ["sub"])]
+      }
+    }
+    let (user, device) = ("x-user: \(Self.jane)", "x-device: \(Token.text(#""iss": "b", "sub": "phone""#))")
+    let expired = "x-device: \(Token.text(#""iss": "b", "exp": 1"#))"
+    let both = [rule("a", "x-user", isRequired: true), rule("b", "x-device", isRequired: true)]
+    let whole = try answer(both, device, user)
+    #expect(whole.claims?.principal == bytes("a/jane"))
+    #expect(whole.head == "GET / HTTP/1.1\r\nhost: web\r\nx-of-a: jane\r\nx-of-b: phone\r\n\r\n")
+    for one in [user, device] { #expect(try answer(both, one).refusal?.body == "Jwt is missing") }
+    #expect(try answer(both, user, expired).refusal?.body == "Jwt is expired")
+    let mixed = [rule("b", "x-device", isRequired: false), rule("a", "x-user", isRequired: true)]
+    #expect(try answer(mixed, device).refusal?.body == "Jwt is missing")
+    #expect(try answer(mixed, user, expired).refusal?.body == "Jwt is expired")
+    for rules in [mixed, [rule("b", "x-user", isRequired: false), mixed[1]]] {
+      #expect(try answer(rules, user).claims?.principal == bytes("a/jane"))
+    }
+  }
+
   @Test func `a signature is checked once, and times each time`() throws {
     let keys = try JSONWebKeySet(parsing: bytes(Token.keySet), allowsSecrets: true)
     let others = try JSONWebKeySet(parsing: bytes(Token.keySet), allowsSecrets: true)

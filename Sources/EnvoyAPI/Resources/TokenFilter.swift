@@ -22,21 +22,31 @@ struct TokenFilter {
   var filters: [V3.HttpFilter] {
     if rules.isEmpty { return [] }
     var filter = V3.JwtAuthentication()
-    var alternatives: [V3.JwtRequirement] = []
+    var providers: [V3.JwtRequirement] = []
     for (index, rule) in rules.enumerated() {
       filter.providers["origins-\(index)"] = provider(rule)
-      alternatives.append(V3.JwtRequirement { $0.providerName = "origins-\(index)" })
+      providers.append(V3.JwtRequirement { $0.providerName = "origins-\(index)" })
     }
-    if !rules.contains(where: \.isRequired) { alternatives.append(V3.JwtRequirement { $0.allowMissing = .init() }) }
     var requirement = V3.RequirementRule()
     requirement.match = .everything
-    requirement.requires =
-      alternatives.count == 1 ? alternatives[0] : V3.JwtRequirement { $0.requiresAny.requirements = alternatives }
+    requirement.requires = combined(providers)
     filter.rules = [requirement]
     filter.bypassCorsPreflight = true
     // Applications trust these fields, so clients must not set them.
     let outputs = rules.flatMap { [$0.payloadField].compactMap(\.self) + $0.claimFields.map(\.name) }
     return [V3.HttpFilter("claim-headers", removing: outputs.map(\.decoded)), V3.HttpFilter(Self.name, filter.packed)]
+  }
+
+  /// As `TokenAuthentication` decides.
+  private func combined(_ providers: [V3.JwtRequirement]) -> V3.JwtRequirement {
+    func optional(_ some: [V3.JwtRequirement]) -> V3.JwtRequirement {
+      V3.JwtRequirement { $0.requiresAny.requirements = some + [V3.JwtRequirement { $0.allowMissing = .init() }] }
+    }
+    guard rules.contains(where: \.isRequired) else { return optional(providers) }
+    // The payload of the last provider stays for the policies, which are to see that of the first required rule.
+    let ruled = zip(rules, providers)
+    let all = ruled.filter { !$0.0.isRequired }.map { optional([$0.1]) } + ruled.filter(\.0.isRequired).map(\.1).reversed()
+    return all.count == 1 ? all[0] : V3.JwtRequirement { $0.requiresAll.requirements = all }
   }
 
   private func provider(_ rule: TokenRule) -> V3.JwtProvider {

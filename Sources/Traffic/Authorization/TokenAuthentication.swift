@@ -8,6 +8,7 @@ struct TokenAuthentication: Sendable {
   private let rules: [Rule]
   /// Fields that only the mesh itself may write.
   private let ownFields: [HeaderName]
+  private let demandsTokens: Bool
 
   private struct Rule: Sendable {
     let terms: TokenRule
@@ -25,12 +26,13 @@ struct TokenAuthentication: Sendable {
         terms: rule, keys: keys[rule.keys], payloadField: rule.payloadField.flatMap { HeaderName(bytes: $0) },
         claimFields: rule.claimFields.compactMap { field in HeaderName(bytes: field.name).map { ($0, field.claim) } })
     }
+    demandsTokens = rules.contains(where: \.isRequired)
     ownFields = self.rules.flatMap { rule in [rule.payloadField].compactMap { $0 } + rule.claimFields.map { $0.name } }
   }
 
   /// What the token of a request says; nil of one that has none. The request goes on with what the rules let the application see.
   ///
-  /// A request passes when all tokens that one rule finds are valid for it.
+  /// Where no rule requires a token, a request passes when all tokens that one rule finds are valid for it.
   ///
   /// - Parameter now: in seconds since 1970.
   func authenticate(
@@ -38,31 +40,67 @@ struct TokenAuthentication: Sendable {
   ) throws(TokenError) -> VerifiedClaims? {
     for name in ownFields { head.headers.remove(name) }
     if Self.isPreflight(head) { return nil }
+    if demandsTokens { return try authenticateEach(&head, at: now, &verified) }
     var problem: TokenError?
     for rule in rules {
-      var found: [[UInt8]] = []
-      var places: [TokenRule.Location] = []
-      for place in rule.terms.locations {
-        let tokens = place.tokens(in: head)
-        if tokens.isEmpty { continue }
-        found += tokens
-        places.append(place)
-      }
-      guard let first = found.first else { continue }
       do throws(TokenError) {
-        let token = try Self.verify(first, by: rule, at: now, &verified)
-        for other in found.dropFirst() { _ = try Self.verify(other, by: rule, at: now, &verified) }
-        if !rule.terms.forwardsToken { for place in places { place.remove(from: &head) } }
-        Self.tell(of: token.token, by: rule, in: &head)
-        return token.claims
+        guard let found = try Self.verifyTokens(in: head, by: rule, at: now, &verified) else { continue }
+        Self.pass(found, by: rule, in: &head)
+        return found.token.claims
       } catch {
         // Of several rules, the one that knows the issuer says most.
         if problem == nil || error != .issuer { problem = error }
       }
     }
     if let problem { throw problem }
-    if rules.contains(where: \.terms.isRequired) { throw .missing }
     return nil
+  }
+
+  /// Where some token is required every rule has to be content, an optional one also without a token of its issuer (Envoy,
+  /// `requires_all`). Policies see the token of the first required rule.
+  private func authenticateEach(
+    _ head: inout RequestHead, at now: UInt64, _ verified: inout VerifiedTokens
+  ) throws(TokenError) -> VerifiedClaims? {
+    // Rules may share a place, so that no token is taken away before all have looked.
+    let received = head
+    var claims: VerifiedClaims?
+    for rule in rules {
+      let found: Found?
+      do throws(TokenError) { found = try Self.verifyTokens(in: received, by: rule, at: now, &verified) } catch {
+        if error == .issuer, !rule.terms.isRequired { continue }
+        throw error
+      }
+      if let found { Self.pass(found, by: rule, in: &head) }
+      guard rule.terms.isRequired else { continue }
+      guard let found else { throw .missing }
+      claims = claims ?? found.token.claims
+    }
+    return claims
+  }
+
+  /// The first of the tokens that a rule has found, all of them valid, and where they stood.
+  private typealias Found = (token: VerifiedToken, places: [TokenRule.Location])
+
+  private static func verifyTokens(
+    in head: RequestHead, by rule: Rule, at now: UInt64, _ verified: inout VerifiedTokens
+  ) throws(TokenError) -> Found? {
+    var found: [[UInt8]] = []
+    var places: [TokenRule.Location] = []
+    for place in rule.terms.locations {
+      let tokens = place.tokens(in: head)
+      if tokens.isEmpty { continue }
+      found += tokens
+      places.append(place)
+    }
+    guard let first = found.first else { return nil }
+    let token = try verify(first, by: rule, at: now, &verified)
+    for other in found.dropFirst() { _ = try verify(other, by: rule, at: now, &verified) }
+    return (token, places)
+  }
+
+  private static func pass(_ found: Found, by rule: Rule, in head: inout RequestHead) {
+    if !rule.terms.forwardsToken { for place in found.places { place.remove(from: &head) } }
+    tell(of: found.token.token, by: rule, in: &head)
   }
 
   /// Whether some rule is for tokens of this issuer.

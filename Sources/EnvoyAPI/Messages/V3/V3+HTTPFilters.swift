@@ -116,7 +116,12 @@ extension V3.Schemas {
     static let typeName = "envoy.extensions.filters.http.jwt_authn.v3.JwtRequirement"
     var providerName: Field<String> { 1 }
     var requiresAny: Field<Message<JwtRequirementOrList>> { 3 }
+    var requiresAll: Field<Message<JwtRequirementAndList>> { 4 }
     var allowMissing: Field<Message<Empty>> { 6 }
+  }
+  struct JwtRequirementAndList: MessageSchema {
+    static let typeName = "envoy.extensions.filters.http.jwt_authn.v3.JwtRequirementAndList"
+    var requirements: Field<[Message<JwtRequirement>]> { 1 }
   }
   struct JwtRequirementOrList: MessageSchema {
     static let typeName = "envoy.extensions.filters.http.jwt_authn.v3.JwtRequirementOrList"
