@@ -121,9 +121,14 @@ final class ClusterMembers: Sendable {
   }
 
   private let made: Mutex<Made?>
+  private let outliers: OutlierPolicy?
 
   init(_ cluster: Cluster, after old: ClusterMembers?, _ load: CircuitBreakers, now: Instant) {
     let before = old?.made.withLock { $0 }
+    outliers = cluster.outlierDetection
+    if let old, old.outliers != outliers {
+      load.restartOutlierDetection(before?.hosts ?? [], interval: outliers?.interval, at: now)
+    }
     // Slow start counts from an endpoint's arrival, whether its cluster is used or not.
     guard before != nil || cluster.loadBalancer.warmup != nil else {
       made = Mutex(nil)

@@ -45,7 +45,8 @@ extension CircuitBreakers {
     let next = (now + .nanoseconds(Int64(clamping: step))).nanoseconds
     guard nextSweep.compareExchange(expected: due, desired: next, ordering: .relaxed).exchanged else { return }
     let intervals = Int(clamping: 1 + (now.nanoseconds - due) / step)
-    for host in hosts where host.sweep(at: now, intervals: intervals) {
+    // A request that began under a rule may eject a host after the rule has gone.
+    for host in hosts where policy == nil ? host.forgetOutliers() : host.sweep(at: now, intervals: intervals) {
       ejected.wrappingSubtract(1, ordering: .relaxed)
       changed()
     }
@@ -59,6 +60,12 @@ extension CircuitBreakers {
       guard takeEjection(policy, hosts: hosts.count) else { return }
       if host.eject(policy, at: now) { changed() } else { ejected.wrappingSubtract(1, ordering: .relaxed) }
     }
+  }
+
+  /// Ejections end with the rule that made them, as Envoy's do when their cluster is replaced.
+  func restartOutlierDetection(_ hosts: [SharedHost], interval: Duration?, at now: Instant) {
+    for host in hosts where host.forgetOutliers() { changed() }
+    nextSweep.store((now + (interval ?? TrafficLimits.sweepInterval)).nanoseconds, ordering: .relaxed)
   }
 
   /// Counts ejections anew after the hosts have changed.

@@ -58,6 +58,17 @@ public final class SharedHost: Sendable {
     // `successful_active_health_check_uneject_host`).
     warmsSince.store(now.nanoseconds, ordering: .relaxed)
     clearConnectFailures()
+    return endEjection()
+  }
+
+  /// Forgets all that an outlier policy has counted; true when it ended an ejection.
+  func forgetOutliers() -> Bool {
+    ejections.store(0, ordering: .relaxed)
+    _ = takeShare()
+    return endEjection()
+  }
+
+  private func endEjection() -> Bool {
     for counter in 0..<3 { clear(counter) }
     return ejectedUntil.exchange(0, ordering: .relaxed) != 0
   }

@@ -51,6 +51,18 @@ private func picked(_ balancer: LoadBalancer, now: Instant = start) -> Set<Int> 
   #expect(picked(pair.b) == [0, 1])
 }
 
+@Test(arguments: [nil, OutlierPolicy(maxEjectionPercent: 50)])
+func `an ejection ends with its rule`(next: OutlierPolicy?) throws {
+  let endpoints = [endpoint(1), endpoint(2)]
+  let pair = Pair(endpoints, outliers: OutlierPolicy(maxEjectionPercent: 100))
+  let first = try #require(ticket(pair.a, 0))
+  for _ in 0..<5 { _ = pair.a.report(.response(status: 500), first, now: start) }
+  pair.shared.update(pair.cluster, pair.a, now: start)
+  #expect(picked(pair.a) == [1])
+  pair.shared.update(TrafficTests.cluster(endpoints, .leastRequest, outliers: next), pair.a, now: start)
+  #expect(picked(pair.a) == [0, 1])
+}
+
 @Test func `errors seen by different workers add up to one ejection, and both keep away`() throws {
   let pair = Pair([endpoint(1), endpoint(2), endpoint(3)], outliers: OutlierPolicy(maxEjectionPercent: 100))
   let first = try #require(ticket(pair.a, 0))
