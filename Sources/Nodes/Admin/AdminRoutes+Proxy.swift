@@ -36,24 +36,26 @@ extension AdminRoutes {
     return (own + traffic).sorted { ($0.port, $0.kind) < ($1.port, $1.kind) }
   }
 
-  func routeConfig() async throws -> [RouteConfigInfo] {
+  /// - Parameter showsValues: of the headers and query parameters that routes match.
+  func routeConfig(showsValues: Bool = true) async throws -> [RouteConfigInfo] {
     let snapshot = try await snapshot()
     var list: [RouteConfigInfo] = []
     for local in snapshot.localWorkloads where !local.isGateway {
       // A table has its virtual hosts in the order in which they came.
-      list += rows(snapshot.outbound[local.outbound], from: snapshot.workloads[local.workload].name, snapshot)
+      list += rows(snapshot.outbound[local.outbound], from: snapshot.workloads[local.workload].name, showsValues)
         .sorted { ($0.port, $0.virtualHost) < ($1.port, $1.virtualHost) }
     }
-    for gateway in snapshot.gateways { list += rows(gateway.table, from: "gateway:\(gateway.place.name)", snapshot) }
+    for gateway in snapshot.gateways { list += rows(gateway.table, from: "gateway:\(gateway.place.name)", showsValues) }
     return list
   }
 
-  private func rows(_ table: RouteTable, from: String, _ snapshot: MeshSnapshot) -> [RouteConfigInfo] {
+  private func rows(_ table: RouteTable, from: String, _ showsValues: Bool) -> [RouteConfigInfo] {
     table.ports.flatMap { port in
       port.virtualHosts.flatMap { host in
         host.routes.map { route in
           RouteConfigInfo(
-            table: from, port: port.port, virtualHost: host.name, domains: host.domains, match: RouteWords.match(route),
+            table: from, port: port.port, virtualHost: host.name, domains: host.domains,
+            match: RouteWords.match(route, showsValues: showsValues),
             destination: RouteWords.destination(route), origin: route.origin?.description ?? "default")
         }
       }
@@ -111,12 +113,15 @@ extension ListenerInfo {
 
 /// Parts of the snapshot in words.
 enum RouteWords {
-  static func match(_ route: Route) -> String {
+  static func match(_ route: Route, showsValues: Bool = true) -> String {
     guard !route.matches.isEmpty else { return "*" }
-    return route.matches.map(one).joined(separator: " | ")
+    return route.matches.map { one($0, showsValues) }.joined(separator: " | ")
   }
 
-  private static func one(_ match: RouteMatch) -> String {
+  private static func one(_ match: RouteMatch, _ showsValues: Bool) -> String {
+    func field(_ field: FieldMatch) -> String {
+      text(field.name) + (showsValues || field.match == .present ? value(field.match) : "=\(Redaction.mark)")
+    }
     var parts: [String] = []
     switch match.path {
     case .exact(let bytes): parts.append(text(bytes))
@@ -127,9 +132,9 @@ enum RouteWords {
     if let method = match.method { parts.append("method\(value(method))") }
     if let authority = match.authority { parts.append("authority\(value(authority))") }
     if let scheme = match.scheme { parts.append("scheme\(value(scheme))") }
-    parts += match.headers.map { "\(text($0.name))\(value($0.match))" }
-    parts += match.withoutHeaders.map { "not \(text($0.name))\(value($0.match))" }
-    parts += match.queryParameters.map { "?\(text($0.name))\(value($0.match))" }
+    parts += match.headers.map(field)
+    parts += match.withoutHeaders.map { "not \(field($0))" }
+    parts += match.queryParameters.map { "?\(field($0))" }
     return parts.isEmpty ? "*" : parts.joined(separator: " & ")
   }
 

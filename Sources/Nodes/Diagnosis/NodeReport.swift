@@ -40,12 +40,13 @@ struct NodeReport {
       ]
     case .proxy:
       return [
-        file("listeners.yaml", try await routes.listenerConfig()), file("routes.yaml", try await routes.routeConfig()),
+        file("listeners.yaml", try await routes.listenerConfig()),
+        file("routes.yaml", try await routes.routeConfig(showsValues: false)),
         file("clusters.yaml", try await routes.clusterConfig()), file("endpoints.yaml", try await routes.endpointConfig()),
       ]
     case .log:
       let requests = await node.proxy.pastRequests(PastRequestQuestion(isFailed: true, limit: PastRequestLimits.listedMax))
-      return [text("log.txt", node.log.latest), file("failed-requests.yaml", requests.requests)]
+      return [text("log.txt", node.log.latest), file("failed-requests.yaml", requests.requests.map(Redaction.hidden))]
     case .metrics:
       return [text("metrics.txt", String(decoding: await MetricsPage(node: node).beginning(), as: UTF8.self))]
     case .configuration:
@@ -65,7 +66,7 @@ struct NodeReport {
       guard let kind = ObjectKind(rawValue: key.kind), let yaml = ShownObject.yaml(canonical: stored.bytes, kind: kind),
         let document = YAMLParser.parse(yaml).documents.first
       else { return nil }
-      return Redaction.hidden(document).yaml
+      return ObjectRedaction.hidden(document).yaml
     }.joined(separator: "---\n")
   }
 

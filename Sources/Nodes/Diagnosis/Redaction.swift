@@ -1,5 +1,6 @@
 import MeshObjects
 import Primitives
+import Traffic
 
 /// Takes secrets out of what is given to others.
 enum Redaction {
@@ -47,6 +48,30 @@ enum Redaction {
       || plain == "proxyauthorization"
   }
 
+  // MARK: Requests
+
+  /// The reasons for a request's way quote its headers and parameters, and the values that rules wanted of them.
+  static func hidden(_ request: PastRequest) -> PastRequest {
+    var request = request
+    for index in (request.routing?.rules ?? []).indices {
+      let reasons = request.routing?.rules[index].reasons.map(withoutQuotations) ?? []
+      request.routing?.rules[index].reasons = reasons
+    }
+    if var access = request.access {
+      access.reason = withoutQuotations(access.reason)
+      access.nearest = []
+      access.token = nil
+      request.access = access
+    }
+    return request
+  }
+
+  /// From the first quotation mark to the last, as values may have such marks themselves.
+  private static func withoutQuotations(_ text: String) -> String {
+    guard let first = text.firstIndex(of: "'"), let last = text.lastIndex(of: "'"), first < last else { return text }
+    return text[..<first] + mark + text[text.index(after: last)...]
+  }
+
   // MARK: Texts
 
   /// Private keys, tokens and passwords in any text.
@@ -80,8 +105,7 @@ enum Redaction {
   /// What lines with secrets have in them, in lower case: of megabytes of metrics none is looked at word by word.
   private static let signs = [
     "private key", "bearer", "basic ", "eyj", "@", "authorization", "cookie", "token", "jwt", "passw", "api", "secret",
-    "private",
-    "session",
+    "private", "session", "?",
   ].map { Array($0.utf8) }
 
   private static func mayHide(_ line: ArraySlice<UInt8>) -> Bool {
@@ -99,6 +123,7 @@ enum Redaction {
     var rest = line
     var last = ""
     var hidesNext = false
+    var isInQuery = false
     while !rest.isEmpty {
       let word = rest.prefix { !isBreak($0) }
       let blank = rest.dropFirst(word.count).prefix { isBreak($0) }
@@ -110,7 +135,8 @@ enum Redaction {
       // `authorization: Basic x`, `"token":"x"`, `password = x`
       let isSign = word == ":" || word == "="
       let isScheme = ["bearer", "basic"].contains(word.lowercased())
-      result += (hidesNext && !isSign && !isScheme ? mark : hidden(word: word)) + blank
+      result += (hidesNext && !isSign && !isScheme ? mark : hidden(word: word, isInQuery: isInQuery)) + blank
+      isInQuery = blank == "?" || isInQuery && (blank == "&" || blank == ";")
       let name = isSign ? last : word.hasSuffix(":") || word.hasSuffix("=") ? String(word.dropLast()) : ""
       hidesNext = isScheme || isSecretName(name)
       last = String(word)
@@ -120,9 +146,10 @@ enum Redaction {
 
   private static func isBreak(_ character: Character) -> Bool { " \t\"',;&?()[]{}<>|".contains(character) }
 
-  private static func hidden(word: Substring) -> String {
+  /// - Parameter isInQuery: signed URLs have their credentials there, under any name.
+  private static func hidden(word: Substring, isInQuery: Bool) -> String {
     if word.hasPrefix("eyJ"), word.count(where: { $0 == "." }) >= 2 { return mark }
-    if let sign = word.firstIndex(where: { $0 == "=" }), isSecretName(String(word[..<sign])),
+    if let sign = word.firstIndex(where: { $0 == "=" }), isInQuery || isSecretName(String(word[..<sign])),
       word.index(after: sign) < word.endIndex
     {
       return word[...sign] + mark
@@ -130,7 +157,7 @@ enum Redaction {
     // `https://user:password@host`
     guard let scheme = word.firstRange(of: "://") else { return String(word) }
     let authority = word[scheme.upperBound...].prefix { $0 != "/" }
-    guard let at = authority.lastIndex(of: "@"), authority[..<at].contains(":") else { return String(word) }
+    guard let at = authority.lastIndex(of: "@") else { return String(word) }
     return word[..<scheme.upperBound] + mark + word[at...]
   }
 }
