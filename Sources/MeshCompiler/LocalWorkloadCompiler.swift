@@ -19,7 +19,8 @@ struct LocalWorkloadCompiler {
       guard let index = workloads.local[item.key] else { return nil }
       let entry = workloads.entries[index]
       var record = entry.record
-      let behind = servicesBehindPorts(record)
+      let fronts = servicesBeforePorts(record)
+      let behind = fronts.map(\.first)
       for (port, service) in behind.enumerated() {
         guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
         // `run` says HTTP where nobody says anything: a service that is declared HTTP/2 knows better.
@@ -31,6 +32,9 @@ struct LocalWorkloadCompiler {
         services: behind.map { $0?.service }, outbound: item.table, outboundPort: record.outboundPort,
         isGateway: record.isGateway, health: record.health)
       rateLimits.apply(to: &workload, record)
+      for (port, services) in zip(record.ports, fronts) where services.count > 1 {
+        workload.sharedPorts[port.port] = services.map(\.service)
+      }
       workload.servicePorts = behind.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }
@@ -50,16 +54,15 @@ struct LocalWorkloadCompiler {
     return (own, clusters, listeners.findings)
   }
 
-  /// The first service, and port of it, that each port of a workload stands behind.
-  private func servicesBehindPorts(_ record: WorkloadRecord) -> [(service: Int, port: UInt16)?] {
+  /// The services, each with its port, that each port of a workload stands behind.
+  private func servicesBeforePorts(_ record: WorkloadRecord) -> [[(service: Int, port: UInt16)]] {
     let candidates = catalog.services(of: record)
     return record.ports.indices.map { port in
-      for index in candidates {
+      candidates.compactMap { index in
         let entry = catalog.entries[index]
         let found = entry.service.ports.indices.first { EndpointCompiler.target(of: entry, port: $0, in: record) == port }
-        if let found { return (index, entry.service.ports[found].number) }
+        return found.map { (index, entry.service.ports[$0].number) }
       }
-      return nil
     }
   }
 }

@@ -9,6 +9,7 @@ enum Names {
   static let forwardedProto = name(.forwardedProto)
   static let forwardedHost = name(.forwardedHost)
   static let forwardedPort = HeaderName("x-forwarded-port")
+  static let externalAddress = HeaderName("x-envoy-external-address")
   static let forwardedClientCert = name(.forwardedClientCert)
   static let attemptCount = name(.attemptCount)
   static let serviceTime = name(.upstreamServiceTime)

@@ -112,8 +112,11 @@ public enum ProxyLimits {
   /// How long a mirrored copy may take.
   static let mirrorTime: Duration = .seconds(15)
   /// Calls under way on one worker to services that decide about requests: as many as a burst of clients needs when such a service
-  /// is slow, but no endless chain of services that have each other asked.
+  /// is slow.
   static let serviceCallsMax = 16_384
+  /// Such calls inside one another: an authorizer with a rate limit whose service has an authorizer makes three. Services that ask
+  /// each other in a circle end here.
+  static let serviceCallDepthMax = 6
   /// Bytes of such a service's answer: what gRPC's clients take where nobody says otherwise.
   static let serviceAnswerBytes = 4 << 20
   /// Times that such a call is tried while no server has seen it: enough for one that has just gone, and its successor.

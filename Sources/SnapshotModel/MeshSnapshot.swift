@@ -137,7 +137,9 @@ public struct LocalWorkload: Sendable, Hashable {
   public var ports: [WorkloadRecord.Port]
   /// The service that each port stands behind, in the order of `ports`: an index into `MeshSnapshot.services`.
   public var services: [Int?]
-  /// The port of that service, in the same order.
+  /// All services in front of each port that has several, by the port's number.
+  public var sharedPorts: [UInt16: [Int]] = [:]
+  /// The port of each of `services`, in the same order.
   public var servicePorts: [UInt16?] = []
   /// How each port is called, in the same order: an index into `MeshSnapshot.inbound`; nil, or nothing here: as it was registered.
   public var inbound: [Int?] = []

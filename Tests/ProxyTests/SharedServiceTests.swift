@@ -25,6 +25,7 @@ import Transport
         ports: [WorkloadRecord.Port(name: "http", servicePort: 80, port: origin.port, protocol: .http)], services: [0],
         outbound: 0, outboundPort: nil, isGateway: false, health: .healthy)
     ]
+    served.locals?[0].sharedPorts[origin.port] = [0, 1]
     let server = ProxyState(
       snapshot: served.snapshot, listeners: [ProxyListener(.meshInbound, on: .ip(.loopback, port: 0))],
       identities: ProxyIdentities(["default/reviews-v1@n2": try authority.identity("reviews", bundle: bundle)]))

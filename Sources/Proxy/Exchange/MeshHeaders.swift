@@ -39,6 +39,16 @@ extension Exchange {
     head.headers.set(name, Array(String(port).utf8))
   }
 
+  /// Adds `x-envoy-external-address` at a gateway: the client as trusted proxies tell it, or else the connection's peer. No address
+  /// counts as internal, as in Envoy without `internal_address_config`.
+  func tellExternalAddress() {
+    if let client = trustedClient, let name = Names.externalAddress {
+      head.headers.set(name, Array(client.description.utf8))
+    } else if let line = caller.cache.externalAddress {
+      head.headers.add(line)
+    }
+  }
+
   /// Sets `server`, or leaves the application's.
   func nameServer(_ headers: inout HeaderBlock) {
     if written.keepsServer { return }

@@ -123,6 +123,7 @@ extension Exchange {
       head.headers.remove(.requestID)
       if !keepsClientCertificateField { head.headers.remove(.forwardedClientCert) }
       appendForwardedFor()
+      tellExternalAddress()
       tellPort()
       if !trustsForwardedProtocol { head.headers.set(caller.isTLS ? Names.forwardedHTTPS : Names.forwardedHTTP) }
       // The client's own scheme says nothing about its connection.

@@ -22,7 +22,7 @@ struct InboundTarget: Sendable, Hashable {
   var cluster: Int?
   /// Its workload came after the call had begun: the indices are those of the worker's latest state.
   var isNew = false
-  /// Other services stand before the port, too, and the call has not said which it is for.
+  /// Other services stand before the port, too, and the call has not said beyond doubt which it is for.
   var isAmbiguous = false
 
   /// The workload's side of a call, for metrics.
@@ -137,15 +137,31 @@ extension ServingState {
     return target
   }
 
-  /// The target for a request that says which of several services it is for.
+  /// The target for a request that says which of several services it is for. That is the peer's word, which must not get it past a
+  /// policy: it counts only for a service in front of this port, and all their policies hold where the request's host names another.
   func target(_ target: InboundTarget, for head: borrowing RequestHead) -> InboundTarget {
     guard let value = head.headers.value(.meshService), let service = sharedServices[head.headers.copy(value)] else {
       return target
     }
+    let shared = snapshot.localWorkloads[target.localWorkload].sharedPorts[target.port] ?? []
+    guard service == target.service || shared.contains(service) else { return target }
     var target = target
     target.service = service
-    target.isAmbiguous = false
+    target.isAmbiguous = namesAnotherService(head, than: target)
     return target
+  }
+
+  /// Whether a request's host is that of another service with policies in front of the same port.
+  func namesAnotherService(_ head: borrowing RequestHead, than target: InboundTarget) -> Bool {
+    guard !target.isNew, policies[target.localWorkload]?.areForAll == false,
+      let shared = snapshot.localWorkloads[target.localWorkload].sharedPorts[target.port]
+    else { return false }
+    let host = head.headers.text(head.host)
+    func isNamed(_ index: Int) -> Bool {
+      let service = snapshot.services[index]
+      return service.host == host || service.host.hasPrefix(host + ".") || service.addresses.contains(host)
+    }
+    return target.service.map(isNamed) != true && shared.contains(where: isNamed)
   }
 
   /// Where a port leads that a Sidecar opens for others to reach the workload; nil when it is none, or gone.

@@ -56,11 +56,12 @@ final class Inquiry {
     let number: Int
     switch question {
     case .authorizer(let asked, let asksAs): (authorizer, number) = (asked, asksAs)
-    case .limits(let question): return ask(question, in: subject.span, worker)
+    case .limits(let question): return ask(question, about: subject, worker)
     case .filters: preconditionFailure("filters run in a FilterChain")
     }
     var request = subject.request(for: authorizer, at: place, worker)
     request?.parent = subject.span
+    request?.depth = CallDepth(about: subject.head)
     let (local, state) = asker
     if let request {
       call = worker.call(authorizer.service, at: place.cluster, request, for: local, in: state) { [self] answer in
@@ -84,9 +85,9 @@ final class Inquiry {
   }
 
   /// Asks the service that keeps the limits, or else the mesh.
-  private func ask(_ question: RateLimitQuestion, in span: TraceSpan?, _ worker: Worker) {
+  private func ask(_ question: RateLimitQuestion, about subject: Subject, _ worker: Worker) {
     let (local, state) = asker
-    call = worker.ask(question, for: local, in: state, span) { [self] response in
+    call = worker.ask(question, for: local, in: state, subject.span, CallDepth(about: subject.head)) { [self] response in
       call = nil
       decide(worker.verdict(of: question.filter, on: response))
     }

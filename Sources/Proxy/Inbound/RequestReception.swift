@@ -16,7 +16,10 @@ extension Exchange {
       if reception != nil { leaveWorkload() }
       return state.leavingPolicies == nil || mayLeave(to: endpoint, of: cluster)
     }
-    if let target = worker.target(of: endpoint, for: snapshot.clusters[cluster].service, in: state) { return enter(target) }
+    if var target = worker.target(of: endpoint, for: snapshot.clusters[cluster].service, in: state) {
+      if state.hasSharedServices, state.namesAnotherService(head, than: target) { target.isAmbiguous = true }
+      return enter(target)
+    }
     tryFailed(UpstreamFailure(.notProcessed, isSent: false))
     return false
   }

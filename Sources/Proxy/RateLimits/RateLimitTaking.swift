@@ -91,13 +91,14 @@ extension Worker {
 
   /// Asks the service that keeps the limits; nil where the mesh does, as the service has no instances.
   func ask(
-    _ question: RateLimitQuestion, for local: Int, in state: ServingState, _ parent: TraceSpan?,
+    _ question: RateLimitQuestion, for local: Int, in state: ServingState, _ parent: TraceSpan?, _ depth: CallDepth,
     then: @escaping (RateLimitResponse?) -> Void
   ) -> ServiceCall? {
     guard let service = question.service, hasInstances(of: service, for: local, in: state) else { return nil }
     let message = RateLimitRequest(domain: question.filter.domain, descriptors: question.descriptors).encoded
     var request = ServiceCall.Request(RateLimitRequest.method, of: service, message, timeout: question.filter.timeout)
     request?.parent = parent
+    request?.depth = depth
     return request.flatMap { request in
       call(service, request, for: local, in: state) { answer in
         then(answer?.message.flatMap { try? RateLimitResponse(parsing: $0[...]) })

@@ -233,6 +233,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     // An application with limits has no connections but those that are counted.
     key.isMirror = terms.isMirror && reception?.limits == nil
     if key.security == .mesh { tellNode() } else { head.headers.remove(Names.betweenNodes) }
+    if key.security != .mesh, reception == nil { CallDepth.remove(from: &head) }
     // gRPC is HTTP/2, whatever the port is said to speak; a copy goes as its request would.
     let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (target.protocol == .auto || !terms.isMirror)
     if speaksHTTP2, let place = worker.http2Upstream(key, for: self) {

@@ -14,6 +14,8 @@ final class ServiceCall: ClusterCallObserver {
     var isGRPC = false
     /// The span of the request about which the service is asked, where that is sampled.
     var parent: TraceSpan?
+    /// Of a call that decides about a request.
+    var depth: CallDepth?
 
     /// A unary call of gRPC.
     ///
@@ -70,11 +72,13 @@ final class ServiceCall: ClusterCallObserver {
   }
 
   fileprivate func begin(_ request: Request, to cluster: ClusterIndex, from source: ClusterCall.Source) {
-    guard worker.serviceCalls < ProxyLimits.serviceCallsMax else { return fail() }
+    guard worker.serviceCalls < ProxyLimits.serviceCallsMax, request.depth?.isExceeded != true else { return fail() }
+    var head = request.head
+    request.depth?.write(to: &head)
     let terms = ClusterCall.Terms(
       timeout: request.timeout, isGRPC: request.isGRPC, triesMax: ProxyLimits.serviceCallTries)
     call = ClusterCall(
-      request.head, body: request.body, requestMessages: request.isGRPC ? 1 : 0, to: cluster, from: source, terms, worker,
+      head, body: request.body, requestMessages: request.isGRPC ? 1 : 0, to: cluster, from: source, terms, worker,
       for: self)
     guard let call else { return fail() }
     worker.serviceCalls += 1

@@ -30,9 +30,10 @@ extension ExternalAuthorizer.HTTPForm {
 
   /// What the authorizer has said by its answer.
   public func response(status: Int, _ headers: HeaderBlock, _ body: [UInt8]) -> CheckResponse {
-    let fields = headers.fields.filter { !$0.isRemoved }.map { field in
+    let all = headers.fields.filter { !$0.isRemoved }.map { field in
       CheckResponse.Field(name: headers.copy(field.name).map(ASCII.lowercased), value: headers.copy(field.value))
     }
+    let fields = all.filter { $0.name != Self.removal }
     switch status {
     case 200:
       var changes = CheckResponse.Changes()
@@ -45,6 +46,9 @@ extension ExternalAuthorizer.HTTPForm {
         var field = field
         field.isAdded = true
         return field
+      }
+      changes.removedFields = all.filter { $0.name == Self.removal }.flatMap { field in
+        field.value.split { $0 == 0x2C || $0 == 0x20 || $0 == 0x09 }.map { $0.map(ASCII.lowercased) }
       }
       return .allowed(changes)
     case 500...: return .failed(CheckResponse.Answer())
@@ -63,6 +67,8 @@ extension ExternalAuthorizer.HTTPForm {
     name.starts(with: "content-".utf8) || ["date", "etag", "server", "vary"].contains { name.elementsEqual($0.utf8) }
   }
 
+  /// Lists fields that the application is not to get.
+  private static let removal = Array("x-envoy-auth-headers-to-remove".utf8)
   private static let alwaysTold = ["location", "www-authenticate"].map { Array($0.utf8) }
 }
 
