@@ -27,15 +27,15 @@ struct FilterCompiler: Sendable {
 
   private var entries: [Entry] = []
   /// Clusters that EnvoyFilters add.
-  private var aliases: [(namespace: String, cluster: EnvoyClusterPatch)] = []
+  private var aliases: [(namespace: String, target: PolicyTarget, cluster: EnvoyClusterPatch)] = []
   private var selection = PolicySelection(rootNamespace: "")
   /// Of the whole mesh: every node loads them before a workload needs them.
   private(set) var modules: Set<ModuleSource> = []
 
   init() {}
 
-  init(_ objects: inout ConfigStore, rootNamespace: String) {
-    selection = PolicySelection(rootNamespace: rootNamespace)
+  init(_ objects: inout ConfigStore, selection: PolicySelection) {
+    self.selection = selection
     for stored in objects.oldestFirst([.wasmPlugin, .trafficExtension, .envoyFilter]).map(\.stored) {
       switch stored.object.spec {
       case .proxyExtension(let written): add(written, stored, objects)
@@ -77,7 +77,7 @@ struct FilterCompiler: Sendable {
 
   private mutating func add(_ written: EnvoyFilter, _ key: ObjectKey) {
     for (index, patch) in written.patches.enumerated() {
-      if let cluster = patch.cluster { aliases.append((key.namespace, cluster)) }
+      if let cluster = patch.cluster { aliases.append((key.namespace, written.target, cluster)) }
       guard var binding = patch.httpFilter else { continue }
       binding.filter.name = "\(key)[\(index)]"
       entries.append(
@@ -103,7 +103,7 @@ struct FilterCompiler: Sendable {
       guard workloads[index].filters.contains(where: \.filter.mayCallServices),
         let scope = clients.first(where: { $0.key == record.key })?.scope
       else { continue }
-      let clusters = callable[scope] ?? clusters(for: scope, &pool)
+      let clusters = callable[scope] ?? clusters(for: scope, of: record, &pool)
       callable[scope] = clusters
       workloads[index].filterClusters = clusters
       // A processor cannot process the calls that ask it to.
@@ -123,7 +123,8 @@ struct FilterCompiler: Sendable {
     func applies(passing gateway: PolicySelection.PassedGateway?) -> Bool {
       selection.applies(entry.target, of: entry.namespace, to: record.labels, in: record.namespace, passing: gateway)
     }
-    if entry.target.references.isEmpty { return applies(passing: nil) ? entry.binding : nil }
+    if selection.selects(entry.target, of: entry.namespace, record) { return entry.binding }
+    if entry.target.references.isEmpty, entry.target.selectedGateway == nil { return nil }
     let gateways = listeners.flatMap { zip($0.gateways, $0.classes) }.filter { name, className in
       let parts = name.split(separator: "/").map(String.init)
       guard parts.count == 2 else { return false }
@@ -138,7 +139,8 @@ struct FilterCompiler: Sendable {
   }
 
   /// Filters name clusters at run time, so all services that their workload sees need one.
-  private func clusters(for scope: ClientScope, _ pool: inout ClusterPool) -> [String: ClusterIndex] {
+  private func clusters(for scope: ClientScope, of record: WorkloadRecord, _ pool: inout ClusterPool) -> [String: ClusterIndex]
+  {
     var clusters: [String: ClusterIndex] = [:]
     for index in pool.catalog.entries.indices {
       let service = pool.catalog.entries[index].service
@@ -151,7 +153,10 @@ struct FilterCompiler: Sendable {
         }
       }
     }
-    for (namespace, alias) in aliases where namespace == scope.namespace || namespace == selection.rootNamespace {
+    for (namespace, target, alias) in aliases
+    where namespace == scope.namespace || namespace == selection.rootNamespace
+      || selection.selects(target, of: namespace, record)
+    {
       clusters[alias.name] = clusters["outbound|\(alias.service.port)||\(alias.service.host)"]
     }
     return clusters

@@ -18,6 +18,8 @@ public struct MeshSettings: Sendable, Hashable {
   public var localLocality: Locality
   /// Ports that gateways leave alone; nil: nobody says.
   public var nodePorts: NodePorts?
+  /// Whether only the root namespace and its own can put policies on the node's gateway by a selector.
+  public var isolatesTenants = false
   public var outboundPolicy = OutboundPolicy.allowAny
   /// Whether endpoints of the mesh are called by mTLS where nothing says how.
   public var usesAutoMTLS = true

@@ -4,13 +4,13 @@ import SnapshotModel
 /// The rate limits on requests to a workload, or through a gateway, by the EnvoyFilters that select it.
 struct RateLimitCompiler {
   private let filters: [(namespace: String, filter: EnvoyFilter)]
-  private let rootNamespace: String
+  private let selection: PolicySelection
   /// What ConfigMaps say, by the name of the domain.
   private var domains: [String: RateLimitDomain] = [:]
 
   /// - Parameter objects: oldest first.
-  init(objects: [StoredObject], rootNamespace: String) {
-    self.rootNamespace = rootNamespace
+  init(objects: [StoredObject], rootNamespace: String, isolatesTenants: Bool = false) {
+    selection = PolicySelection(rootNamespace: rootNamespace, isolatesTenants: isolatesTenants)
     var filters: [(namespace: String, filter: EnvoyFilter)] = []
     for object in objects {
       switch object.object.spec {
@@ -61,8 +61,7 @@ struct RateLimitCompiler {
     // Clusters are not of one direction.
     let context = record.isGateway ? "GATEWAY" : "SIDECAR_INBOUND"
     return filters.flatMap { namespace, filter -> [EnvoyFilter.Patch] in
-      guard namespace == rootNamespace || namespace == record.namespace, filter.targets.isEmpty else { return [] }
-      if let selector = filter.workloadSelector, !Labels.match(selector, record.labels) { return [] }
+      guard selection.selects(filter.target, of: namespace, record) else { return [] }
       return filter.patches.filter { $0.context == "ANY" || $0.context == context || $0.cluster != nil }
     }
   }

@@ -23,11 +23,12 @@ extension SnapshotCompiler {
     if changed.contains(.sidecars) { updateSidecars(&invalidation) }
     if changed.contains(.policies) {
       rateLimits = RateLimitCompiler(
-        objects: objects.oldestFirst([.envoyFilter, .configMap]).map(\.stored), rootNamespace: settings.rootNamespace)
+        objects: objects.oldestFirst([.envoyFilter, .configMap]).map(\.stored), rootNamespace: settings.rootNamespace,
+        isolatesTenants: settings.isolatesTenants)
     }
     if !changed.isDisjoint(with: [.policies, .secrets]) {
       let old = filters
-      filters = FilterCompiler(&objects, rootNamespace: settings.rootNamespace)
+      filters = FilterCompiler(&objects, selection: PolicySelection(settings))
       if filters.dropsCallers(of: old) { invalidation = .all }
     }
     if changed.contains(.telemetry) { telemetry.use(objects.oldestFirst(.telemetry)) }

@@ -62,6 +62,7 @@ extension NodeParts {
     settings.secondAddress = node.secondAddress
     settings.domain = file.domain
     settings.nodePorts = file.nodePorts
+    settings.isolatesTenants = file.configuration.isolatesTenants
     var options = ProxyOptions()
     file.limits.apply(to: &options)
     options.recordsCalls = file.callRecord

@@ -17,6 +17,12 @@ struct ObjectValidation {
     if resource.isSecret, object["sealed"] != nil || object["data"]?.members?.values.contains("REDACTED") == true {
       validation.refuse("data", "the values were left out when this was printed; write them, in base64")
     }
+    // One that is stored may still get a status, and lose its finalizers.
+    if resource.isCustom, object["spec"] != old?["spec"],
+      let found = ForeignGuards.unenforced(group: resource.group, kind: resource.kind, json: object.text)
+    {
+      validation.refuse("kind", "\(found) [\(Finding.Code.unenforcedGuard)]")
+    }
     if resource.isEvent, object["involvedObject"] == nil { validation.refuse("involvedObject", "required") }
     guard validation.causes.isEmpty else { throw StatusError.invalid(resource, object.objectName.name, validation.causes) }
   }

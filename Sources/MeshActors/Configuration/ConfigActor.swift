@@ -201,14 +201,16 @@ public distributed actor ConfigActor: MeshActor {
     }
     var settings = ReferenceRules.Settings(domain: domain)
     settings.isolatesTenants = isolatesTenants
+    settings.workloads = []
     var workloads: [NodeName: Int] = [:]
     for placed in view.registry.workloads(live: []) {
+      let labels = Dictionary(placed.row.labels.map { ($0.key, $0.value) }) { first, _ in first }
+      let workload = ReferenceRules.Settings.Workload(namespace: placed.row.namespace.string, labels: labels)
       if placed.row.isGateway {
-        let labels = Dictionary(placed.row.labels.map { ($0.key, $0.value) }) { first, _ in first }
-        let gateway = ReferenceRules.Settings.GatewayWorkload(namespace: placed.row.namespace.string, labels: labels)
-        if !settings.gateways.contains(gateway) { settings.gateways.append(gateway) }
+        if !settings.gateways.contains(workload) { settings.gateways.append(workload) }
         continue
       }
+      settings.workloads?.insert(workload)
       let host = "\(placed.row.service).\(placed.row.namespace).svc.\(settings.domain)"
       settings.registeredHosts.insert(host)
       settings.registeredPorts[host, default: []].formUnion(placed.row.ports.map { $0.servicePort ?? $0.port })

@@ -45,7 +45,7 @@ struct ConfigurationDecision {
       if ignoresMissing { keys.removeAll { current[$0] == nil } }
       plan = Plan(deleting: keys, from: &current, settings: settings)
       // What does nothing may well be deleted.
-      problems += changeSet.findings.filter { $0.severity == .error }
+      problems += changeSet.findings.filter { $0.severity == .error && $0.code != Finding.Code.unenforcedGuard }
       if names.isEmpty, sources.isEmpty { problems.append(nothing(in: "")) }
     case .rollBack(let revision):
       return ConfigurationDecision(

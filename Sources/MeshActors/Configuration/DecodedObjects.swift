@@ -22,6 +22,21 @@ public struct DecodedObjects: Sendable {
   /// Objects of the state that are kept and not in force, each with the reason.
   public var notEnforced: [String] { reasons.keys.sorted().compactMap { key in reasons[key].map { "\(key): \($0)" } } }
 
+  /// Objects of the state that are meant to restrict access and do not.
+  var openGuards: [OpenGuard] {
+    reasons.sorted { $0.key < $1.key }.compactMap { key, reason in
+      guard let object = decoded[key]?.object.object else {
+        return Self.guardKinds.contains(key.kind) ? OpenGuard(key, "it is not enforced, as it cannot be read: \(reason)") : nil
+      }
+      guard let first = object.unenforcedGuards.first,
+        !object.isOfAnotherController(among: { decoded[RecordKey($0)]?.object.object })
+      else { return nil }
+      return OpenGuard(key, first.description)
+    }
+  }
+
+  private static let guardKinds = [ObjectKind.authorizationPolicy, .requestAuthentication, .peerAuthentication].map(\.rawValue)
+
   public init() {}
 
   /// The state's objects in the order of their keys.
@@ -85,7 +100,7 @@ public struct DecodedObjects: Sendable {
       let object = StoredObject(
         try MeshObject.decode(canonical: stored.bytes, opening: secrets.open), created: stored.created.number)
       decoded[key] = (stored.version, object)
-      reasons[key] = object.object.notEnforced
+      reasons[key] = object.object.notEnforced ?? object.object.unenforcedGuards.first?.description
       return object
     } catch {
       reasons[key] = error.reason

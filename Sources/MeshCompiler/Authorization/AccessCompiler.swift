@@ -12,6 +12,8 @@ struct AccessCompiler: Sendable {
     struct Workload: Equatable {
       var namespace: String
       var labels: [String: String]
+      /// Policies of all namespaces can select it.
+      var isShared: Bool
     }
     /// nil: the call leaves the mesh.
     var workload: Workload?
@@ -42,7 +44,7 @@ struct AccessCompiler: Sendable {
   private(set) var tokenRules: [TokenRule] = []
 
   init(settings: MeshSettings) {
-    selection = PolicySelection(rootNamespace: settings.rootNamespace)
+    selection = PolicySelection(settings)
     compiler = AuthorizationCompiler(
       authorizers: settings.authorizers,
       trustDomains: TrustDomainNames(own: settings.trustDomain, aliases: settings.snapshot.workloadTLS.aliases.sorted()))
@@ -63,7 +65,8 @@ struct AccessCompiler: Sendable {
     }
     known = known.filter { item in
       !concerned.contains { policy in
-        applies(policy, to: item.place) || item.place.services.contains { concerns(policy, $0) }
+        applies(policy, to: item.place) || isGuest(policy, at: item.place)
+          || item.place.services.contains { concerns(policy, $0) }
       }
     }
     let used = Set(known.map(\.versions))
@@ -93,7 +96,7 @@ struct AccessCompiler: Sendable {
     var asked: [Known] = []
     for index in workloads.indices {
       let record = store.entries[workloads[index].workload].record
-      workloads[index].access = access(at: Place(record, [[]]), &asked)
+      workloads[index].access = access(at: selection.place(record, [[]]), &asked)
       workloads[index].accessByService = accessByService(to: record, catalog, &asked)
     }
     for index in gateways.indices where workloads.indices.contains(gateways[index].localWorkload) {
@@ -113,10 +116,12 @@ struct AccessCompiler: Sendable {
       let parts = name.split(separator: "/").map(String.init)
       guard parts.count == 2 else { continue }
       let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
-      own.append(access(at: Place(record, passing: PolicySelection.PassedGateway(key: key, className: className)), &asked))
+      own.append(
+        access(at: selection.place(record, passing: PolicySelection.PassedGateway(key: key, className: className)), &asked))
     }
     let isAlike = own.allSatisfy { $0 == own.first }
-    listener.access = isAlike ? own.first ?? access(at: Place(record), &asked) : access(at: Place(record), &asked)
+    listener.access =
+      isAlike ? own.first ?? access(at: selection.place(record), &asked) : access(at: selection.place(record), &asked)
     listener.accessByGateway = isAlike ? [] : own
     // Clients outside the mesh have no certificate of it.
     listener.access.mutualTLS = MutualTLSDemand()
@@ -130,8 +135,8 @@ struct AccessCompiler: Sendable {
     let services = catalog.services(of: record)
     let names = services.compactMap { targeted.names[$0] }
     if names.isEmpty { return [:] }
-    var result = [AccessPolicies.otherServices: access(at: Place(record, names), &asked)]
-    for service in services { result[service] = access(at: Place(record, [targeted.names[service] ?? []]), &asked) }
+    var result = [AccessPolicies.otherServices: access(at: selection.place(record, names), &asked)]
+    for service in services { result[service] = access(at: selection.place(record, [targeted.names[service] ?? []]), &asked) }
     return result
   }
 
@@ -141,14 +146,14 @@ struct AccessCompiler: Sendable {
   func policies(of record: WorkloadRecord, as service: Int?) -> AccessPolicies {
     var copy = self
     var asked: [Known] = []
-    return copy.access(at: Place(record, [service.flatMap { targeted.names[$0] } ?? []]), &asked)
+    return copy.access(at: selection.place(record, [service.flatMap { targeted.names[$0] } ?? []]), &asked)
   }
 
   /// Who may pass a listener of a gateway.
   func policies(of record: WorkloadRecord, passing gateway: PolicySelection.PassedGateway?) -> AccessPolicies {
     var copy = self
     var asked: [Known] = []
-    var access = copy.access(at: Place(record, passing: gateway), &asked)
+    var access = copy.access(at: selection.place(record, passing: gateway), &asked)
     access.mutualTLS = MutualTLSDemand()
     return access
   }
@@ -167,8 +172,17 @@ struct AccessCompiler: Sendable {
 
   private mutating func make(_ place: Place) -> Known {
     let all = policies.of(namespaces(of: place))
-    let own = all.filter { applies($0, to: place) }
-    let ofServices = place.services.map { names in all.filter { concerns($0, names) } }.filter { !$0.isEmpty }
+    var own = all.filter { applies($0, to: place) }
+    var ofServices = place.services.map { names in all.filter { concerns($0, names) } }.filter { !$0.isEmpty }
+    let guests = place.workload?.isShared == true ? policies.all.filter { isGuest($0, at: place) } : []
+    if !guests.isEmpty {
+      // Another namespace must not widen what was allowed for this very gateway: then both have to allow a call.
+      if own.contains(where: \.allowsAtChosenPlaces) {
+        ofServices.append(guests.sorted(by: SecurityPolicy.isOlder))
+      } else {
+        own = (own + guests).sorted(by: SecurityPolicy.isOlder)
+      }
+    }
     let versions = ([own] + ofServices).map { $0.filter { $0.authorization != nil }.map(\.source.version) }
     var access = shared[versions] ?? compile(own, ofServices)
     shared[versions] = access
@@ -203,17 +217,22 @@ struct AccessCompiler: Sendable {
       policy.target, of: policy.namespace, to: workload.labels, in: workload.namespace, passing: place.gateway)
   }
 
+  /// Whether a policy of another namespace selects a node's gateway.
+  private func isGuest(_ policy: SecurityPolicy, at place: Place) -> Bool {
+    guard let workload = place.workload, workload.isShared else { return false }
+    return policy.target.singlesOut(workload.labels) && !applies(policy, to: place)
+  }
+
   private func concerns(_ policy: SecurityPolicy, _ names: [ObjectKey]) -> Bool {
     selection.concerns(policy.target, of: policy.namespace, callsTo: names)
   }
 }
 
-extension AccessCompiler.Place {
-  fileprivate init(
-    _ record: WorkloadRecord, _ services: [[ObjectKey]] = [], passing gateway: PolicySelection.PassedGateway? = nil
-  ) {
-    workload = Workload(namespace: record.namespace, labels: record.labels)
-    self.gateway = gateway
-    self.services = services
+extension PolicySelection {
+  fileprivate func place(_ record: WorkloadRecord, _ services: [[ObjectKey]] = [], passing gateway: PassedGateway? = nil)
+    -> AccessCompiler.Place
+  {
+    let workload = AccessCompiler.Place.Workload(namespace: record.namespace, labels: record.labels, isShared: isShared(record))
+    return AccessCompiler.Place(workload: workload, gateway: gateway, services: services)
   }
 }

@@ -8,6 +8,7 @@ import SnapshotModel
 struct PolicySelection {
   /// Policies of this namespace are for workloads of all.
   let rootNamespace: String
+  var isolatesTenants = false
 
   /// A Gateway of the Gateway API; references mean no other kind.
   struct PassedGateway: Equatable {
@@ -26,7 +27,23 @@ struct PolicySelection {
         reference.key(in: namespace) == gateway.key || names(reference, of: namespace, class: gateway.className)
       }
     }
+    if let gateway, target.selectedGateway == gateway.key.name, namespace == gateway.key.namespace || namespace == rootNamespace
+    {
+      return true
+    }
     return (namespace == workloadNamespace || namespace == rootNamespace) && target.selects(labels)
+  }
+
+  /// Whether policies of all namespaces can select a workload. A node's gateway serves the Gateways of all namespaces that select
+  /// it, in the place of the gateways that Istio would have there, so the policies beside those Gateways have to hold, too.
+  func isShared(_ record: WorkloadRecord) -> Bool {
+    record.isGateway && !isolatesTenants && XDSRole(labels: record.labels) == nil
+  }
+
+  /// Whether a policy of `namespace` applies to a workload by a selector, or to all of a namespace.
+  func selects(_ target: PolicyTarget, of namespace: String, _ record: WorkloadRecord) -> Bool {
+    applies(target, of: namespace, to: record.labels, in: record.namespace)
+      || isShared(record) && target.singlesOut(record.labels)
   }
 
   /// Whether a policy applies to calls to a service.
@@ -44,6 +61,10 @@ struct PolicySelection {
   private func names(_ reference: PolicyTarget.Reference, of namespace: String, class name: String) -> Bool {
     reference.kind == "GatewayClass" && reference.name == name && namespace == rootNamespace
   }
+}
+
+extension PolicySelection {
+  init(_ settings: MeshSettings) { self.init(rootNamespace: settings.rootNamespace, isolatesTenants: settings.isolatesTenants) }
 }
 
 extension PolicyTarget.Reference {

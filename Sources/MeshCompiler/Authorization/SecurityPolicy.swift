@@ -21,6 +21,12 @@ final class SecurityPolicy: Sendable {
     if case .peers(let spec) = content { (namespace, spec) } else { nil }
   }
 
+  /// Whether it is an ALLOW policy in force that has a selector or references.
+  var allowsAtChosenPlaces: Bool {
+    guard let authorization, authorization.spec.action == .allow, !authorization.isDryRun else { return false }
+    return target.matchLabels?.isEmpty == false || !target.references.isEmpty
+  }
+
   /// nil of an object of another kind.
   init?(_ source: VersionedObject, _ compiler: AuthorizationCompiler) {
     self.source = source

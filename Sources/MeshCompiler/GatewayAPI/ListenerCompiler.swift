@@ -16,12 +16,30 @@ extension GatewayAPI {
 
     /// And of those the Gateways that ask for no address, or for this node's.
     private func serves(_ gateway: ObjectKey) -> Bool {
-      let asked = topology.gateways.first { $0.key == gateway }?.gateway.askedAddresses ?? []
+      let asked = askedAddresses(of: gateway)
       guard asked.isEmpty || asked.contains(where: { $0 == settings.localAddress || $0 == settings.secondAddress }) else {
         return false
       }
       guard let name = workload.labels[Self.gatewayLabel] else { return true }
       return name == gateway.name && workload.namespace == gateway.namespace
+    }
+
+    private func askedAddresses(of gateway: ObjectKey) -> [String] {
+      topology.gateways.first { $0.key == gateway }?.gateway.askedAddresses ?? []
+    }
+
+    /// The listeners of a port by the address that is opened for them; nil: all of the node's. On a node with two, a Gateway that
+    /// asks for one is not reachable at the other.
+    private func byAddress(_ indices: [Int]) -> [(bind: String?, indices: [Int])] {
+      guard let second = settings.secondAddress, XDSRole(labels: workload.labels) == nil else { return [(nil, indices)] }
+      let places = [settings.localAddress, second].map { address -> (bind: String?, indices: [Int]) in
+        let here = indices.filter { index in
+          let asked = askedAddresses(of: topology.listeners[index].gateway)
+          return asked.isEmpty || asked.contains(address)
+        }
+        return (address, here)
+      }
+      return places.allSatisfy { $0.indices == indices } ? [(nil, indices)] : places
     }
 
     /// - Parameter owner: what a port is for already; nil when it is free.
@@ -38,7 +56,12 @@ extension GatewayAPI {
           for index in here { findings.append(conflict(index, "port \(port) is \(owner)")) }
           continue
         }
-        result += listeners(here, port: port, &findings, destination)
+        for (bind, indices) in byAddress(here) {
+          for var listener in listeners(indices, port: port, &findings, destination) {
+            listener.bind = bind
+            result.append(listener)
+          }
+        }
       }
       return result
     }

@@ -32,7 +32,7 @@ public struct Analyzer: Sendable {
       GatewayAnalysis.analyzers, VirtualServiceAnalysis.analyzers, DestinationAnalysis.analyzers, ServiceAnalysis.analyzers,
       PolicyAnalysis.analyzers, AuthorizationAnalysis.analyzers, CertificateAnalysis.analyzers, AnnotationAnalysis.analyzers,
       DiscoveryAnalysis.analyzers, InjectionAnalysis.analyzers,
-      WebhookAnalysis.analyzers, RateLimitAnalysis.analyzers,
+      WebhookAnalysis.analyzers, RateLimitAnalysis.analyzers, ExposureAnalysis.analyzers,
     ]
     return groups.flatMap { $0 }.sorted { $0.name < $1.name }
   }()
@@ -125,6 +125,8 @@ enum AnalysisMessage: String {
   case conflictingEntryProtocol = "IST0177"
   case namespaceNotSeen = "MESH0001"
   case countedWithQuery = "MESH0005"
+  case sharedGatewayPort = "MESH0012"
+  case foreignAlias = "MESH0013"
 
   var severity: Finding.Severity {
     switch self {

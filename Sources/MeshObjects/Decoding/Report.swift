@@ -35,6 +35,13 @@ struct Report {
   mutating func notEnforced(_ path: FieldPath, _ consequence: String) {
     add(.warning, Finding.Code.notEnforced, path, "accepted, not enforced: \(consequence)", nil)
   }
+  /// Also in a full report: no number of warnings may let it through.
+  mutating func refuse(_ unenforced: UnenforcedGuard) {
+    findings.append(
+      Finding(
+        severity: .error, code: Finding.Code.unenforcedGuard, source: source, position: document.position(of: unenforced.path),
+        object: object, path: unenforced.path, reason: unenforced.reason, hint: unenforced.hint))
+  }
   mutating func info(_ path: FieldPath, _ reason: String, code: String) { add(.info, code, path, reason, nil) }
 
   private mutating func add(

@@ -33,7 +33,7 @@ public struct SkippedDocument: Hashable, Sendable {
   /// The one written, else the one that objects without one get.
   public let namespace: String
   public let name: String
-  /// Configures Istio, so somebody may rely on it; otherwise it does not concern a mesh.
+  /// Configures Istio or restricts access, so somebody may rely on it; otherwise it does not concern a mesh.
   public let isMesh: Bool
 }
 
@@ -63,6 +63,8 @@ public struct ChangeSet: Sendable {
     for source in sources {
       add(source, DocumentDecoder(source: source.name, defaultNamespace: defaultNamespace, isNamespaceFixed: isFixed))
     }
+    let classes = objects.filter { !$0.key.kind.isNamespaced }
+    findings = GuardAdmission.findings(findings, of: objects) { key in classes.first { $0.key == key } }
   }
 
   private mutating func add(_ source: ConfigSource, _ decoder: consuming DocumentDecoder) {
@@ -73,7 +75,7 @@ public struct ChangeSet: Sendable {
       let outcome = decoder.decode(document)
       if case .object(let object) = outcome { add(object, document, source.name) }
       if case .skipped(let document) = outcome { skipped.append(document) }
-      errors += decoder.findings[before...].count { $0.severity == .error }
+      errors += decoder.findings[before...].count { $0.severity == .error && $0.code != Finding.Code.unenforcedGuard }
       if errors >= ConfigLimits.findingsMax {
         keep(decoder.findings)
         findings.append(Self.tooMany(errors, in: source.name, at: document.position))

@@ -49,6 +49,9 @@ struct DocumentDecoder {
       report.notEnforced(.root.field("kind"), "\(kind) objects of \(apiVersion) do nothing here yet")
       return .skipped(skipped(document, kind, isMesh: true))
     case .foreign:
+      if ForeignGuards.check(DocumentTree(document), apiVersion: apiVersion, kind: kind, into: &report) {
+        return .skipped(skipped(document, kind, isMesh: true))
+      }
       report.info(.root.field("kind"), "\(kind) does not configure the mesh: skipped", code: Finding.Code.skipped)
       return .skipped(skipped(document, kind, isMesh: false))
     case .unknownVersion(let kind, let expected):
@@ -103,11 +106,12 @@ struct DocumentDecoder {
     let spec = Self.spec(kind, document, &report)
     if let spec { ObjectRules.check(spec, kind: kind, meta: meta, into: &report) }
     guard let spec, !report.hasErrors else { return .refused }
-    if let consequence = Enforcement.consequence(of: spec, meta) {
+    let guards = UnenforcedGuard.check(DocumentTree(document), spec, into: &report)
+    if guards.isEmpty, let consequence = Enforcement.consequence(of: spec, meta) {
       report.notEnforced(.root.field("kind"), "\(kind.documentKind): \(consequence)")
     }
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
-    return .object(MeshObject(key: key, meta: meta, spec: spec, canonical: canonical))
+    return .object(MeshObject(key: key, meta: meta, spec: spec, canonical: canonical, unenforcedGuards: guards))
   }
 
   /// - Parameter isClosed: whether objects of this kind have no other fields.
@@ -225,7 +229,7 @@ public struct CanonicalError: Error, Hashable, Sendable {
 
 extension MeshObject {
   /// Whether the mesh acts on the object; otherwise it is only kept, or tried.
-  public var isEnforced: Bool { notEnforced == nil && !PolicyRules.isDryRun(meta) }
+  public var isEnforced: Bool { notEnforced == nil && unenforcedGuards.isEmpty && !PolicyRules.isDryRun(meta) }
 
   /// What does not happen although the object is accepted; nil when the mesh acts on it.
   public var notEnforced: String? { Enforcement.consequence(of: spec, meta) }

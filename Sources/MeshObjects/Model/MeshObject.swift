@@ -37,6 +37,8 @@ public struct MeshObject: Hashable, Sendable {
   /// The whole document as JSON with sorted keys, without status and server-side metadata: equal objects have equal bytes.
   /// `MeshObject.decode(canonical:)` reads it back. A Secret's values are left out: `stored(sealing:)` keeps them.
   public let canonical: [UInt8]
+  /// The parts that are meant to restrict access and do not.
+  public internal(set) var unenforcedGuards: [UnenforcedGuard] = []
 
   public enum Spec: Hashable, Sendable {
     case virtualService(VirtualService)

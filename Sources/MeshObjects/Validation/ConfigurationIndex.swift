@@ -136,7 +136,9 @@ public struct ConfigurationIndex: Sendable {
     case .gateway(let gateway):
       let credentials = gateway.servers.compactMap { $0.tls?.credentialName ?? $0.tls?.serverCertificate }
       return [.object(key)] + gateway.servers.map { .port($0.port) } + credentials.map { .certificate($0) }
-    case .kubernetesGateway: return [.object(key)]
+    case .kubernetesGateway(let gateway): return [.object(key)] + gateway.listeners.map { .port($0.port) }
+    case .listenerSet(let set): return set.listeners.map { .port($0.port) }
+    case .gatewayClass: return [.object(key)]
     case .telemetry, .sidecar: return [.scope(key.kind, key.namespace)]
     case .configMap(let map): return RateLimitConfiguration.domains(in: map).map { .rateLimits($0.name) }
     default: return []
@@ -165,6 +167,12 @@ public struct ConfigurationIndex: Sendable {
       }
       return destinations.map { .host(resolve($0.host, key)) } + gateways + delegates
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
+    case .kubernetesGateway(let gateway):
+      return [.object(ObjectKey(kind: .gatewayClass, namespace: "", name: gateway.className))]
+    case .listenerSet(let set):
+      return [
+        .object(ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name))
+      ]
     case .httpRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
     case .grpcRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
     case .connectionRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)

@@ -88,6 +88,10 @@ extension Finding {
     public static let reachablePort = "MESH0005"
     /// A document that does not configure the mesh, or a kind of a later version.
     public static let skipped = "MESH0002"
+    /// A part of an object restricts access, and the mesh does not enforce it.
+    public static let unenforcedGuard = "MESH0010"
+    /// A restriction of the network, such as a NetworkPolicy, that the mesh leaves out.
+    static let droppedGuard = "MESH0011"
   }
 }
 

@@ -48,9 +48,11 @@ public struct Plan: Sendable {
       let lines = LineDifference.lines(old.yaml, object.yaml)
       return Change(action: .updated, key: object.key, object: object, difference: lines)
     }
-    let known = changeSet.findings + problems
+    let planned = changes
     findings = state.trying(changeSet.objects) { next in
-      let found = known + ReferenceRules.check(changeSet, in: next, settings: settings)
+      let own = GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
+      let found =
+        GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
       return found + ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
     }
   }

@@ -15,10 +15,11 @@ public enum ReferenceRules {
     /// Ports that no Gateway may open; nil: nobody says.
     public var nodePorts: NodePorts?
     /// Workloads that open the ports of Gateways, each kind once; empty: none is known yet.
-    public var gateways: [GatewayWorkload] = []
+    public var gateways: [Workload] = []
+    /// All other workloads; nil: nobody says.
+    public var workloads: Set<Workload>?
 
-    public struct GatewayWorkload: Hashable, Sendable {
-      /// Whose Secrets it shows.
+    public struct Workload: Hashable, Sendable {
       public var namespace: String
       public var labels: [String: String]
 
@@ -46,9 +47,10 @@ public enum ReferenceRules {
   /// Checks the objects of a change set against the state it leads to.
   static func check(_ changeSet: ChangeSet, in index: ConfigurationIndex, settings: Settings) -> [Finding] {
     var references = References(settings, index)
+    let reach = PolicyReach(settings, index)
     return changeSet.objects.flatMap { object -> [Finding] in
       let place = changeSet.places[object.key]
-      return references.problems(of: object, in: index).map { problem in
+      return (references.problems(of: object, in: index) + reach.problems(of: object)).map { problem in
         Finding(
           severity: problem.severity, code: problem.code, source: place?.source ?? "",
           position: place?.document.position(of: problem.path), object: object.key.description,

@@ -82,6 +82,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var links: [LinkInfo]
   /// Accepted objects that are not in force, each with the reason.
   public var notEnforced: [String]
+  /// Stored objects that are meant to restrict access and do not, each with the remedy; nil from nodes that do not say.
+  public var openGuards: [String]?
   /// nil from nodes that serve no xDS.
   public var xdsClients: [XDSClientStatus]?
 }

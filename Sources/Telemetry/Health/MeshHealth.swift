@@ -81,6 +81,8 @@ public struct MeshHealth: Sendable {
     public var ejected: [EjectedEndpoint: [String]] = [:]
     /// Certificates that end soon, or have ended, each with the remedy.
     public var certificates: [(note: String, hasEnded: Bool)] = []
+    /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
+    public var openGuards: [(object: String, reason: String)] = []
     /// Oldest first.
     public var changes: [Change] = []
     /// What was wrong before: where nothing says since when, it is since then.
@@ -106,6 +108,7 @@ public struct MeshHealth: Sendable {
     judgeEndpoints()
     judgeCalls()
     judgeCertificates()
+    judgeGuards()
   }
 
   private mutating func say(_ level: HealthLevel, since: UInt64?, _ text: String, _ link: String, service: Int? = nil) {
@@ -265,5 +268,11 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeCertificates() {
     for (note, hasEnded) in facts.certificates { say(hasEnded ? .failing : .atRisk, since: nil, note, "nodes") }
+  }
+
+  private mutating func judgeGuards() {
+    for (object, reason) in facts.openGuards {
+      say(.failing, since: nil, "\(object): \(reason)", Self.link("config", "object", object))
+    }
   }
 }

@@ -145,6 +145,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     "  members      \(status.members.alive) alive, \(status.members.suspect) suspect, \(status.members.dead) dead, \(status.members.left) left",
     "  requests     \(status.requests.total) total, \(status.requests.serverErrors) server errors, \(status.requests.active) active",
   ]
+  for open in status.openGuards ?? [] { lines.append("  \(Terminal.styled("error", .red))        \(Terminal.clean(open))") }
   for note in status.notes { lines.append("  \(Terminal.styled("note", .yellow))         \(Terminal.clean(note))") }
   var listeners = Table("LISTENER", "ADDRESS", "SERVES")
   for listener in status.listeners {

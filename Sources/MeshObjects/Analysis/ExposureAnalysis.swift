@@ -1,0 +1,78 @@
+import Primitives
+
+/// Configuration that lets in more callers than it seems to.
+enum ExposureAnalysis {
+  static let analyzers = [
+    Analyzer("k8sgateway.SharedPortAnalyzer", "Gateways whose routes are reachable at each other's address", sharedPorts),
+    Analyzer("authz.TrustDomainAliasAnalyzer", "authorities of others whose accounts count as the mesh's own", aliases),
+  ]
+
+  // MARK: Gateways
+
+  private struct Listener {
+    /// A Gateway or a ListenerSet.
+    let owner: AnalyzedResource
+    let position: Int
+    let gateway: AnalyzedResource
+    let addresses: Set<String>
+
+    /// A Gateway that asks for no address has those of all nodes.
+    func sharesAddress(with other: Listener) -> Bool {
+      addresses.isEmpty || other.addresses.isEmpty || !addresses.isDisjoint(with: other.addresses)
+    }
+  }
+
+  @Sendable private static func sharedPorts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
+    for (port, listeners) in listenersByPort(input).sorted(by: { $0.key < $1.key }) {
+      var told: Set<String> = []
+      for own in listeners where told.insert(own.owner.label).inserted {
+        guard let other = listeners.first(where: { $0.gateway.fullName != own.gateway.fullName && own.sharesAddress(with: $0) })
+        else { continue }
+        report.add(
+          .sharedGatewayPort, own.owner, at: (.spec / "listeners")[own.position] / "port",
+          "port \(port) has the same address as that of the Gateway \(other.gateway.fullName), so whoever reaches one reaches "
+            + "the routes of both; give each its own port or spec.addresses, or an AuthorizationPolicy with targetRefs")
+      }
+    }
+  }
+
+  private static func listenersByPort(_ input: AnalysisInput) -> [Int: [Listener]] {
+    let sets = input.all("ListenerSet").compactMap { set in
+      let parent = set.spec["parentRef"]
+      return input.find(.kubernetesGateway, parent["name"].text ?? "", from: parent["namespace"].text ?? set.namespace)
+        .map { (set, $0) }
+    }
+    var found: [Int: [Listener]] = [:]
+    for (owner, gateway) in input.all(.kubernetesGateway).map({ ($0, $0) }) + sets where isServed(gateway, input) {
+      let addresses = gateway.spec["addresses"].items.compactMap { $0["value"].text }.filter { !$0.isEmpty }
+      for (position, listener) in owner.spec["listeners"].items.enumerated() where listener["protocol"].text != "UDP" {
+        guard let port = listener["port"].number else { continue }
+        found[port, default: []].append(
+          Listener(owner: owner, position: position, gateway: gateway, addresses: Set(addresses.map(AddressForm.canonical))))
+      }
+    }
+    return found
+  }
+
+  private static func isServed(_ gateway: AnalyzedResource, _ input: AnalysisInput) -> Bool {
+    let name = gateway.spec["gatewayClassName"].text ?? ""
+    guard let written = input.find("GatewayClass", name, from: "") else { return name == GatewayAPI.className }
+    return written.spec["controllerName"].text == GatewayAPI.controllerName
+  }
+
+  // MARK: Trust domains
+
+  @Sendable private static func aliases(_ input: AnalysisInput, _ report: inout AnalysisReport) {
+    guard let mesh = input.all("ConfigMap").first(where: { $0.label == MeshConfiguration.key.description }) else { return }
+    let authorities = input.meshConfig["caCertificates"].items
+    let path = FieldPath.root / "data" / MeshConfiguration.dataKey / "trustDomainAliases"
+    for (index, alias) in input.meshConfig["trustDomainAliases"].texts.enumerated()
+    where authorities.contains(where: { $0["trustDomains"].texts.isEmpty || $0["trustDomains"].texts.contains(alias) }) {
+      report.add(
+        .foreignAlias, mesh, at: path[index],
+        "\(alias.prefix(80)) is an alias with an authority of its own, so a rule for an account or namespace of this mesh also "
+          + "admits the one of that name in \(alias.prefix(80)), and no rule tells them apart; let a partner in by tokens, or at "
+          + "a gateway with mode MUTUAL and subjectAltNames")
+    }
+  }
+}

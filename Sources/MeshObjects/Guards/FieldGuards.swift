@@ -1,0 +1,53 @@
+/// Fields of Kubernetes and of the Gateway API that restrict access by means that a mesh of hosts does not have.
+enum FieldGuards {
+  static func admitsEverybody(_ ranges: [String]) -> Bool {
+    ranges.isEmpty || ranges.contains("0.0.0.0/0") || ranges == ["::/0"]
+  }
+
+  /// Of a Service.
+  static func sourceRanges(in spec: DocumentTree) -> [UnenforcedGuard] {
+    let name = "loadBalancerSourceRanges"
+    return admitsEverybody(spec[name].texts) ? [] : [UnenforcedGuard(name, at: .spec / name, use: .addresses)]
+  }
+
+  /// Of a Gateway or ListenerSet.
+  static func gatewayGuards(in spec: DocumentTree) -> [UnenforcedGuard] {
+    let options = spec["listeners"].items.enumerated().flatMap { index, listener in
+      listener["tls"]["options"].entries.filter { asksForClientCertificate($0.key, $0.value.text ?? "") }.map { key, _ in
+        UnenforcedGuard(
+          "the option \(key.prefix(100))", at: (.spec / "listeners")[index] / "tls" / "options" / key, use: .clientCertificates)
+      }
+    }
+    return options
+      + AnnotationGuards.guards(in: spec["infrastructure"]["annotations"], at: .spec / "infrastructure" / "annotations")
+  }
+
+  private static func asksForClientCertificate(_ option: String, _ value: String) -> Bool {
+    if option == "gateway.istio.io/tls-terminate-mode" { return ["MUTUAL", "ISTIO_MUTUAL"].contains(value) }
+    return !option.words.isDisjoint(with: ["mtls", "client", "verify"]) && !["false", "off"].contains(value.lowercased())
+  }
+
+  /// Warns of annotations that other controllers read. They are no guards, or those of a network that is the operator's.
+  static func noteAnnotations(in document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) {
+    var places = [(document["metadata"]["annotations"], FieldPath.annotations)]
+    switch spec {
+    case .kubernetesGateway:
+      places.append((document["spec"]["infrastructure"]["annotations"], .spec / "infrastructure" / "annotations"))
+    case .service(let service) where service.selector["istio"] != nil: break
+    case .ingress(let ingress) where ingress.className == Ingress.istioClass:
+      let others = places[0].0.textMap.keys.filter { AnnotationGuards.controllerSetting($0) != nil }
+      if let first = others.min() {
+        report.notEnforced(.annotations / first, "annotations of other ingress controllers are not read")
+      }
+    default: return
+    }
+    for (annotations, path) in places {
+      for (key, value) in annotations.entries where AnnotationGuards.asksForPrivateAddress(key, value.text ?? "") {
+        report.warning(
+          path / key,
+          "a guard is dropped: there is no private load balancer, and gateways listen at the addresses of their nodes",
+          hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", code: Finding.Code.droppedGuard)
+      }
+    }
+  }
+}

@@ -1,0 +1,73 @@
+/// Kinds of other meshes, gateways and network plug-ins that restrict access. The mesh reads none of them.
+public enum ForeignGuards {
+  /// By API group; an empty list stands for all its kinds.
+  private static let policies: [String: [String]] = [
+    "gateway.envoyproxy.io": ["SecurityPolicy"], "authentication.istio.io": [], "rbac.istio.io": [],
+    "config.istio.io": ["denier", "listchecker"],
+    "policy.linkerd.io": ["Server", "ServerAuthorization", "AuthorizationPolicy", "EgressNetwork"],
+    "consul.hashicorp.com": ["ServiceIntentions", "GatewayPolicy"], "auth.consul.hashicorp.com": [],
+    "kuma.io": ["MeshTrafficPermission", "TrafficPermission"], "access.smi-spec.io": [], "kuadrant.io": ["AuthPolicy"],
+    "security.policy.gloo.solo.io": [], "getambassador.io": ["AuthService", "FilterPolicy"],
+  ]
+  /// Settings by which a policy that is attached to a gateway, route or Service restricts access, in lower case.
+  private static let settings: Set<String> = [
+    "clientvalidation", "extauth", "extauthz", "extproc", "jwt", "jwtauth", "jwtauthentication", "oidc", "oauth2", "basicauth",
+    "apikeyauth", "apikeyauthentication", "rbac", "authorization", "authentication", "iap", "securitypolicy", "waf", "csrf",
+  ]
+  private static let targets: Set<String> = [
+    "Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "Service",
+  ]
+
+  /// Whether an object of a kind can be a guard, so that its content has to be looked at.
+  public static func mayGuard(group: String, kind: String) -> Bool {
+    ObjectKind(rawValue: kind)?.group != group && (policies[group] != nil || kind.hasSuffix("Policy"))
+  }
+
+  /// The guard that a custom resource is, unless its annotation says that it is enforced elsewhere.
+  public static func unenforced(group: String, kind: String, json: [UInt8]) -> UnenforcedGuard? {
+    guard mayGuard(group: group, kind: kind) else { return nil }
+    let document = DocumentTree(YAMLParser.parse(json).documents.first)
+    return UnenforcedGuard.isWaived(in: document) ? nil : unenforced(group: group, kind: kind, document["spec"])
+  }
+
+  static func unenforced(group: String, kind: String, _ spec: DocumentTree) -> UnenforcedGuard? {
+    guard mayGuard(group: group, kind: kind), !isCORSAlone(spec) else { return nil }
+    let subject = "a \(kind.prefix(80)) of \(group.prefix(80))"
+    if let kinds = policies[group], kinds.isEmpty || kinds.contains(kind) {
+      return UnenforcedGuard(subject, at: .root / "kind", use: .policies)
+    }
+    let references = spec["targetRefs"].items + spec["targetSelectors"].items + [spec["targetRef"], spec["target"]]
+    guard references.contains(where: { targets.contains($0["kind"].text ?? "") }) else { return nil }
+    let restricts =
+      ["Auth", "Security", "Access"].contains(where: kind.contains) && !kind.contains("Log")
+      || spec.hasEntry { key, _ in settings.contains(key) } || PatchGuards.restriction(in: spec) != nil
+    return restricts ? UnenforcedGuard(subject, at: .root / "kind", use: .policies) : nil
+  }
+
+  /// Without its CORS policy, browsers let other sites do less.
+  private static func isCORSAlone(_ spec: DocumentTree) -> Bool {
+    spec.entries.map(\.key).filter { !$0.hasPrefix("target") } == ["cors"]
+  }
+
+  /// Whether a kind filters the packets of Pods. There are no Pods here, and the firewalls of the hosts are the operator's.
+  static func filtersPackets(group: String, kind: String) -> Bool {
+    kind.hasSuffix("NetworkPolicy") || group == "k8s.ovn.org" && kind == "EgressFirewall"
+      || kind == "SecurityGroupPolicy"
+  }
+
+  /// Reports a document that is no object of the mesh, if it restricts access; false when it does not.
+  static func check(_ document: DocumentTree, apiVersion: String, kind: String, into report: inout Report) -> Bool {
+    let group = apiVersion.contains("/") ? String(apiVersion.prefix { $0 != "/" }) : ""
+    if UnenforcedGuard.isWaived(in: document) { return false }
+    if filtersPackets(group: group, kind: kind) {
+      report.warning(
+        .root / "kind", "a guard is dropped: no \(kind.prefix(80)) is enforced here, so that what it forbids stays possible",
+        hint: "write an AuthorizationPolicy for callers, and a Sidecar with outboundTrafficPolicy for calls that leave",
+        code: Finding.Code.droppedGuard)
+      return true
+    }
+    guard let found = unenforced(group: group, kind: kind, document["spec"]) else { return false }
+    report.refuse(found)
+    return true
+  }
+}

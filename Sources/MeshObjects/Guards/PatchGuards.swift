@@ -1,0 +1,111 @@
+/// Patches of an EnvoyFilter that restrict access and are not run here.
+enum PatchGuards {
+  /// Envoy's filters that turn callers away, by the part of their name and of their type's package.
+  private static let filters: [(name: String, replacement: UnenforcedGuard.Replacement)] = [
+    ("ext_authz", .authorizer), ("rbac", .rules), ("jwt_authn", .tokens), ("oauth2", .login), ("oauth", .login),
+    ("basic_auth", .authorizer), ("api_key_auth", .authorizer), ("client_ssl_auth", .clientCertificates), ("csrf", .rules),
+    ("direct_response", .response),
+  ]
+  /// Code can do anything. These in its names or settings tell that it guards.
+  private static let guardingWords = [
+    "auth", "oidc", "jwt", "waf", "coraza", "modsec", "firewall", "rbac", "allow", "deny", "block", "whitelist", "blacklist",
+    "access", "secur", "guard", "token", "apikey", "api_key", "api-key",
+  ]
+
+  static func guards(in spec: DocumentTree, of filter: EnvoyFilter) -> [UnenforcedGuard] {
+    zip(spec["configPatches"].items, filter.patches).enumerated().compactMap { index, item in
+      let (written, patch) = (item.0["patch"], item.1)
+      let path = (FieldPath.spec / "configPatches")[index] / "patch"
+      guard patch.operation != "REMOVE" else {
+        let closes = ["LISTENER", "FILTER_CHAIN", "VIRTUAL_HOST"].contains(patch.applyTo)
+        return closes ? UnenforcedGuard("removing a \(patch.applyTo)", at: path / "operation", use: .rules) : nil
+      }
+      let isClassed = ["AUTHN", "AUTHZ"].contains(written["filterClass"].text)
+      return restriction(in: written["value"], isRun: patch.httpFilter != nil, isClassed: isClassed).map {
+        UnenforcedGuard($0.subject, at: path / "value", use: $0.replacement)
+      }
+    }
+  }
+
+  /// The first thing that restricts access in a piece of Envoy's configuration.
+  ///
+  /// - Parameters:
+  ///   - isRun: the piece is a script or an external processor that the mesh runs.
+  ///   - isClassed: its author has declared it to be authentication or authorization.
+  static func restriction(
+    in value: DocumentTree, isRun: Bool = false, isClassed: Bool = false
+  ) -> (subject: String, replacement: UnenforcedGuard.Replacement)? {
+    let named = filterNames(in: value)
+    let enforcesRules = value.hasEntry { key, _ in key == "rules" || key == "matcher" }
+    // Shadow rules alone decide nothing.
+    if let filter = filters.first(where: { named.contains($0.name) && ($0.name != "rbac" || enforcesRules) }) {
+      return ("the filter \(filter.name)", filter.replacement)
+    }
+    if isRun {
+      return value.hasEntry { $0 == "sourcecodes" && answersRequests($1) } ? ("a script of source_codes", .script) : nil
+    }
+    if let setting = setting(in: value) { return setting }
+    if named.contains("lua"), answersRequests(value) { return ("a script that answers requests", .script) }
+    if named.contains("ext_proc"), value.hasEntry(where: { key, _ in key == "grpcservice" || key == "httpservice" }),
+      !value.hasEntry(where: { ["failuremodeallow", "observabilitymode"].contains($0) && $1.isTrue })
+    {
+      return ("an external processor that has to agree", .processor)
+    }
+    let isCode =
+      !named.isDisjoint(with: ["wasm", "golang", "dynamic_modules"]) || named.contains("lua") && hasFile(value)
+    if isClassed || isCode && mentionsGuarding(value) {
+      return ("a filter for authentication or authorization", named.contains("lua") ? .script : isCode ? .plugin : .policies)
+    }
+    return nil
+  }
+
+  private static func setting(in value: DocumentTree) -> (subject: String, replacement: UnenforcedGuard.Replacement)? {
+    if value.hasEntry(where: { $0 == "requireclientcertificate" && $1.isTrue }) {
+      return ("require_client_certificate", .clientCertificates)
+    }
+    let pins = ["matchsubjectaltnames", "matchtypedsubjectaltnames", "verifycertificatehash", "verifycertificatespki"]
+    if value.hasEntry(where: { key, _ in pins.contains(key) }),
+      value.hasEntry(where: { $1.text?.hasSuffix(".DownstreamTlsContext") == true })
+    {
+      return ("a check of clients' certificates", .clientCertificates)
+    }
+    if value.hasEntry(where: { key, _ in key == "sourceprefixranges" || key == "directsourceprefixranges" }) {
+      return ("a match on clients' addresses", .addresses)
+    }
+    if value.hasEntry(where: { $0 == "directresponse" && ($1["status"].number ?? 0) >= 400 }) {
+      return ("a route that refuses requests", .response)
+    }
+    return nil
+  }
+
+  /// The parts of the names and types of all filters in a value, except those that a route switches off.
+  private static func filterNames(in value: DocumentTree) -> Set<String> {
+    func parts(_ name: String) -> [String] { name.split { $0 == "." || $0 == "/" }.map(String.init) }
+    var found = value.items.reduce(into: Set<String>()) { $0.formUnion(filterNames(in: $1)) }
+    for (key, entry) in value.entries {
+      switch key {
+      case "@type", "type_url", "typeUrl": found.formUnion(parts(entry.text ?? ""))
+      case "name" where entry.text?.hasPrefix("envoy.") == true: found.formUnion(parts(entry.text ?? ""))
+      case "typed_per_filter_config", "typedPerFilterConfig", "per_filter_config", "perFilterConfig":
+        for (name, settings) in entry.entries where !settings["disabled"].isTrue && !settings["value"]["disabled"].isTrue {
+          found.formUnion(filterNames(in: settings).union(parts(name)))
+        }
+      default: found.formUnion(filterNames(in: entry))
+      }
+    }
+    return found
+  }
+
+  private static func answersRequests(_ value: DocumentTree) -> Bool {
+    value.hasEntry { $1.text?.contains(":respond") == true }
+  }
+
+  private static func hasFile(_ value: DocumentTree) -> Bool { value.hasEntry { key, _ in key == "filename" } }
+
+  private static func mentionsGuarding(_ value: DocumentTree) -> Bool {
+    value.hasEntry { key, entry in
+      guard ["name", "rootid", "vmid", "filename", "uri", "libraryid", "pluginname"].contains(key) else { return false }
+      return entry.text.map { guardingWords.contains(where: $0.lowercased().contains) } ?? false
+    }
+  }
+}

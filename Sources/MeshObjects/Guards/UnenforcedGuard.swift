@@ -1,0 +1,106 @@
+/// A part of a document that restricts access, and that the mesh does not enforce. A change that has one is refused; a stored
+/// object keeps it and is shown as an error.
+public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
+  public let path: FieldPath
+  /// Such as `the filter ext_authz`.
+  let subject: String
+  let replacement: Replacement
+
+  /// With the value `true`, the operator says that something outside the mesh enforces the guards of an object.
+  static let waiver = "mesh-node.io/enforced-elsewhere"
+
+  /// The configuration that has the same effect here.
+  enum Replacement: String, Sendable {
+    case authorizer = "an AuthorizationPolicy with action: CUSTOM, and its service in the mesh's extensionProviders"
+    case login = "an AuthorizationPolicy with action: CUSTOM, decided by a login service such as oauth2-proxy"
+    case rules = "an AuthorizationPolicy with action: ALLOW or DENY"
+    case addresses = "an AuthorizationPolicy with ipBlocks or remoteIpBlocks"
+    case tokens = "a RequestAuthentication, and an AuthorizationPolicy with requestPrincipals"
+    case policies = "an AuthorizationPolicy, with a RequestAuthentication for tokens and with action: CUSTOM for logins"
+    case clientCertificates = "tls.mode: MUTUAL in Istio's Gateway, or tls.frontend in that of the Gateway API"
+    case response = "a route with directResponse, or an AuthorizationPolicy with action: DENY"
+    case plugin = "a WasmPlugin"
+    case script = "a TrafficExtension with lua, or an inserted HTTP_FILTER with the script inline"
+    case processor = "an inserted HTTP_FILTER with envoy_grpc and supported body modes"
+  }
+
+  init(_ subject: String, at path: FieldPath, use replacement: Replacement) {
+    self.subject = subject
+    self.path = path
+    self.replacement = replacement
+  }
+
+  var reason: String { "\(subject) restricts access, and is not enforced here" }
+
+  var hint: String {
+    "write \(replacement.rawValue) instead; where something else enforces it, add the annotation \(Self.waiver): \"true\""
+  }
+
+  public var description: String { "\(reason); \(hint)" }
+
+  /// Reports the guards of an object of the mesh, and returns those that nothing else is said to enforce.
+  static func check(_ document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) -> [UnenforcedGuard] {
+    let found = all(in: document, spec)
+    guard !isWaived(in: document) else {
+      for one in found { report.notEnforced(one.path, "\(one.subject) is left to something else, as \(waiver) says") }
+      return []
+    }
+    for one in found { report.refuse(one) }
+    if found.isEmpty { FieldGuards.noteAnnotations(in: document, spec, into: &report) }
+    return found
+  }
+
+  private static func all(in document: DocumentTree, _ spec: MeshObject.Spec) -> [UnenforcedGuard] {
+    var found = AnnotationGuards.guards(in: document["metadata"]["annotations"], at: .annotations)
+    switch spec {
+    case .envoyFilter(let filter): found += PatchGuards.guards(in: document["spec"], of: filter)
+    case .service: found += FieldGuards.sourceRanges(in: document["spec"])
+    case .kubernetesGateway, .listenerSet: found += FieldGuards.gatewayGuards(in: document["spec"])
+    default: break
+    }
+    return Array(found.prefix(ConfigLimits.guardsMax))
+  }
+
+  static func isWaived(in document: DocumentTree) -> Bool { document["metadata"]["annotations"][waiver].isTrue }
+}
+
+extension FieldPath {
+  static let annotations = FieldPath.root / "metadata" / "annotations"
+}
+
+extension ConfigLimits {
+  /// Unenforced guards that are named for one object: one refuses it, and further ones mostly have the same remedy.
+  static let guardsMax = 8
+}
+
+extension MeshObject {
+  /// Whether the object's class belongs to another controller, which serves it and enforces its guards.
+  public func isOfAnotherController(among objects: (ObjectKey) -> MeshObject?) -> Bool {
+    func written(_ kind: ObjectKind, _ name: String?) -> Spec? {
+      name.flatMap { objects(ObjectKey(kind: kind, namespace: "", name: $0))?.spec }
+    }
+    switch spec {
+    case .ingress(let ingress):
+      guard case .ingressClass(let item)? = written(.ingressClass, ingress.className) else { return false }
+      return item.controller != Ingress.istioController
+    case .kubernetesGateway(let gateway):
+      guard case .gatewayClass(let item)? = written(.gatewayClass, gateway.className) else { return false }
+      return item.controllerName != GatewayAPI.controllerName
+    default: return false
+    }
+  }
+}
+
+extension DocumentTree {
+  /// Whether `isMeant` holds for an entry at any depth. Its key comes in lower case without `_`, so that both of protobuf's
+  /// spellings are one.
+  func hasEntry(where isMeant: (_ key: String, _ value: DocumentTree) -> Bool) -> Bool {
+    entries.contains { isMeant($0.key.lowercased().filter { $0 != "_" }, $0.value) || $0.value.hasEntry(where: isMeant) }
+      || items.contains { $0.hasEntry(where: isMeant) }
+  }
+}
+
+extension StringProtocol {
+  /// The runs of letters and digits, in lower case.
+  var words: Set<String> { Set(lowercased().split { !$0.isLetter && !$0.isNumber }.map(String.init)) }
+}
