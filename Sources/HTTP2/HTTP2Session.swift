@@ -285,6 +285,9 @@ public final class HTTP2Session {
   /// Streams open at this moment.
   package var openStreams: Int { live.count }
 
+  /// The owners of the streams that are open.
+  public var owners: [AnyObject] { live.compactMap(\.owner) }
+
   func open(id: Int32) -> HTTP2Stream {
     let stream = idle.popLast() ?? HTTP2Stream()
     stream.reset(id: id)

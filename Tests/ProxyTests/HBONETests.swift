@@ -2,6 +2,7 @@ import Glibc
 import Primitives
 import Proxy
 import SnapshotModel
+import Synchronization
 import Telemetry
 import TestSupport
 import Testing
@@ -13,6 +14,7 @@ import Transport
     let near: ProxyRuntime
     let far: ProxyRuntime
     let port: UInt16
+    let relay: Origin?
 
     func stop() async {
       await near.stop()
@@ -20,15 +22,36 @@ import Transport
     }
   }
 
+  /// Carries connections to a port, and holds their bytes back while it is cut.
+  private final class Line: Sendable {
+    let isCut = Mutex(false)
+
+    private func carry(_ from: Wire, _ to: Wire) {
+      while case let bytes = from.receive(), !bytes.isEmpty {
+        while isCut.withLock({ $0 }) { poll(nil, 0, 10) }
+        guard to.send(bytes) else { return }
+      }
+    }
+
+    func relay(to port: UInt16) -> Origin {
+      Origin { _, near in
+        let far = Wire.connect(port: port)
+        Origin.thread { self.carry(far, near) }
+        self.carry(near, far)
+      }
+    }
+  }
+
   /// The client's node forwards one port to an application behind the server's node.
-  private func nodes(_ application: UInt16, asking asked: UInt16? = nil) async throws -> Nodes {
+  private func nodes(_ application: UInt16, asking asked: UInt16? = nil, over line: Line? = nil) async throws -> Nodes {
     let authority = try MeshHopTests.Authority("n1")
     let bundle = try MeshHopTests.bundle(authority)
     let server = MeshHopTests.server(application, try authority.identity("reviews", bundle: bundle))
     let far = try ProxyRuntime(workers: 1, serving: server)
     let meshPort = await far.publish(server).address(of: .meshInbound)?.port ?? 0
+    let relay = line?.relay(to: meshPort)
     let route = Endpoint.MeshRoute(
-      address: "127.0.0.1", port: meshPort, serverName: "\(application).reviews-v1.default.workload.mesh",
+      address: "127.0.0.1", port: relay?.port ?? meshPort, serverName: "\(application).reviews-v1.default.workload.mesh",
       identity: TestMesh.identity("reviews"))
     let endpoint = TestMesh.endpoint(asked ?? application, mesh: route, workload: 1)
     var mesh = TestMesh.database([endpoint])
@@ -38,7 +61,7 @@ import Transport
       identities: ProxyIdentities(["default/client@n1": try authority.identity("client", bundle: bundle)]))
     let near = try ProxyRuntime(workers: 1, serving: client)
     let port = await near.publish(client).address(of: TestMesh.forward)?.port ?? 0
-    return Nodes(near: near, far: far, port: port)
+    return Nodes(near: near, far: far, port: port, relay: relay)
   }
 
   private func label(_ name: String, _ statistics: ProxyStatistics) -> [String] {
@@ -99,6 +122,27 @@ import Transport
       return [banner, wire.receiveAll()]
     }
     #expect(heard == ["hello\n", "you said enough"])
+    await nodes.stop()
+  }
+
+  @Test func `an idle connection survives a cut that ends its neighbour, which waits for an answer`() async throws {
+    let (origin, line) = (Origin.echo(), Line())
+    let nodes = try await nodes(origin.port, over: line)
+    let port = nodes.port
+    let heard = await blocking { () -> [String] in
+      func ask(_ wire: Wire, _ word: String) -> String {
+        wire.send("\(word).")
+        return wire.receive(until: ".")
+      }
+      let (idle, busy) = (Wire.connect(port: port), Wire.connect(port: port))
+      let before = [ask(idle, "one"), ask(busy, "two")]
+      line.isCut.withLock { $0 = true }
+      let during = ask(busy, "three")
+      line.isCut.withLock { $0 = false }
+      return before + [during, ask(idle, "four")]
+    }
+    #expect(heard == ["one.", "two.", "", "four."])
+    #expect(nodes.relay?.connections == 1)
     await nodes.stop()
   }
 

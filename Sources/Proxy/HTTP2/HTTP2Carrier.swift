@@ -35,6 +35,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
 
   var pendingOutput: Int { output.pending }
   var tls: TLSSession? { stream.tls }
+  var descriptor: Int32 { stream.descriptor }
   var localAddress: SocketAddress? { localAddressOf(stream.descriptor) }
 
   // MARK: Reading

@@ -16,6 +16,11 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   /// After a CONNECT each side ends for itself.
   private var isTunnel = false
   private var tunnelAnswerHasEnded = false
+  /// The request asks for a tunnel or another protocol, and has no answer yet.
+  private var asksForTunnel = false
+  /// It has that answer: from now on the client waits for the peer only after it has sent something.
+  private(set) var isEstablishedTunnel = false
+  private var wroteAt = Instant.zero
 
   /// The session asked to stop writing until it says `canWrite`.
   private var isFull = false
@@ -79,6 +84,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     self.stream = stream
     requestIsWhole = ends
     isTunnel = head.method == .connect
+    asksForTunnel = isTunnel || head.wantsUpgrade
     connection.streamOpened()
   }
 
@@ -95,7 +101,14 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
     if let stream, !session.write(stream, body) { isFull = true }
+    if isEstablishedTunnel {
+      wroteAt = connection.worker.loop.now
+      connection.tunnelWrote()
+    }
   }
+
+  /// Whether it is a tunnel that has sent nothing since the peer was last heard.
+  func isIdleTunnel(peerHeardAt: Instant) -> Bool { isEstablishedTunnel && wroteAt < peerHeardAt }
 
   func end(trailers: HeaderBlock?) {
     requestIsWhole = true
@@ -123,6 +136,12 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       interims += 1
       guard interims <= ProxyLimits.interimResponses else { return refuse(stream, MessageError(.extraBytes, status: 502)) }
       return observer.upstreamInterim(&stream.response)
+    }
+    if asksForTunnel {
+      asksForTunnel = false
+      isEstablishedTunnel = true
+      wroteAt = .zero
+      connection.tunnelEstablished()
     }
     observer.upstreamResponded(&stream.response)
     if ends, self.stream === stream { finish(trailers: nil) }
@@ -216,6 +235,16 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     fail(failure)
   }
 
+  /// Fails as if the connection had ended, which stays for its idle tunnels.
+  func abandon(_ end: HTTP2UpstreamConnection.End) {
+    guard let stream, !hasEnded else { return }
+    session.reset(stream, .cancel)
+    var failure = UpstreamFailure(end.reason)
+    failure.isStale = end.lastReceived < openedAt
+    failure.isSilent = end.isSilent
+    fail(failure)
+  }
+
   func fail(_ failure: UpstreamFailure) {
     guard let observer else { return }
     connection.touch(observer)
@@ -258,5 +287,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     held.removeAll(keepingCapacity: held.capacity <= ProxyLimits.outputKeptBytes)
     hasEnded = false
     connection.streamReleased(self)
+    isEstablishedTunnel = false
   }
 }

@@ -50,6 +50,12 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var pingDeadline = Instant.distantFuture
   /// The timer looks for silence.
   private var isWatching = false
+  /// Established tunnels among the active streams, and when one of them last sent something.
+  private var tunnels = 0
+  private var tunnelWroteAt = Instant.zero
+  private var isWatchedByKernel = false
+  /// The peer has missed a ping and was not heard since: the connection is kept for its idle tunnels alone.
+  private var isUnresponsive = false
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
@@ -88,7 +94,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   var hasRoom: Bool {
     switch phase {
     case .connecting, .handshake: waiting.count < min(ProxyLimits.waitingStreams, terms.streamsMax)
-    case .ready: !isRetired && session.availableStreams > 0 && active < terms.streamsMax
+    case .ready: !isRetired && !isUnresponsive && session.availableStreams > 0 && active < terms.streamsMax
     case .closed: false
     }
   }
@@ -105,6 +111,25 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   func streamOpened() {
     carried += 1
     if carried >= terms.requestsMax { retire() }
+    expectAnswer()
+  }
+
+  func tunnelEstablished() {
+    tunnels += 1
+    guard isMesh, !isWatchedByKernel, let carrier else { return }
+    isWatchedByKernel = true
+    TunnelLiveness.watch(carrier.descriptor)
+  }
+
+  func tunnelWrote() {
+    tunnelWroteAt = worker.loop.now
+    if isMesh, !isWatching, !isUnresponsive, terms.keepAlive == nil, phase == .ready { expectAnswer() }
+  }
+
+  /// Somebody waits for the peer.
+  private var isAwaited: Bool { !isUnresponsive && (active > tunnels || tunnels > 0 && tunnelWroteAt >= lastReceived) }
+
+  @inline(__always) private func expectAnswer() {
     guard pingDeadline == .distantFuture else { return }
     let now = worker.loop.now
     // A peer that was silent for long may be gone without a word: a sign of life is asked for along with the request.
@@ -124,6 +149,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   func streamReleased(_ request: HTTP2Upstream) {
     active -= 1
+    if request.isEstablishedTunnel { tunnels -= 1 }
     if active == 0 { idleSince = worker.loop.now }
     if phase != .closed, spare.count < ProxyLimits.spareStreams { spare.append(request) }
   }
@@ -235,7 +261,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       // This node may have been the one that stood still.
       carrier?.ready(.readable)
       guard phase == .ready else { return }
-      if pingDeadline != .distantFuture { return lose(.reset, isSilent: true) }
+      if pingDeadline != .distantFuture { missedPing() }
+      guard phase == .ready else { return }
     }
     askIfSilent(now)
     var next = pingDeadline == .distantFuture ? terms.idleTimeout : pingDeadline - now
@@ -250,7 +277,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       next = min(next, rest)
     }
     if let watch, pingDeadline == .distantFuture { next = min(next, watch.interval - silence(now)) }
-    isWatching = isMesh && active > 0
+    isWatching = isMesh && isAwaited
     schedule(max(next, ProxyLimits.idleCheckMin))
   }
 
@@ -260,7 +287,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// How the peer's silence is watched: as the operator says, and another node's while requests wait for it.
   private var watch: HTTP2KeepAlive? {
     if let written = terms.keepAlive { return written }
-    return isMesh && active > 0 ? HTTP2KeepAlive(interval: patience, timeout: pingTime) : nil
+    return isMesh && isAwaited ? HTTP2KeepAlive(interval: patience, timeout: pingTime) : nil
   }
 
   private func askIfSilent(_ now: Instant) {
@@ -272,6 +299,18 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func ask(_ now: Instant, within limit: Duration) {
     pingDeadline = now + limit
     session.ping(0)
+  }
+
+  /// Fails all that waits for the peer. Idle tunnels to another node stay, as plain TCP connections would.
+  private func missedPing() {
+    let requests = session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) }
+    let awaiting = requests.filter { !$0.isIdleTunnel(peerHeardAt: lastReceived) }
+    guard isMesh, terms.keepAlive == nil, awaiting.count < requests.count else { return lose(.reset, isSilent: true) }
+    isUnresponsive = true
+    pingDeadline = .distantFuture
+    for request in awaiting { request.abandon(End(reason: .reset, lastReceived: lastReceived, isSilent: true)) }
+    flushTouched()
+    flush()
   }
 
   // MARK: The end
@@ -360,6 +399,7 @@ extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
   func carrierReceived(_ carrier: HTTP2Carrier) {
     lastReceived = worker.loop.now
     pingDeadline = .distantFuture
+    isUnresponsive = false
     flushTouched()
   }
 
