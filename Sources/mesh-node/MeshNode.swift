@@ -20,7 +20,7 @@ struct MeshNode {
   static func main() {
     ProcessSettings.ignoreBrokenPipe()
     DispatchLog.silence()
-    var words = Array(CommandLine.arguments.dropFirst())
+    var words = Array(ProgramArguments.all.dropFirst())
     // Options may stand before the command, as in `mesh-node -n shop get services`.
     let leading = takeLeadingOptions(&words)
     if words.first == "--version" { words[0] = Command.version.name }

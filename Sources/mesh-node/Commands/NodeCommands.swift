@@ -63,7 +63,7 @@ extension Command {
       token: joining?.token, rejoins: arguments.flag("rejoin"))
     // The options for joining hold for one start only.
     let lasting = ["workers", "drain", "log"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
-    options.reloadCommand = [CommandLine.arguments[0], "start", "--config", file.path, "--node", node.name.string] + lasting
+    options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting
     do {
       try await NodeProcess.run(file: file, node: node, options: options, replacing: predecessor) { Signals.pending() }
     } catch let error as Departed {
