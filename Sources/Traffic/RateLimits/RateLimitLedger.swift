@@ -68,9 +68,10 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
   }
 
   private mutating func turn(to now: Int, seconds: Int) {
-    guard now >= endsAt else { return }
     let length = max(1, seconds) * 1000
-    (loansBefore, lentBefore) = now - endsAt < length ? (loans, lent) : ([:], 0)
+    // After a clock was set back, the window would last until the clock has caught up.
+    guard now >= endsAt || endsAt - now > 2 * length else { return }
+    (loansBefore, lentBefore) = (0..<length).contains(now - endsAt) ? (loans, lent) : ([:], 0)
     (loans, holders, lent) = ([:], [], 0)
     endsAt = (now / length + 1) * length
   }
