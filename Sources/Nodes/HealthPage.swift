@@ -38,6 +38,7 @@ extension NodeRuntime {
       }
       if let failure = view.failure { reasons.append(failure) }
       if let reason = view.apart { reasons.append(reason) }
+      reasons += await certificateFaults
       return reasons
     }
   }

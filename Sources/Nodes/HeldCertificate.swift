@@ -14,6 +14,9 @@ struct HeldCertificate {
   }
   enum State: String {
     case valid, expiring, expired
+    case notYetValid = "not-yet-valid"
+
+    var isUsable: Bool { self == .valid || self == .expiring }
   }
 
   let name: String
@@ -25,6 +28,7 @@ struct HeldCertificate {
   /// Expiring in the last fifth of its life, at most three months: the nodes renew their own before.
   func state(at now: Int64) -> State {
     if now >= certificate.notAfter { return .expired }
+    if now < certificate.notBefore { return .notYetValid }
     let warning = min((certificate.notAfter - certificate.notBefore) / 5, Self.warningSecondsMax)
     return certificate.notAfter - now < warning ? .expiring : .valid
   }
@@ -36,6 +40,9 @@ struct HeldCertificate {
     return switch state(at: now) {
     case .valid: nil
     case .expired: "the \(words) expired at \(end): \(remedy)"
+    case .notYetValid:
+      "the \(words) is not valid before \(AdminRoutes.time(seconds: certificate.notBefore)): "
+        + "correct this host's clock if it is behind; otherwise \(remedy)"
     case .expiring: "the \(words) ends at \(end): \(remedy)"
     }
   }
@@ -92,7 +99,28 @@ extension NodeRuntime {
 
   private func endingCertificates(at now: Int64) async -> [CertificateNote] {
     await certificates.compactMap { held in
-      held.note(at: now).map { CertificateNote(text: $0, hasEnded: held.state(at: now) == .expired) }
+      held.note(at: now).map { CertificateNote(text: $0, hasEnded: !held.state(at: now).isUsable) }
+    }
+  }
+
+  /// Why certificates, or the clock by which they are judged, keep calls between nodes from working.
+  var certificateFaults: [String] {
+    get async {
+      let holdings = await identities.holdings
+      let now = parts.clock.seconds
+      var faults: [String] = []
+      if holdings.node.hasLapsed || holdings.node.leaf?.isValid(at: now) != true {
+        faults.append("the certificate of this node is no longer valid, and the certificate authority has not renewed it yet")
+      }
+      // A new workload that waits for its first certificate is `starting`, and keeps no other from working.
+      let gateway = node.gateway ? Self.gatewayAccount.map { [$0.account] } ?? [] : []
+      for account in Set(holdings.workloads.filter { $0.value.leaf != nil }.keys).union(gateway).sorted() {
+        guard let defect = CertificateDefect(of: holdings.workloads[account]?.leaf, at: now) else { continue }
+        faults.append("the certificate of service account \(account) \(defect)")
+      }
+      let life = holdings.node.leaf.map { $0.notAfter - $0.notBefore } ?? 0
+      if let fault = cluster.view.clockFault(certificateLife: life) { faults.append(fault) }
+      return faults
     }
   }
 
@@ -100,12 +128,17 @@ extension NodeRuntime {
   func watchCertificates() async {
     var said: Set<String> = []
     while !Task.isCancelled {
+      let faults = await certificateFaults
       let ending = await endingCertificates(at: parts.clock.seconds)
       await ownTraffic.use(ending)
       let notes = ending.map(\.text)
       for note in notes where !said.contains(note) { log.warning(note) }
       said = Set(notes)
-      try? await Task.sleep(for: .seconds(60))
+      // The files of Gateways are read once a minute; a fault that comes or goes shows at once.
+      for _ in 0..<30 {
+        try? await Task.sleep(for: .seconds(2))
+        guard !Task.isCancelled, await certificateFaults == faults else { break }
+      }
     }
   }
 }

@@ -124,6 +124,7 @@ actor NodeRuntime {
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeReport(self).files(ofPart: part)
     }
+    await workloads.require(certificatesOf: identities)
     if parts.isResuming { await holdListeners() }
     do {
       await snapshots.refresh()
@@ -210,7 +211,7 @@ actor NodeRuntime {
     await snapshots.use(needs)
   }
 
-  private static let gatewayAccount: (account: AccountKey, workload: WorkloadKey)? = {
+  static let gatewayAccount: (account: AccountKey, workload: WorkloadKey)? = {
     guard let namespace = try? DNSLabel("istio-system"), let name = try? DNSLabel("istio-ingressgateway"),
       let account = try? DNSLabel("istio-ingressgateway-service-account")
     else { return nil }

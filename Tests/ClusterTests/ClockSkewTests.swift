@@ -25,6 +25,11 @@ struct ClockSkewTests {
     #expect(try astray(["n2": -3600], ["n1", "n2"]) == ["n1"])
   }
 
+  @Test func `a clock keeps calls from working once it refuses new certificates, or those that are not due yet`() {
+    let faults = [0, 120, 121, -3_600, -43_201, .min].map { ClockSkew.fault(lead: $0, certificateLife: 86_400) != nil }
+    #expect(faults == [false, false, true, false, true, true])
+  }
+
   @Test func `who is gone has no say`() throws {
     #expect(try astray(["n2": 3600, "n3": 3600], ["n1"]) == [])
   }

@@ -23,6 +23,25 @@ import Testing
     #expect((1200...2400).contains(first) && due == Array(stride(from: first, through: 3600, by: 100)))
   }
 
+  @Test func `a certificate that is not valid yet is renewed at once`() throws {
+    let signer = try TestSigner()
+    let trust = try Self.bundle([signer], version: 1)
+    let chain = try signer.workload("spiffe://cluster.local/ns/shop/sa/api")
+    var schedule = RenewalSchedule(seed: 1)
+    let isDue = [0, -26 * 3_600].map { schedule.isDue("api", chain, trust: trust, epoch: 1, at: TestSigner.now + $0) }
+    #expect(isDue == [false, true])
+  }
+
+  @Test func `a clock that is ahead of the issuer's does not renew without end`() throws {
+    let signer = try TestSigner()
+    let trust = try Self.bundle([signer], version: 1)
+    let chain = try signer.workload("spiffe://cluster.local/ns/shop/sa/api")
+    var schedule = RenewalSchedule(seed: 1)
+    schedule.renewed("api", epoch: 1, at: TestSigner.now + 3_000)
+    let isDue = [3_001, 3_299, 3_301].map { schedule.isDue("api", chain, trust: trust, epoch: 1, at: TestSigner.now + $0) }
+    #expect(isDue == [false, false, true])
+  }
+
   @Test func `a certificate of an authority that is trusted no more is renewed at once`() throws {
     let (old, new) = (try TestSigner(), try TestSigner())
     let chain = try old.workload("spiffe://cluster.local/ns/shop/sa/api")

@@ -1,3 +1,4 @@
+import Glibc
 import Nodes
 import TestSupport
 import Testing
@@ -35,6 +36,34 @@ extension ProcessTests {
       #expect(cluster.names.map { cluster.log($0).matches(of: /link to n\d ended/).count } == linkEnds)
       let shown = try cluster.command(["certificates", "-o", "json"], node: "n2")
       #expect(shown.status == 0 && shown.output.contains("spiffe://cluster.local/ns/default/sa/bookinfo-details"))
+    }
+
+    @Test func aNodeThatIsAloneForLongerThanCertificatesLiveSaysSoAndRecovers() throws {
+      let cluster = try TestCluster(
+        settings: #""certificates": { "workloadSeconds": 10, "nodeSeconds": 10, "authoritySeconds": 12 },"#)
+      try cluster.initialize()
+      try cluster.startAll()
+      let details = try cluster.run("details", on: "n2", port: 9080)
+      try cluster.waitUntilServed("/details/0", through: "n1")
+      for node in ["n1", "n3"] { try cluster.process(node).stop() }
+
+      try eventually("n2 to be not ready") {
+        let status = try cluster.status("n2")
+        return !status.ready && status.notes.contains { $0.contains("default/bookinfo-details has expired") }
+      }
+      try eventually("details to be told") { details.output.contains("unhealthy, the certificate of service account") }
+      #expect(try cluster.healthy("details", at: "n2").isEmpty)
+      try cluster.waitUntilServed("/details/0", through: "n2")
+      let ratings = try cluster.launch("ratings", on: "n2", port: 9081)
+      try eventually("ratings to be told") {
+        ratings.output.contains("starting, the certificate of service account default/bookinfo-ratings has not been issued yet")
+      }
+      #expect(try cluster.endpoints(of: "ratings", at: "n2").map(\.health) == ["starting"])
+
+      for node in ["n1", "n3"] { try cluster.process(node).signal(SIGCONT) }
+      try cluster.waitUntilFormed()
+      for node in cluster.names { try cluster.waitUntilServed("/details/0", through: node) }
+      try eventually("ratings to be healthy") { try !cluster.healthy("ratings", at: "n1").isEmpty }
     }
 
     /// Serials of the authorities that a node trusts.

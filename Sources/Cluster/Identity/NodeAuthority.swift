@@ -5,7 +5,7 @@ import Transport
 /// This node's own certificate authority: a key that never leaves the host, and the certificate that the others trust.
 ///
 /// The certificate is renewed when half of its life is over, for the same name and key, so that what it has signed stays good under
-/// either. The new one is used once the log has it: nobody is shown an authority that the cluster does not know.
+/// either. The new one is used once the log has it, or when the old one is of no use any more.
 public final class NodeAuthority: Sendable {
   public let trustDomain: String
   private let directory: String
@@ -13,7 +13,7 @@ public final class NodeAuthority: Sendable {
   private let signer: Mutex<CertificateSigner>
   private let operators = Mutex<OperatorAuthority?>(nil)
 
-  /// Loads the authority of a data directory, or makes one. One that ended while the node was away is renewed at once.
+  /// Loads the authority of a data directory, or makes one. One that is not valid now is renewed at once.
   public init(directory: String, trustDomain: String, node: NodeName, now: Int64, lifetime: Duration) throws {
     let keyPath = "\(directory)/ca-key.pem"
     let certificatePath = Self.certificatePath(directory)
@@ -21,13 +21,9 @@ public final class NodeAuthority: Sendable {
     self.trustDomain = trustDomain
     self.directory = directory
     self.lifetime = seconds
-    var signer: CertificateSigner
+    let signer: CertificateSigner
     if fileExists(keyPath) && fileExists(certificatePath) {
       signer = try Self.load(certificatePath, key: StoredKey.loadOrMake(keyPath))
-      if signer.certificate.notAfter <= now, let renewed = try signer.renewed(now: now, lifetime: seconds) {
-        signer = renewed
-        try Self.keep(signer, at: certificatePath)
-      }
     } else {
       let key = try StoredKey.loadOrMake(keyPath)
       signer = try CertificateSigner.selfSigned(
@@ -35,6 +31,7 @@ public final class NodeAuthority: Sendable {
       try Self.keep(signer, at: certificatePath)
     }
     self.signer = Mutex(signer)
+    _ = try renewIfInvalid(at: now)
   }
 
   private static func certificatePath(_ directory: String) -> String { "\(directory)/ca-cert.pem" }
@@ -83,14 +80,33 @@ public final class NodeAuthority: Sendable {
     return rest < (certificate.notAfter - certificate.notBefore) / 5 ? .operatorsTask : .notDue
   }
 
+  /// Renews a certificate that is about to expire or not valid yet without waiting for the log, which may be out of reach for that very
+  /// reason; false when nothing has changed.
+  public func renewIfInvalid(at now: Int64) throws(CertificateError) -> Bool {
+    let present = signer.withLock { $0 }
+    let margin = min(Self.marginSecondsMax, lifetime / 4)
+    guard !present.certificate.isValid(at: now) || present.certificate.notAfter - now <= margin,
+      let renewed = try present.renewed(now: now, lifetime: lifetime)
+    else { return false }
+    replaceSigner(by: renewed)
+    return true
+  }
+
+  /// More than that of the node's certificate, which cannot outlast its authority.
+  private static let marginSecondsMax: Int64 = 10
+
+  private func replaceSigner(by renewed: CertificateSigner) {
+    // Also on a full disk: the next start renews the stored certificate again.
+    try? Self.keep(renewed, at: Self.certificatePath(directory))
+    signer.withLock { $0 = renewed }
+  }
+
   /// Signs with the latest certificate of this authority that the cluster trusts; false when that is the present one.
   public func use(trusted: [Certificate]) throws -> Bool {
     let present = signer.withLock { $0 }
     let own = trusted.filter { $0.notAfter > present.certificate.notAfter && $0.isRenewal(of: present.certificate) }
     guard let latest = own.max(by: { $0.notAfter < $1.notAfter }) else { return false }
-    let renewed = try present.replacing(latest)
-    try Self.keep(renewed, at: Self.certificatePath(directory))
-    signer.withLock { $0 = renewed }
+    replaceSigner(by: try present.replacing(latest))
     return true
   }
 

@@ -166,7 +166,7 @@ final class RowVerifier {
       guard let certificate = try? Certificate(der: der) else { return nil }
       chain.append(certificate)
     }
-    guard let identity = try? trust.verify(chain: chain, at: now, as: .server), identity.node == owner,
+    guard let identity = try? trust.verifyNode(chain: chain, at: now, as: .server), identity.node == owner,
       let first = chain.first, let key = try? first.publicKey
     else { return nil }
     if known.count >= ClusterLimits.verifiedChainsMax { known = [:] }

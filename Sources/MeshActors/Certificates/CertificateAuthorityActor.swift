@@ -46,7 +46,8 @@ public distributed actor CertificateAuthorityActor: MeshActor {
     guard let workload = await cluster.verifiedWorkload(row, of: node) else {
       throw MeshError(.unauthorized, "the registry row is not one that \(node) signed for a workload it has now")
     }
-    guard workload.health != .leaving else {
+    // The workloads of a drained node look as if they were leaving, and go on calling others.
+    guard workload.health != .leaving || cluster.view.control.posture(of: node) == .draining else {
       throw MeshError(.unauthorized, "the workload \(workload.namespace)/\(workload.name) of \(node) is leaving")
     }
     let identity = try SPIFFEID.workload(

@@ -4,20 +4,6 @@ import Membership
 import Primitives
 import Transport
 
-/// Names the identity of a service account.
-public struct AccountKey: Hashable, Comparable, Sendable, CustomStringConvertible {
-  public let namespace: DNSLabel
-  public let serviceAccount: DNSLabel
-  public init(namespace: DNSLabel, serviceAccount: DNSLabel) {
-    self.namespace = namespace
-    self.serviceAccount = serviceAccount
-  }
-  public static func < (a: AccountKey, b: AccountKey) -> Bool {
-    (a.namespace, a.serviceAccount) < (b.namespace, b.serviceAccount)
-  }
-  public var description: String { "\(namespace)/\(serviceAccount)" }
-}
-
 /// Keeps this node's certificates and trust bundle: asks the holder of the certificate-authority role for what is missing,
 /// renews at half life, and hands changes on. Existing connections keep what they began with.
 public actor CertificateKeeper {
@@ -28,6 +14,8 @@ public actor CertificateKeeper {
     public var trust: TrustBundle
     /// The nodes' own authorities, which sign the tokens of workloads.
     public var signers: [Certificate]
+    /// Accounts of this node's workloads that have no valid certificate.
+    public var uncertified: Set<AccountKey>
   }
 
   private let cluster: ClusterRuntime
@@ -41,6 +29,8 @@ public actor CertificateKeeper {
   private var workloads: [AccountKey: WorkloadIdentity] = [:]
   private var wanted: [AccountKey: WorkloadKey] = [:]
   private var wantedVersion: UInt64 = 0
+  /// `uncertified` when it was last looked at.
+  private var lastUncertified: Set<AccountKey> = []
   /// What a certificate is being asked for now: `run` and `want` never ask twice for one.
   private var underWay: Set<String> = []
   /// Whether the authority has put its name under this node's certificate since the start.
@@ -96,13 +86,16 @@ public actor CertificateKeeper {
 
   public var holdings: Holdings {
     let roots = operatorRoots
-    return Holdings(node: node, workloads: workloads, trust: trust, signers: trust.authorities.filter { !roots.contains($0) })
+    return Holdings(
+      node: node, workloads: workloads, trust: trust, signers: trust.authorities.filter { !roots.contains($0) },
+      uncertified: uncertified)
   }
 
   /// Follows the trust bundle and renews until cancelled.
   public func run() async {
     // Apart from the renewals: those may wait for a node that is gone, while a forgotten one is refused at once.
     async let following: Void = followTrustChanges()
+    async let watching: Void = watchValidity()
     while !Task.isCancelled {
       await followOperator()
       await keepAuthority()
@@ -111,7 +104,7 @@ public actor CertificateKeeper {
       await renewDue()
       try? await Task.sleep(for: isHurried ? .milliseconds(50) : .milliseconds(250))
     }
-    await following
+    _ = await (following, watching)
   }
 
   private func followTrustChanges() async {
@@ -137,19 +130,22 @@ public actor CertificateKeeper {
       for key in accounts.keys.sorted() where workloads[key] == nil { load(key) }
     }
     let deadline = ContinuousClock.now + limit
-    while ContinuousClock.now < deadline, missing != nil {
+    while ContinuousClock.now < deadline, !uncertified.isEmpty {
       await renewDue()
-      if missing != nil { try? await Task.sleep(for: .milliseconds(50)) }
+      if !uncertified.isEmpty { try? await Task.sleep(for: .milliseconds(50)) }
     }
     await changed(holdings)
   }
 
   /// Something is lacking that has not been lacking for long.
   private var isHurried: Bool {
-    (isSelfIssued || missing != nil) && troubles.values.allSatisfy { $0.since.duration(to: .now) < Self.patience }
+    (isSelfIssued || !uncertified.isEmpty) && troubles.values.allSatisfy { $0.since.duration(to: .now) < Self.patience }
   }
 
-  private var missing: AccountKey? { wanted.keys.first { workloads[$0]?.leaf == nil } }
+  private var uncertified: Set<AccountKey> {
+    let now = clock.seconds
+    return Set(wanted.keys.filter { workloads[$0]?.leaf?.isValid(at: now) != true })
+  }
 
   private func load(_ key: AccountKey) {
     do {
@@ -159,6 +155,53 @@ public actor CertificateKeeper {
     } catch {
       complain("\(key)", "the key of \(key): \(error)")
     }
+  }
+
+  // MARK: Validity
+
+  /// Why an account has no valid certificate; nil when it has one.
+  public func problem(of account: AccountKey) async -> String? {
+    guard let defect = CertificateDefect(of: workloads[account]?.leaf, at: clock.seconds) else { return nil }
+    if !lastUncertified.contains(account) { await noteUncertified() }
+    return "the certificate of service account \(account) \(defect)" + (troubles["\(account)"].map { "; \($0.text)" } ?? "")
+  }
+
+  /// Apart from the renewals, which wait for other nodes: a certificate expires, or a clock is set, at any moment.
+  private func watchValidity() async {
+    while !Task.isCancelled {
+      do {
+        try await keepOwnCertificatesValid()
+        troubles[Self.validityName] = nil
+      } catch { complain(Self.validityName, "this node cannot certify itself: \(error)") }
+      await noteUncertified()
+      try? await Task.sleep(for: .milliseconds(500))
+    }
+  }
+
+  private static let validityName = "validity"
+
+  private func noteUncertified() async {
+    let present = uncertified
+    guard present != lastUncertified else { return }
+    lastUncertified = present
+    await changed(holdings)
+  }
+
+  private func keepOwnCertificatesValid() async throws {
+    let now = clock.seconds
+    let hasNewAuthority = try authority.renewIfInvalid(at: now)
+    if hasNewAuthority {
+      renewedAuthority = nil
+      let own = authority.certificate
+      trust = try TrustBundle(
+        trustDomain: trust.trustDomain, authorities: trust.authorities.filter { !$0.isRenewal(of: own) } + [own],
+        version: trust.version, nodes: trust.nodes)
+    }
+    let hasNewLeaf = try node.selfIssueIfInvalid(by: authority, at: now)
+    if hasNewLeaf { isSelfIssued = true }
+    if hasNewAuthority { await cluster.trustChanged(trust) }
+    if hasNewLeaf { try await cluster.renewed(node) }
+    if hasNewAuthority || hasNewLeaf { await changed(holdings) }
   }
 
   // MARK: Trust
@@ -327,7 +370,8 @@ public actor CertificateKeeper {
   private func renewNode() async {
     do {
       let request = try CertificateSigningRequest.make(key: node.key, identity: node.id).der
-      try node.renew(try await issued { authority in try await authority.issueNodeCertificate(request: request) })
+      let chain = try await issued { authority in try await authority.issueNodeCertificate(request: request) }
+      try node.renew(chain)
       isSelfIssued = false
       settled(Self.nodeName)
       try await cluster.renewed(node)
@@ -375,7 +419,7 @@ public actor CertificateKeeper {
   }
 
   private func settled(_ name: String) {
-    schedule.renewed(name, epoch: authorityEpoch)
+    schedule.renewed(name, epoch: authorityEpoch, at: clock.seconds)
     troubles[name] = nil
   }
 

@@ -2,8 +2,8 @@ import Cluster
 import Primitives
 import Transport
 
-/// When a node's certificates are renewed: at half of their life, and at once when the cluster trusts their authority no more, or soon
-/// will not.
+/// When a node's certificates are renewed: at half of their life, and at once when they are not valid now, or the cluster trusts their
+/// authority no more, or soon will not.
 struct RenewalSchedule {
   private var generator: SeededGenerator
   /// How much later than that each one is renewed, as a share of the most.
@@ -12,6 +12,8 @@ struct RenewalSchedule {
   private var judgedUnder: [String: UInt64] = [:]
   /// The epoch of the certificate-authority role under which each was last issued.
   private var issuedUnder: [String: UInt64] = [:]
+  /// When each one came, by this node's clock.
+  private var receivedAt: [String: Int64] = [:]
   /// Subjects of authorities whose nodes are about to be forgotten.
   var leavingAuthorities: Set<String> = []
 
@@ -23,7 +25,7 @@ struct RenewalSchedule {
   ///   - epoch: of the certificate-authority role now.
   ///   - now: seconds since 1970.
   mutating func isDue(_ name: String, _ chain: [Certificate], trust: TrustBundle, epoch: UInt64, at now: Int64) -> Bool {
-    guard let leaf = chain.first else { return true }
+    guard let leaf = chain.first, leaf.isValid(at: now) else { return true }
     if !leavingAuthorities.isEmpty, leavingAuthorities.contains(leaf.issuer) { return true }
     // A node of an earlier version issued it, and perhaps does so still.
     if issuedUnder[name] != epoch, NodeMark(of: leaf) == nil { return true }
@@ -31,6 +33,8 @@ struct RenewalSchedule {
       guard (try? trust.verify(chain: chain, at: now, as: .server)) != nil else { return true }
       judgedUnder[name] = trust.version
     }
+    // To a clock that is ahead of the issuer's, every new certificate may look more than half spent.
+    if let received = receivedAt[name], received <= now, now - received < (leaf.notAfter - received) / 2 { return false }
     let share = jitter[name] ?? generator.unit()
     jitter[name] = share
     return now >= leaf.renewalTime(jitter: share)
@@ -39,8 +43,9 @@ struct RenewalSchedule {
   /// Other authorities are trusted under the same version of the bundle.
   mutating func judgeAgain() { judgedUnder = [:] }
 
-  mutating func renewed(_ name: String, epoch: UInt64) {
+  mutating func renewed(_ name: String, epoch: UInt64, at now: Int64? = nil) {
     jitter[name] = nil
+    receivedAt[name] = now
     issuedUnder[name] = epoch
   }
 }

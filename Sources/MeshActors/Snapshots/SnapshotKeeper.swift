@@ -392,7 +392,7 @@ public actor SnapshotKeeper {
       live: Set(view.members.filter { $0.state == .alive }.map(\.name)),
       addresses: Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
         .mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first },
-      outboundPorts: outboundPorts)
+      outboundPorts: outboundPorts, uncertified: holdings?.uncertified ?? [])
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)
     case .some(let gone, let put):

@@ -12,6 +12,8 @@ struct WorkloadFeed {
     var addresses: [NodeName: String] = [:]
     /// Outbound ports of this node's workloads.
     var outboundPorts: [WorkloadKey: UInt16] = [:]
+    /// Accounts of this node's workloads that have no valid certificate.
+    var uncertified: Set<AccountKey> = []
   }
 
   enum Change {
@@ -60,7 +62,7 @@ struct WorkloadFeed {
         owners.insert(owner)
       }
     }
-    if old.outboundPorts != new.outboundPorts { owners.insert(local) }
+    if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
       let port = registry.meshPort(of: key.owner)
@@ -71,8 +73,14 @@ struct WorkloadFeed {
 
   private func record(_ placed: Registry.PlacedWorkload) -> WorkloadRecord {
     let key = WorkloadKey(namespace: placed.row.namespace, name: placed.row.name)
-    return WorkloadRecord(
+    var record = WorkloadRecord(
       placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
+    // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
+    let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)
+    if placed.owner == local, record.health == .unhealthy, surroundings.uncertified.contains(account) {
+      record.health = .unreachable
+    }
+    return record
   }
 }

@@ -61,6 +61,7 @@ public actor LocalWorkloads {
   private var isClosed = false
   private var isFrozen = false
   private var previous = PreviousWorkloads()
+  private var certificates: CertificateKeeper?
 
   public init(
     cluster: ClusterRuntime, loop: EventLoop, ports: OutboundPorts, remember: @escaping Remember, timing: Timing = Timing(),
@@ -261,10 +262,30 @@ public actor LocalWorkloads {
 
   // MARK: Health
 
+  /// From now on a workload is healthy only while its account has a valid certificate there.
+  public func require(certificatesOf keeper: CertificateKeeper) { certificates = keeper }
+
+  /// Returns at once while the workload has a valid certificate. Otherwise it is not healthy, and is told why, until it has one.
+  private func awaitCertificate(_ key: WorkloadKey, token: UInt64) async {
+    guard let registration = entries[key]?.registration else { return }
+    let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
+    guard let reason = await certificates?.problem(of: account), !Task.isCancelled else { return }
+    if entries[key]?.health == .starting {
+      await became(.starting, key, token, .starting(reason: reason))
+    } else {
+      await became(.unhealthy, key, token, .unhealthy(reason: reason))
+    }
+    while !Task.isCancelled, await certificates?.problem(of: account) != nil {
+      try? await Task.sleep(for: timing.startingInterval)
+    }
+  }
+
   private func watch(_ key: WorkloadKey, token: UInt64) async {
     var tally = HealthTally()
     if let delay = entries[key]?.registration.healthCheck.initialDelay { try? await Task.sleep(for: delay) }
-    while !Task.isCancelled, let entry = entries[key], entry.token == token {
+    while true {
+      await awaitCertificate(key, token: token)
+      guard !Task.isCancelled, let entry = entries[key], entry.token == token else { return }
       let registration = entry.registration
       guard let address = SocketAddress(endpoint: registration.address, port: registration.port.port) else { return }
       let check = registration.healthCheck

@@ -131,6 +131,8 @@ public struct WorkloadKey: Hashable, Comparable, Sendable, CustomStringConvertib
 /// A step in the life of a registered workload, for whoever runs it.
 public enum WorkloadEvent: Sendable, Hashable {
   case registered(outboundAddress: String, outboundPort: UInt16)
+  /// Something else than its health check keeps it from becoming healthy.
+  case starting(reason: String)
   case healthy
   case unhealthy(reason: String)
   case withdrawn

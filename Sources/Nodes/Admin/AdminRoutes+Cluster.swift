@@ -132,7 +132,11 @@ extension AdminRoutes {
   }
 
   private func firstToEnd() async -> [CertificateInfo] {
-    Dictionary(grouping: await certificates(), by: \.kind).values.compactMap { $0.min { $0.notAfter < $1.notAfter } }
+    // One that is not valid yet ends late, and must not hide behind a valid one.
+    func rank(_ info: CertificateInfo) -> String {
+      info.state == HeldCertificate.State.notYetValid.rawValue ? "" : info.notAfter
+    }
+    return Dictionary(grouping: await certificates(), by: \.kind).values.compactMap { $0.min { rank($0) < rank($1) } }
       .sorted { $0.kind < $1.kind }
   }
 

@@ -291,6 +291,9 @@ extension WorkloadEventLine {
       detail = isCaptured == true ? "its calls are captured" : "outbound proxy http://\(AddressForm.hostPort(address, port))"
       outboundAddress = address
       outboundPort = port
+    case .starting(let reason):
+      self.event = "starting"
+      detail = reason
     case .healthy: self.event = "healthy"
     case .unhealthy(let reason):
       self.event = "unhealthy"

@@ -8,7 +8,7 @@ import Transport
 final class KubernetesTLS: ServerSecurity {
   private let node: NodeRuntime
   private let host: IPAddress
-  private var current: (context: TLSContext, trust: TrustBundle, renewal: Int64)?
+  private var current: (context: TLSContext, trust: TrustBundle, use: Range<Int64>)?
 
   init(node: NodeRuntime, host: IPAddress) {
     self.node = node
@@ -17,7 +17,7 @@ final class KubernetesTLS: ServerSecurity {
 
   func context() -> TLSContext? {
     let (now, version) = (node.parts.clock.seconds, node.cluster.view.control.trust.version.number)
-    if let current, now < current.renewal, current.trust.version == version { return current.context }
+    if let current, current.use.contains(now), current.trust.version == version { return current.context }
     do {
       let (key, lifetime) = (PrivateKey.generate(), node.file.certificates.node)
       let subject = NamedSubject.server(name: try DNSLabel(KubernetesEndpoint.serverName), addresses: [host])
@@ -26,7 +26,7 @@ final class KubernetesTLS: ServerSecurity {
       // A refused client gets a 401 that says what to do, instead of a TLS alert.
       let context = try TLSContext.server(
         identity: TLSIdentity(chain: chain, key: key), trust: .reported(trust), protocols: ["http/1.1"])
-      current = (context, trust, now + Int64(lifetime.inSeconds) / 2)
+      current = (context, trust, now..<now + Int64(lifetime.inSeconds) / 2)
       return context
     } catch {
       node.log.error("the Kubernetes API has no certificate: \(error)")

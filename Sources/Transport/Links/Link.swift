@@ -167,10 +167,11 @@ final class Link: EventHandler, TurnHandler {
     let chain = session.peerChain
     peerExpiry = chain.first?.notAfter ?? .max
     let role: PeerRole = dialled == nil ? .server : .client
+    let peerRole: PeerRole = dialled == nil ? .client : .server
     let channel = LinkHandshake.Channel(
-      role: role, exporter: exporter, identity: Self.identity(session.verification),
+      role: role, exporter: exporter, identity: identity(session.verification, chain, as: peerRole),
       identityUnder: { [trustDomain = local.node.trustDomain] authorities in
-        Self.identity(of: chain, under: authorities, trustDomain: trustDomain, as: role == .client ? .server : .client)
+        Self.identity(of: chain, under: authorities, trustDomain: trustDomain, as: peerRole)
       })
     phase = .greeting
     self.session = nil
@@ -182,9 +183,15 @@ final class Link: EventHandler, TurnHandler {
     read()
   }
 
-  private static func identity(_ verification: PeerVerification) -> Result<SPIFFEID, CertificateError> {
+  private func identity(
+    _ verification: PeerVerification, _ chain: [Certificate], as role: PeerRole
+  ) -> Result<SPIFFEID, CertificateError> {
     switch verification {
     case .member(let identity): .success(identity)
+    case .unverified(.expired), .unverified(.notYetValid):
+      Result { () throws(CertificateError) in
+        try security.credentials.bundle.verifyNode(chain: chain, at: Int64(time(nil)), as: role)
+      }
     case .unverified(let reason): .failure(reason)
     case .anonymous: .failure(.noCertificate)
     case .trusted: .failure(.noIdentity)

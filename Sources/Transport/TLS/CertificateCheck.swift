@@ -1,4 +1,7 @@
 extension Certificate {
+  /// Whether `now`, in seconds since 1970, is within its validity period.
+  public func isValid(at now: Int64) -> Bool { notBefore <= now && now < notAfter }
+
   /// Why a server should not show this chain; nil when it may.
   ///
   /// - Parameters:

@@ -30,13 +30,16 @@ public struct CertificateSigner: Sendable {
     return try CertificateSigner(certificate: draft.sign(with: key), key: key)
   }
 
-  /// This root with a later end. Name, key and beginning stay, so a peer that trusts either certificate accepts those that either has signed.
+  /// This root with a validity period that covers both its own and `now`, and ends later. Name and key stay, so a peer that trusts
+  /// either certificate accepts those that either has signed.
   /// Nil for an operator's authority, which only its root can renew.
   public func renewed(now: Int64, lifetime: Int64) throws(CertificateError) -> CertificateSigner? {
     guard intermediates.isEmpty, certificate.isSelfIssued else { return nil }
     let draft = try CertificateDraft(key: key.publicKey)
     try draft.setSubject(of: certificate)
-    try draft.setValidity(from: certificate.notBefore, until: now + lifetime)
+    try draft.setValidity(
+      from: min(certificate.notBefore, now - TLSLimits.certificateBackdateSeconds),
+      until: max(certificate.notAfter + 1, now + lifetime))
     try draft.setIssuer(nil)
     try draft.addAuthorityExtensions(issuer: nil)
     return try CertificateSigner(certificate: draft.sign(with: key), key: key)

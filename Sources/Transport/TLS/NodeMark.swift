@@ -52,6 +52,11 @@ public struct KnownNodes: Hashable, Sendable {
     self.version = version
   }
 
+  /// Whether it is the own authority of one of the nodes.
+  func contains(authority: Certificate) -> Bool {
+    (try? authority.publicKey).map { keys.contains(SHA256.hash($0.der)) } ?? false
+  }
+
   /// Whether a certificate's node belongs to the cluster. One that came after this version is not known yet.
   public func admit(_ certificate: Certificate) -> Bool {
     guard let mark = NodeMark(of: certificate) else { return true }

@@ -63,6 +63,31 @@ public struct TrustBundle: Sendable, Hashable {
   public func verify(
     chain: [Certificate], at unixSeconds: Int64, as role: PeerRole
   ) throws(CertificateError) -> SPIFFEID {
+    try identity(of: chain, at: unixSeconds, as: role)
+  }
+
+  /// As `verify`, for the certificate of a node. A node's own authority is trusted by its key, whatever its validity period
+  /// (RFC 5280 §6.1.1): that period is renewed through the log, which needs the links that this check opens.
+  public func verifyNode(
+    chain: [Certificate], at unixSeconds: Int64, as role: PeerRole
+  ) throws(CertificateError) -> SPIFFEID {
+    do { return try verify(chain: chain, at: unixSeconds, as: role) } catch {
+      guard error == .expired || error == .notYetValid, chain.count == 1, chain[0].isValid(at: unixSeconds), let nodes
+      else { throw error }
+      let issuers = authorities.filter { chain[0].isIssued(by: $0) && $0.isSelfIssued && nodes.contains(authority: $0) }
+      guard !issuers.isEmpty else { throw error }
+      try TrustStore(issuers).verify(chain: chain, at: nil)
+      return try identity(of: chain, at: nil, as: role)
+    }
+  }
+
+  /// The identity that a chain would have at the right time. It authenticates nobody, and serves to tell a wrong clock from a stranger.
+  func identityIgnoringTime(of chain: [Certificate], as role: PeerRole) -> SPIFFEID? {
+    try? identity(of: chain, at: nil, as: role)
+  }
+
+  private func identity(of chain: [Certificate], at unixSeconds: Int64?, as role: PeerRole) throws(CertificateError) -> SPIFFEID
+  {
     guard let leaf = chain.first else { throw .noCertificate }
     guard !authorities.isEmpty || !stores.isEmpty else { throw .noTrustedAuthorities }
     guard chain.count <= TLSLimits.chainCertificatesMax else { throw .chainTooLong }
@@ -129,7 +154,8 @@ final class TrustStore: @unchecked Sendable {
 
   deinit { X509_STORE_free(pointer) }
 
-  func verify(chain: [Certificate], at unixSeconds: Int64) throws(CertificateError) {
+  /// - Parameter unixSeconds: nil leaves validity periods unchecked.
+  func verify(chain: [Certificate], at unixSeconds: Int64?) throws(CertificateError) {
     guard let leaf = chain.first, let context = X509_STORE_CTX_new(), let others = cossl_certificates() else {
       throw .noCertificate
     }
@@ -142,7 +168,11 @@ final class TrustStore: @unchecked Sendable {
     guard X509_STORE_CTX_init(context, pointer, leaf.handle.pointer, others) == 1,
       let parameters = X509_STORE_CTX_get0_param(context)
     else { throw .refused(OpenSSLErrors.words()) }
-    X509_VERIFY_PARAM_set_time(parameters, time_t(unixSeconds))
+    if let unixSeconds {
+      X509_VERIFY_PARAM_set_time(parameters, time_t(unixSeconds))
+    } else {
+      X509_VERIFY_PARAM_set_flags(parameters, UInt(X509_V_FLAG_NO_CHECK_TIME))
+    }
     X509_VERIFY_PARAM_set_depth(parameters, Int32(TLSLimits.chainCertificatesMax))
     X509_VERIFY_PARAM_set_auth_level(parameters, 2)  // 112 bits: no SHA-1, no RSA below 2048
     // An authority of the bundle is an anchor even when a root has signed it.

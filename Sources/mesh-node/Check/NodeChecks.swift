@@ -104,7 +104,7 @@ enum NodeChecks {
     let finding = "the first \(info.kind) certificate to end is \(info.state): \(info.notAfter), \(info.name)"
     guard info.state != "valid" else { return .ok(.certificates, finding) }
     return CheckResult(
-      area: .certificates, outcome: info.state == "expired" ? .error : .warning, finding: finding,
-      consequence: "peers refuse a certificate after its end", remedy: info.note)
+      area: .certificates, outcome: info.state == "expiring" ? .warning : .error, finding: finding,
+      consequence: "peers refuse a certificate before its beginning and after its end", remedy: info.note)
   }
 }
