@@ -12,7 +12,7 @@ enum NodeChecks {
       NetworkChecks.Peer(name: $0.name, address: node.peerAddress($0.address, second: $0.secondAddress))
     }
     var results = [readiness(status), leader(status), version(status), capabilities(client)].compactMap(\.self)
-    results += notes(status) + listeners(status) + (status.certificates ?? []).map(certificate)
+    results += notes(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results += membership(others) + versions(of: others, comparedTo: status.version, client)
     return results + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
@@ -81,6 +81,12 @@ enum NodeChecks {
     }
     guard status.members.alive > 1, !warnings.contains(where: { $0.area == .clock }) else { return warnings }
     return warnings + [.ok(.clock, "the clocks of the linked nodes agree with this one")]
+  }
+
+  private static func guards(_ status: NodeStatus) -> [CheckResult] {
+    (status.openGuards ?? []).map {
+      .error(.node, $0, why: "callers that it is meant to keep out get in", fix: "apply what replaces it, then remove it")
+    }
   }
 
   private static func listeners(_ status: NodeStatus) -> [CheckResult] {
