@@ -5,10 +5,12 @@ extension HeaderOperations {
   /// These operations with every value filled in. A value that comes out empty leaves its field alone (Envoy,
   /// `keep_empty_value`).
   public func filled(by values: some CommandValues) -> HeaderOperations {
+    var room = TrafficLimits.copiedHeaderBytesMax
     func fill(_ fields: [Field]) -> [Field] {
       fields.compactMap { field in
         guard let format = field.format else { return field }
-        let value = format.headerValue(values)
+        let value = room > 0 ? format.headerValue(values) : []
+        room -= value.count
         return value.isEmpty ? nil : Field(name: field.name, value: value)
       }
     }

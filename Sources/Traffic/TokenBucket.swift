@@ -10,11 +10,13 @@ public struct TokenBucket: Hashable, Sendable {
 
   public init(_ policy: LocalRateLimit.Bucket) {
     let interval = UInt64(max(1, policy.fillInterval.nanosecondsClamped))
-    nanosecondsPerToken = max(1, interval / UInt64(max(1, policy.tokensPerFill)))
-    tokensMax = UInt64(max(1, policy.maxTokens))
+    tokensMax = min(UInt64(max(1, policy.maxTokens)), Self.spanMax)
+    nanosecondsPerToken = max(1, min(interval / UInt64(max(1, policy.tokensPerFill)), Self.spanMax / tokensMax))
   }
 
-  private var span: UInt64 { nanosecondsPerToken.multipliedReportingOverflow(by: tokensMax).partialValue }
+  /// A bucket that would take longer than these 146 years to fill keeps its size, and fills within them.
+  private static var spanMax: UInt64 { 1 << 62 }
+  private var span: UInt64 { nanosecondsPerToken * tokensMax }
 
   /// Takes one token: the bucket's next state, or nil when it is empty. A bucket starts with 0, which is full.
   func take(from fullAt: UInt64, at now: Instant) -> UInt64? {

@@ -46,6 +46,8 @@ public enum TrafficLimits {
   public static let rewrittenPathBytesMax = 16 * 1024
   /// Bytes of a header value that is made of parts of a message; a longer one is left out.
   public static let headerValueBytesMax = 8 * 1024
+  /// Bytes of all headers that one route or token rule makes of parts of a message; further ones are left out. No server takes more.
+  static let copiedHeaderBytesMax = 512 * 1024
   /// Mirrors of one route that a plan can name.
   public static let mirrorsMax = 32
   /// Routes, matches and endpoints an explanation lists before it only counts them.

@@ -24,6 +24,33 @@ void copy(const std::string &text, char *into, size_t capacity) {
   into[count] = 0;
 }
 
+/// A buffer that refuses what does not fit.
+struct Output {
+  uint8_t *bytes;
+  size_t capacity;
+  /// Empty groups take time and no room.
+  size_t appends_left;
+  size_t count = 0;
+
+  bool append(const re2::StringPiece &part) {
+    if (appends_left == 0 || part.size() > capacity - count) return false;
+    appends_left--;
+    if (!part.empty()) std::memcpy(bytes + count, part.data(), part.size());
+    count += part.size();
+    return true;
+  }
+
+  bool substitute(const re2::StringPiece &substitution, const re2::StringPiece *groups) {
+    for (size_t at = 0; at < substitution.size(); at++) {
+      const bool is_escaped = substitution[at] == '\\' && at + 1 < substitution.size();
+      if (is_escaped) at++;
+      const bool is_group = is_escaped && substitution[at] >= '0' && substitution[at] <= '9';
+      if (!append(is_group ? groups[substitution[at] - '0'] : substitution.substr(at, 1))) return false;
+    }
+    return true;
+  }
+};
+
 }  // namespace
 
 extern "C" cre2_pattern *cre2_compile(const uint8_t *pattern, size_t length, int64_t memory_max, int program_max, char *error,
@@ -54,12 +81,26 @@ extern "C" bool cre2_full_match(const cre2_pattern *pattern, const uint8_t *text
 
 extern "C" ptrdiff_t cre2_replace(const cre2_pattern *pattern, const uint8_t *text, size_t length, const uint8_t *rewrite,
                                   size_t rewrite_length, uint8_t *output, size_t capacity) {
-  re2::StringPiece input = piece(text, length);
-  std::string result(input.data(), input.size());
-  re2::RE2::GlobalReplace(&result, pattern->re, piece(rewrite, rewrite_length));
-  if (result.size() > capacity) return -1;
-  std::memcpy(output, result.data(), result.size());
-  return static_cast<ptrdiff_t>(result.size());
+  // RE2::GlobalReplace would build matches × rewrite before anybody could look at the size.
+  const re2::StringPiece input = piece(text, length), substitution = piece(rewrite, rewrite_length);
+  re2::StringPiece groups[10];
+  const int count = 1 + re2::RE2::MaxSubmatch(substitution);
+  if (count > 1 + pattern->re.NumberOfCapturingGroups()) return -1;
+  Output out{output, capacity, 64 * capacity};
+  size_t copied = 0;
+  bool follows_match = false;
+  for (size_t from = 0; from <= length && pattern->re.Match(input, from, length, re2::RE2::UNANCHORED, groups, count);) {
+    const size_t start = static_cast<size_t>(groups[0].data() - input.data());
+    // An empty match right behind another one is none.
+    if (groups[0].empty() && follows_match && start == copied) {
+      do from++; while (from < length && (text[from] & 0xC0) == 0x80);
+      continue;
+    }
+    if (!out.append(input.substr(copied, start - copied)) || !out.substitute(substitution, groups)) return -1;
+    from = copied = start + groups[0].size();
+    follows_match = true;
+  }
+  return out.append(input.substr(copied)) ? static_cast<ptrdiff_t>(out.count) : -1;
 }
 
 extern "C" bool cre2_check_rewrite(const cre2_pattern *pattern, const uint8_t *rewrite, size_t rewrite_length, char *error,

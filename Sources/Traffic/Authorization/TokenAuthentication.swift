@@ -145,7 +145,8 @@ struct TokenAuthentication: Sendable {
 
   private static func tell(of token: JSONWebToken, by rule: Rule, in head: inout RequestHead) {
     if let name = rule.payloadField { head.headers.set(name, Base64.encode(token.payload.span, .url)) }
-    for (name, claim) in rule.claimFields {
+    let end = head.headers.bytes.count + TrafficLimits.copiedHeaderBytesMax
+    for (name, claim) in rule.claimFields where head.headers.bytes.count < end {
       let value = claim.reduce(token.claims) { value, part in value[part] ?? .null }
       if let text = value.fieldValue { head.headers.set(name, text) }
     }

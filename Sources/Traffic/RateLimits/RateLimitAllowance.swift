@@ -161,7 +161,7 @@ public final class RateLimitAllowance: Sendable {
       let owed = isSameWindow(before.endsAt, holding.endsAt) ? before.owed : 0
       let share = share.load(ordering: .relaxed)
       // Its part of what there was for all when the owner was heard last.
-      let left = share * max(0, limit - (loan?.lent ?? 0)) / max(1, limit)
+      let left = Int(clamping: Int128(share) * Int128(max(0, limit - (loan?.lent ?? 0))) / Int128(max(1, limit)))
       let rest = max(0, min(left, share - (loan?.borrowed ?? 0) - owed))
       own = Alone(endsAt: holding.endsAt, share: rest, owed: owed)
       holding.count += rest

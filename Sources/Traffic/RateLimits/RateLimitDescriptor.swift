@@ -36,10 +36,12 @@ public struct RateLimitCall {
 
 extension RateLimitDescriptorRule {
   /// Nil when one of the actions finds nothing.
-  func descriptor(of request: some RequestView, _ call: RateLimitCall) -> RateLimitDescriptor? {
+  func descriptor(of request: some RequestView, _ call: RateLimitCall, valueBytesMax: Int = .max) -> RateLimitDescriptor? {
     var entries: [RateLimitDescriptor.Entry] = []
     for action in actions {
       switch action.entry(of: request, call) {
+      case .entry(let entry) where entry.value.count > valueBytesMax:
+        entries.append(RateLimitDescriptor.Entry(key: entry.key, value: Array(entry.value.prefix(valueBytesMax))))
       case .entry(let entry): entries.append(entry)
       case .skipped: break
       case .missing: return nil

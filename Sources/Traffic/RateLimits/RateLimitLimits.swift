@@ -3,6 +3,10 @@ public enum RateLimitLimits {
   /// Bytes of one value by which requests are told apart; longer ones that begin alike count together. A path or a token's subject is
   /// shorter, and what clients write is kept for each budget.
   static let countedBytesMax = 1024
+  /// Bytes of all values in the descriptors of one request, each of which may copy a header: with hundreds of actions, values are cut
+  /// to an equal share, but no shorter than an address or a name.
+  static let descriptorBytesMax = 4 << 20
+  static let valueBytesMin = 128
   /// Loans in which a whole budget is lent, at least: a node whose load goes elsewhere keeps no more than a twentieth from the others.
   static let batchesMin = 20
   /// The same of those to the owner itself, which asks at less cost: what it holds is lost when it dies.

@@ -38,9 +38,9 @@ extension RateLimitPolicy {
     }
     // A route's own rules take the place of its virtual host's.
     let general = own.isEmpty || own.contains(where: \.includesVirtualHost) ? here.filter { $0.place.route == nil } : []
-    return (own + general).flatMap(\.descriptors).filter { $0.stage == filter.stage }.compactMap { rule in
-      rule.descriptor(of: request, call)
-    }
+    let staged = (own + general).flatMap(\.descriptors).filter { $0.stage == filter.stage }
+    let share = RateLimitLimits.descriptorBytesMax / max(1, staged.reduce(0) { $0 + $1.actions.count })
+    return staged.compactMap { $0.descriptor(of: request, call, valueBytesMax: max(RateLimitLimits.valueBytesMin, share)) }
   }
 }
 
