@@ -16,6 +16,23 @@ public enum KubernetesLimits {
   static let stored = JSONValue.Limits(bytes: bodyBytesMax, depth: body.depth + 8, values: 2 * body.values)
   /// Operations of one JSON patch, as in Kubernetes.
   static let patchOperationsMax = 10_000
+  /// Items and members of the lists and objects that the operations of one JSON patch copy on their way.
+  static let patchItemsMax = 20_000_000
+  /// Bytes of the paths of all values of one object, which merging and `managedFields` spell out: the largest definitions of
+  /// operators have a tenth.
+  static let pathBytesMax = 128 << 20
+  /// Bytes of the key of a list's item that stand in such a path; a longer one is told by its digest.
+  static let listKeyBytesMax = 1_024
+  /// What the defaults of a schema may add to an object that is written (`JSONValue.footprint`), many times what can be stored.
+  static let defaultsMax = 16 << 20
+  /// The same when an object is read whose definition has changed since: every object of a list pays it.
+  static func defaultsMax(reading footprint: Int) -> Int { 4_096 + 4 * footprint }
+  /// Comparisons with `required` and `enum` for one object, and the causes and unknown fields that an answer names.
+  static let schemaStepsMax = 20_000_000
+  static let causesMax = 100
+  /// Printer columns of a definition, and bytes of a cell: more than a screen has room for.
+  static let columnsMax = 32
+  static let cellBytesMax = 1_024
   /// Watches of one node; the rest of its 1,024 connections stays free for requests.
   static let watchesMax = 900
   /// A watch without `timeoutSeconds` ends then (Kubernetes: after 30 to 60 minutes).

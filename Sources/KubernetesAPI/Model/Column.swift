@@ -19,7 +19,11 @@ struct Column: Sendable {
   func cell(of object: JSONValue, at now: Int64) -> JSONValue {
     let found = value(object)
     if type == "date" { return .string(Timestamp.age(of: found, at: now)) }
-    return type == "string" ? .string(found?.plainText ?? "") : found ?? .null
+    let text = found?.plainText ?? ""
+    guard text.utf8.count <= KubernetesLimits.cellBytesMax else {
+      return .string(String(decoding: text.utf8.prefix(KubernetesLimits.cellBytesMax), as: UTF8.self) + "…")
+    }
+    return type == "string" ? .string(text) : found ?? .null
   }
 }
 
@@ -122,8 +126,10 @@ extension Column {
   ]
 
   private static func socketAddresses(of subset: JSONValue) -> [String] {
-    subset.items(at: "addresses").map { $0.string(at: "ip") }.flatMap { ip in
-      subset.items(at: "ports").map { "\(ip.contains(":") ? "[\(ip)]" : ip):\($0["port"]?.plainText ?? "")" }
+    let all = subset.items(at: "addresses").lazy.map { $0.string(at: "ip") }.flatMap { ip in
+      subset.items(at: "ports").lazy.map { "\(ip.contains(":") ? "[\(ip)]" : ip):\($0["port"]?.plainText ?? "")" }
     }
+    // Addresses × ports, of which a cell shows the first.
+    return Array(all.prefix(KubernetesLimits.cellBytesMax / 4))
   }
 }

@@ -28,7 +28,10 @@ struct CustomResourceDefinition {
     }
     guard let preferred = served.first else { return resource }
     resource.hasStatusSubresource = preferred[at: "subresources", "status"] != nil
-    resource.columns = preferred["additionalPrinterColumns"]?.array?.map(Column.init(printerColumn:)) ?? [.age]
+    resource.columns =
+      preferred["additionalPrinterColumns"]?.array?.prefix(KubernetesLimits.columnsMax).map(Column.init(printerColumn:)) ?? [
+        .age
+      ]
     resource.selectableFields = preferred.items(at: "selectableFields").map { String($0.string(at: "jsonPath").dropFirst()) }
     resource.schemas[resource.versions[0]]?.describeLists(in: &resource.mergeSchema)
     return resource
@@ -66,6 +69,16 @@ struct CustomResourceDefinition {
     require(
       object.string(at: "spec", "conversion", "strategy") != "Webhook", "spec.conversion.strategy",
       "webhooks are not called; use None")
+    for (index, version) in versions.enumerated() {
+      require(
+        version[at: "schema", "openAPIV3Schema"].map(CustomSchema.init)?.hasBoundedDefaults ?? true,
+        "spec.versions[\(index)].schema",
+        "its defaults expand to more than \(KubernetesLimits.defaultsMax >> 20) MiB")
+      require(
+        version.items(at: "additionalPrinterColumns").count <= KubernetesLimits.columnsMax,
+        "spec.versions[\(index)].additionalPrinterColumns", "at most \(KubernetesLimits.columnsMax) columns")
+      if !causes.isEmpty { break }
+    }
     if let old {
       require(old[at: "spec", "scope"] == object[at: "spec", "scope"], "spec.scope", "is immutable")
       require(old.string(at: "spec", "names", "kind") == kind, "spec.names.kind", "is immutable")

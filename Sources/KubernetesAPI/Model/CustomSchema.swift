@@ -7,6 +7,11 @@ struct CustomSchema: Sendable {
   struct Findings {
     var causes: [StatusError.Cause] = []
     var unknownFields: [String] = []
+    fileprivate var steps = 0
+
+    fileprivate mutating func add(_ cause: @autoclosure () -> StatusError.Cause) {
+      if causes.count < KubernetesLimits.causesMax { causes.append(cause()) }
+    }
   }
 
   private var properties: [String: JSONValue] { json["properties"]?.members ?? [:] }
@@ -16,25 +21,59 @@ struct CustomSchema: Sendable {
     (properties[name] ?? json["additionalProperties"]).map(CustomSchema.init)
   }
 
-  func defaulted(_ value: JSONValue) -> JSONValue {
-    if let items = value.array, let item { return .array(items.map(item.defaulted)) }
+  /// Nil when defaults would add more than `room`: those within the default of a list apply to each of its items, level by level.
+  func defaulted(_ value: JSONValue, room: Int) -> JSONValue? {
+    var room = room
+    let result = defaulted(value, &room)
+    return room < 0 ? nil : result
+  }
+
+  private func defaulted(_ value: JSONValue, _ room: inout Int) -> JSONValue {
+    if room < 0 { return value }
+    if let items = value.array, let item { return .array(items.map { item.defaulted($0, &room) }) }
     guard var members = value.members else { return value }
-    for (name, property) in properties where members[name] == nil { members[name] = property["default"] }
-    for (name, value) in members { members[name] = member(name)?.defaulted(value) ?? value }
+    room -= properties.count
+    for (name, property) in properties where members[name] == nil {
+      guard let byDefault = property["default"] else { continue }
+      members[name] = byDefault
+      room -= name.utf8.count + byDefault.footprint
+    }
+    for (name, value) in members { members[name] = member(name)?.defaulted(value, &room) ?? value }
     return .object(members)
+  }
+
+  /// Whether all its defaults, each with those within it, fit into one object.
+  var hasBoundedDefaults: Bool {
+    var room = KubernetesLimits.defaultsMax
+    var open = [self]
+    while room >= 0, let schema = open.popLast() {
+      if let byDefault = schema.json["default"] { _ = schema.defaulted(byDefault, &room) }
+      open += (schema.properties.values + ["items", "additionalProperties"].compactMap { schema.json[$0] }).map(
+        CustomSchema.init)
+    }
+    return room >= 0
   }
 
   /// The value without the fields that the schema does not have.
   func validated(_ value: JSONValue, at path: String = "", into findings: inout Findings) -> JSONValue {
-    if json == true { return value }
-    if let problem = problem(of: value) { findings.causes.append(.init(field: path, message: problem)) }
+    if json == true || findings.causes.count >= KubernetesLimits.causesMax || findings.steps > KubernetesLimits.schemaStepsMax {
+      return value
+    }
+    findings.steps += json.items(at: "required").count + json.items(at: "enum").count
+    if findings.steps > KubernetesLimits.schemaStepsMax {
+      findings.add(
+        .init(field: path, message: "takes more than \(KubernetesLimits.schemaStepsMax) comparisons with the schema"))
+    }
+    if let problem = problem(of: value) {
+      findings.add(.init(field: path, message: String(problem.prefix(KubernetesLimits.warningCharactersMax))))
+    }
     if let items = value.array, let item {
       return .array(items.indices.map { item.validated(items[$0], at: "\(path)[\($0)]", into: &findings) })
     }
     guard var members = value.members else { return value }
     let prefix = path.isEmpty ? "" : path + "."
     for name in json.items(at: "required").compactMap(\.string) where members[name] == nil {
-      findings.causes.append(.init(reason: "FieldValueRequired", field: prefix + name, message: "required"))
+      findings.add(.init(reason: "FieldValueRequired", field: prefix + name, message: "required"))
     }
     let isResource = path.isEmpty || json["x-kubernetes-embedded-resource"] == true
     for (name, value) in members.sorted(by: { $0.key < $1.key }) {
@@ -42,7 +81,7 @@ struct CustomSchema: Sendable {
       if let schema = member(name) {
         members[name] = schema.validated(value, at: prefix + name, into: &findings)
       } else if json["x-kubernetes-preserve-unknown-fields"] != true {
-        findings.unknownFields.append(prefix + name)
+        if findings.unknownFields.count < KubernetesLimits.causesMax { findings.unknownFields.append(prefix + name) }
         members[name] = nil
       }
     }

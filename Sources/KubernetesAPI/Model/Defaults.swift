@@ -3,8 +3,11 @@ import Primitives
 
 extension Resource {
   /// The object with the values that a Kubernetes API server fills in, on which controllers rely. Istio's kinds have none.
+  /// A custom resource stays as it is where its defaults would outgrow it.
   func defaulted(_ object: JSONValue, version: String? = nil) -> JSONValue {
-    if let name = version ?? versions.first, let schema = schemas[name] { return schema.defaulted(object) }
+    if let name = version ?? versions.first, let schema = schemas[name] {
+      return schema.defaulted(object, room: KubernetesLimits.defaultsMax(reading: object.footprint)) ?? object
+    }
     guard let kind = configurationKind, let rules = DefaultRule.byKind[kind] else { return object }
     return rules.reduce(object) { $1.applied(to: $0, at: $1.path[...]) }
   }

@@ -24,7 +24,13 @@ extension FieldSet {
     return tree
   }
 
-  var withAncestors: FieldSet { FieldSet(flatMap { path in path.indices.map { ManagedPath(path[...$0]) } }) }
+  var withAncestors: FieldSet {
+    var all = FieldSet()
+    for var path in self {
+      while !path.isEmpty, all.insert(path).inserted { path.removeLast() }
+    }
+    return all
+  }
 }
 
 /// Objects as sets of fields.

@@ -5,6 +5,8 @@ struct JSONPatch {
   private var document: JSONValue
   /// Each `copy` can double the document.
   private var copiedBytes = 0
+  /// Each edit copies the lists and objects on its path.
+  private var copiedItems = 0
 
   private enum Edit {
     case add(JSONValue)
@@ -70,6 +72,15 @@ struct JSONPatch {
         throw StatusError(.tooLarge, "an object is nested at most \(KubernetesLimits.body.depth) levels deep")
       }
     case .remove: break
+    }
+    var parent: JSONValue? = document
+    for step in path.prefix(KubernetesLimits.body.depth) {
+      copiedItems += parent?.array?.count ?? parent?.members?.count ?? 0
+      parent = Self.child(step, of: parent)
+    }
+    guard copiedItems <= KubernetesLimits.patchItemsMax else {
+      throw StatusError(
+        .tooLarge, "a JSON patch passes at most \(KubernetesLimits.patchItemsMax) items; replace the list as a whole")
     }
     // In an array of its own, the document is a child like any other.
     guard let edited = Self.edited(.array([document]), edit, at: (["0"] + path)[...])?.array?.first else { return false }

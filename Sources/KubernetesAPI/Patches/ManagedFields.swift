@@ -110,6 +110,6 @@ extension JSONValue {
   var lastApplied: JSONValue? {
     self[annotation: Self.lastAppliedAnnotation]?.string.flatMap {
       try? JSONValue(parsing: Array($0.utf8), limits: KubernetesLimits.body)
-    }
+    }.flatMap { $0.hasBoundedPaths ? $0 : nil }
   }
 }

@@ -1,5 +1,6 @@
 import MeshObjects
 import Primitives
+import Transport
 
 enum PatchType: String {
   case json = "application/json-patch+json"
@@ -22,7 +23,9 @@ struct MergeSchema: Sendable {
     var identity: [String: JSONValue] = [:]
     // A port that is applied without its protocol is the port that is stored with the default.
     for key in keys { identity[key] = item[key] ?? (key == "protocol" ? .string("TCP") : nil) }
-    return "k:" + JSONValue.object(identity).compactText
+    let text = JSONValue.object(identity).text
+    guard text.count > KubernetesLimits.listKeyBytesMax else { return "k:" + String(decoding: text, as: UTF8.self) }
+    return #"k:{"sha256":"\#(hexString(SHA256.hash(text)))"}"#
   }
 }
 

@@ -22,6 +22,7 @@ struct ObjectUpdate {
 
   /// In the form of `APIObject.json`.
   mutating func result(of body: JSONValue) throws -> JSONValue {
+    try body.checkPaths()
     var object = request.isApply ? try applied(body) : try updated(request.verb == .patch ? try patched(body) : body)
     for field in Self.serverMetadata { object[metadata: field] = old[metadata: field] }
     // kubectl knows by the uid that the Service which is implied after a deletion is another one.
@@ -106,6 +107,7 @@ struct ObjectUpdate {
 
   /// Checks that the body is about the object of the path, at its present version, and completes its identity.
   private func normalized(_ body: JSONValue) throws -> JSONValue {
+    try body.checkPaths()
     var object = body.withoutNulls.withoutEmptyMetadata
     guard object.members != nil, object["metadata"].map({ $0.members != nil }) ?? true else {
       throw StatusError(.badRequest, "expected an object with metadata")
@@ -130,8 +132,14 @@ struct ObjectUpdate {
 
   /// With defaults; a custom resource is also checked against its schema.
   private mutating func conforming(_ sent: JSONValue) throws -> JSONValue {
-    let object = resource.defaulted(resource.isSecret ? sent.withoutLastAppliedValues : sent, version: request.version)
-    guard let schema = resource.schemas[request.version] else { return object }
+    guard let schema = resource.schemas[request.version] else {
+      return resource.defaulted(resource.isSecret ? sent.withoutLastAppliedValues : sent, version: request.version)
+    }
+    guard let object = schema.defaulted(sent, room: KubernetesLimits.defaultsMax), object.depth <= KubernetesLimits.body.depth
+    else {
+      throw StatusError(.tooLarge, resource, name.name, "is too large or too deep with the defaults of its definition")
+    }
+    try object.checkPaths()
     var findings = CustomSchema.Findings()
     let typed = MergePatch.apply(["apiVersion": .string(request.apiVersion)], to: object)
     let pruned = schema.validated(typed, into: &findings).removing("apiVersion")
