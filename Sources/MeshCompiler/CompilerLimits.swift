@@ -4,6 +4,10 @@ enum CompilerLimits {
   static let resolvedNamesMax = 4_096
   /// Destinations whose answers are remembered for one kind of client: beyond it they are looked up anew.
   static let answersMax = 65_536
+  /// Destinations of one virtual host that are searched one by one: beyond it they get an index.
+  static let searchedDestinationsMax = 256
+  /// Bytes of routes that stand behind the hosts of other Gateways, on all ports of one workload: as much as the default budget.
+  static let sharedRouteBytesMax = 512 << 20
   /// Services with one first label whose selectors are compared pair by pair: beyond it all are taken to share workloads.
   static let comparedSelectorsMax = 32
   /// Hosts that may come, go or get other names in one snapshot and still be changed in place. Each wildcard among them has all

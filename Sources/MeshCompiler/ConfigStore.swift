@@ -13,34 +13,73 @@ final class VersionedObject: Sendable {
   static func isOlder(_ a: VersionedObject, _ b: VersionedObject) -> Bool { StoredObject.isOlder(a.stored, b.stored) }
 }
 
-/// The objects of a configuration by kind.
+/// The objects of a configuration by kind, as far as they fit the budget.
 struct ConfigStore: Sendable {
   private var byKind: [ObjectKind: [ObjectKey: VersionedObject]] = [:]
   /// Oldest first, for kinds that nothing of has changed since they were asked for.
   private var byAge: [ObjectKind: [VersionedObject]] = [:]
   private var lastVersion: UInt64 = 0
 
-  var keys: [ObjectKey] { byKind.values.flatMap(\.keys) }
+  private(set) var budget: CompileBudget
+  /// Objects that do not fit, as they are written; `byKind` has their fallbacks.
+  private var leftOut: [ObjectKey: StoredObject] = [:]
+
+  init(domain: String) { budget = CompileBudget(domain: domain) }
+
+  var keys: [ObjectKey] { byKind.values.flatMap(\.keys) + leftOut.keys.filter { self[$0] == nil } }
   var kinds: Set<ObjectKind> { Set(byKind.keys) }
 
   subscript(_ key: ObjectKey) -> VersionedObject? { byKind[key.kind]?[key] }
 
+  /// The object as it was given, whether it fits or not.
+  func written(_ key: ObjectKey) -> StoredObject? { leftOut[key] ?? self[key]?.stored }
+
   /// False when the object is held already, just so.
   mutating func put(_ object: StoredObject) -> Bool {
-    let kind = object.key.kind
-    if byKind[kind]?[object.key]?.stored == object { return false }
-    lastVersion += 1
-    byKind[kind, default: [:]][object.key] = VersionedObject(stored: object, version: lastVersion)
-    byAge[kind] = nil
+    if written(object.key) == object { return false }
+    leftOut[object.key] = nil
+    // An Ingress pays for what is made of it.
+    if !IngressRules.made(object.key) { budget.put(object) }
+    hold(object)
     return true
   }
 
   /// False when there is no such object.
   mutating func remove(_ key: ObjectKey) -> Bool {
-    guard byKind[key.kind]?.removeValue(forKey: key) != nil else { return false }
+    guard written(key) != nil else { return false }
+    leftOut[key] = nil
+    budget.remove(key)
+    release(key)
+    return true
+  }
+
+  /// Leaves out the objects that do not fit, and takes back those that do again. Returns both.
+  mutating func applyBudget() -> [ObjectKey] {
+    budget.settle()
+    let admitted = leftOut.filter { budget.leftOut[$0.key] == nil }
+    let refused = budget.leftOut.keys.filter { leftOut[$0] == nil }.compactMap { self[$0]?.stored }
+    for (key, object) in admitted {
+      leftOut[key] = nil
+      hold(object)
+    }
+    for object in refused {
+      leftOut[object.key] = object
+      if let fallback = object.fallback { hold(fallback) } else { release(object.key) }
+    }
+    return admitted.keys + refused.map(\.key)
+  }
+
+  private mutating func hold(_ object: StoredObject) {
+    let kind = object.key.kind
+    lastVersion += 1
+    byKind[kind, default: [:]][object.key] = VersionedObject(stored: object, version: lastVersion)
+    byAge[kind] = nil
+  }
+
+  private mutating func release(_ key: ObjectKey) {
+    byKind[key.kind]?[key] = nil
     if byKind[key.kind]?.isEmpty == true { byKind[key.kind] = nil }
     byAge[key.kind] = nil
-    return true
   }
 
   /// Objects of one kind, oldest first.

@@ -59,11 +59,22 @@ struct CredentialIndex {
 
 /// Credentials that DestinationRules name, as the namespace of the calling workload holds them (Istio, DestinationRule).
 struct ClientCredentials {
-  private var secrets: [String: Secret] = [:]
+  /// As PEM, which all clusters share.
+  private struct Texts {
+    let authorities: String?
+    let certificateChain: String?
+    let privateKey: String?
+  }
+
+  private var secrets: [String: Texts] = [:]
 
   init(_ objects: [StoredObject] = []) {
+    func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $0, as: UTF8.self) } }
     for stored in objects {
-      if case .secret(let secret) = stored.object.spec { secrets["\(stored.key.namespace)/\(stored.key.name)"] = secret }
+      guard case .secret(let secret) = stored.object.spec else { continue }
+      secrets["\(stored.key.namespace)/\(stored.key.name)"] = Texts(
+        authorities: text(secret.authorities), certificateChain: text(secret.certificateChain),
+        privateKey: text(secret.privateKey))
     }
   }
 
@@ -82,13 +93,13 @@ struct ClientCredentials {
     switch written.mode {
     case .simple:
       return .simple(
-        serverName: written.sni, subjectAltNames: names, caCertificates: String(decoding: authorities, as: UTF8.self),
+        serverName: written.sni, subjectAltNames: names, caCertificates: authorities,
         insecureSkipVerify: written.insecureSkipVerify)
     case .mutual:
       guard let chain = secrets[full]?.certificateChain, let key = secrets[full]?.privateKey else { return nil }
       return .mutual(
-        serverName: written.sni, subjectAltNames: names, caCertificates: String(decoding: authorities, as: UTF8.self),
-        clientCertificate: String(decoding: chain, as: UTF8.self), privateKey: String(decoding: key, as: UTF8.self),
+        serverName: written.sni, subjectAltNames: names, caCertificates: authorities,
+        clientCertificate: chain, privateKey: key,
         insecureSkipVerify: written.insecureSkipVerify)
     case .disable, .istioMutual: return nil
     }

@@ -2,24 +2,40 @@
 struct DestinationDependencies: Sendable {
   private let known: [(query: DestinationQuery, answer: DestinationAnswer)]
 
+  /// Only where there are many: every destination of the rules is looked up.
+  private let index: Index?
+
+  private final class Index: Sendable {
+    let answers: [DestinationQuery: DestinationAnswer]
+    let hostsByCluster: [String: [String]]
+
+    init(_ known: [(query: DestinationQuery, answer: DestinationAnswer)]) {
+      answers = Dictionary(known.map { ($0.query, $0.answer) }) { first, _ in first }
+      hostsByCluster = Dictionary(known.map { ($0.answer.name, [$0.query.host]) }, uniquingKeysWith: +)
+    }
+  }
+
   /// Resolves each query once.
   init(_ queries: [DestinationQuery], for client: ClientScope, _ pool: inout ClusterPool) {
     var seen: Set<DestinationQuery> = []
     known = queries.filter { seen.insert($0).inserted }.map { (query: $0, answer: pool.destination($0, client: client)) }
+    index = known.count > CompilerLimits.searchedDestinationsMax ? Index(known) : nil
   }
 
   /// Of what has no rules.
-  init() { known = [] }
+  init() { (known, index) = ([], nil) }
 
   /// Where a destination leads that is among them.
   subscript(_ query: DestinationQuery) -> DestinationAnswer {
-    if let known = known.first(where: { $0.query == query }) { return known.answer }
+    if let answer = index?.answers[query] ?? known.first(where: { $0.query == query })?.answer { return answer }
     let name = ClusterPool.name(host: query.host, port: query.port ?? query.listenerPort, subset: query.subset)
     return DestinationAnswer(cluster: nil, name: name)
   }
 
   /// Hosts whose requests lead to the cluster of that name, or would if there were one.
-  func hosts(ofCluster name: String) -> [String] { known.filter { $0.answer.name == name }.map(\.query.host) }
+  func hosts(ofCluster name: String) -> [String] {
+    index?.hostsByCluster[name] ?? known.filter { $0.answer.name == name }.map(\.query.host)
+  }
 
   var haveUnresolved: Bool { known.contains { $0.answer.cluster == nil } }
 

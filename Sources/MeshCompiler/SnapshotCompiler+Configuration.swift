@@ -36,13 +36,21 @@ extension SnapshotCompiler {
     if key == MeshConfiguration.key { adoptConfiguration() }
   }
 
+  /// Objects that were stored by a version without the budget, or come back by a rollback, have passed no check.
+  mutating func applyBudget() {
+    for key in objects.applyBudget() {
+      markChanged(key)
+      markIngresses(key)
+    }
+  }
+
   /// Leaves out what is not discovered any more, and takes what is now: in one namespace, or in all.
   private mutating func applyDiscovery(to namespace: String? = nil) {
     let excluded = objects.keys.filter { key in
       (namespace ?? key.namespace) == key.namespace && !discovery.namespaces.contains(key) && !madeOfIngresses.contains(key)
     }
     for key in excluded.sorted() {
-      if let held = objects[key] { discovery.exclude(held.stored) }
+      if let object = objects.written(key) { discovery.exclude(object) }
       drop(key)
     }
     let records = pool.workloads.entries.map(\.record) + pool.workloads.refused.sorted { $0.key < $1.key }.map(\.value.record)

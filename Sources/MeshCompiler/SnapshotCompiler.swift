@@ -29,7 +29,7 @@ public struct SnapshotCompiler: Sendable {
   let id: UInt64
   var number: UInt64 = 0
 
-  var objects = ConfigStore()
+  var objects: ConfigStore
   var discovery = DiscoveryFilter()
   var changed = Changed.first
   /// Objects that Ingresses were made into.
@@ -89,6 +89,7 @@ public struct SnapshotCompiler: Sendable {
     self.settings = settings
     settingsFindings = base.findings(of: configuration)
     self.id = id
+    objects = ConfigStore(domain: settings.domain)
     virtualServices = VirtualServiceIndex(settings: settings)
     sidecars = SidecarIndex([], rootNamespace: settings.rootNamespace)
     rateLimits = RateLimitCompiler(objects: [], rootNamespace: settings.rootNamespace)
@@ -101,6 +102,7 @@ public struct SnapshotCompiler: Sendable {
   /// The snapshot of all that was given, and what in it has no effect.
   public mutating func compile(revision: UInt64, registryVersion: UInt64) -> (snapshot: MeshSnapshot, findings: [Finding]) {
     let before = CompileWork(pool, routes)
+    applyBudget()
     if ingressesAreStale { updateIngresses() }
     updateImplied()
     pool.rebuild(changedServices)
@@ -136,7 +138,8 @@ public struct SnapshotCompiler: Sendable {
       changes: SnapshotChanges(compiler: id, number: number, clusters: pool.takeChangedClusters()))
     let refused = workloads.refused.keys.sorted().compactMap { workloads.refused[$0]?.why }
     let found =
-      settingsFindings + discovery.findings + refused + definitions.findings + virtualServices.findings
+      objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
+      + virtualServices.findings
       + pool.destinationRules.findings + routes.findings + conflicts + access.findings
     return (snapshot, Self.unique(found))
   }

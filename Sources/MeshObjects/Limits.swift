@@ -9,6 +9,13 @@ public enum ConfigLimits {
   /// Nodes of one source after aliases are expanded: bounds memory at about 100 bytes each, so a small file cannot
   /// grow to gigabytes ("billion laughs").
   public static let nodesMax = 500_000
+  /// Bytes that the aliases of one source stand for, and as a multiple of the source (Kubernetes: 100 times its values).
+  static let aliasedBytesMax = 8 << 20
+  static let aliasGrowthMax = 200
+  /// Bytes of all objects of one change: more than a cluster stores.
+  static let changeBytesMax = 64 << 20
+  /// Names that a hint lists.
+  static let hintNamesMax = 32
   /// Bytes of one scalar: a direct response body of 1 MB in base64, with room.
   public static let scalarBytesMax = 2 << 20
   /// Items of one list and keys of one mapping (the largest that Istio's own schema allows), so that checks that compare

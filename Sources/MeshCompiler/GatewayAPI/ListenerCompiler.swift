@@ -50,13 +50,19 @@ extension GatewayAPI {
         serves(topology.listeners[$0].gateway) && topology.listeners[$0].isServed
       }
       var result: [GatewayListener] = []
-      for port in Set(served.map { topology.listeners[$0].spec.port }).sorted() {
+      let ports = Set(served.map { topology.listeners[$0].spec.port }).sorted()
+      for port in ports {
         let here = served.filter { topology.listeners[$0].spec.port == port }
         if let owner = owner(port) {
           for index in here { findings.append(conflict(index, "port \(port) is \(owner)")) }
           continue
         }
-        for (bind, indices) in byAddress(here) {
+        let plain = here.filter { topology.listeners[$0].spec.protocol == "HTTP" }
+        let excess = SharedPortBudget.excess(among: plain, topology, room: CompilerLimits.sharedRouteBytesMax / ports.count)
+        for index in excess.sorted() {
+          findings.append(conflict(index, "its routes × the hosts of older Gateways on port \(port) compile to too much"))
+        }
+        for (bind, indices) in byAddress(here.filter { !excess.contains($0) }) {
           for var listener in listeners(indices, port: port, &findings, destination) {
             listener.bind = bind
             result.append(listener)

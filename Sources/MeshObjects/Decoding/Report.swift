@@ -7,6 +7,8 @@ struct Report {
   private(set) var findings: [Finding] = []
   /// The document was accepted before, perhaps by a version that refused less.
   let isStored: Bool
+  /// Of the regular expressions read so far, with those of earlier documents of the source.
+  var patternInstructions = 0
 
   init(source: String, document: YAMLNode, isStored: Bool = false) {
     self.source = source

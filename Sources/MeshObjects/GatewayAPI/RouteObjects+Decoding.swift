@@ -151,7 +151,7 @@ extension GatewayAPI.HTTPMatch: FieldDecodable {
       case .prefix: path = .prefix(Self.withoutTrailingSlashes(value))
       case .regex:
         path = .regex(value)
-        if let problem = Self.problem(ofPattern: value) { fields.error("value", problem) }
+        fields.checkPattern("value", value)
         return
       }
       if let problem = Self.problem(ofPath: value) { fields.error("value", problem) }
@@ -168,10 +168,7 @@ extension GatewayAPI.HTTPMatch: FieldDecodable {
       if let found = forbidden.first(where: { value.holds($0) }) { return "must not contain '\(found)'" }
       return value.hasSuffix("/..") || value.hasSuffix("/.") ? "must not end with '/..' or '/.'" : nil
     }
-    static func problem(ofPattern value: String) -> String? {
-      do throws(PatternError) { _ = try Pattern(value) } catch { return error.reason }
-      return nil
-    }
+
   }
 }
 
@@ -188,7 +185,7 @@ struct FieldFields: FieldDecodable {
     let value = fields.string("value") ?? ""
     if !name.isEmpty && !NameForm.isFieldName(name) { fields.error("name", "'\(name.prefix(80))' is not a header name") }
     if kind == .regex {
-      do throws(PatternError) { _ = try Pattern(value) } catch { fields.error("value", error.reason) }
+      fields.checkPattern("value", value)
     } else if HeaderValueForm.hasControls(value) {
       fields.error("value", "has control characters")
     }
@@ -274,7 +271,7 @@ extension GatewayAPI.GRPCRoute: FieldDecodable {
       for (name, value) in [("service", method.service), ("method", method.method)] {
         guard let value else { continue }
         if kind == .regex {
-          do throws(PatternError) { _ = try Pattern(value) } catch { fields.error(name, error.reason) }
+          fields.checkPattern(name, value)
         } else if !value.utf8.allSatisfy({ NameForm.isAlphanumeric($0) || $0 == 0x5F || $0 == 0x2E && name == "service" }) {
           fields.error(name, "'\(value.prefix(80))' is not a gRPC \(name) name")
         }

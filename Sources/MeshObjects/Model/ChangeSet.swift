@@ -60,8 +60,17 @@ public struct ChangeSet: Sendable {
   ///   - defaultNamespace: of objects that name none.
   ///   - isFixed: objects that name another namespace are errors (kubectl, `--namespace`).
   public init(_ sources: [ConfigSource], defaultNamespace: String = "default", isFixed: Bool = false) {
+    var bytes = 0
     for source in sources {
+      let known = objects.count
       add(source, DocumentDecoder(source: source.name, defaultNamespace: defaultNamespace, isNamespaceFixed: isFixed))
+      bytes += objects[known...].sum(\.canonical.count)
+      guard bytes > ConfigLimits.changeBytesMax else { continue }
+      findings.append(
+        Finding(
+          severity: .error, code: Finding.Code.schema, source: source.name,
+          reason: "the objects so far have more than \(ConfigLimits.changeBytesMax) bytes", hint: "no further source was read"))
+      break
     }
     let classes = objects.filter { !$0.key.kind.isNamespaced }
     findings = GuardAdmission.findings(findings, of: objects) { key in classes.first { $0.key == key } }

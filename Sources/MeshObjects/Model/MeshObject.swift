@@ -39,6 +39,8 @@ public struct MeshObject: Hashable, Sendable {
   public let canonical: [UInt8]
   /// The parts that are meant to restrict access and do not.
   public internal(set) var unenforcedGuards: [UnenforcedGuard] = []
+  /// Of all its regular expressions.
+  var patternInstructions = 0
 
   public enum Spec: Hashable, Sendable {
     case virtualService(VirtualService)
@@ -78,6 +80,8 @@ public struct MeshObject: Hashable, Sendable {
   /// The values of a Secret are not in its canonical bytes, so they are compared by themselves.
   public static func == (a: MeshObject, b: MeshObject) -> Bool {
     guard a.key == b.key && a.canonical == b.canonical else { return false }
+    // Objects that are derived from others have no document.
+    if a.canonical.isEmpty { return a.spec == b.spec }
     guard case .secret(let left) = a.spec, case .secret(let right) = b.spec else { return true }
     return left == right
   }

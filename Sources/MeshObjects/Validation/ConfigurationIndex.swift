@@ -27,9 +27,11 @@ public struct ConfigurationIndex: Sendable {
   private var objects: [ObjectKey: StoredObject] = [:]
   private var definers: [Name: Set<ObjectKey>] = [:]
   private var users: [Name: Set<ObjectKey>] = [:]
+  private var budget: CompileBudget
 
   public init(_ objects: [StoredObject] = [], domain: String = "cluster.local") {
     self.domain = domain
+    budget = CompileBudget(domain: domain)
     for object in objects { put(object) }
   }
 
@@ -39,13 +41,28 @@ public struct ConfigurationIndex: Sendable {
   public var all: [StoredObject] { keys.compactMap { objects[$0] } }
 
   public mutating func put(_ object: StoredObject) {
-    remove(object.key)
+    link(object)
+    budget.put(object)
+  }
+
+  public mutating func remove(_ key: ObjectKey) {
+    unlink(key)
+    budget.remove(key)
+  }
+
+  /// Errors for the objects that would not fit the budget after a change.
+  mutating func excess(of changeSet: ChangeSet) -> [Finding] {
+    budget.findings(applying: changeSet) { [objects] in objects[$0]?.created }
+  }
+
+  private mutating func link(_ object: StoredObject) {
+    unlink(object.key)
     objects[object.key] = object
     for name in defined(by: object.object) { definers[name, default: []].insert(object.key) }
     for name in used(by: object.object) { users[name, default: []].insert(object.key) }
   }
 
-  public mutating func remove(_ key: ObjectKey) {
+  private mutating func unlink(_ key: ObjectKey) {
     guard let old = objects.removeValue(forKey: key) else { return }
     for name in defined(by: old.object) { Self.take(key, from: &definers[name]) }
     for name in used(by: old.object) { Self.take(key, from: &users[name]) }
@@ -61,10 +78,10 @@ public struct ConfigurationIndex: Sendable {
     _ put: [MeshObject], without keys: [ObjectKey] = [], _ body: (ConfigurationIndex) -> Result
   ) -> Result {
     let before = (put.map(\.key) + keys).map { ($0, objects[$0]) }
-    for key in keys { remove(key) }
-    for object in put { self.put(StoredObject(object, created: objects[object.key]?.created ?? .max)) }
+    for key in keys { unlink(key) }
+    for object in put { link(StoredObject(object, created: objects[object.key]?.created ?? .max)) }
     let result = body(self)
-    for (key, old) in before { if let old { self.put(old) } else { remove(key) } }
+    for (key, old) in before { if let old { link(old) } else { unlink(key) } }
     return result
   }
 

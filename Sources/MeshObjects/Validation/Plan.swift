@@ -49,8 +49,11 @@ public struct Plan: Sendable {
       return Change(action: .updated, key: object.key, object: object, difference: lines)
     }
     let planned = changes
+    let excess = state.excess(of: changeSet)
     findings = state.trying(changeSet.objects) { next in
       let own = GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
+      // Rules between objects do work for each pair of their items, too.
+      guard excess.isEmpty else { return GuardAdmission.findings(own, of: planned) + problems + excess }
       let found =
         GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
       return found + ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)

@@ -88,6 +88,7 @@ struct References {
   private var registered: [Substring: [String]]?
   /// Registered hosts by their first label, likewise.
   private var namesakes: [Substring: [String]]?
+  private var subsetsByHost: [String: [String]] = [:]
 
   init(_ settings: ReferenceRules.Settings, _ index: ConfigurationIndex) {
     self.settings = settings
@@ -205,13 +206,21 @@ struct References {
     return Spelling.nearest(to: String(host.prefix { $0 != "." }), among: labels.sorted()).map { $0 + rest }
   }
 
+  private static func listed(_ names: [String]) -> String {
+    let more = names.count - ConfigLimits.hintNamesMax
+    return names.prefix(ConfigLimits.hintNamesMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+  }
+
   /// Subsets that rules define for a host, sorted.
-  private func subsets(of host: String, _ index: ConfigurationIndex) -> [String] {
+  private mutating func subsets(of host: String, _ index: ConfigurationIndex) -> [String] {
+    if let known = subsetsByHost[host] { return known }
     var names: Set<String> = []
     for key in index.definitions(ofHost: host) where key.kind == .destinationRule {
       if case .destinationRule(let rule)? = index[key]?.object.spec { names.formUnion(rule.subsets.map(\.name)) }
     }
-    return names.sorted()
+    let sorted = names.sorted()
+    subsetsByHost[host] = sorted
+    return sorted
   }
 
   // MARK: Rules
@@ -272,8 +281,9 @@ struct References {
     guard let subset = destination.subset else { return [] }
     let defined = subsets(of: host, index)
     if defined.contains(subset) { return [] }
-    let nearest = Spelling.nearest(to: subset, among: defined).map { "did you mean '\($0)'? " }
-    let others = defined.isEmpty ? "" : "its subsets are \(defined.joined(separator: ", ")); "
+    let candidates = defined.count <= ConfigLimits.hintCandidatesMax ? defined : []
+    let nearest = Spelling.nearest(to: subset, among: candidates).map { "did you mean '\($0)'? " }
+    let others = defined.isEmpty ? "" : "its subsets are \(Self.listed(defined)); "
     return [
       Problem(
         severity: .warning, code: Finding.Code.referenceNotFound, path: path / "subset",
@@ -305,7 +315,7 @@ struct References {
     _ port: UInt16, of host: String, _ path: FieldPath, _ index: ConfigurationIndex, status: Int = 503
   ) -> [Problem] {
     guard let ports = ports(of: host, index), !ports.contains(port) else { return [] }
-    let all = ports.sorted().map(String.init).joined(separator: ", ")
+    let all = Self.listed(ports.sorted().map(String.init))
     return [
       Problem(
         severity: .warning, code: Finding.Code.referenceNotFound, path: path, reason: "\(host) has no port \(port)",

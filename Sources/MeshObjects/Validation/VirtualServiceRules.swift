@@ -26,13 +26,17 @@ enum VirtualServiceRules {
 
   private static func checkHosts(_ service: VirtualService, into report: inout Report) {
     let path = FieldPath.spec / "hosts"
-    for (index, host) in service.hosts.enumerated() {
+    let hosts = service.hosts.map { $0.lowercased() }
+    // Different names without a wildcard never overlap.
+    let isPlain = Set(hosts).count == hosts.count && !hosts.contains { $0.hasPrefix("*") }
+    for (index, host) in service.hosts.enumerated() where !report.isFull {
       if host == "*" && appliesToMesh(service) {
         report.error(path[index], "wildcard host * is not allowed for virtual services bound to the mesh gateway")
       } else if !NameForm.isWildcardHost(host) && !AddressForm.isAddress(host) {
         report.error(path[index], "'\(host.prefix(80))' is not a host name")
       }
-      for other in service.hosts[..<index] where HostName.overlap(host.lowercased(), other.lowercased()) {
+      if isPlain { continue }
+      for (other, lowered) in zip(service.hosts[..<index], hosts) where HostName.overlap(hosts[index], lowered) {
         report.error(path[index], "duplicate hosts: '\(host.prefix(80))' overlaps '\(other.prefix(80))'")
       }
     }

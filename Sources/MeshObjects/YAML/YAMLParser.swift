@@ -26,7 +26,7 @@ public enum YAMLParser {
   }
 
   private static func build(_ bytes: [UInt8]) -> (documents: [YAMLNode], error: YAMLError?) {
-    var builder = YAMLTreeBuilder()
+    var builder = YAMLTreeBuilder(sourceBytes: bytes.count)
     do throws(YAMLError) {
       try EventSource.forEach(in: bytes) { (event, position) throws(YAMLError) in try builder.handle(event, at: position) }
     } catch {

@@ -14,8 +14,10 @@ struct YAMLTreeBuilder {
     let position: SourcePosition
     let isMapping: Bool
     let anchor: String?
-    /// Nodes of the tree when this opened, to know how many the finished node holds.
-    let nodesBefore: Int
+    /// The size of all trees when this opened, to know that of the finished node.
+    let before: Size
+    /// Levels of mappings and sequences below it.
+    var height = 0
     var items: [YAMLNode] = []
     var entries: [YAMLEntry] = []
     /// Keys beyond the first few, which are compared one by one: a set costs more than most mappings.
@@ -23,30 +25,40 @@ struct YAMLTreeBuilder {
     var hasMerge = false
     var pendingKey: (text: String, position: SourcePosition)?
   }
+  private struct Size {
+    var nodes = 0
+    var textBytes = 0
+    /// About the bytes of its JSON.
+    var bytes: Int { 4 * nodes + textBytes }
+  }
   private struct Anchor {
     let node: YAMLNode
-    let nodes: Int
+    let size: Size
+    var height = 0
   }
 
   private(set) var documents: [YAMLNode] = []
   private var stack: [Open] = []
   private var root: YAMLNode?
   private var anchors: [String: Anchor] = [:]
-  private var nodes = 0
+  private var size = Size()
+  /// Bytes that aliases may still stand for.
+  private var aliasRoom: Int
+
+  /// - Parameter sourceBytes: of a source that may have aliases.
+  init(sourceBytes: Int = 0) { aliasRoom = min(ConfigLimits.aliasedBytesMax, sourceBytes * ConfigLimits.aliasGrowthMax) }
 
   mutating func handle(_ event: YAMLEvent, at position: SourcePosition) throws(YAMLError) {
     switch event {
     case .other: return
     case .documentEnd: try endDocument(at: position)
     case .open(let isMapping, let anchor):
-      guard stack.count < ConfigLimits.depthMax else {
-        throw YAMLError(at: position, "nested more than \(ConfigLimits.depthMax) levels deep")
-      }
+      try checkDepth(adding: 1, at: position)
       if expectsKey {
         throw YAMLError(at: position, "a mapping key must be a string")
       }
-      stack.append(Open(position: position, isMapping: isMapping, anchor: anchor, nodesBefore: nodes))
-      try count(1, at: position)
+      stack.append(Open(position: position, isMapping: isMapping, anchor: anchor, before: size))
+      try count(Size(nodes: 1), at: position)
     case .close: try close(at: position)
     case .scalar(let text, let tag, let plain, let anchor):
       try scalar(text, tag: tag, plain: plain, anchor: anchor, at: position)
@@ -54,8 +66,24 @@ struct YAMLTreeBuilder {
       guard let anchor = anchors[name] else {
         throw YAMLError(at: position, "the alias *\(name.prefix(60)) names no finished anchor")
       }
-      try count(anchor.nodes, at: position)
-      try add(anchor.node, at: position)
+      try checkDepth(adding: anchor.height, at: position)
+      try count(anchor.size, at: position)
+      aliasRoom -= anchor.size.bytes
+      guard aliasRoom >= 0 else {
+        throw YAMLError(
+          at: position,
+          "grows by more than \(ConfigLimits.aliasGrowthMax) times its size or \(ConfigLimits.aliasedBytesMax) bytes (\(Self.aliasRule))"
+        )
+      }
+      try add(anchor.node, height: anchor.height, at: position)
+    }
+  }
+
+  static let aliasRule = "aliases count as what they stand for"
+
+  private func checkDepth(adding levels: Int, at position: SourcePosition) throws(YAMLError) {
+    guard stack.count + levels <= ConfigLimits.depthMax else {
+      throw YAMLError(at: position, "nested more than \(ConfigLimits.depthMax) levels deep")
     }
   }
 
@@ -65,10 +93,10 @@ struct YAMLTreeBuilder {
     return stack[top].isMapping && stack[top].pendingKey == nil
   }
 
-  private mutating func count(_ more: Int, at position: SourcePosition) throws(YAMLError) {
-    nodes += more
-    guard nodes <= ConfigLimits.nodesMax else {
-      throw YAMLError(at: position, "more than \(ConfigLimits.nodesMax) values (aliases count as what they stand for)")
+  private mutating func count(_ more: Size, at position: SourcePosition) throws(YAMLError) {
+    size = Size(nodes: size.nodes + more.nodes, textBytes: size.textBytes + more.textBytes)
+    guard size.nodes <= ConfigLimits.nodesMax else {
+      throw YAMLError(at: position, "more than \(ConfigLimits.nodesMax) values (\(Self.aliasRule))")
     }
   }
 
@@ -88,14 +116,15 @@ struct YAMLTreeBuilder {
   private mutating func scalar(
     _ text: String, tag: String?, plain: Bool, anchor: String?, at position: SourcePosition
   ) throws(YAMLError) {
-    try count(1, at: position)
+    let own = Size(nodes: 1, textBytes: text.utf8.count)
+    try count(own, at: position)
     let isKey = expectsKey
     if plain, let problem = isKey ? LookAlike.problem(ofKey: text) : LookAlike.problem(ofValue: text) {
       throw YAMLError(at: position, problem)
     }
     if isKey {
       try key(text, at: position)
-      if let anchor { anchors[anchor] = Anchor(node: YAMLNode(.string(text), at: position), nodes: 1) }
+      if let anchor { anchors[anchor] = Anchor(node: YAMLNode(.string(text), at: position), size: own) }
       return
     }
     let value: YAMLNode.Value
@@ -108,7 +137,7 @@ struct YAMLTreeBuilder {
       value = plain ? ScalarResolution.plain(text) : .string(text)
     }
     let node = YAMLNode(value, at: position)
-    if let anchor { anchors[anchor] = Anchor(node: node, nodes: 1) }
+    if let anchor { anchors[anchor] = Anchor(node: node, size: own) }
     try add(node, at: position)
   }
 
@@ -127,8 +156,11 @@ struct YAMLTreeBuilder {
     guard let open = stack.popLast() else { return }
     let entries = open.hasMerge ? try Self.merged(open.entries) : open.entries
     let node = YAMLNode(open.isMapping ? .mapping(entries) : .sequence(open.items), at: open.position)
-    if let anchor = open.anchor { anchors[anchor] = Anchor(node: node, nodes: nodes - open.nodesBefore) }
-    try add(node, at: position)
+    if let anchor = open.anchor {
+      let own = Size(nodes: size.nodes - open.before.nodes, textBytes: size.textBytes - open.before.textBytes)
+      anchors[anchor] = Anchor(node: node, size: own, height: open.height + 1)
+    }
+    try add(node, height: open.height + 1, at: position)
   }
 
   private static let fewKeys = 8
@@ -153,12 +185,13 @@ struct YAMLTreeBuilder {
     return result
   }
 
-  private mutating func add(_ node: YAMLNode, at position: SourcePosition) throws(YAMLError) {
+  private mutating func add(_ node: YAMLNode, height: Int = 0, at position: SourcePosition) throws(YAMLError) {
     guard !stack.isEmpty else {
       root = node
       return
     }
     let top = stack.count - 1
+    stack[top].height = max(stack[top].height, height)
     guard stack[top].isMapping else {
       stack[top].items.append(node)
       return

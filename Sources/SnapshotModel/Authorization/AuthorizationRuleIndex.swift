@@ -10,9 +10,17 @@ public final class AuthorizationRuleIndex: Sendable {
   /// By rule: it matches whenever it is selected.
   private let isConclusive: [Bool]
 
-  /// nil when the rules ask for nothing by which they can be found.
+  /// Bytes of the sets of one index, which has a bit for each rule and value: 10,000 rules with five values each fit.
+  private static let setBytesMax = 64 << 20
+
+  /// nil when the rules ask for nothing by which they can be found, or for too much: then each rule is looked at.
   init?(_ rules: [AuthorizationRule]) {
-    if rules.isEmpty { return nil }
+    let attributes: [CallAttribute] = [.principal, .namespace, .path, .method]
+    // Equal values share a set.
+    let values = attributes.reduce(0) { sum, attribute in
+      sum + Set(rules.lazy.flatMap { $0.demanded(attribute) ?? [] }).count
+    }
+    if rules.isEmpty || values * (rules.count / 8) > Self.setBytesMax { return nil }
     principals = Self.trie(rules, .principal)
     namespaces = Self.trie(rules, .namespace)
     paths = Self.trie(rules, .path)

@@ -25,9 +25,10 @@ package enum Delegation {
   private static func merge(
     _ root: VirtualService.Headers.Operations, _ delegate: VirtualService.Headers.Operations
   ) -> VirtualService.Headers.Operations {
-    VirtualService.Headers.Operations(
+    let removed = delegate.remove.isEmpty ? [] : Set(root.remove)
+    return VirtualService.Headers.Operations(
       set: root.set.merging(delegate.set) { $1 }, add: root.add.merging(delegate.add) { $1 },
-      remove: root.remove + delegate.remove.filter { !root.remove.contains($0) })
+      remove: root.remove + delegate.remove.filter { !removed.contains($0) })
   }
 
   /// Every delegate match joined with a root match it lies within; nil when one of them fits none.

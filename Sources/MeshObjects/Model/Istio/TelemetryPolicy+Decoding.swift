@@ -200,6 +200,7 @@ extension Fields {
   /// An expression over the attributes of a call; what is wrong with one is said there.
   fileprivate mutating func expression(_ name: String) -> AttributeExpression? {
     guard let text = text(name) else { return nil }
+    for call in text.split(separator: "matches").dropFirst() where !admitPattern(name, String(call)) { return nil }
     do throws(AttributeExpressionError) { return try AttributeExpression(parsing: text) } catch {
       report.errorUnlessStored(path / name, error.description, hint: nil)
       return nil

@@ -104,12 +104,6 @@ extension VirtualService.TextMatch: FieldDecodable {
   }
 }
 
-extension Fields {
-  mutating func checkPattern(_ name: String, _ text: String) {
-    do throws(PatternError) { _ = try Pattern(text) } catch { self.error(name, error.reason) }
-  }
-}
-
 extension VirtualService.Destination: FieldDecodable {
   init(_ fields: inout Fields) {
     host = fields.requiredString("host")
@@ -199,11 +193,8 @@ extension VirtualService.Rewrite.RegexRewrite: FieldDecodable {
   init(_ fields: inout Fields) {
     match = fields.requiredString("match")
     rewrite = fields.requiredString("rewrite")
-    guard !match.isEmpty else { return }
-    do throws(PatternError) {
-      let pattern = try Pattern(match)
-      if let problem = pattern.problem(withSubstitution: Array(rewrite.utf8)) { fields.error("rewrite", problem) }
-    } catch { fields.error("match", error.reason) }
+    guard !match.isEmpty, let pattern = fields.checkPattern("match", match) else { return }
+    if let problem = pattern.problem(withSubstitution: Array(rewrite.utf8)) { fields.error("rewrite", problem) }
   }
 }
 

@@ -38,13 +38,14 @@ package struct IngressRules {
       guard case .ingress(let ingress) = stored.object.spec, isServed(ingress) else { continue }
       let key = ObjectKey(
         kind: .gateway, namespace: rootNamespace, name: Self.name(stored.key.namespace, stored.key.name))
-      result.append(made(key, .gateway(gateway(ingress, namespace: stored.key.namespace)), of: [stored]))
+      result.append(made(key, .gateway(gateway(ingress, namespace: stored.key.namespace)), created: stored.created))
       for (host, routes) in self.routes(ingress, namespace: stored.key.namespace) {
         if found[host] == nil { hosts.append(host) }
         found[host, default: (stored, [], [])].gateways.append("\(key.namespace)/\(key.name)")
         found[host]?.routes += routes
       }
     }
+    let oldest = ingresses.map(\.created).min() ?? 0
     for (index, host) in hosts.enumerated() {
       guard let entry = found[host] else { continue }
       // Stable: of routes alike the oldest Ingress's comes first.
@@ -55,7 +56,7 @@ package struct IngressRules {
         kind: .virtualService, namespace: entry.first.key.namespace, name: Self.name(entry.first.key.name, "\(index)"))
       let service = VirtualService(
         hosts: [host], gateways: entry.gateways, http: sorted.map(\.element.rule), tls: [], tcp: [], exportTo: [])
-      result.append(made(key, .virtualService(service), of: ingresses))
+      result.append(made(key, .virtualService(service), created: oldest))
     }
     return result
   }
@@ -66,12 +67,9 @@ package struct IngressRules {
     return classes[name].map { $0.controller == Ingress.istioController } ?? (name == Ingress.istioClass)
   }
 
-  /// What it was made of tells it from what it was made of before.
-  private func made(_ key: ObjectKey, _ spec: MeshObject.Spec, of sources: [StoredObject]) -> StoredObject {
+  private func made(_ key: ObjectKey, _ spec: MeshObject.Spec, created: UInt64) -> StoredObject {
     let meta = ObjectMeta(name: key.name, namespace: key.namespace, labels: [:], annotations: [:])
-    let bytes = Array(rootNamespace.utf8) + sources.flatMap(\.object.canonical)
-    return StoredObject(
-      MeshObject(key: key, meta: meta, spec: spec, canonical: bytes), created: sources.map(\.created).min() ?? 0)
+    return StoredObject(MeshObject(key: key, meta: meta, spec: spec, canonical: []), created: created)
   }
 
   // MARK: Gateway

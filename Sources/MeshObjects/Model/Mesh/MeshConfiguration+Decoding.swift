@@ -230,7 +230,8 @@ extension ProxyDefaults: FieldDecodable {
   private struct StatsMatcher: FieldDecodable {
     init(_ fields: inout Fields) {
       for name in ["inclusionPrefixes", "inclusionSuffixes"] { _ = fields.strings(name) }
-      for (index, pattern) in fields.strings("inclusionRegexps").enumerated() {
+      for (index, pattern) in fields.strings("inclusionRegexps").enumerated()
+      where fields.admitPattern("inclusionRegexps", pattern) {
         do throws(PatternError) { _ = try Pattern(pattern) } catch {
           fields.report.error((fields.path / "inclusionRegexps")[index], error.reason)
         }

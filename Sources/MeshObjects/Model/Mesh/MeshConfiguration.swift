@@ -71,6 +71,7 @@ extension MeshConfiguration {
       }
       return
     }
+    CompileBudget.check(meta, into: &report)
     guard let text = map.data[dataKey] else {
       for name in map.data.keys.sorted() where name != "meshNetworks" {
         report.notEnforced(data / name, "what holds for the mesh is the text under '\(dataKey)'")

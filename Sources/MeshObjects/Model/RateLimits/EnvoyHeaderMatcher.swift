@@ -32,7 +32,7 @@ struct EnvoyHeaderMatcher: FieldDecodable {
       let text = fields.requiredString("regex")
       fields.ignore("google_re2", "googleRe2")
       if text.isEmpty { return }
-      do throws(PatternError) { match = try .regex(Pattern(text)) } catch { fields.error("regex", error.reason) }
+      match = fields.checkPattern("regex", text).map { .regex($0) }
     }
   }
 

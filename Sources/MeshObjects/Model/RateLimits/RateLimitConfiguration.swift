@@ -15,11 +15,28 @@ public enum RateLimitConfiguration {
     }
   }
 
+  /// At most, told without reading them.
+  static func compiledBytes(of map: ConfigMap) -> Int {
+    map.data.values.filter { $0.contains("descriptors:") && $0.contains("domain:") }.sum { text in
+      let hasAliases = text.utf8.contains(0x26) && text.utf8.contains(0x2A)
+      return min(ConfigLimits.nodesMax, text.utf8.count * (hasAliases ? ConfigLimits.aliasGrowthMax : 1) / 4) * 64
+    }
+  }
+
   private static func read(_ map: ConfigMap, into report: inout Report) -> [(name: String, domain: RateLimitDomain)] {
-    map.data.sorted { $0.key < $1.key }.compactMap { name, text in
+    guard compiledBytes(of: map) <= BudgetLimits.rateLimitBytesMax else {
+      report.errorUnlessStored(
+        .root / "data", "its rate limits may expand to more than \(BudgetLimits.rateLimitBytesMax >> 20) MiB", hint: "split it")
+      return []
+    }
+    return map.data.sorted { $0.key < $1.key }.compactMap { name, text in
       guard text.contains("descriptors:"), text.contains("domain:") else { return nil }
+      let (documents, error) = YAMLParser.parse(Array(text.utf8))
+      if let error, error.reason.contains(YAMLTreeBuilder.aliasRule) {
+        report.errorUnlessStored(.root / "data" / name, "line \(error.position.line): \(error.reason)", hint: nil)
+      }
       // Whatever else a ConfigMap holds is its owner's.
-      guard let document = YAMLParser.parse(Array(text.utf8)).documents.first, document["domain"] != nil,
+      guard let document = documents.first, document["domain"] != nil,
         document["descriptors"] != nil
       else { return nil }
       let domain: DomainFields? = Fields.decode(document, at: .root / "data" / name, into: &report)

@@ -1,0 +1,101 @@
+/// What users are told of objects that do not fit.
+extension CompileBudget {
+  /// Errors for the objects that a change would leave out: its own, and stored ones that it multiplies.
+  mutating func findings(applying changeSet: ChangeSet, created: (ObjectKey) -> UInt64?) -> [Finding] {
+    let (excess, limit) = excess(of: changeSet.objects.map { StoredObject($0, created: created($0.key) ?? .max) })
+    return Self.largestFirst(excess).prefix(ConfigLimits.findingsMax).map { key, bytes in
+      let place = changeSet.places[key]
+      return Finding(
+        severity: .error, code: Finding.Code.schema, source: place?.source ?? "", position: place?.document.position(of: .spec),
+        object: key.description, path: .spec,
+        reason: (place == nil ? "with this change " : "") + Self.reason(key, bytes, limit: limit), hint: Self.hint)
+    }
+  }
+
+  /// Errors for the stored objects that are left out.
+  package var findings: [Finding] {
+    Self.largestFirst(leftOut).map { key, bytes in
+      Finding(
+        severity: .error, code: Finding.Code.notEnforced, object: key.description, path: .spec,
+        reason: "\(Self.consequence(key.kind)): \(Self.reason(key, bytes, limit: limit))", hint: Self.hint)
+    }
+  }
+
+  /// Checks the annotation of the mesh's ConfigMap.
+  static func check(_ meta: ObjectMeta, into report: inout Report) {
+    guard let text = meta.annotations[annotation], mebibytes(in: meta) == nil else { return }
+    let range = BudgetLimits.mebibytesAllowed
+    report.errorUnlessStored(
+      .root.field("metadata") / "annotations" / annotation, "'\(text.prefix(40))' is no budget",
+      hint: "write a number of MiB from \(range.lowerBound) to \(range.upperBound)")
+  }
+
+  private static let hint = "make it smaller, or raise the annotation \(annotation) of \(MeshConfiguration.key)"
+
+  private static func largestFirst(_ sizes: [ObjectKey: Int]) -> [(key: ObjectKey, value: Int)] {
+    sizes.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+  }
+
+  private static func reason(_ key: ObjectKey, _ bytes: Int, limit: Int) -> String {
+    let size =
+      bytes >= BudgetLimits.saturation
+      ? "more than \(BudgetLimits.saturation >> 20) MiB"
+      : bytes >= 1 << 20 ? "about \(bytes >> 20) MiB" : "about \(1 + bytes >> 10) KiB"
+    return "it compiles to \(size)\(factors(key.kind)), which does not fit the budget of \(limit >> 20) MiB for all objects"
+  }
+
+  private static func factors(_ kind: ObjectKind) -> String {
+    switch kind {
+    case .virtualService: " (routes × delegated routes × hosts × ports)"
+    case .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute: " (rules × hosts × listeners or ports)"
+    case .ingress: " (paths × TLS hosts)"
+    case .destinationRule: " (subsets and hash tables × hosts × ports × endpoints)"
+    case .service, .serviceEntry: " (hosts × ports × endpoints)"
+    case .sidecar: " (listeners × services)"
+    case .authorizationPolicy: " (values × trust domains and targets)"
+    default: ""
+    }
+  }
+
+  private static func consequence(_ kind: ObjectKind) -> String {
+    switch kind {
+    case .authorizationPolicy: "left out, and denies all calls to its targets unless it only audits or is a dry run"
+    case .destinationRule: "its subsets and load balancers are left out"
+    case .sidecar: "its listeners are left out"
+    case .envoyFilter: "in force, as it may be a guard"
+    case .backendTLSPolicy: "its authorities are left out, so connections fail"
+    default: "left out"
+    }
+  }
+}
+
+extension StoredObject {
+  /// What is compiled instead of an object that does not fit, so that no restriction is lifted; nil: nothing is.
+  package var fallback: StoredObject? {
+    let spec: MeshObject.Spec
+    switch object.spec {
+    case .authorizationPolicy(var policy) where policy.action != .audit:
+      (policy.action, policy.provider, policy.rules) = (.deny, nil, [AuthorizationPolicy.Rule(from: [], to: [], when: [])])
+      spec = .authorizationPolicy(policy)
+    case .destinationRule(var rule):
+      rule.subsets = []
+      rule.trafficPolicy?.blocks.loadBalancer = nil
+      for index in (rule.trafficPolicy?.portLevelSettings ?? []).indices {
+        rule.trafficPolicy?.portLevelSettings[index].blocks.loadBalancer = nil
+      }
+      spec = .destinationRule(rule)
+    case .sidecar(var sidecar):
+      for index in sidecar.egress.indices {
+        (sidecar.egress[index].bind, sidecar.egress[index].captureMode) = (nil, .byDefault)
+      }
+      spec = .sidecar(sidecar)
+    case .backendTLSPolicy(var policy):
+      policy.authorities = []
+      spec = .backendTLSPolicy(policy)
+    case .envoyFilter, .secret: return self
+    case .configMap where key == MeshConfiguration.key: return self
+    default: return nil
+    }
+    return StoredObject(MeshObject(key: key, meta: object.meta, spec: spec, canonical: []), created: created)
+  }
+}

@@ -1,0 +1,142 @@
+/// The one budget for what objects compile to (docs/compilation.md). Validation refuses a change that does not fit, and the
+/// compiler leaves out stored objects that do not.
+///
+/// While everything fits, a change costs what its own objects cost. Which objects are left out depends on the objects alone, not on
+/// the order in which they came, so all nodes agree.
+package struct CompileBudget: Sendable {
+  /// On the mesh's ConfigMap: another budget, in MiB.
+  static let annotation = "mesh-node.io/compile-budget-mib"
+
+  private let domain: String
+  private(set) var limit = BudgetLimits.mebibytes << 20
+  private var footprints: [ObjectKey: Footprint] = [:]
+  private var provided: [Footprint.Part: Footprint.Size] = [:]
+  private var includers: [Footprint.Part: Set<ObjectKey>] = [:]
+  /// Changes since the last `settle`; nil: the object is gone.
+  private var pending: [ObjectKey: Footprint?] = [:]
+
+  private var products = ProductTable()
+  private var own = 0
+  /// Objects that do not fit, each with the bytes that it would take. Valid after `settle`.
+  package private(set) var leftOut: [ObjectKey: Int] = [:]
+
+  package init(domain: String) { self.domain = domain }
+
+  /// Bytes that the objects which fit compile to. Valid after `settle`.
+  package var used: Int { own + products.total }
+
+  package mutating func put(_ object: StoredObject) {
+    pending[object.key] = Footprint(object, domain: domain)
+    if object.key == MeshConfiguration.key { limit = (Self.mebibytes(in: object.object.meta) ?? BudgetLimits.mebibytes) << 20 }
+  }
+
+  package mutating func remove(_ key: ObjectKey) {
+    pending[key] = .some(nil)
+    if key == MeshConfiguration.key { limit = BudgetLimits.mebibytes << 20 }
+  }
+
+  /// Takes the changes into account.
+  package mutating func settle() {
+    if pending.isEmpty { return }
+    var affected = Set(pending.keys)
+    var parts: Set<Footprint.Part> = []
+    for (key, new) in pending {
+      for footprint in [footprints[key], new] { parts.formUnion(footprint?.draft.provided.map(\.part) ?? []) }
+    }
+    for part in parts { affected.formUnion(includers[part] ?? []) }
+
+    var fits = leftOut.isEmpty
+    for key in affected where fits { charge(key, sign: -1) }
+    for (key, new) in pending {
+      index(key, sign: -1)
+      footprints[key] = new
+      index(key, sign: 1)
+    }
+    pending = [:]
+    for key in affected where fits { fits = admit(key) }
+    if !fits || used > limit { admitSmallestFirst() }
+  }
+
+  /// The objects that a change would leave out, among them all of its own; the budget stays as it is.
+  mutating func excess(of objects: [StoredObject]) -> (leftOut: [ObjectKey: Int], limit: Int) {
+    settle()
+    let before = (footprints: objects.map { footprints[$0.key] }, leftOut: leftOut, limit: limit)
+    for object in objects { put(object) }
+    let changed = Set(pending.keys)
+    settle()
+    defer {
+      for (object, old) in zip(objects, before.footprints) { pending[object.key] = .some(old) }
+      limit = before.limit
+    }
+    return (leftOut.filter { changed.contains($0.key) || before.leftOut[$0.key] == nil }, limit)
+  }
+
+  static func mebibytes(in meta: ObjectMeta) -> Int? {
+    meta.annotations[annotation].flatMap { Int($0) }.flatMap { BudgetLimits.mebibytesAllowed.contains($0) ? $0 : nil }
+  }
+
+  // MARK: Counting
+
+  private mutating func index(_ key: ObjectKey, sign: Int) {
+    guard let draft = footprints[key]?.draft else { return }
+    for (part, size) in draft.provided {
+      let old = provided[part] ?? Footprint.Size()
+      let new = Footprint.Size(bytes: old.bytes + sign * size.bytes, items: old.items + sign * size.items)
+      provided[part] = new == Footprint.Size() ? nil : new
+    }
+    for part in draft.inclusions.flatMap(\.parts) {
+      if sign > 0 { includers[part, default: []].insert(key) } else { includers[part]?.remove(key) }
+      if includers[part]?.isEmpty == true { includers[part] = nil }
+    }
+  }
+
+  private func unit(of draft: Footprint.Draft) -> Int {
+    draft.inclusions.reduce(draft.unit) { sum, inclusion in
+      let sizes = inclusion.parts.lazy.map { provided[$0] ?? Footprint.Size() }
+      return sum
+        + (sizes.map { min($0.bytes, BudgetLimits.saturation) + saturatingProduct($0.items, inclusion.perItem) }.min() ?? 0)
+    }
+  }
+
+  private mutating func charge(_ key: ObjectKey, sign: Int) {
+    guard let draft = footprints[key]?.draft else { return }
+    let unit = unit(of: draft)
+    own += sign * draft.own.value(unit: unit)
+    for term in draft.terms { products.add(term, amount: sign * term.amount.value(unit: unit)) }
+  }
+
+  /// Charges an object if it fits. Its own size is looked at first, as that has the size of its terms.
+  private mutating func admit(_ key: ObjectKey) -> Bool {
+    guard let draft = footprints[key]?.draft else { return true }
+    guard used + draft.own.value(unit: unit(of: draft)) <= limit else { return false }
+    charge(key, sign: 1)
+    if used <= limit { return true }
+    charge(key, sign: -1)
+    return false
+  }
+
+  /// Starts anew, so that the largest objects are the ones that find no room.
+  private mutating func admitSmallestFirst() {
+    var sizes = footprints.mapValues { $0.draft.own.value(unit: unit(of: $0.draft)) }
+    func ascending() -> [ObjectKey] {
+      sizes.map { ($0.value, footprints[$0.key]?.created ?? 0, $0.key) }.sorted(by: <).map(\.2)
+    }
+    // An object that has no room by itself multiplies nothing.
+    var room = limit
+    let candidates = ascending().prefix { key in
+      room -= sizes[key] ?? 0
+      return room >= 0
+    }.compactMap { key in footprints[key].map { (key: key, draft: $0.draft, unit: unit(of: $0.draft)) } }
+    var counts = ProductTable()
+    for (_, draft, unit) in candidates {
+      for term in draft.terms where term.factor == .count { counts.add(term, amount: term.amount.value(unit: unit)) }
+    }
+    for (key, draft, unit) in candidates {
+      for term in draft.terms where term.factor == .size {
+        sizes[key, default: 0] += saturatingProduct(counts.count(for: term), term.amount.value(unit: unit))
+      }
+    }
+    (products, own, leftOut) = (ProductTable(), 0, [:])
+    for key in ascending() where !admit(key) { leftOut[key] = sizes[key] }
+  }
+}

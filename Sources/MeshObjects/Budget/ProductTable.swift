@@ -1,0 +1,62 @@
+/// The sum of products whose factors are sums of terms. Adding or removing a term costs the same however many there are.
+struct ProductTable: Sendable {
+  /// The terms without a group, and the largest group.
+  private struct Factor {
+    private var ungrouped = 0
+    /// Nearly all factors have one group at most, which so needs no allocation.
+    private var first = (group: "", amount: 0)
+    private var others: [String: Int] = [:]
+    private var largestOther = 0
+
+    var value: Int { ungrouped + max(first.amount, largestOther) }
+
+    mutating func add(_ amount: Int, to group: String?) {
+      guard let group else { return ungrouped += amount }
+      if others[group] == nil, first.group == group || first.amount == 0 { return first = (group, first.amount + amount) }
+      let old = others[group] ?? 0
+      others[group] = old + amount == 0 ? nil : old + amount
+      largestOther = amount < 0 && old == largestOther ? others.values.max() ?? 0 : max(largestOther, old + amount)
+    }
+  }
+
+  private struct Factors {
+    var count = Factor()
+    var size = Factor()
+    var product: Int { saturatingProduct(count.value, size.value) }
+  }
+
+  private var products: [Footprint.Product: Factors] = [:]
+  private(set) var total = 0
+
+  /// - Parameter amount: negative takes back what was added.
+  mutating func add(_ term: Footprint.Term, amount: Int) {
+    if amount == 0 { return }
+    Self.forEachProduct(of: term) { product in
+      var factors = products.removeValue(forKey: product) ?? Factors()
+      total -= factors.product
+      switch term.factor {
+      case .count: factors.count.add(amount, to: term.group)
+      case .size: factors.size.add(amount, to: term.group)
+      }
+      total += factors.product
+      if factors.count.value > 0 || factors.size.value > 0 { products[product] = factors }
+    }
+  }
+
+  /// How often the amount of a `size` term is built.
+  func count(for term: Footprint.Term) -> Int {
+    var count = 0
+    Self.forEachProduct(of: term) { count = min(BudgetLimits.saturation, count + (products[$0]?.count.value ?? 0)) }
+    return count
+  }
+
+  private static func forEachProduct(of term: Footprint.Term, _ body: (Footprint.Product) -> Void) {
+    for name in term.names {
+      var next = term.isForWildcardsAbove ? Footprint.wildcard(above: name) : name
+      while let name = next {
+        for scope in term.scopes { body(Footprint.Product(kind: term.kind, scope: scope, name: name)) }
+        next = term.isForWildcardsAbove ? Footprint.wildcard(above: name) : nil
+      }
+    }
+  }
+}

@@ -1,0 +1,51 @@
+extension Pattern {
+  /// About the instructions of RE2's program for an expression, told from its text: compiling it would cost what is to be bounded.
+  package static func instructions(estimatedFor source: String) -> Int {
+    let most = Int(PatternLimits.programMax)
+    /// Sums of the groups that are open, and of the innermost one with its last item.
+    var outer: [Int] = []
+    var (sum, last) = (0, 0)
+    var rest = source.utf8.prefix(PatternLimits.bytesMax)
+    var isInClass = false
+    while let byte = rest.popFirst() {
+      var item = 2
+      switch byte {
+      case UInt8(ascii: "\\"):
+        let isUnicode = rest.popFirst().map { $0 | 0x20 } == UInt8(ascii: "p")
+        if isUnicode, rest.first != UInt8(ascii: "{") { rest = rest.dropFirst() }
+        item = isUnicode ? unicodeClass : anyCharacter
+      case UInt8(ascii: "[") where !isInClass:
+        (isInClass, sum, last) = (true, sum + anyCharacter, anyCharacter)
+        continue
+      case UInt8(ascii: "]"):
+        isInClass = false
+        continue
+      case _ where isInClass: item = byte < 0x80 ? 1 : anyCharacter
+      case UInt8(ascii: "."): item = anyCharacter
+      case UInt8(ascii: "("):
+        outer.append(sum)
+        (sum, last) = (0, 0)
+        continue
+      case UInt8(ascii: ")"): (item, sum) = (sum + 2, outer.popLast() ?? 0)
+      case UInt8(ascii: "{"):
+        let bounds = rest.prefix { $0 != UInt8(ascii: "}") }
+        rest = rest.dropFirst(bounds.count + 1)
+        let counts = bounds.split(separator: UInt8(ascii: ",")).compactMap { Int(Substring($0)) }
+        // Without a count it is text, or the name of a class, which may still be repeated.
+        guard let count = counts.max() else {
+          sum += 2 * bounds.count
+          continue
+        }
+        (item, sum) = (last * min(max(1, count), most), sum - last)
+      default: break
+      }
+      item = min(item, most)
+      (sum, last) = (sum + item, isInClass ? last + item : item)
+    }
+    return min(most, outer.reduce(sum, +))
+  }
+
+  /// A character of UTF-8 takes several ranges of bytes, and a class such as `\pL` hundreds.
+  private static let anyCharacter = 10
+  private static let unicodeClass = 1_500
+}

@@ -1,0 +1,59 @@
+import Testing
+
+@testable import MeshObjects
+
+/// Sources that are small, and large once they are read.
+@Suite struct ExpansionTests {
+  private func reasons(_ text: String) -> [String] {
+    ChangeSet([ConfigSource(name: "", text: text)]).findings.filter { $0.severity == .error }.map(\.reason)
+  }
+
+  private func list(_ count: Int, _ item: String) -> String {
+    "[" + Array(repeating: item, count: count).joined(separator: ",") + "]"
+  }
+
+  @Test func `aliases of a long text count as its bytes`() {
+    let text = "a: &a \(String(repeating: "x", count: 100_000))\nb: &b \(list(20, "*a"))\n"
+    #expect(YAMLParser.parse(Array(text.utf8)).error == nil)
+    #expect(YAMLParser.parse(Array((text + "c: \(list(20, "*b"))").utf8)).error?.reason.contains("aliases count") == true)
+  }
+
+  @Test func `aliases count as deep as what they stand for`() {
+    func nested(_ inner: String) -> String { String(repeating: "[", count: 30) + inner + String(repeating: "]", count: 30) }
+    let text = "a: &a \(nested("1"))\nb: &b \(nested("*a"))\n"
+    #expect(YAMLParser.parse(Array(text.utf8)).error == nil)
+    #expect(YAMLParser.parse(Array((text + "c: \(nested("*b"))").utf8)).error?.reason == "nested more than 64 levels deep")
+  }
+
+  @Test func `rate limits that aliases multiply are refused`() {
+    var limits = "{domain: shop, descriptors: [{key: k0, descriptors: &l0 [{key: a}]}"
+    for level in 1...12 {
+      let below = "descriptors: *l\(level - 1)"
+      limits += ", {key: k\(level), descriptors: &l\(level) [{key: a, \(below)}, {key: b, \(below)}]}"
+    }
+    let found = reasons("{apiVersion: v1, kind: ConfigMap, metadata: {name: limits}, data: {a: '\(limits)]}'}}")
+    #expect(found.count == 1 && found.allSatisfy { $0.contains("aliases count") })
+  }
+
+  @Test func `regular expressions are counted before they are compiled`() {
+    var report = Report(source: "", document: .map([]))
+    report.patternInstructions = BudgetLimits.patternInstructionsMax - 5_000
+    var fields = Fields([], path: .root, report: report)
+    #expect(fields.checkPattern("regex", "/api/[a-z0-9]{8}/.*") != nil)
+    #expect(fields.checkPattern("regex", #"\pL{5}"#) == nil)
+    #expect(fields.report.findings.map(\.reason).allSatisfy { $0.contains("instructions") } && fields.report.hasErrors)
+  }
+
+  @Test func `a hint lists some subsets, not all`() throws {
+    let subsets = (1...100).map { "{name: v\($0)}" }.joined(separator: ", ")
+    let head = "apiVersion: networking.istio.io/v1, metadata: {name: web}"
+    let text = """
+      {\(head), kind: DestinationRule, spec: {host: web, subsets: [\(subsets)]}}
+      ---
+      {\(head), kind: VirtualService, spec: {hosts: [web], http: [{route: [{destination: {host: web, subset: canary}}]}]}}
+      """
+    let settings = ReferenceRules.Settings(registeredHosts: ["web.default.svc.cluster.local"])
+    let plan = Plan(applying: ChangeSet([ConfigSource(name: "", text: text)]), to: [], settings: settings)
+    #expect(plan.findings.contains { $0.hint?.contains("and 68 more") == true })
+  }
+}
