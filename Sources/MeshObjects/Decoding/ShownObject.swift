@@ -102,11 +102,11 @@ extension ObjectKind {
     switch self {
     case .virtualService, .destinationRule, .gateway, .serviceEntry, .workloadEntry, .sidecar, .gatewayClass,
       .kubernetesGateway,
-      .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute, .referenceGrant, .backendTLSPolicy, .service,
+      .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .referenceGrant, .backendTLSPolicy, .service,
       .serviceAccount, .namespace, .secret, .configMap, .endpoints, .endpointSlice, .ingressClass:
       true
     case .workloadGroup, .proxyConfig, .envoyFilter, .peerAuthentication, .authorizationPolicy, .requestAuthentication,
-      .telemetry, .wasmPlugin, .trafficExtension, .ingress:
+      .telemetry, .wasmPlugin, .trafficExtension, .ingress, .udpRoute:
       false
     }
   }

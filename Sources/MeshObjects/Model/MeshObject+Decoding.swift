@@ -107,7 +107,7 @@ struct DocumentDecoder {
     if let spec { ObjectRules.check(spec, kind: kind, meta: meta, into: &report) }
     guard let spec, !report.hasErrors else { return .refused }
     let guards = UnenforcedGuard.check(DocumentTree(document), spec, into: &report)
-    if guards.isEmpty, let consequence = Enforcement.consequence(of: spec, meta) {
+    if guards.isEmpty, let consequence = Enforcement.consequence(of: spec, kind) {
       report.notEnforced(.root.field("kind"), "\(kind.documentKind): \(consequence)")
     }
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
@@ -232,5 +232,5 @@ extension MeshObject {
   public var isEnforced: Bool { notEnforced == nil && unenforcedGuards.isEmpty && !PolicyRules.isDryRun(meta) }
 
   /// What does not happen although the object is accepted; nil when the mesh acts on it.
-  public var notEnforced: String? { Enforcement.consequence(of: spec, meta) }
+  public var notEnforced: String? { Enforcement.consequence(of: spec, key.kind) }
 }

@@ -60,6 +60,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
         fields.report.notEnforced(fields.path / "match" / "listener", "the filter runs whatever \(ignored) says")
       }
     }
+    if let match { noteUnread(match, &fields) }
     if fields.report.hasErrors { return }
     if target == nil { fields.error("applyTo", "required") }
     guard let change else {
@@ -79,6 +80,20 @@ extension EnvoyFilter.Patch: FieldDecodable {
       if let target, !owners.contains(target.rawValue) {
         fields.error("match", "a match on \(part) does not fit applyTo \(target.rawValue)")
       }
+    }
+  }
+
+  /// Reports the conditions of a patch in force that do not narrow it here.
+  private func noteUnread(_ match: Match, _ fields: inout Fields) {
+    let path = fields.path / "match"
+    if match.hasProxy, setsLimit || httpFilter != nil {
+      fields.report.notEnforced(path / "proxy", "the patch holds whatever the version and metadata of a proxy are")
+    }
+    if rateLimit != nil, match.routes?.isNarrow == true {
+      fields.report.notEnforced(path / "routeConfiguration", "a local limit counts the requests of all hosts and routes")
+    }
+    if setsLimit, let listener = match.listener, !listener.ports.isEmpty || listener.ignored != nil {
+      fields.report.notEnforced(path / "listener", "the limit counts the requests of all ports")
     }
   }
 
@@ -162,6 +177,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
     let context: String
     let routes: EnvoyFilterMatch.Routes?
     let listener: EnvoyFilterMatch.Listener?
+    let hasProxy: Bool
     var parts: [String] = []
     init(_ fields: inout Fields) {
       context = (fields.name("context") as Context?)?.rawValue ?? "ANY"
@@ -171,7 +187,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
       if routes != nil { parts.append("routeConfiguration") }
       if (fields.object("cluster") as EnvoyFilterMatch.Cluster?) != nil { parts.append("cluster") }
       if (fields.object("waypoint") as EnvoyFilterMatch.Waypoint?) != nil { parts.append("waypoint") }
-      _ = fields.object("proxy") as EnvoyFilterMatch.Proxy?
+      hasProxy = (fields.object("proxy") as EnvoyFilterMatch.Proxy?) != nil
       if parts.count > 1 { fields.error("", "a match looks at one of \(parts.joined(separator: ", "))") }
       if (context == "WAYPOINT") != parts.contains("waypoint") && (parts.contains("waypoint") || context == "WAYPOINT") {
         fields.error("context", "context WAYPOINT and a waypoint match belong together")

@@ -36,12 +36,14 @@ public struct EnvoyFilter: Hashable, Sendable {
     /// Of a patch that adds a Lua script or an external processor.
     public var httpFilter: FilterBinding?
 
+    var setsLimit: Bool { rateLimit != nil || limitFilter != nil || limitRule != nil }
+
     /// Sets a rate limit, adds a filter, or adds a cluster that another patch may call.
     fileprivate func isEnforced(beside others: [Patch]) -> Bool {
       if let cluster { return others.contains { $0.limitFilter?.cluster == cluster.name || $0.httpFilter != nil } }
       if httpFilter != nil { return true }
-      if limitFilter != nil || limitRule != nil { return context != "SIDECAR_OUTBOUND" }
-      return rateLimit != nil || name == LocalRateLimitPatch.filter && operation != "REMOVE"
+      if setsLimit { return context != "SIDECAR_OUTBOUND" && context != "WAYPOINT" }
+      return name == LocalRateLimitPatch.filter && operation != "REMOVE"
     }
   }
 }

@@ -72,6 +72,9 @@ enum EnvoyFilterMatch {
       if host?.domainName != nil { ignored = "vhost" }
     }
 
+    /// Whether it means some hosts or routes and not all.
+    var isNarrow: Bool { ignored != nil || port != nil || host?.name != nil || host?.route?.name != nil }
+
     func place(ofRoute isOfRoute: Bool) -> RateLimitPlace {
       let route = host?.route?.name.map { RateLimitPlace.Route.named($0) } ?? .any
       return RateLimitPlace(virtualHost: host?.name, port: port.flatMap { UInt16(exactly: $0) }, route: isOfRoute ? route : nil)
