@@ -27,6 +27,34 @@ enum FieldGuards {
     return !option.words.isDisjoint(with: ["mtls", "client", "verify"]) && !["false", "off"].contains(value.lowercased())
   }
 
+  /// Warns of checks of clients' certificates that never run. Istio accepts them, too.
+  static func noteClientChecks(of spec: MeshObject.Spec, into report: inout Report) {
+    func dropped(_ path: FieldPath, _ reason: String, hint: String) {
+      report.warning(path, "a guard is dropped: \(reason)", hint: hint, code: Finding.Code.droppedGuard)
+    }
+    switch spec {
+    case .gateway(let gateway):
+      for (index, server) in gateway.servers.enumerated() {
+        guard let tls = server.tls, ![.mutual, .optionalMutual, .istioMutual].contains(tls.mode),
+          !(tls.subjectAltNames + tls.certificateHashes + tls.publicKeyHashes).isEmpty
+        else { continue }
+        dropped(
+          (.spec / "servers")[index] / "tls", "mode \(tls.mode.rawValue) asks clients for no certificate, so none is checked",
+          hint: "write mode: MUTUAL")
+      }
+    case .kubernetesGateway(let gateway):
+      for (index, listener) in gateway.listeners.enumerated()
+      where listener.protocol == "TLS" && listener.tls?.isPassthrough == false
+        && (gateway.frontend.ports[listener.port] ?? gateway.frontend.byDefault) != nil
+      {
+        dropped(
+          (.spec / "listeners")[index] / "protocol", "tls.frontend holds for HTTPS listeners only",
+          hint: "write a Gateway of Istio with mode: MUTUAL")
+      }
+    default: break
+    }
+  }
+
   /// Warns of annotations that other controllers read. They are no guards, or those of a network that is the operator's.
   static func noteAnnotations(in document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) {
     var places = [(document["metadata"]["annotations"], FieldPath.annotations)]

@@ -10,6 +10,22 @@ enum GuardAdmission {
       ? findings : findings.filter { $0.code != Finding.Code.unenforcedGuard || !others.contains($0.object) }
   }
 
+  /// Of stored objects that the mesh begins to serve, because a change gives it their class.
+  ///
+  /// - Parameter state: with the change.
+  static func adopted(by changes: [Plan.Change], in state: ConfigurationIndex) -> [Finding] {
+    let changed = Set(changes.filter { $0.action != .unchanged }.map(\.key))
+    guard changed.contains(where: { $0.kind == .ingressClass || $0.kind == .gatewayClass }) else { return [] }
+    return state.all.map(\.object).compactMap { object -> Finding? in
+      guard let first = object.unenforcedGuards.first, !changed.contains(object.key), let name = object.classKey,
+        changed.contains(name), !object.isOfAnotherController(among: { state[$0]?.object })
+      else { return nil }
+      return Finding(
+        severity: .error, code: Finding.Code.unenforcedGuard, object: name.description, path: .spec,
+        reason: "the mesh would serve \(object.key), where \(first.reason)", hint: first.hint)
+    }
+  }
+
   /// The guards of an object that is stored as it is written are warnings: it must not keep an export from being applied again.
   static func findings(_ findings: [Finding], of changes: [Plan.Change]) -> [Finding] {
     let stored = Set(changes.filter { $0.action == .unchanged && !$0.object.unenforcedGuards.isEmpty }.map(\.key.description))

@@ -47,6 +47,7 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
     }
     for one in found { report.refuse(one) }
     if found.isEmpty { FieldGuards.noteAnnotations(in: document, spec, into: &report) }
+    FieldGuards.noteClientChecks(of: spec, into: &report)
     return found
   }
 
@@ -76,17 +77,19 @@ extension ConfigLimits {
 extension MeshObject {
   /// Whether the object's class belongs to another controller, which serves it and enforces its guards.
   public func isOfAnotherController(among objects: (ObjectKey) -> MeshObject?) -> Bool {
-    func written(_ kind: ObjectKind, _ name: String?) -> Spec? {
-      name.flatMap { objects(ObjectKey(kind: kind, namespace: "", name: $0))?.spec }
+    switch classKey.flatMap(objects)?.spec {
+    case .ingressClass(let item)?: item.controller != Ingress.istioController
+    case .gatewayClass(let item)?: item.controllerName != GatewayAPI.controllerName
+    default: false
     }
+  }
+
+  /// Of an Ingress or a Gateway.
+  var classKey: ObjectKey? {
     switch spec {
-    case .ingress(let ingress):
-      guard case .ingressClass(let item)? = written(.ingressClass, ingress.className) else { return false }
-      return item.controller != Ingress.istioController
-    case .kubernetesGateway(let gateway):
-      guard case .gatewayClass(let item)? = written(.gatewayClass, gateway.className) else { return false }
-      return item.controllerName != GatewayAPI.controllerName
-    default: return false
+    case .ingress(let ingress): ingress.className.map { ObjectKey(kind: .ingressClass, namespace: "", name: $0) }
+    case .kubernetesGateway(let gateway): ObjectKey(kind: .gatewayClass, namespace: "", name: gateway.className)
+    default: nil
     }
   }
 }

@@ -51,7 +51,9 @@ public struct Plan: Sendable {
     let planned = changes
     let excess = state.excess(of: changeSet)
     findings = state.trying(changeSet.objects) { next in
-      let own = GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
+      let own =
+        GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
+        + GuardAdmission.adopted(by: planned, in: next)
       // Rules between objects do work for each pair of their items, too.
       guard excess.isEmpty else { return GuardAdmission.findings(own, of: planned) + problems + excess }
       let found =

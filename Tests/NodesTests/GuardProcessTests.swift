@@ -1,0 +1,67 @@
+import Nodes
+import TestSupport
+import Testing
+
+extension ProcessTests {
+  @Suite struct Guards {
+    private static let otherController =
+      "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: nginx}, spec: {controller: k8s.io/ingress-nginx}}"
+    private static let guarded = """
+      apiVersion: networking.k8s.io/v1
+      kind: Ingress
+      metadata: {name: admin, annotations: {nginx.ingress.kubernetes.io/auth-type: basic}}
+      spec: {ingressClassName: nginx, defaultBackend: {service: {name: details, port: {number: 9080}}}}
+      """
+
+    private static func deny(_ label: String) -> String {
+      """
+      apiVersion: security.istio.io/v1
+      kind: AuthorizationPolicy
+      metadata: {name: needs-token, namespace: istio-ingress}
+      spec: {selector: {matchLabels: {istio: \(label)}}, action: DENY, rules: [{from: [{source: {notRequestPrincipals: ["*"]}}]}]}
+      """
+    }
+
+    @Test func guardsAreEnforcedRefusedOrShownAsErrors() throws {
+      let cluster = try TestCluster(nodes: 1)
+      try cluster.initialize()
+      try cluster.startAll()
+      try storedGuard(cluster)
+      try policyBesideAGateway(cluster)
+    }
+
+    private func storedGuard(_ cluster: TestCluster) throws {
+      let refused = try cluster.command(["apply", "-f", "-"], input: Self.guarded)
+      #expect(refused.status == 1 && refused.errors.contains("error [MESH0010]"), "\(refused)")
+      #expect(
+        try cluster.command(["apply", "--wait", "-f", "-"], input: "\(Self.otherController)\n---\n\(Self.guarded)").status == 0)
+      #expect(try cluster.status("n1").openGuards == [])
+
+      // Without its controller, nothing enforces the stored annotation.
+      #expect(try cluster.command(["delete", "ingressclass", "nginx", "--wait"]).status == 0)
+      let words = "Ingress default/admin: the annotation nginx.ingress.kubernetes.io/auth-type restricts access"
+      #expect(try cluster.command(["status"]).output.contains("error        \(words)"))
+      let check = try cluster.command(["check"])
+      #expect(check.status == 1 && check.output.contains("✗ \(words)"), "\(check)")
+      try eventually("the overview to show the guard") {
+        try cluster.ask("n1", "/v1/traffic", as: TrafficInfo.self).problems.contains {
+          $0.level == "error" && $0.message.hasPrefix(words)
+        }
+      }
+
+      let again = try cluster.command(["apply", "-f", "-"], input: try cluster.command(["export"]).output)
+      #expect(again.status == 0 && again.output.contains("warning [MESH0010]"), "\(again)")
+      #expect(try cluster.command(["delete", "--wait", "-f", "-"], input: Self.guarded).status == 0)
+      #expect(try cluster.status("n1").openGuards == [])
+    }
+
+    private func policyBesideAGateway(_ cluster: TestCluster) throws {
+      try eventually("the gateway to answer") { try cluster.get("/absent", through: "n1").status == 404 }
+      let slip = try cluster.command(["apply", "--wait", "-f", "-"], input: Self.deny("ingres"))
+      #expect(slip.status == 0 && slip.output.contains("warning [IST0127]"), "\(slip)")
+      let applied = try cluster.command(["apply", "--wait", "-f", "-"], input: Self.deny("ingressgateway"))
+      #expect(applied.status == 0 && !applied.output.contains("IST0127"), "\(applied)")
+      #expect(try cluster.get("/details/0", through: "n1").status == 403)
+    }
+  }
+}
