@@ -73,6 +73,16 @@ def install(hosts):
     assert ".SS join" in manual and r"\-\-second\-address" in manual
 
 
+def needrestart_leaves_the_mesh_alone(hosts):
+    # The two questions that needrestart puts to its configuration.
+    hosts[0].run("perl -", input=r"""
+        our %nrconf; do "/etc/needrestart/conf.d/mesh-node.conf"; die $@ if $@;
+        sub ignores { grep { $_[0] =~ $_ } @{$nrconf{blacklist}} }
+        sub spares { grep { $_[0] =~ $_ && !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}} }
+        spares($_) or die $_ for qw(mesh-node.service mesh-workload@front.service);
+        ignores("/usr/bin/mesh-node") && !ignores("/usr/sbin/nginx") && !spares("nginx.service") or die""")
+
+
 def check_looks_a_name_up(hosts):
     assert "n1 resolves to 127.0.0.1" in hosts[0].run("mesh-node check --resolve n1").stdout
     assert "shop.example does not resolve" in refusal(hosts[0], "mesh-node check --resolve shop.example")
@@ -204,7 +214,8 @@ def purge(hosts):
 
 
 STEPS = [
-    install, check_looks_a_name_up, bootstrap, check_finds_a_firewall_from_both_sides, join, run_services, upgrade_under_load,
+    install, needrestart_leaves_the_mesh_alone, check_looks_a_name_up, bootstrap, check_finds_a_firewall_from_both_sides, join,
+    run_services, upgrade_under_load,
     reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing, a_killed_node_refuses_no_call, restart_under_load,
     a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped_until_it_joins, purge,
 ]
