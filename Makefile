@@ -156,6 +156,7 @@ upgrade: build ## upgrade three nodes one by one under load: FROM=COMMIT or FROM
 package-test: build tools ## install, join, upgrade, kill, remove and purge on three Debian hosts with systemd (root)
 	@scripts/install-tools debootstrap
 	$(call python) Tests/RealProcesses/package.py $(RELEASE)/mesh-node
+	$(call python) Tests/RealProcesses/host_limits.py $(RELEASE)/mesh-node
 
 chaos: build tools ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call python) Tests/RealProcesses/chaos.py $(RELEASE)/mesh-node --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED))

@@ -3,7 +3,7 @@ import SnapshotModel
 import Traffic
 import Transport
 
-/// One listening socket of one worker; connections on it keep it to know what they are for.
+/// One listener on one worker, with its socket where that worker accepts; connections on it keep it to know what they are for.
 final class ListeningPort: EventHandler, TimerHandler {
   let listener: ProxyListener
   let isGateway: Bool
@@ -46,9 +46,12 @@ final class ListeningPort: EventHandler, TimerHandler {
   private var registration: Registration?
   private var pause = TimerToken.none
 
-  init(_ socket: consuming Listener, for listener: ProxyListener, balance: ConnectionBalancer, worker: Worker) {
+  init(
+    _ socket: consuming Listener?, at address: SocketAddress, for listener: ProxyListener, balance: ConnectionBalancer,
+    worker: Worker
+  ) {
     self.balance = balance
-    address = socket.address
+    self.address = address
     isOnAnyAddress = address.ip == .any || address.ip == .v6(high: 0, low: 0)
     self.socket = consume socket
     self.listener = listener

@@ -159,11 +159,21 @@ final class Worker: TurnHandler {
       names[listener] = try NameServer(for: workload, at: address, self)
       return address
     }
-    let port = ListeningPort(try Listener(on: address, reusePort: true), for: listener, balance: balance, worker: self)
+    let socket = try Listener(on: address, reusePort: true)
+    let bound = socket.address
+    let port = ListeningPort(socket, at: bound, for: listener, balance: balance, worker: self)
     ports[listener] = port
     port.resolve(in: state)
     try port.open()
     return port.address
+  }
+
+  /// Takes connections of a listener from the workers that accept them.
+  func share(_ listener: ProxyListener, at address: SocketAddress, balance: ConnectionBalancer) {
+    guard ports[listener] == nil else { return }
+    let port = ListeningPort(nil, at: address, for: listener, balance: balance, worker: self)
+    ports[listener] = port
+    port.resolve(in: state)
   }
 
   func close(_ listener: ProxyListener) {

@@ -13,47 +13,74 @@ public final class DescriptorStore: Sendable {
 
   private struct State {
     var phase = Phase.inactive
-    /// From the previous process and not taken yet. The store owns these.
-    var inherited: [String: Int32] = [:]
+    /// From the previous process and not taken yet, by group and name. The store owns these.
+    var inherited: [String: [String: Int32]] = [:]
     var kept: [String: Int32] = [:]
+    var labels = StoreLabels()
+
+    mutating func takeInherited(_ name: String) -> Int32? { inherited[group(of: name)]?.removeValue(forKey: name) }
+
+    /// - Parameter isInherited: systemd may have it under another label, and would go on using that one.
+    mutating func keep(_ descriptor: Int32, as name: String, isInherited: Bool) {
+      guard phase == .active else { return }
+      kept[name] = descriptor
+      // An alias will do only where the next process can tell the name from the socket.
+      let label = labels.assign(name, alias: StoredSocket.name(of: descriptor) == name ? StoredSocket.alias(of: name) : nil)
+      if isInherited { withdraw(possibleLabels(of: name).filter { $0 != label }) }
+      // Polled descriptors are dropped at their first error.
+      if let label { ServiceManager.notify("FDSTORE=1", "FDNAME=\(label)", "FDPOLL=0", descriptor: descriptor) }
+    }
+
+    func withdraw(_ labels: [String]) {
+      guard phase == .active else { return }
+      for label in labels { ServiceManager.notify("FDSTOREREMOVE=1", "FDNAME=\(label)") }
+    }
   }
+
+  /// A name up to and with its last hyphen: the sockets of one address share it.
+  private static func group(of name: String) -> String { name.lastIndex(of: "-").map { String(name[...$0]) } ?? "" }
+
+  private static func possibleLabels(of name: String) -> [String] { [name, StoredSocket.alias(of: name)].compactMap { $0 } }
 
   private let state = Mutex(State())
 
   /// - Parameter descriptors: those of the previous process.
   public func activate(inheriting descriptors: [String: Int32]) {
-    state.withLock { $0 = State(phase: .active, inherited: descriptors) }
+    var fresh = State(phase: .active)
+    for (name, descriptor) in descriptors { fresh.inherited[Self.group(of: name), default: [:]][name] = descriptor }
+    state.withLock { $0 = fresh }
   }
 
   /// Stores a descriptor under a name that is not in use.
   public func keep(_ descriptor: Int32, as name: String) {
-    state.withLock { state in
-      guard state.phase == .active else { return }
-      state.kept[name] = descriptor
-      // Polled descriptors are dropped at their first error.
-      ServiceManager.notify("FDSTORE=1", "FDNAME=\(name)", "FDPOLL=0", descriptor: descriptor)
-    }
+    state.withLock { $0.keep(descriptor, as: name, isInherited: false) }
   }
 
   /// Names of the previous process's descriptors that have not been taken, sorted.
   public func inheritedNames(withPrefix prefix: String) -> [String] {
-    state.withLock { $0.inherited.keys.filter { $0.hasPrefix(prefix) }.sorted() }
+    state.withLock { $0.inherited.values.flatMap(\.keys).filter { $0.hasPrefix(prefix) }.sorted() }
   }
+
+  /// The same for a prefix that ends at a name's last hyphen, without a look at all names.
+  func inheritedNames(inGroup group: String) -> [String] { state.withLock { $0.inherited[group]?.keys.sorted() ?? [] } }
 
   /// Makes the caller the owner of an inherited descriptor, which stays stored.
   public func take(_ name: String) -> Int32? {
-    guard let descriptor = state.withLock({ $0.inherited.removeValue(forKey: name) }) else { return nil }
-    // A successor that failed may have removed it. systemd ignores a descriptor that it has.
-    keep(descriptor, as: name)
-    return descriptor
+    state.withLock { state in
+      guard let descriptor = state.takeInherited(name) else { return nil }
+      // A successor that failed may have removed it. systemd ignores a descriptor that it has.
+      state.keep(descriptor, as: name, isInherited: true)
+      return descriptor
+    }
   }
 
   /// Ends the storing of a descriptor. One that was inherited and not taken is closed.
   public func remove(_ name: String) {
     state.withLock { state in
       state.kept[name] = nil
-      if let descriptor = state.inherited.removeValue(forKey: name) { close(descriptor) }
-      if state.phase == .active { ServiceManager.notify("FDSTOREREMOVE=1", "FDNAME=\(name)") }
+      if let descriptor = state.takeInherited(name) { close(descriptor) }
+      state.withdraw(state.labels[name].map { [$0] } ?? Self.possibleLabels(of: name))
+      state.labels.release(name)
     }
   }
 
@@ -68,7 +95,7 @@ public final class DescriptorStore: Sendable {
       state.phase = .frozen
       let copies = state.kept.mapValues { fcntl($0, F_DUPFD_CLOEXEC, 3) }.filter { $0.value >= 0 }
       defer { state.inherited = [:] }
-      return copies.merging(state.inherited) { kept, _ in kept }
+      return copies.merging(state.inherited.values.joined().map { ($0.key, $0.value) }) { kept, _ in kept }
     }
   }
 

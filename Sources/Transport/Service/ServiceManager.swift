@@ -23,9 +23,10 @@ public enum ServiceManager {
   public static func passedDescriptors() -> [String: Int32] {
     guard environment("LISTEN_PID") == "\(getpid())", let names = environment("LISTEN_FDNAMES") else { return [:] }
     var passed: [String: Int32] = [:]
-    for (name, descriptor) in zip(names.split(separator: ":", omittingEmptySubsequences: false), firstPassedDescriptor...) {
+    for (label, descriptor) in zip(names.split(separator: ":", omittingEmptySubsequences: false), firstPassedDescriptor...) {
       guard fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0 else { continue }
-      if let older = passed.updateValue(descriptor, forKey: String(name)) { close(older) }
+      let name = StoredSocket.name(of: descriptor).flatMap { StoredSocket.alias(of: $0) == String(label) ? $0 : nil }
+      if let older = passed.updateValue(descriptor, forKey: name ?? String(label)) { close(older) }
     }
     return passed
   }

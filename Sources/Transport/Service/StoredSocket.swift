@@ -7,7 +7,7 @@ public enum StoredSocket: String, CaseIterable, Sendable {
 
   /// Sockets of the previous process at this address that have not been taken.
   public func inheritedCount(at address: SocketAddress) -> Int {
-    DescriptorStore.shared.inheritedNames(withPrefix: prefix(for: address)).count
+    DescriptorStore.shared.inheritedNames(inGroup: prefix(for: address)).count
   }
 
   /// Closes the inherited sockets that nothing has taken: their clients would wait for ever.
@@ -20,7 +20,7 @@ public enum StoredSocket: String, CaseIterable, Sendable {
   func take(at address: SocketAddress) -> (descriptor: Int32, name: String)? {
     // Nobody can connect to a Unix socket whose file was deleted.
     if case .unix(let path) = address, !address.isAbstract, access(path, F_OK) != 0 { return nil }
-    for name in DescriptorStore.shared.inheritedNames(withPrefix: prefix(for: address)) {
+    for name in DescriptorStore.shared.inheritedNames(inGroup: prefix(for: address)) {
       guard let descriptor = DescriptorStore.shared.take(name) else { continue }
       // systemd makes the sockets that it passes blocking.
       _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
@@ -31,11 +31,31 @@ public enum StoredSocket: String, CaseIterable, Sendable {
 
   /// Returns the name; nil for a port of the kernel's choice, which no later process asks for.
   func keep(_ descriptor: Int32, at address: SocketAddress) -> String? {
-    var status = stat()
-    guard address.port != 0, fstat(descriptor, &status) == 0 else { return nil }
-    let name = "\(prefix(for: address))\(status.st_ino)"
+    guard address.port != 0, let name = name(of: descriptor, at: address) else { return nil }
     DescriptorStore.shared.keep(descriptor, as: name)
     return name
+  }
+
+  /// The name of a bound socket, by what the kernel knows of it.
+  static func name(of descriptor: Int32) -> String? {
+    var type: Int32 = 0
+    var length = socklen_t(MemoryLayout<Int32>.size)
+    guard getsockopt(descriptor, SOL_SOCKET, SO_TYPE, &type, &length) == 0,
+      let address = Socket.address(descriptor, getsockname)
+    else { return nil }
+    return (type == Int32(SOCK_STREAM.rawValue) ? Self.stream : .datagram).name(of: descriptor, at: address)
+  }
+
+  /// The inode in such a name, in at most seven characters; nil for other names.
+  static func alias(of name: String) -> String? {
+    let parts = name.split(separator: "-")
+    guard parts.count == 3, Self(rawValue: String(parts[0])) != nil else { return nil }
+    return UInt64(parts[2]).map { String($0, radix: 36) }
+  }
+
+  private func name(of descriptor: Int32, at address: SocketAddress) -> String? {
+    var status = stat()
+    return fstat(descriptor, &status) == 0 ? "\(prefix(for: address))\(status.st_ino)" : nil
   }
 
   private func prefix(for address: SocketAddress) -> String {

@@ -19,6 +19,11 @@ public enum SocketLimits {
   static let privateNetworkPatience: Duration = .milliseconds(500)
   /// How long a message waits for room in systemd's queue, which is not read during a `daemon-reload`.
   static let serviceManagerTimeoutMilliseconds: Int32 = 2_000
+  /// Bytes of the names in systemd's store up to which sockets keep their full ones: some 900 sockets.
+  static let storedFullNameBytesMax = 32 << 10
+  /// Bytes of all those names: some 8,500 sockets, where 1,000 captured workloads have 6,000. During a reload the full names of both
+  /// processes may be there, and Linux allows 128 KiB (`MAX_ARG_STRLEN`).
+  static let storedNameBytesMax = 92 << 10
   /// Source ports that a transparent connection tries: a port is taken only by a server of the host or by the same client.
   static let transparentPortAttempts = 64
   /// Bytes of a Unix socket's path (`sun_path` less its NUL).
