@@ -19,6 +19,8 @@ public struct NodeLimits: Sendable, Hashable {
   public var idleSeconds: Int?
   /// Without a byte in either direction while a request is under way (default: none, as in Istio's mesh).
   public var streamIdleSeconds: Int?
+  /// For which a port that another program had stays free before a listener takes it (default: 45).
+  public var foreignPortSeconds: Int?
 
   public init() {}
 
@@ -32,12 +34,16 @@ public struct NodeLimits: Sendable, Hashable {
     handshakeSeconds = try object.optionalNumber("handshakeSeconds", in: seconds).map { Int($0) }
     idleSeconds = try object.optionalNumber("idleSeconds", in: seconds).map { Int($0) }
     streamIdleSeconds = try object.optionalNumber("streamIdleSeconds", in: seconds).map { Int($0) }
+    foreignPortSeconds = try object.optionalNumber("foreignPortSeconds", in: 0...1_000_000_000).map { Int($0) }
     try object.finish()
     if let connections, let connectionsPerSource, connectionsPerSource > connections {
       throw object.problem(
         "connectionsPerSource", "must not be more than connections (\(connections)): one client could take them all")
     }
   }
+
+  /// The default outlasts the restart of a server, and its start at boot, and still lets a Gateway succeed it without a command.
+  var foreignPortWait: Duration { .seconds(foreignPortSeconds ?? 45) }
 
   func apply(to options: inout ProxyOptions) {
     if let memoryMegabytes { options.overload.memoryBytes = memoryMegabytes << 20 }

@@ -15,6 +15,7 @@ public final class ProxyRuntime: Sendable {
   private let names: NameWatch
   private let overload: OverloadManager
   public let budgets = RateLimitBudgets()
+  public let foreignPorts = ForeignPorts()
   private let filterStores = FilterStores()
   private let book = Mutex(Book())
   /// In Unix time.
@@ -83,6 +84,7 @@ public final class ProxyRuntime: Sendable {
       for listener in gone { worker.close(listener) }
     }
     book.withLock { book in for listener in gone { book.open[listener] = nil } }
+    foreignPorts.noteClosed(gone, at: EventLoop.monotonicNow())
     var statuses: [ListenerStatus] = []
     for listener in state.listeners {
       if let address = known[listener] {
@@ -91,16 +93,21 @@ public final class ProxyRuntime: Sendable {
         statuses.append(await open(listener))
       }
     }
+    foreignPorts.settle(wanting: state.listeners)
     return PublishResult(
       revision: state.snapshot.revision, registryVersion: state.snapshot.registryVersion, listeners: statuses)
   }
 
-  /// Binds one socket a worker, all to the port that the first one got; a Unix socket on the first worker alone.
+  /// Binds a socket for each accepting worker, all to the port that the first one got; a Unix socket on the first worker alone.
   private func open(_ listener: ProxyListener) async -> ListenerStatus {
+    if let error = foreignPorts.refusal(of: listener, besides: book.withLock { $0.open }.values, at: EventLoop.monotonicNow()) {
+      return ListenerStatus(listener: listener, error: error)
+    }
     var address = listener.address
     let count = listener.isOfOneWorker ? 1 : workers.count
     let balance = ConnectionBalancer(workers: count)
-    for worker in workers.prefix(count) {
+    let accepting = listener.acceptingWorkers(of: count, inherited: StoredSocket.stream.inheritedCount(at: address))
+    for worker in accepting.map({ workers[$0] }) {
       let wanted = address
       let result = await Self.on(worker) { worker in
         Result { () throws(SystemError) in try worker.open(listener, at: wanted, balance: balance) }
@@ -113,6 +120,7 @@ public final class ProxyRuntime: Sendable {
       }
     }
     let bound = address
+    if accepting.count < count { await onEachWorker { $0.share(listener, at: bound, balance: balance) } }
     book.withLock { $0.open[listener] = bound }
     return ListenerStatus(listener: listener, address: bound)
   }

@@ -66,7 +66,7 @@ extension ProcessTests {
     }
 
     @Test func applyNamesTheNodeThatCannotOpenAPortAndTheNodeOpensItOnceItIsFree() throws {
-      let cluster = try TestCluster(nodes: 3)
+      let cluster = try TestCluster(nodes: 3, settings: #""limits": {"foreignPortSeconds": 1},"#)
       try cluster.initialize()
       try cluster.startAll()
       let other = try TakenPort(cluster.address("n2"), 8090)

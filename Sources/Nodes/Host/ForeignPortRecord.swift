@@ -1,0 +1,22 @@
+import Cluster
+import Primitives
+import Proxy
+import Transport
+
+/// Keeps on the disk which wanted ports are other programs', so that the node does not win them by starting first.
+enum ForeignPortRecord {
+  private static let fact = "foreign-ports"
+
+  /// A reload forgets them: that is how an operator hands a port over at once.
+  static func attach(to ports: ForeignPorts, _ parts: NodeParts) {
+    if parts.options.isReload { parts.storage.set(fact, nil) }
+    let stored = parts.options.isReload ? nil : try? parts.storage.value(fact)
+    let addresses = (stored ?? []).split(separator: 0x0A).compactMap {
+      try? SocketAddress(parsing: String(decoding: $0, as: UTF8.self))
+    }
+    ports.configure(wait: parts.file.limits.foreignPortWait, remembered: Set(addresses), at: EventLoop.monotonicNow()) {
+      [storage = parts.storage] taken in
+      storage.set(fact, taken.isEmpty ? nil : taken.flatMap { "\($0)\n".utf8 })
+    }
+  }
+}
