@@ -17,6 +17,11 @@ protocol ServerSecurity {
 final class SmallHTTPServer {
   typealias Handler = @Sendable (HTTPRequest, HTTPExchange) async -> Void
 
+  private enum Source: Hashable {
+    case address(IPAddress?)
+    case user(uid_t)
+  }
+
   private let loop: EventLoop
   private let socket: Acceptor.Box
   private var acceptor: Acceptor?
@@ -24,6 +29,7 @@ final class SmallHTTPServer {
   private let bodyBytesMax: Int
   private let isForGroup: Bool
   private var connections: [ObjectIdentifier: SmallHTTPConnection] = [:]
+  private var shares: ConnectionShares<Source, ObjectIdentifier>
   /// Set before the start.
   var security: (any ServerSecurity)?
 
@@ -36,14 +42,19 @@ final class SmallHTTPServer {
     self.isForGroup = isForGroup
     self.loop = loop
     socket = Acceptor.Box(listener)
+    // A registration is a request that is being answered: closing it would withdraw a workload.
+    let isTCP = socket.address.ip != nil
+    shares = ConnectionShares(
+      connectionsMax: isTCP ? AdminLimits.connectionsMax : AdminLimits.socketConnectionsMax,
+      waitingPerSourceMax: AdminLimits.waitingPerSourceMax, endsServed: isTCP)
     self.bodyBytesMax = bodyBytesMax
     self.handler = handler
   }
 
   func start() throws(SystemError) {
-    let acceptor = Acceptor(socket, loop: loop) { [weak self] connection, _ in
+    let acceptor = Acceptor(socket, loop: loop) { [weak self] connection, address in
       guard let self else { return }
-      admit(connection)
+      admit(connection, from: address)
     }
     self.acceptor = acceptor
     try acceptor.start()
@@ -61,7 +72,7 @@ final class SmallHTTPServer {
     try start()
   }
 
-  private func admit(_ socket: consuming Socket) {
+  private func admit(_ socket: consuming Socket, from address: SocketAddress) {
     var peer: PeerCredentials?
     if case .unix = self.socket.address {
       guard let credentials = try? socket.peerCredentials(),
@@ -69,13 +80,22 @@ final class SmallHTTPServer {
       else { return }
       peer = credentials
     }
-    guard connections.count < AdminLimits.connectionsMax else { return }
+    let source = peer.map { Source.user($0.user) } ?? .address(address.ip)
+    switch shares.admission(from: source) {
+    case .granted: break
+    case .replacing(let other): connections[other]?.close()
+    case .refused: return
+    }
     let connection = SmallHTTPConnection(loop: loop, socket: socket, peer: peer, bodyBytesMax: bodyBytesMax, handler: handler) {
       [weak self] ended in
       self?.connections[ObjectIdentifier(ended)] = nil
+      self?.shares.remove(ObjectIdentifier(ended))
     }
     if let security, !connection.secure(with: security) { return }
-    connections[ObjectIdentifier(connection)] = connection
+    let id = ObjectIdentifier(connection)
+    connections[id] = connection
+    shares.add(id, from: source)
+    connection.onRequest = { [weak self] in self?.shares.noteRequest(on: id) }
     connection.start()
   }
 }
@@ -182,6 +202,9 @@ final class SmallHTTPConnection: EventHandler {
   private var handshaking: (any ServerSecurity)?
   private var client: Certificate?
 
+  /// Called when its request has arrived whole.
+  var onRequest: (() -> Void)?
+
   var backlog: Int { output.count - written }
 
   init(
@@ -250,6 +273,7 @@ final class SmallHTTPConnection: EventHandler {
     do throws(MessageError) {
       guard let request = try reader.next() else { return }
       isAnswering = true
+      onRequest?()
       if let deadline { loop.cancel(deadline) }
       let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, client: client, wantsBody: request.method != "HEAD")
       let handler = handler
@@ -285,6 +309,17 @@ final class SmallHTTPConnection: EventHandler {
   func finish(_ bytes: [UInt8]) {
     closesWhenWritten = true
     send(bytes)
+    closeUnlessRead()
+  }
+
+  /// A client that does not read its answer would keep it, and its connection, for ever.
+  private func closeUnlessRead() {
+    guard registration != nil else { return }
+    if let deadline { loop.cancel(deadline) }
+    deadline = loop.schedule(after: AdminLimits.requestTimeout) { [weak self, before = backlog] in
+      guard let self else { return }
+      if backlog < before { closeUnlessRead() } else { close() }
+    }
   }
 
   private func flush() {
