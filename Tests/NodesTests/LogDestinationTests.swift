@@ -39,12 +39,12 @@ import Testing
   @Test func `a configuration cannot name the node's own files`() throws {
     let directory = try makeTemporaryDirectory()
     let logs = RequestLogs(in: directory, try NodeLog(node: "", path: "/dev/null"))
-    func isLogged(_ file: String) -> Bool {
-      logs.options(for: AccessLog(file: file, format: .text), over: ProxyOptions()).accessLog != nil
+    for name in ["raft.db", "node.json", "admin.sock", "audit.log", "kubernetes-api", "modules", "access.log"] {
+      logs.options(for: AccessLog(file: "/x/\(name)", format: .text), over: ProxyOptions()).accessLog?(Array("line\n".utf8))
+      #expect(text(of: "\(directory)/access-logs/\(name)") == "line\n")
+      unlink("\(directory)/access-logs/\(name)")
     }
-    for name in ["/x/raft.db", "raft.db-wal", "local.db", "/var/lib/node.json", "admin.sock"] { #expect(!isLogged(name)) }
-    #expect(isLogged("/var/log/access.log"))
-    unlink("\(directory)/access.log")
-    #expect(rmdir(directory) == 0)
+    #expect(logs.sink("/x/..") == nil)
+    #expect(rmdir("\(directory)/access-logs") == 0 && rmdir(directory) == 0, "nothing else was made")
   }
 }

@@ -2,14 +2,6 @@ import Glibc
 
 /// Whether lines of a log may be written to a path: never into a file that is something else.
 enum LogDestination {
-  /// Names in a node's data directory that are not for logs, whether the files are there by now or not.
-  private static let ownNames = [
-    "raft", "local.db", "node.json", "node.lock", "admin.sock", "pki", "spiffe-bundles", "key-sets",
-    ClusterFile.auditLogName,
-  ]
-
-  static func isNodesOwn(_ name: some StringProtocol) -> Bool { ownNames.contains { name.hasPrefix($0) } }
-
   /// What is there instead of a log; nil when there is one, or nothing.
   static func other(at path: String) -> String? {
     var status = stat()

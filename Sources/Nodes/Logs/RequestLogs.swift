@@ -1,3 +1,4 @@
+import Cluster
 import Proxy
 import SnapshotModel
 import Synchronization
@@ -11,9 +12,10 @@ final class RequestLogs: Sendable {
   private let directory: String
   private let log: NodeLog
 
-  /// - Parameter directory: where files are written: configuration says their names, not where on the host they are.
-  init(in directory: String, _ log: NodeLog) {
-    self.directory = directory
+  /// Configuration says the names of the files, not where on the host they are. They get a folder of their own, in which no name means
+  /// anything to the node.
+  init(in dataDirectory: String, _ log: NodeLog) {
+    directory = "\(dataDirectory)/access-logs"
     self.log = log
   }
 
@@ -42,15 +44,13 @@ final class RequestLogs: Sendable {
       warn("accessLogFile '\(path)' names no file")
       return nil
     }
-    if LogDestination.isNodesOwn(name) {
-      warn("accessLogFile '\(path)' is the name of one of the node's own files")
-      return nil
-    }
     return open.withLock { known in
       if let found = known[name] { return { found.append($0) } }
-      do throws(StartFailure) {
+      do {
+        try createDirectories(directory)
         let opened = try NodeLog(node: "", path: "\(directory)/\(name)")
         known[name] = opened
+        log.info("requests are logged to \(directory)/\(name)")
         return { opened.append($0) }
       } catch {
         warn("\(error)")
