@@ -169,6 +169,8 @@ extension WorkloadRegistration {
     for forward in request.forwards ?? [] where forward.port == 0 || forward.target == 0 || forward.host.isEmpty {
       throw AdminFailure(code: .invalid, message: "a forward needs a port, a host and the host's port")
     }
+    // Only a registration that was accepted before knows both.
+    try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
     guard request.port > 0 else { throw AdminFailure(code: .invalid, message: "the port must not be 0") }
     var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRow.Label(key: $0.key, value: $0.value) }
     if request.labels["app"] == nil { labels.append(WorkloadRow.Label(key: "app", value: request.service)) }

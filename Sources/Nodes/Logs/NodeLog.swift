@@ -93,7 +93,7 @@ public final class NodeLog: Sendable {
 
   /// Names and messages of other hosts never break a line or reach a terminal as escapes.
   private static func oneLine(_ text: String) -> String {
-    String(String.UnicodeScalarView(text.unicodeScalars.map { $0.steersTerminals ? " " : $0 }))
+    text.unicodeScalars.map { $0 == "\n" ? " " : $0.steersTerminals ? $0.escaped(asASCII: true) : String($0) }.joined()
   }
 
   static func clock(_ unixSeconds: Double) -> String {

@@ -156,6 +156,10 @@ struct TextExposition {
 
   private mutating func appendLabel(_ name: String, _ value: String, isFirst: Bool) {
     var (name, value) = (name, value)
+    // The format has no escape for control characters, and the page is read in terminals, too.
+    if value.utf8.contains(where: { $0 < 0x20 || $0 >= 0x7F }) {
+      value = value.unicodeScalars.map { $0.steersTerminals && $0 != "\n" ? $0.escaped(asASCII: true) : String($0) }.joined()
+    }
     name.withUTF8 { name in
       value.withUTF8 { value in
         out.append(atMost: name.count + 2 * value.count + 4) { label in

@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import Primitives
+import Transport
 
 /// Standard output and error as a person sees them: colour only on a terminal, and never when NO_COLOR is set.
 enum Terminal {
@@ -16,24 +17,29 @@ enum Terminal {
     case cyan = "36"
   }
 
+  /// Stands for the escape character of a style until the text is written. Nobody else knows it, so no other text can be a style.
+  private static let styleMark = "<\(hexString(secureRandom(count: 8)))>"
+
   static func styled(_ text: String, _ style: Style) -> String {
-    hasColour ? "\u{1B}[\(style.rawValue)m\(text)\u{1B}[0m" : text
+    hasColour ? "\(styleMark)[\(style.rawValue)m\(text)\(styleMark)[0m" : text
   }
 
-  /// Writes a line to standard output.
-  static func line(_ text: String = "") { write(text + "\n", to: STDOUT_FILENO) }
-  /// Writes a line to standard error.
-  static func errorLine(_ text: String) { write(text + "\n", to: STDERR_FILENO) }
+  /// Writes a line to standard output, with control characters escaped but for tabs and line ends.
+  static func line(_ text: String = "") { write(clean(text, keeping: layout) + "\n", to: STDOUT_FILENO) }
+  /// The same on standard error.
+  static func errorLine(_ text: String) { write(clean(text, keeping: layout) + "\n", to: STDERR_FILENO) }
+  private static let layout: [Unicode.Scalar] = ["\n", "\t"]
 
   /// Puts lines in the place of those before, without a flicker. What does not fit into the window is cut off.
   static func redraw(_ lines: [String]) {
     let rows = Int(cl_terminal_rows(STDOUT_FILENO))
     let shown = rows > 1 && lines.count >= rows ? lines.prefix(rows - 2) + ["… a larger window shows more"] : lines[...]
-    write("\u{1B}[?7l\u{1B}[H" + shown.map { "\($0)\u{1B}[K\n" }.joined() + "\u{1B}[J\u{1B}[?7h")
+    write("\u{1B}[?7l\u{1B}[H" + shown.map { "\(clean($0))\u{1B}[K\n" }.joined() + "\u{1B}[J\u{1B}[?7h")
   }
 
   static func write(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
     var bytes = Array(text.utf8)[...]
+    if hasColour { bytes.replace(styleMark.utf8, with: [0x1B]) }
     while !bytes.isEmpty {
       let written = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
       if written < 0 && errno == EINTR { continue }
@@ -43,9 +49,12 @@ enum Terminal {
   }
 
   /// Control bytes and escapes from data (names, paths) never reach the terminal as such.
-  static func clean(_ text: String) -> String {
-    guard text.unicodeScalars.contains(where: \.steersTerminals) else { return text }
-    return String(String.UnicodeScalarView(text.unicodeScalars.map { $0.steersTerminals ? "?" : $0 }))
+  static func clean(_ text: String) -> String { clean(text, keeping: []) }
+
+  private static func clean(_ text: String, keeping kept: [Unicode.Scalar]) -> String {
+    func isEscaped(_ scalar: Unicode.Scalar) -> Bool { scalar.steersTerminals && !kept.contains(scalar) }
+    guard text.unicodeScalars.contains(where: isEscaped) else { return text }
+    return text.unicodeScalars.map { isEscaped($0) ? $0.escaped(asASCII: true) : String($0) }.joined()
   }
 
   /// Colours the words that tell state.

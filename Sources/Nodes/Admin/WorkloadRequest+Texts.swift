@@ -1,0 +1,26 @@
+import MeshObjects
+import Primitives
+
+extension WorkloadRequest {
+  /// Refuses labels that no object could have, and control characters in what other nodes and pages show of a workload.
+  ///
+  /// - Parameter isReturning: it runs already, perhaps since a version that took any label, and a refusal would end its application.
+  func checkTexts(isReturning: Bool) throws(AdminFailure) {
+    let named = ["app": service, "version": version].merging(labels) { $1 }.sorted { $0.key < $1.key }
+    for (key, value) in named where !isReturning {
+      if let problem = NameForm.labelProblem(key: key, value: value) {
+        throw AdminFailure(code: .invalid, message: "a label of the workload: \(problem)")
+      }
+    }
+    let texts: [(what: String, values: [String?])] = [
+      ("a label", named.flatMap { [$0.key, $0.value] }), ("the locality", [locality]),
+      ("the name of a port", [portName] + (otherPorts ?? [:]).keys.sorted()), ("the health check", [healthPath, healthGRPC]),
+      ("the place of the metrics", [metrics]), ("the host of a forward", (forwards ?? []).map(\.host)),
+    ]
+    for (what, values) in texts {
+      for case let text? in values where text.unicodeScalars.contains(where: \.steersTerminals) {
+        throw AdminFailure(code: .invalid, message: "\(what) has a control character: '\(text.prefix(80))'")
+      }
+    }
+  }
+}
