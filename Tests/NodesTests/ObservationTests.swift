@@ -63,8 +63,8 @@ extension ProcessTests {
       for node in cluster.names {
         try eventually("\(node) to tell of both changes") { cluster.log(node).contains("DestinationRule default/told deleted") }
         let lines = cluster.log(node).split(separator: "\n").filter { $0.contains("default/told") }
-        #expect(lines.count == 2 && lines[0].contains("by node n2: DestinationRule default/told created"), "\(lines)")
-        #expect(lines.last?.contains("by node n3: ") == true)
+        #expect(lines.count == 2 && lines[0].contains(" at node n2: DestinationRule default/told created"), "\(lines)")
+        #expect(lines.last?.contains(" at node n3: ") == true)
         #expect(!cluster.log(node).contains("call of config"))
       }
       // What was told is not told again after a restart.

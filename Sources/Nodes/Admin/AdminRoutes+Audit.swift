@@ -34,7 +34,7 @@ extension AdminRoutes {
     }
   }
 
-  private var auditedClient: AuditedClient? { viewer?.client ?? client.map(AuditedClient.init) }
+  var auditedClient: AuditedClient? { viewer?.client ?? client.map(AuditedClient.init) }
 
   func auditConfiguration(_ change: ConfigChange, _ reply: ConfigReply) {
     guard let audit = node.parts.audit, !change.isDryRun else { return }
@@ -84,6 +84,12 @@ struct AuditedClient: Sendable {
   }
 
   var user: String { Self.name(of: credentials.user) }
+
+  /// The user, and behind `sudo` also the one who has logged in.
+  var person: String {
+    guard credentials.user == 0, let login, login != 0 else { return user }
+    return "\(Self.name(of: login)) as \(user)"
+  }
 
   func add(to line: inout AuditLine) {
     line.add("user", user)

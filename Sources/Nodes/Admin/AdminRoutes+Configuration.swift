@@ -36,7 +36,7 @@ extension AdminRoutes {
       wait: request.wait && !request.dryRun, milliseconds: request.timeoutMilliseconds)
   }
 
-  var author: String { "\(viewer.map { "\($0.client.user) at " } ?? "")node \(node.node.name)" }
+  var author: String { "\(auditedClient.map { "\($0.person) at " } ?? "")node \(node.node.name)" }
 
   func change(_ change: ConfigChange, wait: Bool, milliseconds: Int) async throws -> ApplyReport {
     let started = ContinuousClock.now
