@@ -9,6 +9,27 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} does not answer"
           action: mesh-node members
+      - alert: MeshNodeNotReady
+        expr: mesh_node_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} runs and is not ready"
+          action: mesh-node status
+      - alert: MeshDiskFull
+        expr: mesh_disk_available_bytes < 16 * 2^20 or mesh_storage_failed == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The data directory of {{ $labels.node }} is full or cannot be written"
+          action: mesh-node check
+      - alert: MeshClockWrong
+        expr: abs(mesh_time_seconds - timestamp(mesh_time_seconds)) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.node }} differs from Prometheus' by {{ $value | humanizeDuration }}"
+          action: timedatectl
       - alert: MeshWithoutLeader
         expr: sum by (cluster) (mesh_raft_is_leader) == 0
         for: 1m
@@ -77,6 +98,16 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.destination_service }} fail"
           action: mesh-node explain
+      - alert: MeshConnectionsFail
+        expr: >-
+          sum by (destination_service)
+          (rate(istio_tcp_connections_opened_total{reporter="source", response_flags=~".*(UH|UF|UO|NR|NC|URX|DF).*"}[5m]))
+          / sum by (destination_service) (rate(istio_tcp_connections_opened_total{reporter="source"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the TCP connections to {{ $labels.destination_service }} fail"
+          action: mesh-node top
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

@@ -1,6 +1,7 @@
 import Cluster
 import FoundationEssentials
 import Glibc
+import MeshActors
 import Primitives
 import Proxy
 import Transport
@@ -71,6 +72,8 @@ public enum NodeProcess {
     var options = options
     options.isReload = predecessor != nil
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
+    ForeignPortRecord.attach(to: runtime.proxy.foreignPorts, runtime.parts)
+    await runtime.ownTraffic.use(storageTrouble: { [weak runtime] in runtime?.storageTrouble })
     try await runtime.start()
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1")

@@ -26,6 +26,7 @@ struct MonitoringFilesTests {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let file = directory + "/rules.yml"
     let labels = #"reporter="source",destination_service="reviews""#
+    let database = #"reporter="source",destination_service="db""#
     let text = """
       rule_files: [\(Self.folder)/alerts.yml]
       evaluation_interval: 1m
@@ -40,7 +41,37 @@ struct MonitoringFilesTests {
             - {series: 'mesh_configuration_revision{cluster="c",node="n2"}', values: '5x20'}
             - {series: 'istio_requests_total{\(labels),response_code="200",response_flags="-"}', values: '0+90x20'}
             - {series: 'istio_requests_total{\(labels),response_code="503",response_flags="UH"}', values: '0+10x20'}
+            - {series: 'istio_tcp_connections_opened_total{\(database),response_flags="UF,URX"}', values: '0+10x20'}
+            - {series: 'istio_tcp_connections_opened_total{\(labels),response_flags="-"}', values: '0+10x20'}
+            - {series: 'mesh_disk_available_bytes{node="n1"}', values: '9000000000x20'}
+            - {series: 'mesh_disk_available_bytes{node="n2"}', values: '4096x20'}
+            - {series: 'mesh_storage_failed{node="n1"}', values: '0x20'}
+            - {series: 'mesh_storage_failed{node="n2"}', values: '1x20'}
+            - {series: 'mesh_node_ready{node="n1"}', values: '1x20'}
+            - {series: 'mesh_node_ready{node="n2"}', values: '0x20'}
+            - {series: 'mesh_time_seconds{node="n1"}', values: '1+60x20'}
+            - {series: 'mesh_time_seconds{node="n2"}', values: '3600+60x20'}
           alert_rule_test:
+            - eval_time: 15m
+              alertname: MeshConnectionsFail
+              exp_alerts:
+                - exp_labels: {severity: critical, destination_service: db}
+                  exp_annotations: {summary: 100% of the TCP connections to db fail, action: mesh-node top}
+            - eval_time: 15m
+              alertname: MeshDiskFull
+              exp_alerts:
+                - exp_labels: {severity: critical, node: n2}
+                  exp_annotations: {summary: The data directory of n2 is full or cannot be written, action: mesh-node check}
+            - eval_time: 15m
+              alertname: MeshNodeNotReady
+              exp_alerts:
+                - exp_labels: {severity: critical, node: n2}
+                  exp_annotations: {summary: Node n2 runs and is not ready, action: mesh-node status}
+            - eval_time: 15m
+              alertname: MeshClockWrong
+              exp_alerts:
+                - exp_labels: {severity: warning, node: n2}
+                  exp_annotations: {summary: The clock of n2 differs from Prometheus' by 1h 0m 0s, action: timedatectl}
             - {eval_time: 4m, alertname: MeshNodeDown, exp_alerts: []}
             - eval_time: 8m
               alertname: MeshNodeDown

@@ -15,6 +15,9 @@ public struct MeshTraffic: Sendable {
   public var ejected: [MeshHealth.Facts.EjectedEndpoint: [String]] = [:]
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
   public var certificateNotes: Set<CertificateNote> = []
+  public var storageTroubles: [NodeName: String] = [:]
+  /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
+  public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
   public var silent: [NodeName: String] = [:]
   /// What happened in the cluster, each thing once; oldest first.
@@ -25,6 +28,7 @@ public struct MeshTraffic: Sendable {
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
     certificateNotes.formUnion(report.certificateNotes ?? [])
+    storageTroubles[node] = report.storageTrouble
   }
 }
 
@@ -96,6 +100,7 @@ public actor TrafficCollection {
         (known.version, known.report, known.heard) = (report.namesVersion, report, now)
         if report.eventsVersion != known.eventsVersion { hasNews = true }
         known.take(report)
+        traffic.clockLeads[node] = report.time.map { Int64($0 / 1000) - Int64(traffic.time / 1000) }
       case .failure(let error):
         if error.code == .unknownTarget {
           traffic.silent[node] = "its version does not tell them"

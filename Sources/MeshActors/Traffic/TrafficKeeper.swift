@@ -22,6 +22,7 @@ public actor TrafficKeeper {
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
   private var certificateNotes: [CertificateNote] = []
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
+  private var storageTrouble: @Sendable () -> String? = { nil }
 
   public init(proxy: ProxyRuntime, clock: WallClock) {
     self.proxy = proxy
@@ -46,6 +47,7 @@ public actor TrafficKeeper {
   public func note(_ events: [ClusterEvent]) { record.add(events) }
   public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
+  public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
 
   /// Counts calls that did not pass this node's workers.
   public func count(_ reported: [ReportedCall]) {
@@ -137,6 +139,8 @@ public actor TrafficKeeper {
     }
     report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
     report.certificateNotes = certificateNotes
+    report.storageTrouble = storageTrouble()
+    report.time = clock.milliseconds()
     let known = question.knownEvents ?? 0
     report.events = record.events(after: known >> 20 == began ? known & 0xF_FFFF : 0)
     report.eventsVersion = began << 20 &+ record.count

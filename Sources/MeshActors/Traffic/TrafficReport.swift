@@ -32,6 +32,10 @@ public struct TrafficReport: Sendable, Codable {
   public var missing: [MeshHealth.Facts.MissingDestination]?
   /// Certificates that end soon.
   public var certificateNotes: [CertificateNote]?
+  /// What keeps the node from storing changes.
+  public var storageTrouble: String?
+  /// Its wall clock, in milliseconds since 1970.
+  public var time: UInt64?
   /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.
   public var history: [[UInt8]]?
   /// To be known next time.

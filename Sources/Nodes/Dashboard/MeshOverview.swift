@@ -77,6 +77,7 @@ actor OverviewKeeper {
         deadSince: isDead ? facts.now - min(facts.now, age) : nil, orphans: isDead ? endpoints.orphans(of: member.name) : [],
         silence: traffic.silent[member.name])
     }
+    facts.hostProblems = HostProblems.all(traffic, view, at: now)
     facts.isQuorumLost = !view.quorum.isReachable
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
     facts.ejected = traffic.ejected

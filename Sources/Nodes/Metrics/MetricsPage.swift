@@ -49,15 +49,17 @@ struct MetricsPage {
     return (families + shown.states, shown.families)
   }
 
-  /// Prometheus' HTTP service discovery: all nodes of the mesh, also those that do not answer, so that an alert can say it.
+  /// Prometheus' HTTP service discovery: all nodes of the mesh, also dead and stopped ones, so that an alert can say it.
   ///
   /// Dual-stack nodes are named in the family of the address that Prometheus asked at.
   private func targets(askedAt authority: String) -> HTTPResponse {
     let scraper = NodeHosts((try? SocketAddress(parsing: authority))?.ip?.description ?? node.node.address)
-    let groups = node.cluster.view.members.filter { $0.state != .left }.sorted { $0.name < $1.name }.map { member in
-      ScrapeTargets(
-        targets: [AddressForm.hostPort(member.hosts.reached(from: scraper) ?? member.address.host, node.file.ports.metrics)],
-        labels: ["app": "mesh-node", "cluster": node.file.cluster.string, "node": member.name.string])
+    let groups = ExpectedNode.all(in: node.cluster.view, listed: node.file.nodes).compactMap { expected in
+      expected.hosts.map { hosts in
+        ScrapeTargets(
+          targets: [AddressForm.hostPort(hosts.reached(from: scraper) ?? hosts.first, node.file.ports.metrics)],
+          labels: ["app": "mesh-node", "cluster": node.file.cluster.string, "node": expected.name.string])
+      }
     }
     do { return try AdminRoutes.json(groups) } catch { return HTTPResponse(status: 500, text: "\(error)\n") }
   }

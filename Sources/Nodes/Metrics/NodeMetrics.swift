@@ -15,7 +15,9 @@ struct NodeMetrics {
 
   func families() async -> [MetricFamily] {
     let statistics = await node.proxy.statistics()
-    return own(statistics) + exports(statistics.exports) + [certificates(await node.certificates)]
+    return own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
+      certificates(await node.certificates)
+    ]
       + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
   }
 
@@ -69,6 +71,18 @@ struct NodeMetrics {
       counter("mesh_audit_lines_total", "Lines written into the audit log.", node.parts.audit?.counts.written ?? 0),
       counter(
         "mesh_audit_lines_dropped_total", "Lines that the audit log could not take.", node.parts.audit?.counts.dropped ?? 0),
+    ]
+  }
+
+  private func host(isReady: Bool) -> [MetricFamily] {
+    let free = DiskSpace(at: node.parts.directory).map { [([String](), Double($0.availableBytes))] } ?? []
+    return [
+      gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
+      gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], free),
+      gauge(
+        "mesh_storage_failed", "1 while the node cannot write its Raft log.", [],
+        [([], node.cluster.view.failure == nil ? 0 : 1)]),
+      gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(node.parts.clock.seconds))]),
     ]
   }
 

@@ -74,6 +74,7 @@ public struct MeshHealth: Sendable {
 
     public var now: UInt64
     public var nodes: [Node] = []
+    public var hostProblems: [HostProblem] = []
     /// Too few voters live to decide anything.
     public var isQuorumLost = false
     public var missing: [MissingDestination] = []
@@ -153,6 +154,7 @@ public struct MeshHealth: Sendable {
         alone.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
         Self.link("nodes", "node", node.name))
     }
+    for problem in facts.hostProblems { say(.atRisk, since: nil, problem.text, Self.link("nodes", "node", problem.node)) }
     for node in facts.nodes {
       guard let silence = node.silence, node.deadSince == nil else { continue }
       say(
