@@ -9,13 +9,16 @@ final class CallFilters: FilterChainOwner {
 
   private let chain: FilterChain
   private var head: RequestHead
+  private let claims: VerifiedClaims?
   private let completion: (Outcome) -> Void
 
   init(
-    _ filters: [StreamFilter], _ head: RequestHead, body: [UInt8], on worker: Worker, completion: @escaping (Outcome) -> Void
+    _ filters: [StreamFilter], _ head: RequestHead, body: [UInt8], claims: VerifiedClaims?, on worker: Worker,
+    completion: @escaping (Outcome) -> Void
   ) {
     chain = FilterChain(on: worker.loop)
     self.head = head
+    self.claims = claims
     self.completion = completion
     chain.owner = self
     chain.request.headers = HeaderMap(head)
@@ -42,4 +45,6 @@ final class CallFilters: FilterChainOwner {
   }
 
   var attributes: (any CallAttributes)? { nil }
+
+  func claims(isInbound: Bool) -> VerifiedClaims? { claims }
 }

@@ -5,6 +5,7 @@ import Transport
 /// The jobs that enter one VM, one after another. A job that takes long runs in slices, and only this queue waits for it.
 final class CallbackQueue: TurnHandler {
   private let fibers: Fibers
+  let label: CrashLabel
   /// A job has begun and not ended.
   private(set) var isBusy = false
   private var first: (() -> Void)?
@@ -17,7 +18,7 @@ final class CallbackQueue: TurnHandler {
   /// The thread's CPU time at the start of this slice; nil in a callback's first, which is spared the system call.
   private var sliceBegan: Duration?
 
-  init(_ fibers: Fibers) { self.fibers = fibers }
+  init(_ fibers: Fibers, label: CrashLabel) { (self.fibers, self.label) = (fibers, label) }
 
   /// Begins the job at once, unless others come before it.
   func run(_ job: @escaping () -> Void) { if isBusy || !waiting.isEmpty { waiting.append(job) } else { begin(job) } }

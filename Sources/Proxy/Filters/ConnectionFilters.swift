@@ -53,6 +53,8 @@ final class ConnectionFilters: FilterChainOwner {
   }
 
   var attributes: (any CallAttributes)? { connection.attributes }
+
+  func claims(isInbound: Bool) -> VerifiedClaims? { nil }
 }
 
 /// An end whose reads have passed the chain.

@@ -47,6 +47,8 @@ final class ExchangeFilters: FilterChainOwner {
 
   var attributes: (any CallAttributes)? { ExchangeAttributes(exchange) }
 
+  func claims(isInbound: Bool) -> VerifiedClaims? { isInbound ? exchange.reception?.claims : exchange.routing.claims }
+
   func chainAdvanced() {
     if !chain.isRequestStopped { advanceRequest() }
     if isOpen { advanceResponse() }

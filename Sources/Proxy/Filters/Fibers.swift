@@ -6,6 +6,7 @@ import Transport
 final class Fibers: TimerHandler {
   private final class Fiber {
     var queue: CallbackQueue?
+    var label: CrashLabel?
     private(set) var handle: OpaquePointer?
 
     init?() {
@@ -35,7 +36,7 @@ final class Fibers: TimerHandler {
   /// Returns when the queue's work is done, or has paused.
   func work(for queue: CallbackQueue) {
     guard let fiber = spare.take() ?? Fiber() else { return queue.work() }
-    fiber.queue = queue
+    (fiber.queue, fiber.label) = (queue, queue.label)
     enter(fiber)
   }
 
@@ -45,7 +46,9 @@ final class Fibers: TimerHandler {
   private func enter(_ fiber: Fiber) {
     guard let handle = fiber.handle else { return }
     let outer = exchange(&running, with: handle)
+    let outerName = cl_crash_set_filter(fiber.label?.text)
     cl_fiber_resume(handle)
+    cl_crash_set_filter(outerName)
     running = outer
     if fiber.queue == nil { spare = fiber } else { paused.append(fiber) }
     if timer == .none, !paused.isEmpty { timer = loop.schedule(at: EventLoop.monotonicNow() + FilterLimits.slicePause, self) }

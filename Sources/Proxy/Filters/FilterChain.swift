@@ -8,6 +8,8 @@ protocol FilterChainOwner: AnyObject {
   func chainAdvanced()
   func chainInterrupted(by interruption: FilterChain.Interruption)
   var attributes: (any CallAttributes)? { get }
+  /// Of the token that the receiving workload, or else the gateway, has verified so far.
+  func claims(isInbound: Bool) -> VerifiedClaims?
 }
 
 /// The filters of one stream. A request passes them in their order, its response in the opposite one.

@@ -49,6 +49,8 @@ final class FilterInstance {
   private var isOutdated = true
   private var reloadPause = FilterLimits.reloadPause.lowerBound
   private var startedAt = Instant.zero
+  private var lastFailure: (reason: String, at: Instant)?
+  private let crashLabel: CrashLabel
   private var logWindow = (start: Instant.zero, lines: 0)
   var waiting: [ObjectIdentifier: LoadingFilter] = [:]
   var calls: [ObjectIdentifier: FilterCall] = [:]
@@ -61,16 +63,21 @@ final class FilterInstance {
     self.workload = workload
     self.worker = worker
     store = worker.filters.stores.store(of: workload)
+    crashLabel = CrashLabel(key.filter)
   }
 
   /// For the node's status.
-  var problem: String? { if case .failed(let reason, _) = state { "\(title) has failed: \(reason)" } else { nil } }
+  var problem: String? {
+    if case .failed(let reason, _) = state { return "\(title) has failed: \(reason)" }
+    guard let lastFailure, worker.loop.now - lastFailure.at < FilterLimits.failureShown else { return nil }
+    return "\(title) fails for some requests: \(lastFailure.reason)"
+  }
 
   private var title: String { "\(key.filter) at \(workload.namespace)/\(workload.name)" }
 
   func update(_ new: ExtensionFilter) {
     if new != definition {
-      (definition, isOutdated, reloadPause) = (new, true, FilterLimits.reloadPause.lowerBound)
+      (definition, isOutdated, reloadPause, lastFailure) = (new, true, FilterLimits.reloadPause.lowerBound, nil)
       if case .running = state {} else { state = .loading }
     }
     if isOutdated { start() }
@@ -93,6 +100,7 @@ final class FilterInstance {
   private func start() {
     startedAt = worker.loop.now
     switch definition.code {
+    case _ where definition.isWithheld: enter(.failed("the safe start leaves it out", reloadsAt: .distantFuture))
     case .processor: enter(.notLoaded)
     case .lua(let source): start { [self] in try LuaVM(source, self, $0) }
     case .wasm(let plugin):
@@ -104,7 +112,7 @@ final class FilterInstance {
   }
 
   private func start(_ make: @escaping (CallbackQueue) throws -> any FilterVM) {
-    let queue = CallbackQueue(worker.filters.fibers)
+    let queue = CallbackQueue(worker.filters.fibers, label: crashLabel)
     enter(.starting(queue))
     queue.run { [self] in
       var isWanted: Bool { if case .starting(let current) = state { current === queue } else { false } }
@@ -133,7 +141,7 @@ final class FilterInstance {
     let time = definition.failStrategy == .reload ? now + (pause ?? reloadPause) : .distantFuture
     enter(.failed(Self.printable(reason), reloadsAt: time))
     reloadPause = min(reloadPause * 2, FilterLimits.reloadPause.upperBound)
-    report(failure: Self.printable(reason))
+    report(failure: reason)
   }
 
   private static func printable(_ text: String) -> String {
@@ -142,6 +150,8 @@ final class FilterInstance {
 
   func report(failure reason: String) {
     store.countFailure(of: key.filter)
+    let shown = String(decoding: reason.utf8.prefix(FilterLimits.nameBytes), as: UTF8.self)
+    lastFailure = (Self.printable(shown), worker.loop.now)
     log(.error, "failed: \(reason)".utf8)
   }
 

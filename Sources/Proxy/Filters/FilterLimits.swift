@@ -35,6 +35,12 @@ enum FilterLimits {
   static let overrunStartPause: Duration = .seconds(300)
   /// Room for several buffered bodies and their copies.
   static let luaMemoryBytes = 128 << 20
+  /// Each script has a VM for each workload and worker, and all of them together must leave the node its memory.
+  static let allLuaMemoryBytes = max(luaMemoryBytes, MemoryGauge.limit() / 4)
+  /// Some 400 nested callbacks of `gsub`, twice what PUC Lua allows. The other half of the stack is for the host's functions.
+  static let luaStackBytes = stackBytes / 2
+  /// How long a failure of a single stream stays in the node's status.
+  static let failureShown: Duration = .seconds(300)
 
   /// How long a request waits for a module that is being fetched (Istio's time for a fetch).
   static let loadWait: Duration = .seconds(15)

@@ -1,11 +1,11 @@
 import Glibc
 
 /// How much of its memory limit this process uses, together with the processes that share its control groups.
-enum MemoryGauge {
+package enum MemoryGauge {
   /// Bytes that the kernel keeps for this process: its pages, and unread and unsent bytes of its sockets.
   static func usedBytes() -> Int { residentBytes() + socketBytes() }
 
-  private static func residentBytes() -> Int {
+  package static func residentBytes() -> Int {
     KernelText.read("/proc/self/statm", isShort: true) { text in (text.secondNumber() ?? 0) * pageBytes }
   }
 
@@ -15,12 +15,19 @@ enum MemoryGauge {
     return KernelText.read("/proc/self/net/sockstat") { text in (text.number(after: " mem ", inLine: "TCP:") ?? 0) * pageBytes }
   }
 
+  /// How many processes of the host the kernel has killed for want of memory since it booted.
+  package static var kills: (boot: String, count: Int)? {
+    guard let boot, let count = KernelText.read("/proc/vmstat", { $0.number(after: "oom_kill ") }) else { return nil }
+    return (boot, count)
+  }
+
+  private static let boot = KernelText.read("/proc/sys/kernel/random/boot_id", isShort: true) { $0.line(after: "") }
   private static let pageBytes = sysconf(Int32(_SC_PAGESIZE))
 
   // MARK: Limits
 
   /// The smallest of the control groups' limits and the host's memory.
-  static func limit() -> Int { ownGroups.compactMap(\.limit).reduce(sysconf(Int32(_SC_PHYS_PAGES)) * pageBytes, min) }
+  package static func limit() -> Int { ownGroups.compactMap(\.limit).reduce(sysconf(Int32(_SC_PHYS_PAGES)) * pageBytes, min) }
 
   /// How full the fullest of the groups is, in percent of its limit: at 100 the kernel kills a process in it.
   static func fullestGroup(_ groups: [ControlGroup] = ownGroups) -> Int { groups.reduce(0) { max($0, $1.percent) } }

@@ -178,7 +178,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   private func runFilters(_ phase: FilterPhase) {
     let due = reception?.filters?.selected.start(through: phase, on: worker) ?? []
-    filters = CallFilters(due, head, body: body, on: worker) { [self] outcome in
+    filters = CallFilters(due, head, body: body, claims: reception?.claims, on: worker) { [self] outcome in
       do throws(Admission.Refusal) { (head, body) = try outcome.get() } catch { return refuse(error) }
       decided(.goesOn(CheckResponse.Changes()), on: .filters(phase))
     }

@@ -170,6 +170,7 @@ void cl_set_thread_name(const char *name) {
   char kept[16] = {0};
   strncpy(kept, name, sizeof kept - 1);
   prctl(PR_SET_NAME, kept);
+  cl_use_signal_stack();
 }
 
 int64_t cl_raise_descriptor_limit(void) {

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "CLuaWatchdog.h"
+
 typedef struct lua_State lua_State;
 typedef int (*lua_CFunction)(lua_State *);
 typedef void *(*lua_Alloc)(void *, void *, size_t, size_t);
@@ -12,11 +14,13 @@ enum { LUA_REGISTRYINDEX = -10000, LUA_MASKCOUNT = 8 };
 enum { HOOK_INTERVAL = 200 };
 // Of a host function: a name and a value for each header of a call.
 enum { ARGUMENTS_MAX = 512 };
+// Memory is taken from the share of all states in such steps, the first of which is free.
+enum { SHARE_STEP = 2 << 20 };
 static const char ENTRY[] = "mesh.entry";
 
 #define FUNCTIONS(F)                                                      \
   F(lua_State *, lua_newstate, lua_Alloc, void *)                         \
-  F(void, lua_close, lua_State *)                                         \
+  F(lua_CFunction, lua_atpanic, lua_State *, lua_CFunction)               \
   F(lua_Alloc, lua_getallocf, lua_State *, void **)                       \
   F(int, lua_cpcall, lua_State *, lua_CFunction, void *)                  \
   F(void, lua_call, lua_State *, int, int)                                \
@@ -38,25 +42,36 @@ static const char ENTRY[] = "mesh.entry";
 #define DECLARE(result, name, ...) static result (*name)(__VA_ARGS__);
 FUNCTIONS(DECLARE)
 
+// A state that passes a limit is left where it is, by a jump: LuaJIT does not survive a failed allocation everywhere, and a signal
+// may find it halfway through anything. So its memory is freed by this list, not by lua_close.
+typedef struct block {
+  struct block *previous, *next;
+} block;
+
 struct clua_state {
   lua_State *lua;
   clua_host host;
   clua_may_go_on may_go_on;
   void *context;
-  size_t memory, memory_max;
-  int64_t instructions, slice, slice_end;
+  clua_limits limits;
+  block blocks;
+  size_t memory, steps;
+  int64_t instructions, slice_end;
   clua_strings arguments;
   bool has_entry;
-  // The limit that was passed, or NULL.
-  const char *exceeded;
+  // NULL between calls.
+  clua_thread *thread;
+  clua_run run;
 };
+
+static _Atomic size_t steps_of_all;
 
 bool clua_load_library(void) {
   void *library = dlopen("libluajit-5.1.so.2", RTLD_NOW | RTLD_LOCAL);
   if (!library) return false;
 #define FIND(result, name, ...) if (!(name = dlsym(library, #name))) return false;
   FUNCTIONS(FIND)
-  return true;
+  return clua_watchdog_start((void *)lua_newstate);
 }
 
 // The thread's CPU time would cost a system call.
@@ -72,33 +87,79 @@ static clua_state *state_of(lua_State *lua) {
   return state;
 }
 
+// Signals leave the thread alone until `enter_library`. What follows has at least the stack below the floor.
+static void leave_library(clua_state *state) {
+  if (!state->thread) return;
+  state->thread->interruptible = NULL;
+  atomic_signal_fence(memory_order_seq_cst);
+  if ((uintptr_t)__builtin_frame_address(0) < state->run.stack_floor) clua_abandon(&state->run, CLUA_STACK_LIMIT);
+}
+
+static void enter_library(clua_state *state) {
+  atomic_signal_fence(memory_order_seq_cst);
+  if (state->thread) state->thread->interruptible = &state->run;
+}
+
+// Only the thread itself writes these.
+static void note_progress(clua_thread *thread, int64_t stall_nanoseconds) {
+  atomic_store_explicit(&thread->progress, atomic_load_explicit(&thread->progress, memory_order_relaxed) + 1, memory_order_relaxed);
+  atomic_store_explicit(&thread->stall_nanoseconds, stall_nanoseconds, memory_order_relaxed);
+}
+
+// Returns the limit that stands in the way, or NULL.
+static const char *reserve(clua_state *state, size_t memory) {
+  if (memory > state->limits.memory) return "the script exceeded its memory limit";
+  size_t steps = memory / SHARE_STEP, added = steps - state->steps;
+  if (added && (steps_of_all += added) > state->limits.memory_of_all / SHARE_STEP && steps > state->steps) {
+    steps_of_all -= added;
+    return "the scripts of this node together exceeded their memory limit";
+  }
+  state->steps = steps;
+  state->memory = memory;
+  return NULL;
+}
+
+static void *refuse(clua_state *state, const char *limit) {
+  if (state->thread) clua_abandon(&state->run, limit);
+  return NULL;
+}
+
 static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   clua_state *state = context;
-  if (size > old_size && state->memory + (size - old_size) > state->memory_max) {
-    state->exceeded = "the script exceeded its memory limit";
-    return NULL;
+  leave_library(state);
+  block *before = old ? (block *)old - 1 : NULL, *after = NULL;
+  const char *limit = reserve(state, state->memory - (old ? old_size + sizeof(block) : 0) + (size ? size + sizeof(block) : 0));
+  if (limit) return refuse(state, limit);
+  if (size) {
+    if (!(after = realloc(before, size + sizeof(block)))) return refuse(state, "the node has no memory left for the script");
+    if (!old) *after = (block){&state->blocks, state->blocks.next};
+    after->previous->next = after->next->previous = after;
+  } else if (before) {
+    before->previous->next = before->next;
+    before->next->previous = before->previous;
+    free(before);
   }
-  void *block = NULL;
-  if (size == 0) free(old);
-  else if (!(block = realloc(old, size))) return NULL;
-  state->memory += size - old_size;
-  return block;
+  enter_library(state);
+  return after ? after + 1 : NULL;
 }
 
 static void check_budget(lua_State *lua, void *event) {
   (void)event;
   clua_state *state = state_of(lua);
+  leave_library(state);
   state->instructions -= HOOK_INTERVAL;
-  if (!state->exceeded && state->instructions < 0) state->exceeded = "the script exceeded its instruction limit";
-  if (!state->exceeded && now() > state->slice_end) {
-    if (!state->may_go_on(state->context)) state->exceeded = "the script exceeded its time limit";
-    state->slice_end = now() + state->slice;
+  if (state->instructions < 0) clua_abandon(&state->run, "the script exceeded its instruction limit");
+  if (now() > state->slice_end) {
+    note_progress(state->thread, 0);
+    if (!state->may_go_on(state->context)) clua_abandon(&state->run, CLUA_TIME_LIMIT);
+    state->slice_end = now() + state->limits.slice_nanoseconds;
   }
-  if (!state->exceeded) return;
-  // Every further instruction fails, so pcall cannot keep a loop alive.
-  lua_sethook(lua, check_budget, LUA_MASKCOUNT, 1);
-  luaL_error(lua, "%s", state->exceeded);
+  note_progress(state->thread, state->limits.stall_nanoseconds);
+  enter_library(state);
 }
+
+// An error that no call catches, as on a coroutine that cannot take its arguments. LuaJIT would end the process.
+static int panic(lua_State *lua) { clua_abandon(&state_of(lua)->run, "the script broke its interpreter"); }
 
 static int push(lua_State *lua, clua_strings strings) {
   luaL_checkstack(lua, (int)strings.count, "too many values");
@@ -112,7 +173,10 @@ static int call_host(lua_State *lua) {
   if (count > ARGUMENTS_MAX) return luaL_error(lua, "too many headers");
   for (int i = 0; i < count; i++) arguments[i].bytes = luaL_checklstring(lua, i + 1, &arguments[i].count);
   clua_state *state = state_of(lua);
-  return push(lua, state->host(state->context, (clua_strings){arguments, (size_t)count}));
+  leave_library(state);
+  clua_strings results = state->host(state->context, (clua_strings){arguments, (size_t)count});
+  enter_library(state);
+  return push(lua, results);
 }
 
 static int load_entry(lua_State *lua) {
@@ -132,31 +196,54 @@ static int call_entry(lua_State *lua) {
   return 0;
 }
 
-clua_state *clua_new(size_t memory_max, clua_host host, clua_may_go_on may_go_on, void *context) {
+clua_state *clua_new(clua_limits limits, clua_host host, clua_may_go_on may_go_on, void *context) {
   clua_state *state = malloc(sizeof *state);
   if (!state) return NULL;
-  *state = (clua_state){.host = host, .may_go_on = may_go_on, .context = context, .memory_max = memory_max};
+  *state = (clua_state){.host = host, .may_go_on = may_go_on, .context = context, .limits = limits};
+  state->blocks = (block){&state->blocks, &state->blocks};
   state->lua = lua_newstate(allocate, state);
-  if (state->lua) return state;
-  free(state);
-  return NULL;
+  if (!state->lua) {
+    clua_free(state);
+    return NULL;
+  }
+  lua_atpanic(state->lua, panic);
+  return state;
 }
 
 void clua_free(clua_state *state) {
-  lua_close(state->lua);
+  for (block *next, *current = state->blocks.next; current != &state->blocks; current = next) {
+    next = current->next;
+    free(current);
+  }
+  steps_of_all -= state->steps;
   free(state);
 }
 
-const char *clua_call(clua_state *state, clua_strings arguments, int64_t instructions, int64_t slice_nanoseconds) {
-  if (state->exceeded) return state->exceeded;
-  state->arguments = arguments;
-  state->instructions = instructions;
-  state->slice = slice_nanoseconds;
-  state->slice_end = now() + slice_nanoseconds;
+static const char *run(clua_state *state) {
   lua_settop(state->lua, 0);
   lua_sethook(state->lua, check_budget, LUA_MASKCOUNT, HOOK_INTERVAL);
-  int status = lua_cpcall(state->lua, state->has_entry ? call_entry : load_entry, NULL);
-  if (state->exceeded || status == 0) return state->exceeded;
+  if (lua_cpcall(state->lua, state->has_entry ? call_entry : load_entry, NULL) == 0) return NULL;
   const char *message = lua_tolstring(state->lua, -1, NULL);
   return message ? message : "the script failed";
+}
+
+const char *clua_call(clua_state *state, clua_strings arguments) {
+  if (state->run.exceeded) return state->run.exceeded;
+  if (!(state->thread = clua_watched_thread())) return "the node has no memory left for the script";
+  state->arguments = arguments;
+  state->instructions = state->limits.instructions;
+  state->slice_end = now() + state->limits.slice_nanoseconds;
+  state->run.stack_floor = (uintptr_t)__builtin_frame_address(0) - state->limits.stack;
+  note_progress(state->thread, state->limits.stall_nanoseconds);
+  const char *message;
+  if (_setjmp(state->run.exit)) {
+    message = state->run.exceeded;
+  } else {
+    enter_library(state);
+    message = run(state);
+  }
+  state->thread->interruptible = NULL;
+  note_progress(state->thread, 0);
+  state->thread = NULL;
+  return message;
 }

@@ -33,6 +33,15 @@ public final class VerifiedClaims: Sendable {
     self.spaceDelimited = spaceDelimited + Self.alwaysSpaceDelimited
   }
 
+  /// The payload as Istio has Envoy keep it for filters: claims that are written with spaces are lists.
+  public var metadata: JSONValue {
+    guard case .object(var members) = claims else { return claims }
+    for name in spaceDelimited {
+      if let text = members[name]?.string { members[name] = .array(text.split(separator: " ").map { .string(String($0)) }) }
+    }
+    return .object(members)
+  }
+
   /// Whether it was made with these names.
   func isRead(withSpacesIn names: [String]) -> Bool {
     names.count + Self.alwaysSpaceDelimited.count == spaceDelimited.count && spaceDelimited.starts(with: names)

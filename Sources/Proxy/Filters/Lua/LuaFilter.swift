@@ -59,6 +59,7 @@ final class LuaFilter: StreamFilter {
     case "attribute":
       guard case .string(let text) = chain.attribute(arguments.text(), on: machine.instance.worker) else { return [] }
       return [Array(text.utf8)]
+    case "claims": return chain.owner?.claims(isInbound: isInbound).map { [$0.metadata.luaEncoded] } ?? []
     default: return []
     }
     return Self.truth(true)

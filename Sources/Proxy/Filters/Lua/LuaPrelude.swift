@@ -72,13 +72,45 @@ enum LuaPrelude {
       return self:length()
     end
 
+    -- Returns the value that begins at an index of `JSONValue.luaEncoded`, and the index behind it.
+    local function decode(text, start)
+      local kind, count, at = string.match(text, "^(%l)(%d+):()", start)
+      count = tonumber(count)
+      if kind == "z" then return nil, at end
+      if kind == "b" then return count == 1, at end
+      if kind == "s" then return string.sub(text, at, at + count - 1), at + count end
+      if kind == "n" then return tonumber(string.sub(text, at, at + count - 1)), at + count end
+      local items = {}
+      for index = 1, count do
+        local key = index
+        if kind == "m" then key, at = decode(text, at) end
+        items[key], at = decode(text, at)
+      end
+      return items, at
+    end
+
+    local JWT_AUTHN = "envoy.filters.http.jwt_authn"
+    local function add_claims(values)
+      local text = values == current.metadata and not values[JWT_AUTHN] and host("claims")
+      if not text then return end
+      local payload = decode(text, 1)
+      -- Before 1.22, Istio kept it under the issuer.
+      values[JWT_AUTHN] = setmetatable({ payload = payload }, { __index = { [payload.iss or "payload"] = payload } })
+    end
+
     local Metadata = class()
-    function Metadata:get(filter) return self.values[filter] end
+    function Metadata:get(filter)
+      if filter == JWT_AUTHN then add_claims(self.values) end
+      return self.values[filter]
+    end
     function Metadata:set(filter, key, value)
-      self.values[filter] = self.values[filter] or {}
+      self.values[filter] = self:get(filter) or {}
       self.values[filter][key] = value
     end
-    function Metadata:__pairs() return next, self.values end
+    function Metadata:__pairs()
+      add_claims(self.values)
+      return next, self.values
+    end
 
     local function attributes(names)
       local methods = class()

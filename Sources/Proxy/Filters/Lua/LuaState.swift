@@ -1,3 +1,4 @@
+import CLinux
 import CLua
 import Primitives
 import Synchronization
@@ -13,6 +14,11 @@ package final class LuaState {
   typealias Strings = [[UInt8]]
 
   private static let isLibraryLoaded = Mutex(false)
+
+  private static let limits = clua_limits(
+    memory: FilterLimits.luaMemoryBytes, memory_of_all: FilterLimits.allLuaMemoryBytes, stack: FilterLimits.luaStackBytes,
+    instructions: Int64(FilterLimits.luaCallback.instructions), slice_nanoseconds: Int64(FilterLimits.slice.nanosecondsClamped),
+    stall_nanoseconds: Int64(FilterLimits.luaCallback.time.nanosecondsClamped))
 
   private var state: OpaquePointer?
   private let mayGoOn: () -> Bool
@@ -33,7 +39,8 @@ package final class LuaState {
     }
     let callback: clua_host = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().callHost($1) }
     let question: clua_may_go_on = { Unmanaged<LuaState>.fromOpaque($0).takeUnretainedValue().mayGoOn() }
-    state = clua_new(FilterLimits.luaMemoryBytes, callback, question, Unmanaged.passUnretained(self).toOpaque())
+    cl_use_signal_stack()
+    state = clua_new(Self.limits, callback, question, Unmanaged.passUnretained(self).toOpaque())
     try call([Array(LuaPrelude.source.utf8)])
   }
 
@@ -47,9 +54,7 @@ package final class LuaState {
   func call(_ arguments: Strings) throws(LuaError) {
     guard let state else { throw LuaError(description: "this LuaJIT cannot limit memory; install version 2.1") }
     let strings = CStrings(arguments)
-    let error = withExtendedLifetime(strings) {
-      clua_call(state, strings.list, Int64(FilterLimits.luaCallback.instructions), Int64(FilterLimits.slice.nanosecondsClamped))
-    }
+    let error = withExtendedLifetime(strings) { clua_call(state, strings.list) }
     results = nil
     if let error { throw LuaError(description: String(String(cString: error).prefix(FilterLimits.nameBytes))) }
   }

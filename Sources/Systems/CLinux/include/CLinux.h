@@ -2,6 +2,7 @@
 #ifndef CLINUX_H
 #define CLINUX_H
 
+#include "CLinuxCrash.h"
 #include "CLinuxFiber.h"
 #include "CLinuxNetwork.h"
 
@@ -74,7 +75,7 @@ void cl_ignore_broken_pipe(void);
 int cl_set_dumpable(bool dumpable);
 /// Overwrites a word wherever it stands in the arguments of this process, as other users of the host see them.
 void cl_hide_argument(const char *word);
-/// Names the calling thread (15 bytes are kept).
+/// Names the calling thread (15 bytes are kept), and gives it a signal stack.
 void cl_set_thread_name(const char *name);
 /// Raises the soft limit of open files to the hard limit; returns the limit in force, or `-errno`.
 int64_t cl_raise_descriptor_limit(void);

@@ -1,0 +1,28 @@
+import Primitives
+
+extension JSONValue {
+  /// What `decode` of `LuaPrelude` reads: for each value a letter, a count of bytes or of items, a colon, and those.
+  var luaEncoded: [UInt8] {
+    var bytes: [UInt8] = []
+    encodeForLua(to: &bytes)
+    return bytes
+  }
+
+  private func encodeForLua(to bytes: inout [UInt8]) {
+    switch self {
+    case .null: bytes += "z0:".utf8
+    case .bool(let flag): bytes += "b\(flag ? 1 : 0):".utf8
+    case .number(let text): bytes += "n\(text.utf8.count):\(text)".utf8
+    case .string(let text): bytes += "s\(text.utf8.count):\(text)".utf8
+    case .array(let items):
+      bytes += "l\(items.count):".utf8
+      for item in items { item.encodeForLua(to: &bytes) }
+    case .object(let members):
+      bytes += "m\(members.count):".utf8
+      for (name, member) in members {
+        JSONValue.string(name).encodeForLua(to: &bytes)
+        member.encodeForLua(to: &bytes)
+      }
+    }
+  }
+}
