@@ -26,8 +26,8 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
     turn(to: now, seconds: ask.seconds)
     // Another one has kept the budget until now.
     if loans.isEmpty && ask.window == endsAt { lent = max(lent, ask.lent) }
-    lent += ask.credit
-    loans[node, default: 0] += ask.credit
+    lent = min(lent + ask.credit, RateLimitLoan.countMax)
+    loans[node] = min((loans[node] ?? 0) + ask.credit, RateLimitLoan.countMax)
     let rest = max(0, ask.limit - lent)
     let others = holders.subtracting([node])
     if mayRecall && rest == 0 && !others.isEmpty {
@@ -50,7 +50,7 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
   /// Of what a node had in the window before. Where more had passed than may, all have less.
   private func share(of node: Node, _ limit: Int, among nodes: Int) -> Int {
     guard let before = loansBefore[node] else { return limit / nodes }
-    return lentBefore > limit ? before * limit / lentBefore : before
+    return min(limit, lentBefore > limit ? Int(Int128(before) * Int128(limit) / Int128(lentBefore)) : before)
   }
 
   /// Takes back what a node has not used of its loans.

@@ -25,6 +25,9 @@ public struct RateLimitAsk: Codable, Sendable, Hashable {
 
 /// Requests that a node may let through in what is left of a window.
 public struct RateLimitLoan: Codable, Sendable, Hashable {
+  /// Where counts of one window stop: far above the largest limit, which has 32 bits.
+  public static let countMax = 1 << 40
+
   public var count: Int
   /// There is no more until the window ends.
   public var isLast: Bool

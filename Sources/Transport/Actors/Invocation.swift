@@ -59,7 +59,7 @@ public struct MeshInvocationDecoder: DistributedTargetInvocationDecoder {
       next += 1
     }
     do {
-      return try tape.decode(Argument.self, at: index)
+      return try tape.decodeChecked(Argument.self, at: index)
     } catch {
       throw MeshError(.badArguments, "argument \(next + 1) is not a \(Argument.self): \(ValueError.text(error))")
     }

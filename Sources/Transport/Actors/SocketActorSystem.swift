@@ -158,7 +158,7 @@ public final class SocketActorSystem: DistributedActorSystem {
     do {
       guard body.first == ReplyStatus.value.rawValue else { throw ValueError.mismatch(expected: "a result") }
       tape = try ValueTape(body, from: 1, count: 1)
-      return try tape.decode(Success.self, at: 0)
+      return try tape.decodeChecked(Success.self, at: 0)
     } catch {
       throw MeshError(.badArguments, "the result of \(actor.id) is not a \(Success.self): \(ValueError.text(error))")
     }

@@ -1,0 +1,89 @@
+import MeshObjects
+import SnapshotModel
+import Telemetry
+import Traffic
+import Transport
+
+// The numbers in arguments and results of remote calls that their receivers count with. All others are only compared or shown.
+
+/// Ranges that no working node leaves, and within which sums and changes of unit cannot overflow.
+private enum RemoteValueLimits {
+  /// Since 1970, to beyond the year 9999.
+  static let milliseconds = 0...(1 << 48)
+  static let microseconds: ClosedRange<UInt64> = 0...(1 << 58)
+  /// In microseconds, over a century; the longest time limit in milliseconds is less, too.
+  static let duration: ClosedRange<UInt64> = 0...(1 << 52)
+  /// Of lines, rules and the like.
+  static let position = 0...Int(Int32.max)
+
+  static let requestLimit = 0...Int(UInt32.max)
+  static let requests = 0...RateLimitLoan.countMax
+  static let windowSeconds = 1...RateLimit.Unit.year.seconds
+}
+
+extension RateLimitAsk: CheckedValue {
+  package var isWithinLimits: Bool {
+    RemoteValueLimits.requestLimit.contains(limit) && RemoteValueLimits.windowSeconds.contains(seconds)
+      && RemoteValueLimits.milliseconds.contains(window)
+      && [credit, lent, waiting].allSatisfy(RemoteValueLimits.requests.contains)
+  }
+}
+
+extension RateLimitLoan: CheckedValue {
+  package var isWithinLimits: Bool {
+    [count, share].allSatisfy(RemoteValueLimits.requestLimit.contains)
+      && [lent, borrowed].allSatisfy(RemoteValueLimits.requests.contains)
+      && [window, millisecondsLeft].allSatisfy(RemoteValueLimits.milliseconds.contains)
+      && RemoteValueLimits.position.contains(nodes)
+  }
+}
+
+extension RateLimitNote: CheckedValue {
+  package var isWithinLimits: Bool {
+    RemoteValueLimits.windowSeconds.contains(seconds) && RemoteValueLimits.milliseconds.contains(window)
+      && RemoteValueLimits.requests.contains(lent)
+  }
+}
+
+extension PastRequestQuestion: CheckedValue {
+  package var isWithinLimits: Bool { limit > 0 }
+}
+
+extension PastRequest {
+  fileprivate var isWithinLimits: Bool {
+    RemoteValueLimits.microseconds.contains(began)
+      && ([duration, routing?.timeout ?? 0] + tries.map(\.duration)).allSatisfy(RemoteValueLimits.duration.contains)
+  }
+}
+
+extension PastRequestReport: CheckedValue {
+  package var isWithinLimits: Bool { requests.allSatisfy(\.isWithinLimits) }
+}
+
+extension TapReport: CheckedValue {
+  package var isWithinLimits: Bool { requests.allSatisfy(\.isWithinLimits) }
+}
+
+extension CallReport: CheckedValue {
+  package var isWithinLimits: Bool {
+    // Calls of all nodes are added up, and the refused ones subtracted.
+    calls.allSatisfy { $0.refused <= $0.count && $0.count <= 1 << 44 }
+      && ([since] + calls.flatMap { [$0.first, $0.last] }).allSatisfy {
+        RemoteValueLimits.milliseconds.contains(Int(clamping: $0))
+      }
+  }
+}
+
+extension TrafficReport: CheckedValue {
+  package var isWithinLimits: Bool {
+    let numbers = (received ?? []).flatMap { one -> [Double] in [one.rate, one.failedShare, one.p99 ?? 0] }
+    return numbers.allSatisfy { $0.isFinite && $0 >= 0 }
+      && (events ?? []).allSatisfy { RemoteValueLimits.milliseconds.contains(Int(clamping: $0.time)) }
+  }
+}
+
+extension ConfigReply: CheckedValue {
+  package var isWithinLimits: Bool {
+    findings.flatMap { [$0.line, $0.column] }.allSatisfy(RemoteValueLimits.position.contains)
+  }
+}
