@@ -98,6 +98,7 @@ extension NodeParts {
     let capture = HostCapture(node: node.name, incarnation: incarnation, directory: directory) { [log] in log.warning($0) }
     return SnapshotKeeper(
       cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture,
+      crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
       report: { ports.note($0, open: $1) })
   }
 

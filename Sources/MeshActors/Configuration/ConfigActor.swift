@@ -85,7 +85,9 @@ public distributed actor ConfigActor: MeshActor {
     guard cluster.secrets.isShared else {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
-    let decision = decide(change, on: pending.base(cluster.view.control), reusing: served)
+    let decision = CrashWatch.excusing("validating a change") {
+      decide(change, on: pending.base(cluster.view.control), reusing: served)
+    }
     guard !change.isDryRun, decision.reply.isAccepted else { return .answered(decision.reply) }
     // That nothing changes is decided by the log as well: only so is it known that no other holder has changed it meanwhile.
     let entry = ObjectTransaction(

@@ -8,6 +8,7 @@ import MeshObjects
 import Primitives
 import Proxy
 import SnapshotModel
+import Synchronization
 import Telemetry
 import Traffic
 import Transport
@@ -82,7 +83,12 @@ public actor SnapshotKeeper {
   public nonisolated let hostCapture: HostCapture
   /// What is served while the cluster's own word is not to be had: the last state of an earlier life.
   private var remembered: ControlState?
-  public private(set) var serving: Serving?
+  public private(set) var serving: Serving? { didSet { published.withLock { [serving] in $0 = serving } } }
+  private nonisolated let published = Mutex<Serving?>(nil)
+  /// `serving`, for answers that must come while the compiler is stuck.
+  public nonisolated var lastServing: Serving? { published.withLock { $0 } }
+  public nonisolated let crashWatch: CrashWatch?
+  private var safeFeed: SafeFeed
   /// Has an element after each new `serving`, for one reader.
   public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The registry that `serving` was compiled from.
@@ -107,8 +113,10 @@ public actor SnapshotKeeper {
 
   public init(
     cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?, hostCapture: HostCapture,
-    report: @escaping Report = { _, _ in }
+    crashWatch: CrashWatch? = nil, report: @escaping Report = { _, _ in }
   ) {
+    self.crashWatch = crashWatch
+    safeFeed = SafeFeed(crashWatch?.safeStart)
     self.report = report
     self.hostCapture = hostCapture
     self.cluster = cluster
@@ -292,6 +300,7 @@ public actor SnapshotKeeper {
     isClosed = true
     reopening?.cancel()
     await roundEnds()
+    crashWatch?.close()
   }
 
   private func roundEnds() async {
@@ -316,10 +325,12 @@ public actor SnapshotKeeper {
     let hostCaptures = hostCaptures
     let view = cluster.view
     let control = controlToServe(view)
+    crashWatch?.roundBegan(with: control)
     feed(control)
     feed(view)
     compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
-    let (snapshot, findings) = compiler.compile(revision: control.revision.number, registryVersion: view.registryVersion)
+    let (compiled, findings) = compiler.compile(revision: control.revision.number, registryVersion: view.registryVersion)
+    let snapshot = safeFeed.withholdingFilters(of: compiled)
     if snapshot.settings.workloadTLS != workloadTLS {
       workloadTLS = snapshot.settings.workloadTLS
       makeMaterial()
@@ -346,6 +357,7 @@ public actor SnapshotKeeper {
     serving = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
       notEnforced: decoded.notEnforced, unopened: unopened, capturedPorts: hostCaptures.values.flatMap(\.inboundPorts))
+    crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     publications.continuation.yield()
     await cluster.report(revisionServed: snapshot.revision)
     markServed(view.registry)
@@ -376,7 +388,7 @@ public actor SnapshotKeeper {
       allocated = control.addresses
       compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
-    switch decoded.change(to: control, secrets: cluster.secrets) {
+    switch safeFeed.change(to: control, &decoded, secrets: cluster.secrets) {
     case .everything(let objects): compiler.replace(objects: objects)
     case .some(let gone, let put):
       for key in gone { compiler.remove(key) }
@@ -409,30 +421,5 @@ public actor SnapshotKeeper {
       if let material = material[local.identity] { workloads[snapshot.workloads[local.workload].key] = material }
     }
     return ProxyIdentities(workloads, nodes: holdings?.trust.nodes)
-  }
-}
-
-extension WorkloadRecord {
-  public init(_ placed: Registry.PlacedWorkload, meshAddress: String, outboundPort: UInt16?) {
-    let row = placed.row
-    let health: EndpointHealth =
-      switch row.health {
-      case .starting: .starting
-      // Only what was well when its node was last seen is worth a try when nothing better is left.
-      case .healthy: placed.isReachable ? .healthy : .unreachable
-      case .unhealthy: .unhealthy
-      case .leaving: .leaving
-      }
-    self.init(
-      node: placed.owner, name: row.name.string, namespace: row.namespace.string,
-      service: row.isGateway ? nil : row.service.string, serviceAccount: row.serviceAccount.string,
-      labels: Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }, address: row.address,
-      meshAddress: meshAddress, meshPort: placed.meshPort,
-      ports: row.ports.map {
-        WorkloadRecord.Port(
-          name: $0.name, servicePort: $0.servicePort, port: $0.port, protocol: PortProtocol(rawValue: $0.appProtocol) ?? .auto)
-      },
-      locality: Locality(parsing: row.locality), weight: row.weight, health: health, isGateway: row.isGateway,
-      outboundPort: outboundPort)
   }
 }

@@ -1,0 +1,160 @@
+import CLinux
+import Cluster
+import Consensus
+import Primitives
+import Proxy
+import Synchronization
+import Transport
+
+/// Knows how earlier processes of this node have ended, and leaves word for the next one where no signal handler can: when the
+/// compiler is stuck, or the kernel is about to kill for memory. It looks from the control loop, which no compilation holds up.
+public final class CrashWatch: Sendable {
+  private struct State {
+    var revision: UInt64 = 0
+    var previous: UInt64 = 0
+    /// Times are sums of the looks' intervals: a process that was stopped, or a host that slept, is not stuck.
+    var age = Duration.zero
+    var revisionAge = Duration.zero
+    /// nil between two rounds of the compiler.
+    var roundAge: Duration?
+    /// The filter that was running at every look of this round.
+    var roundFilter: String?
+    var leftOut: [String]?
+    var own: CrashRecord?
+    var hasDeaths: Bool
+    var isClosed = false
+
+    var isStuck: Bool { roundAge ?? .zero >= SafeStartLimits.notReadyAfter }
+  }
+
+  let safeStart: SafeStart?
+  private let path: String
+  private let file: CrashFile?
+  private let loop: EventLoop
+  private let tell: @Sendable (DocumentNews) -> Void
+  private let state: Mutex<State>
+  private let suspectBytes = min(SafeStartLimits.suspectBytes, MemoryGauge.limit() / 4)
+
+  public init(directory: String, loop: EventLoop, tell: @escaping @Sendable (DocumentNews) -> Void) {
+    (path, self.loop, self.tell) = ("\(directory)/crashes", loop, tell)
+    do { file = try CrashFile(path: path, kills: Self.kills) } catch {
+      file = nil
+      tell(.bad("crashes of this process will not lead to a safe start: \(error)"))
+    }
+    let deaths = file?.deaths ?? []
+    safeStart = SafeStart(after: deaths)
+    state = Mutex(State(leftOut: safeStart.map { _ in [] }, hasDeaths: !deaths.isEmpty))
+    for death in deaths { tell(.bad("an earlier process of this node ended \(death)")) }
+    loop.post { [weak self] in self?.look(after: .zero) }
+  }
+
+  private static var kills: CrashRecord.KillCount? {
+    MemoryGauge.kills.map { CrashRecord.KillCount(boot: $0.boot, count: $0.count) }
+  }
+
+  // MARK: Told by the keeper of snapshots
+
+  func roundBegan(with control: ControlState) {
+    cl_use_signal_stack()
+    state.withLock { state in
+      (state.roundAge, state.roundFilter) = (.zero, nil)
+      let revision = control.revision.number
+      guard revision != state.revision else { return }
+      let followsOn = (1..<max(1, revision)).contains(state.revision)
+      state.previous = followsOn ? state.revision : control.revisions.all.last?.previous.number ?? max(1, revision) - 1
+      (state.revision, state.revisionAge) = (revision, .zero)
+      cl_crash_set_revision(revision, state.previous)
+    }
+  }
+
+  /// - Parameter leftOut: nil when everything is served.
+  func roundEnded(leftOut: [String]?) {
+    let before = state.withLock { state in
+      defer { (state.roundAge, state.leftOut) = (nil, leftOut) }
+      if state.own?.kind == .stuck { record(nil, &state) }
+      if state.leftOut != nil, leftOut == nil { forgetDeaths(&state) }
+      return state
+    }
+    if before.isStuck { tell(.good("revision \(before.revision) is served now")) }
+    guard leftOut != before.leftOut else { return }
+    tell(safeStartReason(leftOut).map { .bad($0) } ?? .good("the safe start is over: the whole configuration is served"))
+  }
+
+  func close() {
+    state.withLock { state in
+      state.isClosed = true
+      record(nil, &state)
+    }
+  }
+
+  /// Names work that no stored object is to blame for, should the process crash in it.
+  static func excusing<Result>(_ work: StaticString, _ body: () -> Result) -> Result {
+    cl_crash_set_excuse(UnsafeRawPointer(work.utf8Start).assumingMemoryBound(to: CChar.self))
+    defer { cl_crash_set_excuse(nil) }
+    return body()
+  }
+
+  // MARK: Readiness
+
+  public var reasonsNotReady: [String] {
+    let state = state.withLock { $0 }
+    return [stuckReason(state), safeStartReason(state.leftOut)].compactMap { $0 }
+  }
+
+  private func stuckReason(_ state: State) -> String? {
+    guard state.isStuck else { return nil }
+    let remedy =
+      state.own?.kind == .stuck ? "; kill the node and start it again, and it leaves out what that revision has changed" : ""
+    return "the compiler is stuck at revision \(state.revision), so no further change is served\(remedy)"
+  }
+
+  private func safeStartReason(_ leftOut: [String]?) -> String? {
+    guard let leftOut, let safeStart else { return nil }
+    let more = leftOut.count - SafeStartLimits.namesShown
+    let names = leftOut.prefix(SafeStartLimits.namesShown).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+    return "safe start without \(leftOut.isEmpty ? "the changes of revision \(safeStart.revision)" : names): "
+      + "the node kept dying, last \(safeStart.lastDeath). Calls that a guard among them would judge are refused. "
+      + "Change or delete the object, or roll back (mesh-node history); to try it again as it is, delete \(path) and restart the node"
+  }
+
+  // MARK: Looking
+
+  private func look(after interval: Duration) {
+    let filter = cl_crash_running_filter().map { String(cString: $0) }
+    let kills = MemoryGauge.residentBytes() >= suspectBytes ? Self.kills : nil
+    let (before, now) = state.withLock { state in
+      let before = state
+      if !state.isClosed { advance(&state, by: interval, in: filter, kills) }
+      return (before, state)
+    }
+    if now.isClosed { return }
+    if let reason = stuckReason(now), reason != stuckReason(before) { tell(.bad(reason)) }
+    let isClose = now.revisionAge < SafeStartLimits.closeLookTime
+    let next = isClose ? SafeStartLimits.closeLookInterval : SafeStartLimits.lookInterval
+    loop.schedule(after: next) { [weak self] in self?.look(after: next) }
+  }
+
+  private func advance(_ state: inout State, by interval: Duration, in filter: String?, _ kills: CrashRecord.KillCount?) {
+    state.roundFilter = state.roundAge == .zero || state.roundFilter == filter ? filter : nil
+    state.age += interval
+    state.revisionAge += interval
+    state.roundAge? += interval
+    if state.leftOut == nil, state.age >= SafeStartLimits.provenAfter { forgetDeaths(&state) }
+    var own = CrashRecord(
+      kind: .memory, revision: state.revision, previous: state.previous, filter: filter,
+      cause: "killed by the kernel (out of memory)", kills: kills)
+    guard state.roundAge ?? .zero >= SafeStartLimits.stuckAfter else { return record(kills == nil ? nil : own, &state) }
+    (own.kind, own.filter, own.cause, own.kills) = (.stuck, state.roundFilter, "the compiler was stuck", nil)
+    record(own, &state)
+  }
+
+  private func record(_ own: CrashRecord?, _ state: inout State) {
+    guard own != state.own else { return }
+    state.own = own
+    file?.setOwn(own)
+  }
+
+  private func forgetDeaths(_ state: inout State) {
+    if exchange(&state.hasDeaths, with: false) { file?.forgetDeaths() }
+  }
+}

@@ -1,0 +1,80 @@
+import Cluster
+import Consensus
+import MeshObjects
+import SnapshotModel
+
+/// Stands between the stored objects and the compiler, and keeps from it what a safe start leaves out.
+struct SafeFeed {
+  private var safeStart: SafeStart?
+  /// Fixed once the state has reached the revision of the deaths.
+  private var suspects: SafeStart.Suspects?
+  private var closingFilters: Set<String> = []
+  /// The objects and filters that are left out, by name; nil: this is no safe start, or no longer.
+  private(set) var leftOut: [String]?
+
+  init(_ safeStart: SafeStart?) {
+    self.safeStart = safeStart
+    leftOut = safeStart.map { $0.filters.sorted() }
+  }
+
+  mutating func change(to control: ControlState, _ decoded: inout DecodedObjects, secrets: SecretSeal) -> DecodedObjects.Change
+  {
+    guard let safeStart, !decoded.isCurrent(control, secrets: secrets) else {
+      return decoded.change(to: control, secrets: secrets)
+    }
+    let all = decoded.objects(of: control, secrets: secrets)
+    let found = suspects ?? safeStart.suspects(in: control)
+    if control.revision.number >= safeStart.revision {
+      suspects = found
+      if found.haveChanged(in: control) {
+        self = SafeFeed(nil)
+        return .everything(all)
+      }
+    }
+    var served: [StoredObject] = []
+    var suspected: [MeshObject] = []
+    for stored in all {
+      let key = RecordKey(stored.key)
+      guard found.objects[key] != nil else {
+        served.append(stored)
+        continue
+      }
+      suspected.append(stored.object)
+      if let old = found.earlier[key], ClosedGuards.mayFallBack(stored.key),
+        let object = try? MeshObject.decode(canonical: old.bytes, opening: secrets.open)
+      {
+        served.append(StoredObject(object, created: old.created.number))
+      }
+    }
+    let guards = ClosedGuards(for: suspected, beside: served)
+    closingFilters = guards.filters
+    leftOut = safeStart.filters.sorted() + suspected.map(\.key.description)
+    return .everything(served + guards.objects)
+  }
+
+  /// Marks the filters that must not run.
+  func withholdingFilters(of snapshot: MeshSnapshot) -> MeshSnapshot {
+    guard let safeStart else { return snapshot }
+    return snapshot.replacingFilters { binding in
+      var binding = binding
+      let closes = closingFilters.contains(binding.filter.name)
+      binding.filter.isWithheld = closes || safeStart.filters.contains(binding.filter.name)
+      guard closes else { return [binding] }
+      var ofConnections = binding
+      ofConnections.filter.name += " (connections)"
+      ofConnections.filter.isNetwork = true
+      return [binding, ofConnections]
+    }
+  }
+}
+
+extension MeshSnapshot {
+  fileprivate func replacingFilters(by replacement: (FilterBinding) -> [FilterBinding]) -> MeshSnapshot {
+    var local = localWorkloads
+    for index in local.indices { local[index].filters = local[index].filters.flatMap(replacement) }
+    return MeshSnapshot(
+      revision: revision, registryVersion: registryVersion, settings: settings, services: services, addressless: addressless,
+      clusters: clusters, workloads: workloads, outbound: outbound, localWorkloads: local, gateways: gateways + envoyGateways,
+      tcp: tcp, inbound: inbound, sharing: sharing, leaving: leaving, changes: changes)
+  }
+}

@@ -1,0 +1,85 @@
+import Consensus
+import MeshObjects
+
+/// What a node leaves out after it has died twice: a filter, or the objects of the revision. With each further death it goes further
+/// back.
+struct SafeStart: Sendable {
+  private enum Reach { case latest, recent, all }
+
+  /// By `ExtensionFilter.name`.
+  let filters: Set<String>
+  /// The latest revision at which the node died.
+  let revision: UInt64
+  /// The latest that it had served before any of those deaths, and how far beyond that to go; nil: only filters are to blame.
+  private let blamed: (after: UInt64, reach: Reach)?
+  let lastDeath: CrashRecord
+
+  /// nil where the node starts as ever.
+  init?(after records: [CrashRecord]) {
+    // Nobody should have to wait for a stuck node twice.
+    let deaths = records.filter { $0.revision > 0 }.flatMap { repeatElement($0, count: $0.kind == .stuck ? 2 : 1) }
+    let byFilter = Dictionary(grouping: deaths.compactMap(\.filter)) { $0 }
+    let filters = Set(byFilter.filter { $0.value.count >= SafeStartLimits.deaths }.keys)
+    let others = deaths.filter { $0.filter.map(filters.contains) != true }
+    guard let last = deaths.last, !filters.isEmpty || others.count >= SafeStartLimits.deaths else { return nil }
+    self.filters = filters
+    lastDeath = last
+    revision = deaths.reduce(0) { max($0, $1.revision) }
+    let after = others.reduce(revision) { min($0, $1.previous) }
+    blamed =
+      switch others.count - SafeStartLimits.deaths {
+      case ..<0: nil
+      case 0: (after, .latest)
+      case 1: (after, .recent)
+      default: (after, .all)
+      }
+  }
+
+  /// The objects that it concerns, each with its version then. The safe start is over when one of them has changed.
+  struct Suspects: Sendable {
+    /// Are not compiled.
+    var objects: [RecordKey: LogIndex] = [:]
+    /// Hold the filters.
+    var owners: [RecordKey: LogIndex] = [:]
+    /// What `objects` were before, as far as the history tells.
+    var earlier: [RecordKey: ObjectRecord] = [:]
+
+    func haveChanged(in control: ControlState) -> Bool {
+      let all = Array(objects) + Array(owners)
+      return all.isEmpty || all.contains { control.objects[$0.key]?.version != $0.value }
+    }
+  }
+
+  func suspects(in control: ControlState) -> Suspects {
+    let then = control.objects(at: LogIndex(revision))
+    let stored = (then ?? control.objects).filter { $0.value.version.number <= revision }
+    var suspects = Suspects()
+    let ownerNames = Set(filters.map { $0.prefix { $0 != "[" } })
+    for (key, record) in stored where ownerNames.contains("\(key.kind) \(key.namespace)/\(key.name)") {
+      suspects.owners[key] = record.version
+    }
+    guard let after = lastTrusted(in: control) else { return suspects }
+    var written = stored.filter { $0.value.version.number > after }
+    // The revision only deleted: what was written last is the best guess.
+    if written.isEmpty, then != nil, let newest = stored.map(\.value.version).max() {
+      written = stored.filter { $0.value.version == newest }
+    }
+    let before = control.objects(at: LogIndex(after))
+    for (key, record) in written {
+      suspects.objects[key] = record.version
+      if let old = before?[key], old.version != record.version { suspects.earlier[key] = old }
+    }
+    return suspects
+  }
+
+  private func lastTrusted(in control: ControlState) -> UInt64? {
+    guard let (after, reach) = blamed else { return nil }
+    switch reach {
+    case .latest: return after
+    case .recent:
+      let earlier = control.revisions.all.filter { $0.number.number <= after }.suffix(SafeStartLimits.earlierRevisions)
+      return earlier.first?.previous.number ?? after
+    case .all: return 0
+    }
+  }
+}
