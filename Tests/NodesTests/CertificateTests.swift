@@ -45,7 +45,7 @@ extension ProcessTests {
       try cluster.startAll()
       let details = try cluster.run("details", on: "n2", port: 9080)
       try cluster.waitUntilServed("/details/0", through: "n1")
-      for node in ["n1", "n3"] { try cluster.process(node).stop() }
+      for node in ["n1", "n3"] { try cluster.process(node).signal(SIGSTOP) }
 
       try eventually("n2 to be not ready") {
         let status = try cluster.status("n2")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Breaks a cluster of real processes, each node in a network namespace of its own, under traffic and configuration writes.
 
-usage: chaos.py MESH_NODE [--minutes N] [--seed X] [--nodes N] [--short] [-o table|json]
+usage: chaos.py MESH_NODE [--minutes N] [--seed X] [--nodes N] [--short] [--bootstrap [--events NAME,…]] [-o table|json]
 
 Faults: partitions (also one-way), kill -9 of one and of all nodes, restarts, pauses, full disks, slow and lossy networks where the
 kernel has netem; one at a time, or two on different nodes. One seed draws the same faults again. An operator meanwhile moves roles,
@@ -15,6 +15,7 @@ drains nodes and changes the gossip key. Afterwards it is checked that
   explains requests to others only until they have found out.
 Exits 1 otherwise. Needs root. Wall clocks do not jump: the kernel has one for all.
 --short runs a fixed list of faults on three nodes, in less than a minute, and is part of `make test`.
+--bootstrap breaks a cluster that was made by `bootstrap` and tokens instead, with other faults: see chaos_life.py.
 """
 
 import argparse
@@ -29,7 +30,10 @@ import sys
 import threading
 import time
 
+import chaos_life
+import debian
 import history
+from chaos_clients import Clients, judge_history
 from cluster_bench import UnixConnection
 from mesh import Mesh, eventually
 
@@ -46,7 +50,6 @@ RETURN = 60.0
 # Until the others have found out about a node that died or stands still.
 DETECTION = 8.0
 DISK_BYTES = 64 << 20
-KEYS = 6
 
 
 def ip(*arguments, check=True):
@@ -298,92 +301,6 @@ def has_netem(mesh):
 # What goes on meanwhile.
 
 
-class Clients:
-    """Writers of numbered values, readers who want what is decided, and readers who take what a node has."""
-
-    def __init__(self, mesh, seed):
-        self.mesh, self.done = mesh, threading.Event()
-        self.lock, self.number = threading.Lock(), 0
-        # Writes and consistent reads; and what nodes showed.
-        self.history, self.views, self.refusals = [], [], {}
-        works = [self.write] * 3 + [self.read_decided] * 2 + [self.read_shown]
-        self.threads = [threading.Thread(target=self.repeat, args=(work, random.Random(seed + i))) for i, work in enumerate(works)]
-        for thread in self.threads:
-            thread.start()
-
-    def repeat(self, work, draws):
-        while not self.done.is_set():
-            work(f"key-{draws.randrange(KEYS)}", draws.choice(list(self.mesh.addresses)))
-
-    def write(self, key, node):
-        with self.lock:
-            self.number += 1
-            number = self.number
-        record = {"kind": "write", "key": key, "value": str(number), "node": node, "began": time.monotonic(), "revision": None}
-        text = (
-            f"apiVersion: networking.istio.io/v1\nkind: VirtualService\nmetadata: {{name: {key}}}\n"
-            f'spec: {{hosts: [{key}.test], http: [{{name: "{number}", directResponse: {{status: 200}}}}]}}\n'
-        )
-        body = {"sources": [{"name": "chaos.yaml", "text": text}], "dryRun": False, "strict": False, "wait": False,
-                "timeoutMilliseconds": 2000, "namespace": "default"}
-        try:
-            status, answer = self.mesh.admin(node, "POST", "/v1/apply", body)
-            if status == 200:
-                record["revision"] = answer["revision"]
-                # A repeated request that found its work done: it was done at that revision or at an earlier one.
-                record["repeated"] = all(change["action"] == "unchanged" for change in answer["changes"])
-            else:
-                record["refusal"] = answer.get("code")
-        except (OSError, http.client.HTTPException, ValueError) as error:
-            record["refusal"] = type(error).__name__
-        self.note(record)
-        time.sleep(0.02)
-
-    def read_decided(self, key, node):
-        record = {"kind": "read", "key": key, "node": node, "began": time.monotonic()}
-        try:
-            record["value"] = self.objects(node, f"&name={key}&consistent=true")[0].get(key, (0, None))[1]
-            self.note(record)
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError) as error:
-            self.note({**record, "kind": "refused read", "refusal": str(error) if type(error) is ValueError else type(error).__name__})
-        time.sleep(0.02)
-
-    def read_shown(self, _, node):
-        try:
-            began = time.monotonic()
-            objects, warning = self.objects(node)
-            # What a node may show that heard from no leader since its start is older than before, and it says so.
-            self.views.append((f"{node}, which warned at {began:.3f}," if warning else node, began, objects))
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
-            pass
-        time.sleep(0.1)
-
-    def note(self, record):
-        record["ended"] = time.monotonic()
-        with self.lock:
-            self.history.append(record)
-            if refusal := record.get("refusal"):
-                key = f"{record['kind'].split()[-1]}: {refusal}"
-                self.refusals[key] = self.refusals.get(key, 0) + 1
-
-    def objects(self, node, more=""):
-        status, objects, warning = self.mesh.ask(node, "GET", f"/v1/objects?kind=VirtualService{more}")
-        if status != 200:
-            raise ValueError(objects.get("code"))
-        found = {}
-        for stored in objects:
-            if stored["name"].startswith("key-"):
-                value = json.loads(stored["json"])["spec"]["http"][0]["name"]
-                found[stored["name"]] = (stored["resourceVersion"], value)
-        return found, warning
-
-    def stop(self):
-        self.done.set()
-        for thread in self.threads:
-            if thread.is_alive():
-                thread.join()
-
-
 class Operator:
     """Moves roles, takes nodes out of service and back, changes the gossip key, on any node that answers."""
 
@@ -493,26 +410,10 @@ spec:
 
 
 def judge(mesh, clients, traffic, operator, faults):
-    acknowledged = [record for record in clients.history if record["kind"] == "write" and record["revision"]]
-    unknown = [record for record in clients.history if record["kind"] == "write" and not record["revision"]]
-    reads = [record for record in clients.history if record["kind"] == "read"]
-    problems = order_problems(acknowledged)
-    # A run in which nothing was done has shown nothing.
-    done = {"write": len(acknowledged), "consistent read": len(reads), "request": traffic.total - len(traffic.failures)}
-    problems += [f"no {what} succeeded in the whole run" for what, count in done.items() if count == 0]
-    final = {name: clients.objects(name, "&consistent=true")[0] for name in mesh.addresses}
-    first = final[next(iter(final))]
-    problems += [f"{name} has other objects than the rest" for name, view in final.items() if view != first]
-    problems += presence_problems(first, acknowledged, unknown)
+    problems, numbers = judge_history(mesh, clients)
+    if traffic.total == len(traffic.failures):
+        problems.append("no request succeeded in the whole run")
     now = time.monotonic()
-    operations = [
-        history.Operation(r["key"], r["value"], r["began"], r["ended"], r["kind"] == "write", r["kind"] == "read" or bool(r["revision"]),
-                          r["node"])
-        for r in clients.history if r["kind"] in ("write", "read")
-    ] + [history.Operation(key, value, now, now, False) for key, (_, value) in first.items()]
-    problems += history.problems(operations)
-    views = [*clients.views, *((name, now, view) for name, view in final.items())]
-    problems += history.prefix_problems(views, [(record["key"], record["revision"]) for record in acknowledged if not record["repeated"]])[:10]
     for fault in (fault for fault in faults if fault.ends_processes):
         for gateway in set(fault.nodes) & set(GATEWAYS):
             later = (moment for moment in traffic.successes[gateway] if moment > fault.healed)
@@ -524,49 +425,11 @@ def judge(mesh, clients, traffic, operator, faults):
         for gateway, began, ended, why in unexplained[:10]
     ]
     return problems, {
-        "faults": len(faults), "writes_acknowledged": len(acknowledged),
-        "acknowledged_when_repeated": sum(record["repeated"] for record in acknowledged), "writes_refused_or_unknown": len(unknown),
-        "consistent_reads": len(reads), "views": len(clients.views), "longest_time_without_a_write_s": longest_gap(acknowledged),
+        "faults": len(faults), **numbers,
         "requests": traffic.total, "requests_failed": len(traffic.failures), "requests_failed_unexplained": len(unexplained),
-        "operator": operator.acts if operator else {}, "refusals": clients.refusals,
+        "operator": operator.acts if operator else {},
         "failures": {why: sum(f[3] == why for f in traffic.failures) for why in sorted({f[3] for f in traffic.failures})},
     }
-
-
-def longest_gap(acknowledged):
-    ends = sorted(record["ended"] for record in acknowledged)
-    return round(max((later - earlier for earlier, later in zip(ends, ends[1:])), default=0), 3)
-
-
-def order_problems(acknowledged):
-    """A write that began after another was acknowledged comes later in the log."""
-    problems, by_revision = [], {}
-    for record in acknowledged:
-        if record["repeated"]:
-            continue
-        other = by_revision.setdefault(record["revision"], record)
-        if other is not record:
-            problems.append(f"values {other['value']} and {record['value']} were both acknowledged at revision {record['revision']}")
-    highest, ended = 0, sorted(acknowledged, key=lambda record: record["ended"])
-    position = 0
-    for record in sorted(acknowledged, key=lambda record: record["began"]):
-        while position < len(ended) and ended[position]["ended"] < record["began"]:
-            highest = max(highest, ended[position]["revision"])
-            position += 1
-        if record["revision"] < highest:
-            problems.append(f"value {record['value']} has revision {record['revision']}, but {highest} was acknowledged before it began")
-    return problems
-
-
-def presence_problems(objects, acknowledged, unknown):
-    problems = []
-    for key in sorted({record["key"] for record in acknowledged}):
-        last = max((record for record in acknowledged if record["key"] == key), key=lambda record: (record["revision"], not record["repeated"]))
-        version, value = objects.get(key, (0, None))
-        late = {record["value"] for record in unknown if record["key"] == key}
-        if value != last["value"] and not (value in late and version > last["revision"]):
-            problems.append(f"{key} is {value} at {version}; the last acknowledged write was {last['value']} at {last['revision']}")
-    return problems
 
 
 def agree(mesh):
@@ -691,21 +554,26 @@ def main():
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--nodes", type=int)
     parser.add_argument("--short", action="store_true", help="a fixed list of faults instead of drawn ones")
+    parser.add_argument("--bootstrap", action="store_true", help="hosts with systemd and the package, and an operator's life as faults")
+    parser.add_argument("--events", metavar="NAME,…", help="with --bootstrap: these events of chaos_life.py, in this order")
     parser.add_argument("-o", "--output", choices=["table", "json"], default="table")
     options = parser.parse_args()
     options.program = os.path.abspath(options.program)
-    options.nodes = options.nodes or (3 if options.short else 5)
+    options.nodes = options.nodes or (3 if options.short or options.bootstrap else 5)
     if INSIDE not in os.environ:
         history.check_known_histories()
         if why := cannot_run():
             print(f"skipped: chaos needs hosts of its own, and {why}")
             sys.exit(0)
+        if options.bootstrap and (why := debian.prepare()):
+            print(f"skipped: {why}")
+            sys.exit(0)
         os.execvpe("unshare", [*NAMESPACES, sys.executable, *sys.argv, "--seed", str(options.seed)], {**os.environ, INSIDE: "1"})
     os.makedirs("/run/netns", exist_ok=True)
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run/netns"], check=True)
     if options.output == "table":
-        print(f"{options.nodes} nodes, " + ("fixed faults" if options.short else f"seed {options.seed}, {options.minutes} minutes"), flush=True)
-    problems, numbers = run(options)
+        print(f"{options.nodes} nodes, " + (f"fixed faults, seed {options.seed}" if options.short else f"seed {options.seed}, {options.minutes} minutes"), flush=True)
+    problems, numbers = (chaos_life.run if options.bootstrap else run)(options)
     if options.output == "json":
         print(json.dumps({"seed": options.seed, "problems": problems, **numbers}, indent=2))
     else:

@@ -22,8 +22,10 @@ CONFINED = ["setpriv", "--bounding-set",
 BOOT = r"""
 set -e
 image=$1 scratch=$2 name=$3 libraries=$4; shift 4
-mount -t tmpfs tmpfs "$scratch"; cd "$scratch"; mkdir upper work root
+mountpoint -q "$scratch" || mount -t tmpfs tmpfs "$scratch"
+cd "$scratch"; mkdir -p upper work root
 mount -t overlay -o "lowerdir=$image,upperdir=upper,workdir=work" overlay root; cd root
+if [ -d ../state ]; then mkdir -p var/lib/mesh; mount --bind ../state var/lib/mesh; fi
 mount -t proc proc proc
 for path in proc/sys proc/sysrq-trigger; do [ ! -e $path ] || mount --bind -o ro $path $path; done
 mount -t sysfs -o ro sysfs sys
@@ -81,9 +83,12 @@ def swift_libraries(program):
 
 
 class DebianHost:
-    def __init__(self, name="host", libraries=""):
-        """`libraries` is a folder of this machine that the host may read."""
-        self.name, self.libraries = name, libraries
+    def __init__(self, name="host", libraries="", disk=None):
+        """`libraries` is a folder of this machine that the host may read.
+
+        `disk` is a mount point that keeps the host's files from one boot to the next. Its folder `state` becomes /var/lib/mesh.
+        """
+        self.name, self.libraries, self.disk = name, libraries, disk
         self.pid = None
 
     def __enter__(self):
@@ -93,7 +98,7 @@ class DebianHost:
         namespaces = ["unshare", "--cgroup", "--mount", "--pid", "--ipc", "--uts", "--net", "--fork", "--kill-child"]
         self.process = subprocess.Popen(
             [*self.in_group(self.group), "setpriv", "--pdeathsig", "KILL", *namespaces,
-             "bash", "-c", BOOT, "boot", IMAGE, self.scratch, self.name, self.libraries, *CONFINED],
+             "bash", "-c", BOOT, "boot", IMAGE, self.disk or self.scratch, self.name, self.libraries, *CONFINED],
             env=ENVIRONMENT, stdin=subprocess.DEVNULL, start_new_session=True)
         try:
             eventually(self.has_booted, f"{self.name} boots", 120)
