@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import MeshActors
 import Primitives
+import Proxy
 import SnapshotModel
 import Transport
 
@@ -94,8 +95,8 @@ extension NodeRuntime {
     }
   }
 
-  /// Certificates that end soon, or have ended, each with the remedy.
-  func certificateNotes(at now: Int64) async -> [String] { await endingCertificates(at: now).map(\.text) }
+  /// Certificates that cannot be used, end soon, or have ended, each with the remedy.
+  func certificateNotes(at now: Int64) async -> [String] { await proxy.tlsProblems + endingCertificates(at: now).map(\.text) }
 
   private func endingCertificates(at now: Int64) async -> [CertificateNote] {
     await certificates.compactMap { held in
@@ -150,7 +151,7 @@ extension Certificate {
 }
 
 extension MeshSnapshot {
-  /// What servers of Gateways show to clients, and judge them by. What cannot be read is said by the Gateway's own finding.
+  /// What servers of Gateways show to clients, and judge them by. Files that cannot be read are among the proxy's `tlsProblems`.
   var gatewayCertificates: [HeldCertificate] {
     gateways.flatMap { listener -> [HeldCertificate] in
       let tls: ServerTLS
@@ -161,14 +162,14 @@ extension MeshSnapshot {
       let shown = tls.sources.flatMap { source -> [HeldCertificate] in
         switch source {
         case .material(let chain, _): held((try? Certificate.parse(pem: chain)) ?? [], by: listener, Self.newSecret)
-        case .files(let path, _): held((try? Certificate.load(path)) ?? [], by: listener, "replace \(path) before")
+        case .files(let path, _): held(Self.certificates(in: path), by: listener, "replace \(path) before")
         case .workload, .missing: []
         }
       }
       let judges: ([Certificate], String) =
         switch tls.authorities {
         case .material(let pem): ((try? Certificate.parse(pem: pem)) ?? [], Self.newSecret)
-        case .file(let path): ((try? Certificate.load(path)) ?? [], "replace \(path) before")
+        case .file(let path): (Self.certificates(in: path), "replace \(path) before")
         case nil: ([], "")
         }
       return shown
@@ -176,6 +177,10 @@ extension MeshSnapshot {
           HeldCertificate(name: listener.server, kind: .clientAuthority, certificate: $0, remedy: judges.1)
         }
     }
+  }
+
+  private static func certificates(in path: String) -> [Certificate] {
+    (try? Certificate.parse(pem: ConfiguredFile.pem(path))) ?? []
   }
 
   private static let newSecret = "clients refuse it then; apply a new Secret"

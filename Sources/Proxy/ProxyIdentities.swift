@@ -141,6 +141,16 @@ struct TLSMaterial: Sendable {
     (unnamed.first { $0.address == address?.unmapped } ?? unnamed.first)?.context
   }
 
+  /// Why the files that Gateways, Sidecars and DestinationRules name cannot be used.
+  var problems: [String] {
+    let upstream = originations.compactMap { origination, made -> String? in
+      guard case .failure(let error) = made, !origination.tls.files.isEmpty else { return nil }
+      return "calls by the TLS of a DestinationRule fail: \(error)"
+    }
+    return gatewayContexts.fileFailures.map { "TLS handshakes at \($0.key) fail: \($0.value)" }.sorted()
+      + Set(upstream).sorted()
+  }
+
   /// For one server outside the mesh, and what is to be spoken with it.
   func origination(_ tls: UpstreamTLS, for content: TLSContent) -> Result<TLSContext, TLSError>? {
     originations[Origination(tls: tls, content: content)]

@@ -98,6 +98,9 @@ public final class ProxyRuntime: Sendable {
       revision: state.snapshot.revision, registryVersion: state.snapshot.registryVersion, listeners: statuses)
   }
 
+  /// Why files that the served state names for TLS cannot be used, a sentence for each.
+  public var tlsProblems: [String] { book.withLock { $0.serving }?.tls.problems ?? [] }
+
   /// Binds a socket for each accepting worker, all to the port that the first one got; a Unix socket on the first worker alone.
   private func open(_ listener: ProxyListener) async -> ListenerStatus {
     if let error = foreignPorts.refusal(of: listener, besides: book.withLock { $0.open }.values, at: EventLoop.monotonicNow()) {

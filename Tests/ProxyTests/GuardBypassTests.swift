@@ -1,4 +1,5 @@
 import HTTPCodec
+import MeshObjects
 import Proxy
 import SnapshotModel
 import Testing
@@ -37,6 +38,17 @@ import Testing
       #expect(status == (isCircle ? 403 : 200))
       #expect([a, b, c].map(\.requests.count) == (isCircle ? [0, 0, 0] : [1, 1, 1]))
     }
+  }
+
+  @Test func `the policy that closes a circle of authorizers gets a warning`() {
+    func codes(_ text: String) -> [String] {
+      var input = AnalysisInput()
+      input.add(ConfigSource(name: "test.yaml", bytes: Array((Self.providers("a", "b", "c") + text).utf8)))
+      return Analyzer.all.flatMap { $0.findings(in: input) }.filter { $0.code == "MESH0020" }.map(\.object)
+    }
+    let first = Self.custom("a", asks: "b")
+    #expect(codes(first + Self.custom("b", asks: "a")) == ["of-a", "of-b"].map { "AuthorizationPolicy default/\($0)" })
+    #expect(codes(first + Self.custom("b", asks: "c") + Self.custom("c", asks: "c")).isEmpty)
   }
 
   @Test func `fields that an authorizer names for removal do not reach the application`() async throws {

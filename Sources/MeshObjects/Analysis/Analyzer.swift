@@ -32,7 +32,7 @@ public struct Analyzer: Sendable {
       GatewayAnalysis.analyzers, VirtualServiceAnalysis.analyzers, DestinationAnalysis.analyzers, ServiceAnalysis.analyzers,
       PolicyAnalysis.analyzers, AuthorizationAnalysis.analyzers, CertificateAnalysis.analyzers, AnnotationAnalysis.analyzers,
       DiscoveryAnalysis.analyzers, InjectionAnalysis.analyzers,
-      WebhookAnalysis.analyzers, RateLimitAnalysis.analyzers, ExposureAnalysis.analyzers,
+      WebhookAnalysis.analyzers, RateLimitAnalysis.analyzers, ExposureAnalysis.analyzers, [AuthorizerCycles.analyzer],
     ]
     return groups.flatMap { $0 }.sorted { $0.name < $1.name }
   }()
@@ -127,6 +127,7 @@ enum AnalysisMessage: String {
   case countedWithQuery = "MESH0005"
   case sharedGatewayPort = "MESH0012"
   case foreignAlias = "MESH0013"
+  case authorizerCycle = "MESH0020"
 
   var severity: Finding.Severity {
     switch self {

@@ -20,6 +20,8 @@ public struct ConfigurationIndex: Sendable {
     case rateLimits(String)
     /// Objects that are for a whole namespace.
     case scope(ObjectKind, String)
+    /// All policies that ask an authorizer, which may be guarded by another of them.
+    case customPolicies
   }
 
   /// What the names of services end in.
@@ -157,6 +159,7 @@ public struct ConfigurationIndex: Sendable {
     case .listenerSet(let set): return set.listeners.map { .port($0.port) }
     case .gatewayClass: return [.object(key)]
     case .telemetry, .sidecar: return [.scope(key.kind, key.namespace)]
+    case .authorizationPolicy(let policy) where policy.action == .custom: return [.customPolicies]
     case .configMap(let map): return RateLimitConfiguration.domains(in: map).map { .rateLimits($0.name) }
     default: return []
     }

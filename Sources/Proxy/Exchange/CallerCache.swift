@@ -1,4 +1,3 @@
-import HTTPCodec
 import Primitives
 import SnapshotModel
 import Telemetry
@@ -30,10 +29,6 @@ final class CallerCache {
     address.append(.address(bits: nil), to: &text)
     return text
   }()
-  /// `x-envoy-external-address` with its IP address; nil of a Unix socket.
-  private(set) lazy var externalAddress: HeaderLine? = address.ip.flatMap { ip in
-    Names.externalAddress.flatMap { HeaderLine($0, Array(ip.unmapped.description.utf8)) }
-  }
   private(set) lazy var addressText = address.description
   private(set) lazy var localAddressText = localAddress.description
 

@@ -42,10 +42,11 @@ extension Exchange {
   /// Adds `x-envoy-external-address` at a gateway: the client as trusted proxies tell it, or else the connection's peer. No address
   /// counts as internal, as in Envoy without `internal_address_config`.
   func tellExternalAddress() {
-    if let client = trustedClient, let name = Names.externalAddress {
-      head.headers.set(name, Array(client.description.utf8))
-    } else if let line = caller.cache.externalAddress {
-      head.headers.add(line)
+    guard let name = Names.externalAddress else { return }
+    if let client = trustedClient {
+      head.headers.add(name, client.description)
+    } else if case .ip = caller.address {
+      head.headers.add(name, caller.hostText)
     }
   }
 

@@ -68,8 +68,8 @@ struct GatewayContexts: Sendable {
     }
   }
 
-  /// Why servers cannot shake hands, by `GatewayListener.server`.
-  private(set) var failures: [String: TLSError] = [:]
+  /// Why servers that name files cannot shake hands, by `GatewayListener.server`. The compiler says what is wrong with Secrets.
+  private(set) var fileFailures: [String: TLSError] = [:]
 
   init(_ snapshot: MeshSnapshot, workloads: [ProxyIdentities.Workload?], after old: GatewayContexts?) {
     var terminating: [GatewayPlace: [(index: Int, context: TLSContext)]] = [:]
@@ -78,12 +78,9 @@ struct GatewayContexts: Sendable {
       guard let tls = listener.role.terminated else { continue }
       let own = workloads.indices.contains(listener.localWorkload) ? workloads[listener.localWorkload] : nil
       let protocols = tls.offered(listener.role.isHTTPS ? GatewayProtocol.http : [])
-      switch context(tls, listener.server, protocols, own, after: old) {
-      case .success(let context):
-        listenerByContext[ObjectIdentifier(context)] = index
-        terminating[listener.place, default: []].append((index, context))
-      case .failure(let error): failures[listener.server] = error
-      }
+      guard let context = context(tls, listener.server, protocols, own, after: old) else { continue }
+      listenerByContext[ObjectIdentifier(context)] = index
+      terminating[listener.place, default: []].append((index, context))
     }
     addWorkloads(snapshot, own: workloads, after: old)
     for (place, servers) in terminating {
@@ -105,22 +102,21 @@ struct GatewayContexts: Sendable {
         let kind = ProxyListener.Kind.sidecar(
           workload: snapshot.workloads[local.workload].key, bind: listener.bind, port: listener.port)
         let protocols = tls.offered(speaks.isHTTP ? GatewayProtocol.http : [])
-        switch context(tls, "\(kind)", protocols, own.indices.contains(index) ? own[index] : nil, after: old) {
-        case .success(let context): workloads[kind] = context
-        case .failure(let error): failures["\(kind)"] = error
-        }
+        let made = context(tls, "\(kind)", protocols, own.indices.contains(index) ? own[index] : nil, after: old)
+        workloads[kind] = made
       }
     }
   }
 
   private mutating func context(
     _ tls: ServerTLS, _ server: String, _ protocols: [String], _ own: ProxyIdentities.Workload?, after old: GatewayContexts?
-  ) -> Result<TLSContext, TLSError> {
+  ) -> TLSContext? {
     let shown = tls.sources.contains(.workload) ? own.map { Own(context: $0.server) } : nil
     let key = Key(tls: tls, server: server, protocols: protocols, files: tls.files.map { FileStamp(path: $0) }, own: shown)
     let made = old?.contexts[key] ?? Self.make(tls, protocols, own)
     contexts[key] = made
-    return made
+    if case .failure(let error) = made, !key.files.isEmpty { fileFailures[server] = error }
+    return try? made.get()
   }
 
   /// The most specific name first.
