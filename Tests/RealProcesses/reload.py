@@ -114,6 +114,25 @@ def reloads_fail_no_request_and_keep_open_connections(mesh):
         eventually(lambda: all(map(has_ended, replaced)), "the replaced processes end", 60)
 
 
+def no_endpoint_reaches_the_sockets_that_a_reload_handed_over(mesh):
+    mesh.ask("reload")
+    path = pathlib.Path(mesh.directory, "own-socket.yaml")
+    for name in ("n1/admin.sock", "n1.sock"):
+        path.write_text(f"""
+{{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {{name: own}}, spec: {{hosts: [own.test], resolution: STATIC,
+  ports: [{{number: 80, name: http, protocol: HTTP}}], endpoints: [{{address: "unix://{mesh.directory}/.mesh/{name}"}}]}}}}
+---
+{{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {{name: own}},
+  spec: {{hosts: [own.test], gateways: [entrance], http: [{{route: [{{destination: {{host: own.test}}}}]}}]}}}}
+""")
+        mesh.command("apply", "--wait", "-f", str(path))
+        with contextlib.closing(connect(mesh.addresses["n1"])) as client:
+            client.request("GET", "/v1/members", headers={"Host": "own.test"})
+            response = client.getresponse()
+            assert response.status == 503, (name, response.status, response.read())
+    mesh.command("delete", "--wait", "-f", str(path))
+
+
 def a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
     with socket.create_server((mesh.addresses["n1"], 9003)) as server:
         mesh.run("database", 9003, [], "n1", ["--protocol", "tcp", "--health-exec", "true"])
@@ -262,6 +281,7 @@ STEPS = [
     reloads_fail_no_request_and_keep_open_connections, a_tcp_connection_outlasts_reloads_of_both_nodes, the_drain_time_ends_the_old_process,
     a_bad_cluster_file_or_program_changes_nothing, a_program_that_dies_after_the_handover_is_rolled_back,
     a_full_disk_refuses_the_reload_and_allows_a_start, the_old_process_serves_while_no_program_starts,
+    no_endpoint_reaches_the_sockets_that_a_reload_handed_over,
     a_workload_that_does_not_return_is_dropped, a_private_network_outlasts_a_reload, check_names_a_peer_that_is_down,
     a_node_with_ipv6_is_checked_and_reloaded,
 ]
