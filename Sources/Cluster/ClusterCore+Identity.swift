@@ -41,6 +41,7 @@ extension ClusterCore {
   /// Tells the others which join secret this node has, and everybody here to look at the Secrets again.
   func secretChanged() {
     publish([.objects, .trust])
+    proveMembership()
     guard nodeRow.secretCheck != secrets.check else { return }
     nodeRow.secretCheck = secrets.check
     try? registry.publish(node: nodeRow)

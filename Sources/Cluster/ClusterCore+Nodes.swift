@@ -14,7 +14,13 @@ extension ClusterCore {
     // Whether the others still answer shows itself by no event.
     if raft.isLeader { candidatesChanged() }
     identifyCluster()
+    lookAfterAdmissions()
+    updatePeers()
     loop.schedule(after: .seconds(1)) { [weak self] in self?.keepHouse() }
+  }
+
+  func updatePeers() {
+    if peers.update(raft.state, hasLeader: leader != nil) { publish(.raft) }
   }
 
   func nodesChanged() {
@@ -50,26 +56,6 @@ extension ClusterCore {
     proposeQuietly(.setPosture(local.name, .active))
   }
 
-  // MARK: Joining
-
-  /// A stranger proved a join token to this node, which vouches for it.
-  func joining(_ node: NodeName, token: UInt64, authority: [UInt8], address: SocketAddress) {
-    let admitted = AdmittedNode(
-      name: node, address: address.ip.map { "\($0)" } ?? "\(address)", locality: "", canIssue: true)
-    let command = ControlCommand.joinByToken(
-      TokenJoin(token: JoinTokenID(token), node: admitted, certificate: authority, at: clock.milliseconds()))
-    let links = links
-    let judge: @Sendable (Outcome) -> Void = { outcome in
-      if case .invalid(let reason) = outcome { links.disconnect(node, reason: reason.words) }
-      if case .limit = outcome { links.disconnect(node, reason: "the cluster has as many nodes as it may have") }
-    }
-    if raft.isLeader {
-      raft.propose(command) { if case .success(let entry) = $0, let outcome = entry.outcome { judge(outcome) } }
-    } else if let leader, let forward {
-      Task { if let outcome = try? await forward(command, leader, .now + .seconds(10)) { judge(outcome) } }
-    }
-  }
-
   func noteClock(of node: NodeName, lead: Int64) {
     clockLeads[node] = lead == 0 ? nil : lead
     candidatesChanged()
@@ -83,10 +69,16 @@ extension ClusterCore {
     defer { trustedPeers = anchors }
     for (node, before) in trustedPeers.sorted(by: { $0.key < $1.key }) where node != local.name {
       guard before.isDisjoint(with: anchors[node] ?? []) else { continue }
-      links.disconnect(node, reason: "\(node) was removed from the cluster")
-      guard let member = membership.members.first(where: { $0.name == node }), member.state.isLive else { continue }
-      membership.feed(.peerLeaving(node, incarnation: member.incarnation))
+      // A node that was away may hear only now that the name has gone to the node that it is linked with.
+      guard newcomers.laterMembers[node] == nil else { continue }
+      part(from: node, reason: "\(node) was removed from the cluster")
     }
+  }
+
+  func part(from node: NodeName, reason: String) {
+    links.disconnect(node, reason: reason)
+    guard let member = membership.members.first(where: { $0.name == node }), member.state.isLive else { return }
+    membership.feed(.peerLeaving(node, incarnation: member.incarnation))
   }
 
   /// A node that was forgotten while it runs is quick to come back: its link may be there before its name is denied to it.
@@ -94,9 +86,7 @@ extension ClusterCore {
     guard raft.state.postures.values.contains(.gone) else { return }
     let known = Set(raft.state.trust.anchors.map(\.node))
     for node in linkedNodes.sorted() where raft.state.posture(of: node) == .gone && !known.contains(node) {
-      links.disconnect(node, reason: "\(node) was shut out of the cluster")
-      guard let member = membership.members.first(where: { $0.name == node }), member.state.isLive else { continue }
-      membership.feed(.peerLeaving(node, incarnation: member.incarnation))
+      part(from: node, reason: "\(node) was shut out of the cluster")
     }
   }
 

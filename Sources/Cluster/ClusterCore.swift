@@ -20,6 +20,7 @@ final class ClusterCore: TurnHandler {
   private let voters: VoterDriver
   let membership: MembershipDriver
   let registry: RegistryDriver
+  let peers: PeerDriver
 
   private(set) var forward: ClusterRuntime.Forward?
   let secrets: ClusterSecrets
@@ -47,6 +48,8 @@ final class ClusterCore: TurnHandler {
   var linkedNodes: Set<NodeName> = []
   /// Nodes that belong to another cluster of this one's name.
   var foreignNodes: Set<NodeName> = []
+  var newcomers = Newcomers()
+  var authorityKey: PrivateKey?
   private(set) var isStopped = false
 
   init(
@@ -87,6 +90,7 @@ final class ClusterCore: TurnHandler {
       seal: GossipSeal(joinSecret: secrets.joinSecret?.bytes, cluster: local.cluster, life: local.incarnation),
       seed: seeds.next(),
       outputs: outputs.membershipOutputs)
+    peers = PeerDriver(local: local, links: links, membership: membership, storage: storage)
     let now = EventLoop.monotonicNow()
     var rows = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
     rows.keepsPreviousRows = local.isResuming
@@ -117,7 +121,7 @@ final class ClusterCore: TurnHandler {
       bound.value.received(frame, from: peer.node)
     }
     partFromTheRemoved()
-    try membership.start(seeds: local.seeds)
+    try membership.start()
     try registry.publish(node: nodeRow)
     registry.start()
     raft.start()
@@ -160,13 +164,15 @@ final class ClusterCore: TurnHandler {
 
   func received(_ event: LinkEvent) {
     switch event {
-    case .up(let node, let incarnation, _, _):
+    case .up(let node, let incarnation, let trust, _):
       linkedNodes.insert(node)
+      if case .laterMember(let version) = trust { newcomers.laterMembers[node] = version }
       if foreignNodes.remove(node) != nil { membership.exclude(foreignNodes) }
       membership.feed(.linkUp(node, incarnation: incarnation))
       observer.linkUp(node)
     case .down(let node, let cause, _):
       linkedNodes.remove(node)
+      newcomers.forget(node)
       clockLeads[node] = nil
       membership.feed(.linkDown(node, SWIM.LinkDownReason(cause)))
       raft.feed(.peerUnreachable(node))
@@ -214,6 +220,7 @@ final class ClusterCore: TurnHandler {
   }
 
   nonisolated(nonsending) func leave() async {
+    updatePeers()
     isLeaving = true
     takeRolesOrNot()
     membersChanged()
@@ -445,6 +452,7 @@ extension ClusterCore {
         heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
         clockLeads: clockLeads.filter { member in membership.members.contains { $0.name == member.key && $0.state.isLive } },
-        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure), change)
+        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
+        dialled: peers.seeds), change)
   }
 }

@@ -40,6 +40,15 @@ public actor ClusterRuntime {
   public typealias Forward =
     @Sendable (_ command: ControlCommand, _ leader: NodeName, _ deadline: ContinuousClock.Instant) async throws -> Outcome
 
+  /// Before links listen.
+  ///
+  /// - Parameter contacts: the nodes that a join token names, which may be newer than those of the cluster file.
+  public func prepare(authorityKey: PrivateKey, contacts: [Seed]) {
+    core.authorityKey = authorityKey
+    core.peers.contacts = contacts
+    core.proveMembership()
+  }
+
   /// Starts gossip, consensus and registry. Links have to listen already.
   public func start(forward: @escaping Forward) throws { try core.start(forward: forward) }
 
@@ -70,7 +79,7 @@ public actor ClusterRuntime {
   public nonisolated func mayAnnounceAuthority(_ node: NodeName) -> Bool {
     let control = view.control
     guard control.posture(of: node) != .gone else { return false }
-    return local.seeds.contains { $0.name == node } || control.nodes[node] != nil
+    return local.listed.contains { $0.name == node } || control.nodes[node] != nil
       || control.trust.anchors.contains { $0.node == node }
   }
 
@@ -187,6 +196,10 @@ public struct ClusterLocal: Sendable {
   public var seeds: [Seed]
   /// Who takes part in consensus while the log says nothing else.
   public var configuration: ClusterConfiguration
+  /// It came with a token, so it has no say in how the cluster began, and its `seeds` are only whom it asked first.
+  var hasJoined: Bool { configuration.voters.isEmpty }
+  /// The other nodes that the cluster file makes members.
+  public var listed: [Seed] { hasJoined ? [] : seeds }
   /// Voters that the cluster should have: 1, 3, 5 or 7.
   public var votersWanted = 3
   /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.

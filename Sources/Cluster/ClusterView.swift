@@ -20,6 +20,8 @@ public struct ClusterView: Sendable {
   public var foreignNodes: [NodeName] = []
   /// Why consensus or storage stopped on this node; nil while all is well.
   public var failure: String?
+  /// The nodes that this one keeps links to, the likeliest address of each first.
+  public var dialled: [Seed] = []
 
   /// What to say when this node is alone because it has begun a cluster by itself.
   public var apart: String? {

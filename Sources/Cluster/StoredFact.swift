@@ -10,6 +10,8 @@ public enum StoredFact {
   public static let departure = "departure"
   /// The registry rows as last known, likewise.
   public static let registryRows = "registry-rows"
+  /// Where the other members were last seen.
+  static let addressBook = "address-book"
   /// Which outbound port belongs to which workload.
   public static let outboundPorts = "outbound-ports"
   /// The workloads that were registered, for a process that resumes their listeners.

@@ -11,6 +11,8 @@ struct LinkAdmission {
   var listed: Set<NodeName>
   /// The newest control state that this node has.
   var control: ControlState
+  /// Without a leader that state may be old.
+  var hasLeader = true
 
   /// Why the node is not let in for that reason, as both sides will read it; nil when it is.
   func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]]) -> String? {
@@ -20,12 +22,14 @@ struct LinkAdmission {
       // It was shut out while it ran: the join secret, which it knows, lets it in no more.
       switch trust {
       case .token, .ownToken: return nil
-      case .bundle, .joinSecret:
+      case .bundle, .joinSecret, .laterMember:
         return "\(node) was shut out of the cluster, and comes back with a new token only: mesh-node token create"
       }
     }
     switch trust {
     case .ownToken: return nil
+    // Those that this node knew may all have been replaced. With a leader it hears of the new ones from the log.
+    case .laterMember: return hasLeader ? "\(node) is not known as a member yet" : nil
     case .bundle:
       guard !known.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
     case .joinSecret:

@@ -132,6 +132,7 @@ actor NodeRuntime {
       await followKeySets()
       await modules.want(snapshots.modules)
       judgeAdmissions()
+      await cluster.prepare(authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [])
       try links.listen()
       try await cluster.start { [system] command, leader, deadline in
         let reply = try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
@@ -143,11 +144,6 @@ actor NodeRuntime {
     } catch let error as SystemError {
       throw StartFailure(error, of: node)
     }
-    links.setPeers(
-      Dictionary(
-        uniqueKeysWithValues: try file.nodes.filter { $0.name != node.name }.map {
-          ($0.name, try $0.socketAddress(port: file.ports.link, from: node))
-        }))
     tasks.append(Task { await self.identities.run() })
     // Below the tasks that answer people: what is compiled now is not what they wait for.
     tasks.append(Task(priority: .medium) { await self.followCluster() })
@@ -172,10 +168,12 @@ actor NodeRuntime {
   }
 
   private func judgeAdmissions() {
-    let listed = Set(file.nodes.map(\.name))
+    let listed = Set(cluster.local.listed.map(\.name))
     let clock = parts.clock
     links.onAdmission { [cluster] node, _, trust, authorities in
-      LinkAdmission(listed: listed, control: cluster.view.control).refusal(of: node, trust: trust, authorities: authorities)
+      let view = cluster.view
+      return LinkAdmission(listed: listed, control: view.control, hasLeader: view.raft.leader != nil)
+        .refusal(of: node, trust: trust, authorities: authorities)
     }
     links.onToken { [cluster] token, node, authorities in
       cluster.answer(to: token, of: node, offering: authorities, at: clock.milliseconds())

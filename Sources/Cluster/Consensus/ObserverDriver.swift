@@ -97,12 +97,13 @@ final class ObserverDriver: TimerHandler, TurnHandler {
       send(states.answer(at: index, offset: offset, state: raft.state, now: now), to: peer)
     case .askHead: send(.reached(raft.state.head), to: peer)
     case .head:
-      if believesAnyone || voters.contains(peer) {
+      let isSuccessor = !raft.isLeader && observer.believesUnknownLeader(voters: voters)
+      if isSuccessor || believesAnyone || voters.contains(peer) {
         let isNew = heard?.leader != peer
         heard = (peer, now)
         if isNew { outputs.leaderHeard() }
       }
-      feed(.received(message, from: peer))
+      feed(.received(message, from: peer), believingSender: isSuccessor)
     case .entries, .unavailable, .state, .reached: feed(.received(message, from: peer))
     }
   }
@@ -111,10 +112,11 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   /// A node that has no state yet has authenticated its peers, and knows nothing else.
   private var believesAnyone: Bool { voters.isEmpty }
 
-  private func feed(_ input: Observer.Input) {
+  private func feed(_ input: Observer.Input, believingSender: Bool = false) {
     var effects: [Observer.Effect] = []
     observer.handle(
-      input, state: raft.state, voters: voters, believesAnyone: believesAnyone, at: EventLoop.monotonicNow(), into: &effects)
+      input, state: raft.state, voters: voters, believesAnyone: believesAnyone || believingSender, at: EventLoop.monotonicNow(),
+      into: &effects)
     for effect in effects {
       switch effect {
       case .send(let message, let peer): send(message, to: peer)

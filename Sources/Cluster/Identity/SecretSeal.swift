@@ -38,6 +38,9 @@ public struct SecretSeal: Sendable {
   /// The key, for a member that joined with a token; nil where it is not known. It opens Secrets and lets nobody in.
   public var sharedKey: [UInt8]? { isShared ? key : nil }
 
+  /// The key and those before it, newest first: what a member knows, and a node that was away knew.
+  var memberKeys: [[UInt8]] { isShared ? [key] + former.map(\.key) : [] }
+
   /// Tells this key from others and gives nothing of it away.
   public var check: [UInt8] { Self.check(of: key) }
 

@@ -52,10 +52,14 @@ final class MembershipDriver: EventHandler, TimerHandler {
 
   deinit { buffer.deallocate() }
 
-  func start(seeds: [Seed]) throws(SystemError) {
+  func start() throws(SystemError) {
     for port in ports { registrations.append(try loop.register(port.socket.descriptor, self)) }
+  }
+
+  /// The nodes to knock at, the likeliest address of each first.
+  func join(_ seeds: [Seed]) {
     self.seeds = seeds
-    for seed in seeds { peers.update(seed.name, to: seed.hosts) }
+    for seed in seeds.reversed() where swim.member(seed.name) == nil { peers.update(seed.name, to: seed.hosts) }
     feed(.join(seeds))
   }
 

@@ -102,6 +102,10 @@ public struct Observer: Sendable, Equatable {
     advance(state, at: now, into: &effects)
   }
 
+  /// Whether a leader is believed although it is none of the voters that this node knows: all of those are away, and may have been
+  /// replaced while this node slept. A sole voter is its own leader.
+  public func believesUnknownLeader(voters: [NodeName]) -> Bool { voters != [local] && !voters.contains(where: peers.contains) }
+
   /// Nobody whose word counts says anything, or somebody else says that there is more: those whose word counts are asked.
   private mutating func ask(_ others: [NodeName], at now: Instant, into effects: inout [Effect]) {
     guard now >= nextQuestion else { return }

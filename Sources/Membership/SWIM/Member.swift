@@ -124,7 +124,7 @@ public struct MemberChange: Hashable, Sendable {
   public var name: NodeName? { (new ?? old)?.name }
 }
 
-/// A node named by the cluster file or a join token, tried for ever.
+/// An address at which a node is tried while it is no live member.
 public struct Seed: Hashable, Sendable {
   public let name: NodeName
   public let address: NodeAddress

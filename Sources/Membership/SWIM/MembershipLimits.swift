@@ -3,7 +3,7 @@ public enum MembershipLimits {
   /// Members known at once, tombstones included, unless `SWIMConfiguration.membersMax` says otherwise: 64 bytes each, besides the
   /// records, and one digest of all has to pass in a moment.
   public static let membersMax = 4096
-  /// Seeds taken from the cluster file or a join token.
+  /// Seeds that are knocked at: one that answers tells of all other members.
   public static let seedsMax = 256
   /// Bytes of a textual IP address: 45 for IPv6, and a scope.
   public static let addressBytesMax = 64

@@ -4,10 +4,7 @@ extension SWIM {
   // MARK: Joining and synchronising
 
   mutating func join(_ newSeeds: [Seed], at now: Instant, into effects: inout [Effect]) {
-    for seed in newSeeds where seed.name != local.name && seeds.count < MembershipLimits.seedsMax {
-      seeds.removeAll { $0.name == seed.name }
-      seeds.append(seed)
-    }
+    seeds = Array(newSeeds.filter { $0.name != local.name }.prefix(MembershipLimits.seedsMax))
     nextKnockAt = now
   }
 

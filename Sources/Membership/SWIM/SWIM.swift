@@ -22,7 +22,7 @@ public struct SWIM: Hashable, Sendable {
     case linkDown(NodeName, LinkDownReason)
     /// Bytes arrived from the member at that time, on whatever connection proves it lives.
     case evidenceOfLife(NodeName, at: Instant)
-    /// Nodes to reach, now and whenever they are not members.
+    /// Nodes to reach, now and whenever they are not members, in place of those given before. A node may have several addresses.
     case join([Seed])
     /// This node is going.
     case leave

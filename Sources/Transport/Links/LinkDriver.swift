@@ -14,6 +14,9 @@ final class LinkDriver: LinkOwner {
   let events: @Sendable (LinkEvent) -> Void
   /// Which cluster of its name this node belongs to, once it is known.
   var clusterID: ClusterID?
+  var memberKeys: MemberKeys?
+  /// This node is a member: the token that it came with is shown no more, and makes it believe nobody.
+  var isTokenRetired = false
 
   private var listeners: [Acceptor] = []
   var peers: [NodeName: PeerLinks] = [:]
@@ -93,9 +96,10 @@ final class LinkDriver: LinkOwner {
     var handshake = LinkHandshake.Local(
       node: local, authorities: security.credentials.authorities.map(\.der), joinSecret: security.credentials.joinSecret,
       otherSecrets: security.credentials.otherSecrets, dialled: dialled, isReplacement: isReplacement, versions: versions,
-      token: security.credentials.token,
+      token: isTokenRetired ? nil : security.credentials.token,
       wallSeconds: { [wallSeconds] in UInt64(max(0, wallSeconds())) }, clusterID: clusterID)
     if let judge = shared.handlers.withLock({ $0.token }) { handshake.judgeToken = judge }
+    handshake.membership = memberKeys.map { ($0, security.credentials.bundle) }
     return handshake
   }
 

@@ -25,7 +25,7 @@ public struct LocalNode: Hashable, Sendable {
 
 /// Why a peer was accepted.
 public enum LinkTrust: Hashable, Sendable {
-  /// Its certificate chains to the trust bundle.
+  /// Its certificate chains to the trust bundle, or it proved the key of an authority in the bundle.
   case bundle
   /// It proved that it knows the join secret; its certificate chains to the authority it offered.
   case joinSecret
@@ -33,6 +33,8 @@ public enum LinkTrust: Hashable, Sendable {
   case token(UInt64)
   /// It proved that it knows the token that this node came with.
   case ownToken
+  /// It proved a key that members share, and has a later trust bundle than this node: it may have joined while this node was away.
+  case laterMember(trustVersion: UInt64)
 }
 
 /// Why a handshake was refused. The numbers are the wire's.

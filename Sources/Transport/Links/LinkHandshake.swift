@@ -24,6 +24,8 @@ struct LinkHandshake {
     var wallSeconds: () -> UInt64? = { nil }
     /// Which cluster of its name this side belongs to, when it knows it.
     var clusterID: ClusterID?
+    /// What this side proves its membership with, and the bundle that it judges the peer's by.
+    var membership: (keys: MemberKeys, bundle: TrustBundle)?
   }
 
   /// The facts of the TLS connection and its peer.
@@ -93,10 +95,11 @@ struct LinkHandshake {
     let node = local.node
     let secretProof = local.joinSecret.map { proof(of: $0) }
     let token = local.token.map { LinkHello.TokenProof(id: $0.id, proof: proof(of: $0.key)) }
-    let hello = LinkHello(
+    var hello = LinkHello(
       versions: local.versions, cluster: node.cluster, node: node.name, incarnation: node.incarnation,
       isReplacement: local.isReplacement, authorities: local.authorities, proof: secretProof ?? [], token: token,
       wallSeconds: local.wallSeconds(), clusterID: local.clusterID)
+    hello.member = local.membership.map { MemberProof($0.keys, trustVersion: $0.bundle.version) { proof(of: $0) } }
     return Frame(kind: .hello, lane: .urgent, body: hello.body)
   }
 
@@ -234,8 +237,7 @@ struct LinkHandshake {
     switch local.judgeToken(token.id, hello.node, hello.authorities) {
     case .refused(let words): return .failure(refused(words))
     case .key(let key):
-      let expected = proof(of: key, by: channel.role.other, node: hello.node, authorities: hello.authorities)
-      guard constantTimeEqual(expected, token.proof) else {
+      guard constantTimeEqual(proof(of: key, in: hello), token.proof) else {
         return .failure(refused("the secret of the join token is not right; copy the whole token"))
       }
       return .success(key)
@@ -280,27 +282,44 @@ struct LinkHandshake {
     _ hello: LinkHello, _ tokenKey: Result<[UInt8], Refusal>?
   ) throws(Refusal) -> (SPIFFEID, [LinkTrust]) {
     var reasons: [LinkTrust] = []
-    if case .success = channel.identity { reasons.append(.bundle) }
+    if case .success = channel.identity { reasons.append(.bundle) } else if provesAuthority(hello) { reasons.append(.bundle) }
     let provesSecret = provesSecret(hello)
     if provesSecret { reasons.append(.joinSecret) }
     if let token = hello.token, case .success? = tokenKey { reasons.append(.token(token.id)) }
+    if let version = laterTrustVersion(hello) { reasons.append(.laterMember(trustVersion: version)) }
+    // Its Welcome has to prove the token. A token of its own says nothing: members of earlier versions go on showing theirs.
+    if local.token != nil { reasons.append(.ownToken) }
     switch channel.identity {
     case .success(let identity): return (identity, reasons)
     case .failure(let reason):
       if !reasons.isEmpty { return (try identity(under: hello), reasons) }
       if case .failure(let refusal)? = tokenKey { throw refusal }
-      // Its Welcome has to prove the token.
-      if local.token != nil { return (try identity(under: hello), [.ownToken]) }
       throw unproved(hello, reason)
     }
   }
 
+  private func provesAuthority(_ hello: LinkHello) -> Bool {
+    guard let bundle = local.membership?.bundle, let member = hello.member, let own = hello.authorities.first else {
+      return false
+    }
+    return member.isSigned(by: own, of: bundle) { proof(of: $0, in: hello) }
+  }
+
+  private func laterTrustVersion(_ hello: LinkHello) -> UInt64? {
+    guard let (keys, bundle) = local.membership, let member = hello.member, member.trustVersion > bundle.version,
+      member.proves(keys, prove: { proof(of: $0, in: hello) })
+    else { return nil }
+    return member.trustVersion
+  }
+
+  /// The proof of a key that the sender of `hello` has to show.
+  private func proof(of key: [UInt8], in hello: LinkHello) -> [UInt8] {
+    proof(of: key, by: channel.role.other, node: hello.node, authorities: hello.authorities)
+  }
+
   private func provesSecret(_ hello: LinkHello) -> Bool {
     guard let secret = local.joinSecret, !hello.proof.isEmpty else { return false }
-    return ([secret] + local.otherSecrets).contains { secret in
-      constantTimeEqual(
-        proof(of: secret, by: channel.role.other, node: hello.node, authorities: hello.authorities), hello.proof)
-    }
+    return ([secret] + local.otherSecrets).contains { constantTimeEqual(proof(of: $0, in: hello), hello.proof) }
   }
 
   /// What to say to a stranger that has not shown that it knows the join secret.

@@ -25,6 +25,8 @@ struct LinkHello: Hashable, Sendable {
   var wallSeconds: UInt64?
   /// Which cluster of that name the sender belongs to; nil while it does not know it.
   var clusterID: ClusterID?
+  /// nil from versions that do not send it.
+  var member: MemberProof?
 
   struct TokenProof: Hashable, Sendable {
     var id: UInt64
@@ -56,6 +58,7 @@ struct LinkHello: Hashable, Sendable {
     }
     writer.uint64(wallSeconds ?? 0)
     writer.lengthPrefixed(clusterID?.bytes ?? [])
+    member?.encode(to: &writer)
     return writer.bytes
   }
 
@@ -84,6 +87,7 @@ struct LinkHello: Hashable, Sendable {
     let id = try reader.lengthPrefixed(max: ClusterID.byteCount)
     clusterID = ClusterID(bytes: id)
     guard id.isEmpty || clusterID != nil else { throw .malformed }
+    if !reader.isAtEnd { member = try MemberProof(from: &reader) }
   }
 
   init(

@@ -11,6 +11,10 @@ public enum LinkLimits {
   public static let offeredAuthoritiesMax = 2
   /// Bytes of one offered certificate (DER).
   public static let certificateBytesMax = 4_096
+  /// Bytes of an authority's signature in a Hello: that of an RSA key of 8,192 bits.
+  static let signatureBytesMax = 1_024
+  /// Shared keys that one Hello proves: the present one and the 16 before it that the log keeps.
+  static let memberProofsMax = 17
   /// Bytes of human text in Reject and Goodbye.
   public static let textBytesMax = 512
   /// Bytes of a cluster name (a DNS label).

@@ -72,6 +72,12 @@ public final class LinkNetwork: FrameCarrier {
   /// Says which cluster of its name this node belongs to. Links with nodes of another one end.
   public func belong(to cluster: ClusterID) { loop.post { [driver] in driver.value.belong(to: cluster) } }
 
+  /// Has new connections prove these keys beside the credentials.
+  public func prove(_ keys: MemberKeys) { loop.post { [driver] in driver.value.memberKeys = keys } }
+
+  /// Leaves the join token of the credentials out of new connections, for good.
+  public func retireToken() { loop.post { [driver] in driver.value.isTokenRetired = true } }
+
   // MARK: Frames
 
   public func link(to node: NodeName) -> LinkID? { outbox(for: node)?.id }

@@ -1,0 +1,71 @@
+import Consensus
+import Membership
+import Primitives
+import Transport
+
+/// Keeps the `AddressBook` on the disk, and has gossip and links dial the nodes that it names. Confined to the control loop.
+final class PeerDriver {
+  /// Of a token that this process was started with.
+  var contacts: [Seed] = []
+  private(set) var seeds: [Seed] = []
+
+  private let local: ClusterLocal
+  private let links: LinkNetwork
+  private let membership: MembershipDriver
+  private let storage: NodeStorage
+  private var book: AddressBook
+  /// nil after a write that failed.
+  private var stored: AddressBook?
+
+  init(local: ClusterLocal, links: LinkNetwork, membership: MembershipDriver, storage: NodeStorage) {
+    self.local = local
+    self.links = links
+    self.membership = membership
+    self.storage = storage
+    // The log has addresses, too.
+    book = (try? storage.value(StoredFact.addressBook).map(AddressBook.init(decoding:))) ?? AddressBook()
+    stored = book
+  }
+
+  /// Whether the nodes to dial have changed.
+  @discardableResult
+  func update(_ control: ControlState, hasLeader: Bool) -> Bool {
+    let known = knowledge(control, hasLeader: hasLeader)
+    book.update(known)
+    store()
+    let next = book.seeds(known)
+    guard next != seeds else { return false }
+    seeds = next
+    membership.join(next)
+    let addresses = next.compactMap { seed in
+      seed.hosts.reached(from: local.hosts).flatMap { SocketAddress(endpoint: $0, port: seed.address.port) }.map {
+        (seed.name, $0)
+      }
+    }
+    links.setPeers(Dictionary(addresses) { first, _ in first })
+    return true
+  }
+
+  private func knowledge(_ control: ControlState, hasLeader: Bool) -> AddressBook.Knowledge {
+    var known = AddressBook.Knowledge(local: local.name)
+    known.listed = local.listed
+    known.contacts = contacts + (local.hasJoined ? local.seeds : [])
+    known.admitted = control.nodes.values.sorted { $0.name < $1.name }.map {
+      Seed(name: $0.name, address: NodeAddress(host: $0.address, port: local.address.port))
+    }
+    known.members = membership.members
+    known.trusted = Set(control.trust.anchors.map(\.node))
+    known.departed = Set(control.postures.filter { $0.value == .leaving || $0.value == .gone }.keys)
+    known.hasLeader = hasLeader
+    return known
+  }
+
+  private func store() {
+    guard book != stored else { return }
+    stored = book
+    let driver = LoopBound(self, on: links.loop)
+    storage.set(StoredFact.addressBook, book.bytes) { error in
+      if error != nil { driver.loop.post { driver.value.stored = nil } }
+    }
+  }
+}
