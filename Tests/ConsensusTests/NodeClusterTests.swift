@@ -30,6 +30,11 @@ struct NodeClusterTests {
     #expect(run.stages.allSatisfy { $0.isWritable }, "\(run.stages)")
   }
 
+  @Test func `a cluster that was made by tokens outlives its first hosts`() {
+    let run = OperatorRun(seed: 1, steps: [.move, .sleep])
+    #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))\n\(run.summary)")
+  }
+
   @Test func `one seed gives one run`() {
     let runs = (0..<2).map { _ in NodeRun(seed: 6, safety: .seconds(3), liveness: .zero, tellsStory: true) }
     #expect(runs[0].story == runs[1].story && runs[0].counts == runs[1].counts)

@@ -9,7 +9,8 @@ func say(_ text: String) {
 }
 
 /// Runs clusters in virtual time: `simulate SEEDS [FIRST]` whole nodes, `simulate seed SEED` one of them with its report,
-/// `simulate raft SEEDS [FIRST]` storms over Raft servers alone, `simulate scale NODES` membership, registry and configuration.
+/// `simulate raft SEEDS [FIRST]` storms over Raft servers alone, `simulate scale NODES` membership, registry and configuration,
+/// `simulate operator SEEDS [FIRST]` clusters that were made by tokens, through an operator's life.
 @main
 struct Simulate {
   static func main() {
@@ -30,9 +31,13 @@ struct Simulate {
     if words.first == "seed", let seed = numbers.first {
       exit(report(NodeRun(seed: seed, tellsStory: true), isVerbose: true) ? 0 : 1)
     }
+    if words.first == "operator", let count = numbers.first, count > 0 {
+      exit(operate(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
+    }
     guard let count = numbers.first, count > 0 else {
       say(
-        "usage: simulate SEEDS [FIRST] | simulate seed SEED | simulate raft SEEDS [FIRST] | simulate scale NODES | simulate fan-out NODES"
+        "usage: simulate SEEDS [FIRST] | simulate seed SEED | simulate raft SEEDS [FIRST] | simulate scale NODES | "
+          + "simulate fan-out NODES | simulate operator SEEDS [FIRST]"
       )
       exit(2)
     }
@@ -55,6 +60,23 @@ struct Simulate {
     if !failed.isEmpty { say("failed: \(failed.map { "\($0)" }.joined(separator: " "))") }
     for (name, number) in total.named { say("  \(name) \(number)") }
     return failed.isEmpty
+  }
+
+  private static func operate(_ count: UInt64, from first: UInt64) -> Bool {
+    var failed = 0
+    var steps: [OperatorRun.Step] = []
+    for seed in first..<(first + count) {
+      let run = OperatorRun(seed: seed, tellsStory: count == 1)
+      steps += run.taken
+      if count == 1 { for line in run.story + [run.summary] { say(line) } }
+      guard !run.violations.isEmpty else { continue }
+      failed += 1
+      say("seed \(seed) FAILED: simulate operator 1 \(seed)")
+      for violation in run.violations { say("  \(violation)") }
+    }
+    say("seeds \(first) to \(first + count - 1): \(failed) failed")
+    for step in OperatorRun.Step.allCases { say("  \(step.rawValue) \(steps.count { $0 == step })") }
+    return failed == 0
   }
 
   private static func storm(_ count: UInt64, from first: UInt64) -> Bool {

@@ -231,12 +231,13 @@ extension NodeCluster {
 
   // MARK: Following
 
-  mutating func feedObserver(_ index: Int, _ input: Observer.Input) {
+  mutating func feedObserver(_ index: Int, _ input: Observer.Input, believingSender: Bool = false) {
     guard isRunning(index), let process = nodes[index].process else { return }
     var effects: [Observer.Effect] = []
     let voters = process.control.configuration.voters
     process.observer.handle(
-      input, state: process.control, voters: voters, believesAnyone: voters.isEmpty, at: clock(index), into: &effects)
+      input, state: process.control, voters: voters, believesAnyone: voters.isEmpty || believingSender, at: clock(index),
+      into: &effects)
     for effect in effects {
       switch effect {
       case .send(let message, let peer): send(.catchUp(message.encoded()), from: index, to: peer)

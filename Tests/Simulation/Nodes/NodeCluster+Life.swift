@@ -148,8 +148,8 @@ extension NodeCluster {
   }
 
   /// A node that no file names comes with a token that an operator made.
-  mutating func join() {
-    guard let contact = up.filter({ isRunning($0) }).first, let name = try? NodeName("j\(nodes.count)") else { return }
+  mutating func join(through member: Int? = nil) {
+    guard let contact = member ?? up.first(where: isRunning), let name = try? NodeName("j\(nodes.count)") else { return }
     let token = JoinTokenID(generator.next())
     let created = wall(contact)
     propose(
@@ -159,6 +159,8 @@ extension NodeCluster {
           author: "operator")), by: contact)
     let index = addHost(name)
     nodes[index].token = token
+    let live = nodes[contact].process?.swim.members.filter(\.state.isLive) ?? []
+    nodes[index].contacts = live.map { Seed(name: $0.name, address: $0.address) }
     queue.add(.story(.joined(index)), at: now + .milliseconds(500))
   }
 
@@ -233,7 +235,7 @@ extension NodeCluster {
       nodes[index].disk = SimulatedDisk(authority: Array("authority \(name) \(generator.next())".utf8))
       nodes[index].hasLeft = false
       // A node that a token let in needs another one; those that the file names come with the join secret.
-      guard nodes[index].token == nil else { return nodes[index].hasLeft = true }
+      guard nodes[index].token == nil, !nodes[index].isScrapped else { return nodes[index].hasLeft = true }
       start(index)
       return queue.add(.story(.lookAfter(index)), at: now + .seconds(1))
     }

@@ -8,7 +8,7 @@ extension NodeCluster {
     !cuts.contains(Way(from: a, to: b)) && !cuts.contains(Way(from: b, to: a))
   }
 
-  /// Whether a node believes another by what it knows: the trust bundle, the cluster's file, or a token.
+  /// Whether a node believes another by what it knows: the trust bundle, the cluster's file, a token, or a later member's proof.
   private func believes(_ index: Int, _ peer: Int) -> Bool {
     guard let control = nodes[index].process?.control else { return false }
     let name = nodes[peer].name
@@ -18,12 +18,15 @@ extension NodeCluster {
     guard known.isEmpty else { return false }
     if nodes[peer].token == nil, listed.contains(name), nodes[index].token == nil { return true }
     if let token = nodes[peer].token, let entry = control.token(token), entry.refusal(at: wall(index)) == nil { return true }
-    // A node with a token believes whoever knows it.
-    if let token = nodes[index].token { return nodes[peer].process?.control.token(token) != nil }
-    return false
+    guard let theirs = nodes[peer].process?.control else { return false }
+    // Until it is a member, a node with a token believes whoever knows the token.
+    guard control.trust.anchors.contains(where: { $0.node == nodes[index].name }) else {
+      return nodes[index].token.flatMap(theirs.token) != nil
+    }
+    return knownLeader(index) == nil && theirs.trust.version.number > control.trust.version.number
   }
 
-  func mayLink(_ a: Int, _ b: Int) -> Bool { believes(a, b) && believes(b, a) }
+  func mayLink(_ a: Int, _ b: Int) -> Bool { (canDial(a, b) || canDial(b, a)) && believes(a, b) && believes(b, a) }
 
   // MARK: Sending
 
@@ -133,8 +136,9 @@ extension NodeCluster {
     case .head:
       let voters = process.control.configuration.voters
       let local = clock(receiver)
-      if voters.isEmpty || voters.contains(peer) { nodes[receiver].process?.heard = (peer, local) }
-      feedObserver(receiver, .received(message, from: peer))
+      let isSuccessor = !process.raft.isLeader && process.observer.believesUnknownLeader(voters: voters)
+      if isSuccessor || voters.isEmpty || voters.contains(peer) { nodes[receiver].process?.heard = (peer, local) }
+      feedObserver(receiver, .received(message, from: peer), believingSender: isSuccessor)
     case .entries, .unavailable, .state, .reached: feedObserver(receiver, .received(message, from: peer))
     }
   }

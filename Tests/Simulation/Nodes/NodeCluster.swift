@@ -42,7 +42,7 @@ public struct NodeCluster {
   /// One host: its disk and clocks outlive its process.
   struct Node {
     let name: NodeName
-    let address: NodeAddress
+    var address: NodeAddress
     var disk: SimulatedDisk
     var process: Process?
     /// Counts starts and ends, so that events of an earlier life are dropped.
@@ -54,9 +54,13 @@ public struct NodeCluster {
     var wallOffset: Duration = .zero
     /// Which token it came with.
     var token: JoinTokenID?
+    /// The members that its token names.
+    var contacts: [Seed] = []
     var slowness: Duration = .zero
     /// It was told to go for good, and went.
     var hasLeft = false
+    /// The host does not come back when its node is forgotten.
+    var isScrapped = false
   }
 
   /// Ends with the process's life; in place, because it is far too large to be copied at every step.
@@ -71,6 +75,7 @@ public struct NodeCluster {
     var assignment: RoleAssignment
     var lease: RoleLease
     let voters: VoterSelection
+    var seeds: [Seed] = []
     var effects: [RaftEffect] = []
     var isWriting = false
     /// Effects are being carried out, in order.
@@ -219,19 +224,19 @@ public struct NodeCluster {
 
   public mutating func run(for duration: Duration) {
     let end = now + duration
-    while steps < Self.stepsMax, let instant = queue.nextInstant, instant < end, let (_, event) = queue.popFirst() {
+    while steps < stepsMax, let instant = queue.nextInstant, instant < end, let (_, event) = queue.popFirst() {
       now = max(now, instant)
       perform(event)
       steps += 1
       if steps % 16 == 0 { checkRoles() }
     }
     now = end
-    if steps >= Self.stepsMax { checker.note("bounded work", "more than \(Self.stepsMax) events") }
+    if steps >= stepsMax { checker.note("bounded work", "more than \(stepsMax) events") }
     check()
   }
 
   /// Several times what a run takes: more is a storm that the nodes keep up among themselves.
-  static let stepsMax = 250_000
+  var stepsMax = 250_000
 
   /// Runs until the condition holds; false when it does not within `limit`.
   public mutating func run(atMost limit: Duration, until condition: (NodeCluster) -> Bool) -> Bool {
@@ -299,7 +304,7 @@ public struct NodeCluster {
       raft: raft, control: control, observer: Observer(local: node.name, seed: generator.next()),
       lease: RoleLease(local: node.name), voters: VoterSelection(target: votersWanted, patience: .seconds(4)),
       snapshotIndex: node.disk.raft.snapshot?.position.index ?? .zero, at: clock)
-    feed(index, .join(contacts(of: index)))
+    updatePeers(index)
     noteHistory(index)
     publishNode(index)
     stateChanged(index)
@@ -314,14 +319,6 @@ public struct NodeCluster {
       local: node.name, cluster: Self.cluster, recovered: node.disk.raft,
       configuration: isFirst ? ClusterConfiguration(voters: firstVoters) : ClusterConfiguration(),
       seed: generator.next(), now: clock(index))
-  }
-
-  /// The nodes of the cluster file, or for one with a token those that the token names.
-  private func contacts(of index: Int) -> [Seed] {
-    let names = nodes[index].token == nil ? listed : Array(listed.prefix(3))
-    return names.filter { $0 != nodes[index].name }.compactMap { name in
-      self.index(of: name).map { Seed(name: name, address: nodes[$0].address) }
-    }
   }
 
   public mutating func crash(_ index: Int) {
@@ -380,6 +377,7 @@ public struct NodeCluster {
     candidatesChanged(index)
     if let due = nodes[index].process?.nextHead, clock >= due { announceHead(index) }
     announceAuthority(index)
+    updatePeers(index)
     forgetTheRemoved(index)
     if let process = nodes[index].process, process.control.posture(of: nodes[index].name) == .leaving, !process.isDeparting {
       propose(.setPosture(nodes[index].name, .active), by: index)

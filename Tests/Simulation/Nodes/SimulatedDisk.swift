@@ -1,4 +1,5 @@
 import Consensus
+import Membership
 import Primitives
 
 /// What one node's disk holds, and what can happen to it. Writes of the log are atomic, as SQLite's are; small facts are written
@@ -10,6 +11,7 @@ public struct SimulatedDisk: Sendable {
   public var incarnation: UInt64 = 0
   /// The control state as last saved; may be older than the log.
   public var control: ControlState?
+  var addresses = AddressBook()
   /// The node's own certificate authority: lost only with the whole disk.
   public var authority: [UInt8]
   /// Where a log that has lost entries has to be made whole again before this node may vote (nil: it is whole).
