@@ -87,7 +87,7 @@ actor NodeRuntime {
 
     ownTraffic = TrafficKeeper(proxy: proxy, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
-    overview = OverviewKeeper(meshTraffic, cluster: cluster, proxy: proxy, clock: clock)
+    overview = OverviewKeeper(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
     modules = parts.modules(system, cluster, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [

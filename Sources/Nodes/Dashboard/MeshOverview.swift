@@ -34,15 +34,20 @@ actor OverviewKeeper {
   private let collection: TrafficCollection
   private let cluster: ClusterRuntime
   private let proxy: ProxyRuntime
+  private let snapshots: SnapshotKeeper
   private let clock: WallClock
+  private var guards: (revisions: SIMD2<UInt64>, open: [OpenGuard]) = (.zero, [])
   private var last: (state: State, overview: MeshOverview)?
   private var endpoints: (of: Known, endpoints: ServiceEndpoints)?
 
-  init(_ collection: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, clock: WallClock) {
-    (self.collection, self.cluster, self.proxy, self.clock) = (collection, cluster, proxy, clock)
+  init(
+    _ collection: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotKeeper, clock: WallClock
+  ) {
+    (self.collection, self.cluster, self.proxy, self.snapshots, self.clock) = (collection, cluster, proxy, snapshots, clock)
   }
 
   func overview() async -> MeshOverview {
+    await updateGuards()
     let traffic = await collection.traffic()
     let (snapshot, view) = (proxy.snapshot, cluster.view)
     let known = Known(
@@ -56,6 +61,12 @@ actor OverviewKeeper {
       traffic: traffic, endpoints: endpoints, graph: graph, health: MeshHealth(graph, facts), shape: graph.shape)
     last = (state, overview)
     return overview
+  }
+
+  private func updateGuards() async {
+    let auxiliary = cluster.view.control.auxiliary
+    let revisions = SIMD2(proxy.snapshot?.revision ?? 0, auxiliary.revision.number)
+    if revisions != guards.revisions { guards = (revisions, await snapshots.openGuards(beside: auxiliary)) }
   }
 
   private func endpoints(_ state: Known, _ snapshot: MeshSnapshot?, _ view: ClusterView) -> ServiceEndpoints {
@@ -80,6 +91,7 @@ actor OverviewKeeper {
     facts.hostProblems = HostProblems.all(traffic, view, at: now)
     facts.isQuorumLost = !view.quorum.isReachable
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
+    facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.ejected = traffic.ejected
     facts.certificates = traffic.certificateNotes.map { ($0.text, $0.hasEnded) }.sorted { $0.0 < $1.0 }
     facts.changes = traffic.events.compactMap { event in
