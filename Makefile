@@ -57,6 +57,8 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	$(call say,capturing applications on hosts with systemd)
 	@scripts/install-tools $(CAPTURE_TOOLS)
 	$(call python) Tests/RealProcesses/capture.py $(DEBUG)/mesh-node
+	$(call say,breaking a cluster that was made by bootstrap and tokens)
+	$(call python) Tests/RealProcesses/chaos.py $(DEBUG)/mesh-node --bootstrap --short --seed 1
 	$(call say,running nodes on IPv6 and dual-stack hosts)
 	$(call python) Tests/RealProcesses/dual_stack.py $(DEBUG)/mesh-node
 	$(call say,configuring Envoy and gRPC by xDS)
@@ -161,6 +163,10 @@ package-test: build tools ## install, join, upgrade, kill, remove and purge on t
 chaos: build tools ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call python) Tests/RealProcesses/chaos.py $(RELEASE)/mesh-node --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED))
 
+chaos-bootstrap: build tools ## an operator's life on hosts with systemd, bootstrap and tokens: MINUTES=n SEED=x (root)
+	@scripts/install-tools debootstrap
+	$(call python) Tests/RealProcesses/chaos.py $(RELEASE)/mesh-node --bootstrap --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED))
+
 conformance: libraries ## Istio's and the Gateway API's own cases, counted by suite: MESH_CONFORMANCE=FOLDER
 	$(call say,building (debug))
 	swift build --build-tests $(NO_DEBUG_INFO)
@@ -199,7 +205,7 @@ load: build
 	swift build -c release --static-swift-stdlib --product mesh-load
 
 tools:
-	@scripts/install-tools openssl ip nft promtool
+	@scripts/install-tools openssl ip nft promtool faketime
 
 clean: ## remove what was built; data and logs of the demo stay in .mesh
 	rm -rf .build
