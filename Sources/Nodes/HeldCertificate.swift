@@ -30,7 +30,9 @@ struct HeldCertificate {
   func state(at now: Int64) -> State {
     if now >= certificate.notAfter { return .expired }
     if now < certificate.notBefore { return .notYetValid }
-    let warning = min((certificate.notAfter - certificate.notBefore) / 5, Self.warningSecondsMax)
+    // The mesh back-dates its own, which would make up most of a short life.
+    let backdated = kind == .node || kind == .workload ? TLSLimits.certificateBackdateSeconds : 0
+    let warning = min((certificate.notAfter - certificate.notBefore - backdated) / 5, Self.warningSecondsMax)
     return certificate.notAfter - now < warning ? .expiring : .valid
   }
   private static let warningSecondsMax: Int64 = 90 * 86_400

@@ -14,6 +14,8 @@ actor LinkLog {
   private let log: NodeLog
   /// By node, or by address where no node is known.
   private var troubles: [String: Trouble] = [:]
+  /// What was last said of each node's clock, which every attempt to link compares anew.
+  private var clockLeads: [NodeName: Int64] = [:]
 
   /// Nodes that start together fail to reach each other for a moment; that is no news.
   private static let patience: Duration = .seconds(3)
@@ -25,8 +27,12 @@ actor LinkLog {
     case .introduced(let node, _, _): log.info("\(node) proved the join secret")
     case .joining(let node, let token, _, let address):
       log.info("\(node) at \(address) proved the join token \(JoinTokenID(token))")
-    case .clockDiffers(let node, 0): log.info("the clock of \(node) agrees with this node's again")
+    case .clockDiffers(let node, 0):
+      clockLeads[node] = nil
+      log.info("the clock of \(node) agrees with this node's again")
     case .clockDiffers(let node, let seconds):
+      if let said = clockLeads[node], (said / 2 - seconds / 2).magnitude < UInt64(LinkLimits.clockToleranceSeconds) { return }
+      clockLeads[node] = seconds
       log.warning(
         "the clock of \(node) is \(abs(seconds)) s \(seconds > 0 ? "ahead of" : "behind") this node's; "
           + "certificates may be refused: let both follow one time server")

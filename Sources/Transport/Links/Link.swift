@@ -54,6 +54,7 @@ final class Link: EventHandler, TurnHandler {
 
   private(set) var peer: LinkHandshake.Peer?
   private(set) var peerExpiry = Int64.max
+  private(set) var untimely: UntimelyPeer?
   private(set) var establishedAt = Instant.zero
   private(set) var framesReceived: UInt64 = 0
   var outbox: Outbox?
@@ -173,6 +174,9 @@ final class Link: EventHandler, TurnHandler {
       identityUnder: { [trustDomain = local.node.trustDomain] authorities in
         Self.identity(of: chain, under: authorities, trustDomain: trustDomain, as: peerRole)
       })
+    if case .failure(let reason) = channel.identity {
+      untimely = UntimelyPeer(refusedFor: reason, chain, as: peerRole, under: security.credentials.bundle)
+    }
     phase = .greeting
     self.session = nil
     self.channel = LinkChannel(session, at: owner.loop.now)
@@ -279,6 +283,8 @@ final class Link: EventHandler, TurnHandler {
         if phase == .established {
           outbox?.received(frame.kind)
           owner.received(frame, on: self)
+        } else if let effects = untimely?.refuse(frame, wallSeconds: local.wallSeconds()) {
+          carryOut(effects)
         } else if var handshake {
           let effects = handshake.receive(frame) { [unowned self] in owner.admit($0, on: self) }
           self.handshake = handshake

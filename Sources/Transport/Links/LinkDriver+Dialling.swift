@@ -39,7 +39,8 @@ extension LinkDriver {
     let token = loop.schedule(after: delay) { [weak self] in
       guard let self else { return }
       with(node) { $0.redialAt = nil }
-      if peers[node]?.isWanted == true || shared.current(node) != nil { dial(node) }
+      // Only a link tells that the clocks agree again.
+      if peers[node]?.isWanted == true || peers[node]?.clockDiffers == true || shared.current(node) != nil { dial(node) }
     }
     with(node) { peer in
       loop.cancel(peer.redial)
@@ -68,17 +69,19 @@ extension LinkDriver {
     }
   }
 
-  func dialFailed(_ node: NodeName, _ text: String, _ address: SocketAddress?, isRefusal: Bool = false) {
+  func dialFailed(_ node: NodeName, _ text: String, _ address: SocketAddress?, refusal: LinkRejection? = nil) {
     let isNews = with(node) { peer in
       defer { peer.lastFailure = text }
       peer.failures += 1
       return peer.lastFailure != text || peer.failures == 1
     }
-    if isNews, !isRefusal, let address { events(.failed(node: node, address: address, text: text)) }
+    if isNews, refusal == nil, let address { events(.failed(node: node, address: address, text: text)) }
     guard peers[node]?.link == nil else { return }
     if let outbox = shared.current(node) { drop(outbox, text) }
     let failures = with(node) { $0.failures }
-    let delay = isRefusal ? LinkLimits.redialRefused : Self.redialDelay(failures: failures)
+    // A node replaces a certificate that is out of date within a second, and a clock may be corrected at any moment.
+    let isLasting = refusal != nil && refusal != .untrustedCertificate
+    let delay = isLasting ? LinkLimits.redialRefused : Self.redialDelay(failures: failures)
     scheduleDial(node, after: random.duration(in: (delay / 2)...delay))
   }
 

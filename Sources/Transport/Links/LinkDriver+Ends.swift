@@ -5,6 +5,10 @@ extension LinkDriver {
   func ended(_ link: Link, _ end: Link.End) {
     handshaking[ObjectIdentifier(link)] = nil
     report(end, of: link)
+    if let peer = link.untimely, let lead = peer.clockLead {
+      with(peer.node) { $0.clockDiffers = true }
+      events(.clockDiffers(peer.node, seconds: lead))
+    }
     let reason = Self.words(end)
     if let peer = link.peer {
       endedEstablished(link, peer.node, end)
@@ -17,7 +21,7 @@ extension LinkDriver {
         if link.isReplacement { scheduleReplacement(node, within: LinkLimits.redialMax...(LinkLimits.redialMax * 2)) }
         return
       }
-      dialFailed(node, reason, link.address, isRefusal: refusal != nil)
+      dialFailed(node, reason, link.address, refusal: refusal)
     } else if !link.isOutbound, case .failed = end {
       events(.failed(node: nil, address: link.address, text: reason))
     }

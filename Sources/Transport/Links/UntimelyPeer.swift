@@ -1,0 +1,34 @@
+import Primitives
+
+/// A member whose certificate is not valid by this node's clock. It gets no link, but it has proved its key: so its word on its
+/// clock counts, and it is no stranger whose attempts are limited.
+struct UntimelyPeer {
+  let node: NodeName
+  private let reason: CertificateError
+  /// Its wall clock less this node's, in seconds, where that is worth a word.
+  private(set) var clockLead: Int64?
+
+  /// Nil unless time is all that is wrong with the chain.
+  init?(refusedFor reason: CertificateError, _ chain: [Certificate], as role: PeerRole, under bundle: TrustBundle) {
+    guard reason == .expired || reason == .notYetValid, let node = bundle.identityIgnoringTime(of: chain, as: role)?.node
+    else { return nil }
+    self.node = node
+    self.reason = reason
+  }
+
+  /// The answer to its first frame, in the place of a handshake.
+  mutating func refuse(_ frame: Frame, wallSeconds: UInt64?) -> [LinkHandshake.Effect] {
+    var refusal = LinkHandshake.Refusal(code: .untrustedCertificate, node: node, here: "\(reason)", there: "\(reason)")
+    if frame.kind == .hello, let theirs = (try? LinkHello(parsing: frame.body))?.wallSeconds, let ours = wallSeconds {
+      let lead = Int64(clamping: theirs) - Int64(clamping: ours)
+      if lead.magnitude > UInt64(LinkLimits.clockToleranceSeconds) {
+        clockLead = lead
+        let words =
+          "the clocks of the two nodes differ by \(lead.magnitude) s, so certificates are refused: correct the wrong one"
+        (refusal.here, refusal.there) = (words, words)
+      }
+    }
+    let notice = LinkNotice(code: refusal.code.rawValue, text: refusal.there)
+    return [.send(Frame(kind: .reject, lane: .urgent, body: notice.body)), .refuse(refusal)]
+  }
+}
