@@ -86,11 +86,18 @@ public final class ProxyRuntime: Sendable {
     book.withLock { book in for listener in gone { book.open[listener] = nil } }
     foreignPorts.noteClosed(gone, at: EventLoop.monotonicNow())
     var statuses: [ListenerStatus] = []
+    var shared: [SharedListener] = []
     for listener in state.listeners {
       if let address = known[listener] {
         statuses.append(ListenerStatus(listener: listener, address: address))
       } else {
-        statuses.append(await open(listener))
+        statuses.append(await open(listener, noting: &shared))
+      }
+    }
+    // All at once: a node that resumes opens thousands.
+    if !shared.isEmpty {
+      await onEachWorker { [shared] worker in
+        for one in shared { worker.share(one.listener, at: one.address, balance: one.balance) }
       }
     }
     foreignPorts.settle(wanting: state.listeners)
@@ -101,8 +108,11 @@ public final class ProxyRuntime: Sendable {
   /// Why files that the served state names for TLS cannot be used, a sentence for each.
   public var tlsProblems: [String] { book.withLock { $0.serving }?.tls.problems ?? [] }
 
+  /// A listener of which some workers have no socket.
+  private typealias SharedListener = (listener: ProxyListener, address: SocketAddress, balance: ConnectionBalancer)
+
   /// Binds a socket for each accepting worker, all to the port that the first one got; a Unix socket on the first worker alone.
-  private func open(_ listener: ProxyListener) async -> ListenerStatus {
+  private func open(_ listener: ProxyListener, noting shared: inout [SharedListener]) async -> ListenerStatus {
     if let error = foreignPorts.refusal(of: listener, besides: book.withLock { $0.open }.values, at: EventLoop.monotonicNow()) {
       return ListenerStatus(listener: listener, error: error)
     }
@@ -123,7 +133,7 @@ public final class ProxyRuntime: Sendable {
       }
     }
     let bound = address
-    if accepting.count < count { await onEachWorker { $0.share(listener, at: bound, balance: balance) } }
+    if accepting.count < count { shared.append((listener, bound, balance)) }
     book.withLock { $0.open[listener] = bound }
     return ListenerStatus(listener: listener, address: bound)
   }

@@ -3,6 +3,7 @@
 import json
 import pathlib
 import sys
+import time
 
 import debian
 from mesh import eventually
@@ -15,12 +16,14 @@ WORKLOADS = int(sys.argv[2]) if len(sys.argv) > 2 else 1000
 
 def outbound_sockets(host):
     """By address and inode."""
-    lines = host.run("ss -Hltne 'sport >= 15100'").stdout.splitlines()
+    lines = host.run("ss -Hltne 'sport >= 15100' 2>/dev/null").stdout.splitlines()
     return {(line.split()[3], line.split("ino:")[1].split()[0]) for line in lines}
 
 
 def await_workloads(host, count):
     def is_served():
+        # Each answer lists all listeners, and competes with the registrations.
+        time.sleep(1)
         status = host.run("mesh-node status -o json", check=False)
         listeners = json.loads(status.stdout)["listeners"] if status.stdout.startswith("{") else []
         return len({one["address"].rsplit(":", 1)[1] for one in listeners}) == count + 1

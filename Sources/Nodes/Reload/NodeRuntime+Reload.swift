@@ -119,12 +119,24 @@ extension NodeRuntime {
   /// Accepts once the workloads of the previous process have registered again.
   func resume() async {
     if node.gateway { await publishGateway() }
-    await wait(atMost: ReloadLimits.workloadReturn) { await workloads.missing.isEmpty }
+    await awaitWorkloads()
     for key in await workloads.missing { log.warning("workload \(key) has not registered again") }
     await workloads.expect(PreviousWorkloads())
     await awaitModules()
     await snapshots.openListeners()
     isResuming = false
+  }
+
+  /// A thousand workloads take longer than a few, so the wait goes on while they keep coming.
+  private func awaitWorkloads() async {
+    var missing = await workloads.missing.count
+    var end = ContinuousClock.now + ReloadLimits.workloadReturn
+    await wait(atMost: ReloadLimits.workloadReturnMax) {
+      let left = await workloads.missing.count
+      if left < missing { end = max(end, .now + ReloadLimits.workloadReturnPause) }
+      missing = left
+      return left == 0 || .now >= end
+    }
   }
 
   /// Requests would skip a plug-in with `FAIL_OPEN` while its module is being loaded.

@@ -22,6 +22,9 @@ public enum ReloadLimits {
   static let keepAliveNotice: Duration = .milliseconds(250)
   /// Listeners wait so long for the workloads of the previous process. `mesh-node run` tries four times a second.
   static let workloadReturn: Duration = .seconds(5)
+  /// Beyond that they wait while no pause between two returns is longer than this, and for at most the second time in all.
+  static let workloadReturnPause: Duration = .seconds(2)
+  static let workloadReturnMax: Duration = .seconds(20)
   /// Listeners wait so long for the modules of plug-ins, which may have to be compiled again. The old process serves meanwhile.
   static let modulesAtReload: Duration = .seconds(30)
   /// The same while callers wait.
