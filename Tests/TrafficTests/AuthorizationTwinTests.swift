@@ -70,7 +70,7 @@ import Testing
       }
       let changes = ChangeSet([ConfigSource(name: "drawn", bytes: Array((services.joined() + text).utf8))])
       try #require(!changes.hasErrors, "\(changes.findings)\n\(text)")
-      var objects = ConfigStore()
+      var objects = ConfigStore(domain: "cluster.local")
       var entries: [ServiceCatalog.Entry] = []
       for (number, object) in changes.objects.enumerated() {
         let stored = StoredObject(object, created: UInt64(number + 1))
