@@ -15,6 +15,8 @@ struct DocumentDecoder {
   /// Whether objects may name no other namespace.
   private let isNamespaceFixed: Bool
   private let isStored: Bool
+  /// Of the documents so far.
+  private var patternInstructions = 0
 
   init(source: String, defaultNamespace: String, isNamespaceFixed: Bool = false, isStored: Bool = false) {
     self.source = source
@@ -25,7 +27,9 @@ struct DocumentDecoder {
 
   mutating func decode(_ document: YAMLNode) -> Outcome {
     var report = Report(source: source, document: document, isStored: isStored)
+    report.patternInstructions = patternInstructions
     let outcome = decode(document, &report)
+    patternInstructions = report.patternInstructions
     findings += report.findings
     return outcome
   }
@@ -111,7 +115,10 @@ struct DocumentDecoder {
       report.notEnforced(.root.field("kind"), "\(kind.documentKind): \(consequence)")
     }
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
-    return .object(MeshObject(key: key, meta: meta, spec: spec, canonical: canonical, unenforcedGuards: guards))
+    return .object(
+      MeshObject(
+        key: key, meta: meta, spec: spec, canonical: canonical, unenforcedGuards: guards,
+        patternInstructions: report.patternInstructions - patternInstructions))
   }
 
   /// - Parameter isClosed: whether objects of this kind have no other fields.
