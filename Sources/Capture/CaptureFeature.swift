@@ -4,7 +4,7 @@ import Transport
 
 /// A feature of the kernel that capturing uses.
 public enum CaptureFeature: CaseIterable, Sendable {
-  case redirect, ownedTables, controlGroups, tproxy, conntrackZones
+  case redirect, ownedTables, controlGroups, tproxy, conntrackZones, dup
 
   public enum Support: Hashable, Sendable {
     case available, missing, noLibrary
@@ -18,6 +18,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
     case .controlGroups: "matching by control group"
     case .tproxy: "nftables TPROXY"
     case .conntrackZones: "conntrack zones"
+    case .dup: "nftables dup, for clients behind a bridge or DNAT"
     }
   }
 
@@ -28,12 +29,13 @@ public enum CaptureFeature: CaseIterable, Sendable {
     case .controlGroups: "use Linux 5.13 or later, and: modprobe nft_socket"
     case .tproxy: "modprobe -a nft_tproxy nft_fib_inet"
     case .conntrackZones: "use a kernel with CONFIG_NF_CONNTRACK_ZONES"
+    case .dup: "modprobe -a nft_dup_ipv4 nft_dup_ipv6"
     }
   }
 
   /// Loads a rule in a network namespace of its own: it needs no privilege and leaves the host as it is.
   public func probe() -> Support {
-    let table = PacketTable(name: "probe", isOwned: self == .ownedTables, chains: [chain])
+    let table = PacketTable(family: self == .dup ? .ip : .inet, name: "probe", isOwned: self == .ownedTables, chains: [chain])
     return switch cl_nft_try(table.definition) {
     case 0: .available
     case 1: .missing
@@ -47,8 +49,9 @@ public enum CaptureFeature: CaseIterable, Sendable {
     case .redirect: Chain("probe", .redirect, ["tcp dport 1 redirect to :2", "tcp dport 2 \(Rule.reset)"])
     case .ownedTables: Chain("probe", nil, [])
     case .controlGroups: Chain("probe", .output, ["socket cgroupv2 level 1 \".\" accept"])
-    case .tproxy: Chain("probe", .prerouting, Rule.tproxy(v4: 1, v6: 1).map { "tcp dport 1 \($0)" })
+    case .tproxy: Chain("probe", .prerouting, InboundRules.tproxy(v4: 1, v6: 1).map { "tcp dport 1 \($0)" })
     case .conntrackZones: Chain("probe", .beforeConntrack, ["ct original zone set 1"])
+    case .dup: Chain("probe", .input, ["dup to 127.0.0.1"])
     }
   }
 }

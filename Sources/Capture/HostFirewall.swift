@@ -25,19 +25,19 @@ public final class HostFirewall {
     }
     self.nftables = nftables
     ownedName = "\(prefix)\(incarnation)"
-    if let socket = nftables.socket { DescriptorStore.shared.keep(socket, as: ownedName) }
+    DescriptorStore.shared.keep(nftables.socket, as: ownedName)
   }
 
   deinit { DescriptorStore.shared.remove(ownedName) }
 
-  /// Replaces both tables in one transaction, which disturbs no connection.
+  /// Replaces all tables in one transaction, which disturbs no connection.
   ///
   /// - Parameter keepingRefusals: those in the base table stay, for workloads that have not registered again.
   public func load(_ workloads: [CapturedWorkload], keepingRefusals: Bool) throws(CaptureError) {
     let rules = HostRules(workloads)
-    let (base, owned) = (rules.baseTable, rules.ownedTable(named: ownedName, nodeUser: geteuid()))
+    let (base, owned) = (rules.baseTable, rules.ownedTables(named: ownedName, nodeUser: geteuid()))
     do {
-      try nftables.run((keepingRefusals ? base.definition : base.replacement) + owned.replacement)
+      try nftables.load(owned, after: keepingRefusals ? base.definition : base.replacement)
     } catch {
       throw CaptureError("\(error); to find the kernel's missing feature: mesh-node check")
     }

@@ -9,15 +9,22 @@ public struct CapturedWorkload: Hashable, Sendable {
   public let outboundPort: UInt16
   /// Those of its inbound ports on which a PeerAuthentication demands mutual TLS.
   let strictPorts: [UInt16]
+  /// Where its Sidecar's egress listeners are open.
+  let egressListeners: [SocketAddress]
+  /// False while its control group does not exist: nftables would refuse a rule that names it.
+  public var hasProcesses = true
 
-  public init(_ settings: HostCaptureSettings, outboundPort: UInt16, strictPorts: [UInt16]) {
+  public init(
+    _ settings: HostCaptureSettings, outboundPort: UInt16, strictPorts: [UInt16], egressListeners: [SocketAddress] = []
+  ) {
+    self.egressListeners = egressListeners
     self.settings = settings
     self.outboundPort = outboundPort
     self.strictPorts = strictPorts
   }
 }
 
-/// The two nftables tables of host mode.
+/// The nftables tables of host mode.
 public struct HostRules: Sendable {
   /// On loopback: TPROXY delivers inbound connections here.
   public static let inboundPort: UInt16 = 15_006
@@ -38,28 +45,31 @@ public struct HostRules: Sendable {
   }
 
   /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
-  public func ownedTable(named name: String, nodeUser: uid_t) -> PacketTable {
-    let selection = workloads.map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
-    let tproxy = Rule.tproxy(v4: Self.inboundPort, v6: Self.inboundPort)
+  func ownedTables(named name: String, nodeUser: uid_t) -> Ruleset {
+    let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
+    let inbound = InboundRules(
+      workloads.map { .init(numbers: $0.settings.inboundPorts, exclusions: $0.settings.exclusions) }, v4: Self.inboundPort,
+      v6: Self.inboundPort)
     let hooked = [
       Chain("outbound", .redirect, selection + ["jump outbound_ports"]),
       Chain("resolver", .beforeConntrack, ["udp dport 53 meta skuid \(nodeUser) ct original zone set \(Self.resolverZone)"]),
-      Chain(
-        "inbound", .prerouting, workloads.flatMap { Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, tproxy) }
-      ),
+      inbound.prerouting,
       Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
-      Chain("replies", .reroute, markReplies),
+      Chain("replies", .reroute, inbound.output + markReplies),
     ]
-    return PacketTable(name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked)
+    let table = PacketTable(name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked)
+    return Ruleset(table: table, inbound: inbound)
   }
 
   /// Refusals that have to hold while no node runs.
-  public var baseTable: PacketTable {
+  var baseTable: PacketTable {
     let closed = workloads.filter(\.settings.failsClosed)
     let virtual = Routes.virtualBlocks.flatMap { block in
       ["meta l4proto tcp \(Rule.reset)", "reject"].map { "\(block.family) daddr \(block) \($0)" }
     }
-    let selection = closed.map { "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)" }
+    let selection = closed.filter(\.hasProcesses).map {
+      "meta l4proto tcp \($0.settings.selector.match) goto closed_\($0.outboundPort)"
+    }
     let inbound = closed.flatMap {
       Rule.inbound(to: $0.settings.inboundPorts, $0.settings.exclusions, ["tcp flags syn socket transparent 0 \(Rule.reset)"])
     }
@@ -70,23 +80,34 @@ public struct HostRules: Sendable {
       // Never matches. When the host's last NAT rule goes, the kernel stops translating open connections.
       Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
-      Chain("inbound", .input, workloads.flatMap(Self.refusePlainText) + inbound),
+      Chain("inbound", .input, workloads.flatMap(Self.refusePlainText)),
+      // After a running node has reinjected the connections that TPROXY missed.
+      Chain("closed_inbound", .beforeDelivery, inbound),
     ]
     return PacketTable(name: Self.baseTableName, isOwned: false, chains: refusals + hooked)
   }
 
   private func redirection(of workload: CapturedWorkload) -> Chain {
     let port = workload.outboundPort
-    var rules = ["tcp dport != \(port) jump outbound_ports"] + Rule.acceptOutbound(workload.settings.exclusions)
+    var rules = workload.egressListeners.compactMap(Self.match).map { "\($0) accept" }
+    rules += ["tcp dport != \(port) jump outbound_ports"] + Rule.acceptOutbound(workload.settings.exclusions)
     rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback + ["\(Rule.newConnection) redirect to :\(port)"]
     return Chain("workload_\(port)", nil, rules)
   }
 
-  /// A client of an outbound port speaks as its workload, so no other process may connect there.
+  /// A client of an outbound port or an egress listener speaks as its workload, so no other process may connect there.
   private var outboundPortGuard: Chain {
     let ports = Rule.set(workloads.map(\.outboundPort))
-    return Chain(
-      "outbound_ports", nil, ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports) \(Rule.reset)" })
+    let outbound = ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports)" }
+    let egress = workloads.flatMap(\.egressListeners).compactMap(Self.match)
+    return Chain("outbound_ports", nil, (outbound + egress).map { "\($0) \(Rule.reset)" })
+  }
+
+  /// Matches connections to a listener of this host; nil for a Unix socket.
+  private static func match(_ listener: SocketAddress) -> String? {
+    guard let address = listener.ip, let port = listener.port else { return nil }
+    let destination = address.isUnspecified ? "fib daddr type local" : "\(address.isV6 ? "ip6" : "ip") daddr \(address)"
+    return "\(destination) tcp dport \(port)"
   }
 
   private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {

@@ -5,11 +5,9 @@ import Glibc
 public final class Nftables {
   private let context: UnsafeMutableRawPointer
   /// The library's netlink socket. Owned tables last until its last copy is closed.
-  public let socket: Int32?
+  public let socket: Int32
 
   public init() throws(CaptureError) {
-    // The library does not tell its socket.
-    let before = Self.netfilterSockets
     var made: UnsafeMutableRawPointer?
     let code = cl_nft_open(&made)
     guard let made else {
@@ -17,15 +15,10 @@ public final class Nftables {
       throw CaptureError("open a netlink socket for nftables", code: -code)
     }
     context = made
-    socket = Self.netfilterSockets.subtracting(before).first
-    if let socket { _ = fcntl(socket, F_SETFD, FD_CLOEXEC) }
+    socket = code
   }
 
   deinit { cl_nft_close(context) }
-
-  private static var netfilterSockets: Set<Int32> {
-    Set(SystemFile.names(in: "/proc/self/fd").compactMap { Int32($0) }.filter { cl_is_netfilter_socket($0) })
-  }
 
   /// Runs commands as one transaction, and returns their output.
   @discardableResult
@@ -38,6 +31,13 @@ public final class Nftables {
       throw CaptureError("nftables refuses the capture rules: \(firstError)")
     }
     return text
+  }
+
+  /// Replaces tables in one transaction, after `commands`.
+  public func load(_ rules: Ruleset, after commands: String = "") throws(CaptureError) {
+    do { try run(commands + rules.replacement(reinjects: true)) } catch {
+      try run(commands + rules.replacement(reinjects: false))
+    }
   }
 
   /// Of the family `inet`.

@@ -1,22 +1,43 @@
 import Primitives
 
+/// The tables that lead traffic to a node.
+public struct Ruleset: Sendable {
+  let table: PacketTable
+  let inbound: InboundRules
+
+  /// - Parameter reinjects: false for a kernel without `dup`.
+  func replacement(reinjects: Bool) -> String {
+    let others = PacketTable.Family.single.map {
+      PacketTable(family: $0, name: table.name, isOwned: table.isOwned, chains: [inbound.missed(in: $0, reinjects: reinjects)])
+    }
+    return ([table] + others).map(\.replacement).joined()
+  }
+}
+
 /// A table in the language of nft(8).
-public struct PacketTable: Hashable, Sendable {
-  public let name: String
+struct PacketTable: Hashable, Sendable {
+  enum Family: String {
+    case inet, ip, ip6
+
+    static let single: [Family] = [.ip, .ip6]
+  }
+
+  var family = Family.inet
+  let name: String
   /// It belongs to the netlink socket that loads it: nobody else can change it, and it goes with that socket.
   let isOwned: Bool
   let chains: [Chain]
 
   /// Creates the table, or appends to its chains.
-  public var definition: String { "table inet \(name) {\n\(flags)\(chains.map(\.definition).joined())}\n" }
+  var definition: String { "table \(family) \(name) {\n\(flags)\(chains.map(\.definition).joined())}\n" }
 
   /// The chains stay hooked: a packet meets either the old rules or the new ones, never neither.
-  var replacement: String { "\(declaration)flush table inet \(name)\n\(definition)" }
+  var replacement: String { "\(declaration)flush table \(family) \(name)\n\(definition)" }
 
-  var removal: String { "\(declaration)delete table inet \(name)\n" }
+  var removal: String { "\(declaration)delete table \(family) \(name)\n" }
 
   /// Makes commands succeed where there is no such table yet.
-  private var declaration: String { "table inet \(name) {\n\(flags)}\n" }
+  private var declaration: String { "table \(family) \(name) {\n\(flags)}\n" }
 
   private var flags: String { isOwned ? "  flags owner;\n" : "" }
 }
@@ -30,6 +51,9 @@ struct Chain: Hashable {
     case output = "filter hook output priority filter"
     case prerouting = "filter hook prerouting priority mangle"
     case input = "filter hook input priority filter"
+    /// After the host's firewall and NAT. Only the confirmation of the conntrack entry follows, at the highest priority.
+    case afterFirewall = "filter hook input priority 2147483645"
+    case beforeDelivery = "filter hook input priority 2147483646"
   }
 
   let definition: String
@@ -59,17 +83,15 @@ enum Rule {
   }
 
   /// Applies statements to packets from other hosts for these ports, unless their source is excluded.
-  static func inbound(to ports: [UInt16], _ exclusions: Exclusions, _ statements: [String]) -> [String] {
+  static func inbound(
+    to ports: [UInt16], _ exclusions: Exclusions, _ statements: [String], in family: PacketTable.Family = .inet
+  ) -> [String] {
     guard !ports.isEmpty else { return [] }
     let excluded = exclusions.inbound.compactMap { exclusion -> String? in
-      guard case .addresses(let block) = exclusion else { return nil }
+      guard case .addresses(let block) = exclusion, family == .inet || block.family == family.rawValue else { return nil }
       return "\(block.family) saddr \(block) accept"
     }
     return (excluded + statements).map { "iif != \"lo\" tcp dport \(set(ports)) \($0)" }
-  }
-
-  static func tproxy(v4: UInt16, v6: UInt16) -> [String] {
-    ["ip to 127.0.0.1:\(v4)", "ip6 to [::1]:\(v6)"].map { "fib daddr type local tproxy \($0) accept" }
   }
 
   static func set(_ ports: [UInt16]) -> String { "{ \(ports.map(String.init).joined(separator: ", ")) }" }

@@ -21,8 +21,16 @@ import Transport
       try workload(.user(1000), port: 1), try workload(.controlGroup(ControlGroup("a")), port: 2),
       try workload(.controlGroup(ControlGroup("a/b")), port: 3),
     ])
-    let lines = rules.ownedTable(named: "t", nodeUser: 990).definition.split(separator: "\n")
+    let lines = rules.ownedTables(named: "t", nodeUser: 990).table.definition.split(separator: "\n")
     #expect(lines.filter { $0.contains("goto") }.map(\.last) == ["3", "2", "1"])
+  }
+
+  @Test func `the outbound port of a control group that has gone stays guarded`() throws {
+    var gone = try workload(.controlGroup(ControlGroup("gone")), port: 15_100, isClosed: true)
+    gone.hasProcesses = false
+    let rules = HostRules([gone])
+    let text = rules.baseTable.definition + rules.ownedTables(named: "t", nodeUser: 990).table.definition
+    #expect(text.contains("tcp dport { 15100 } reject") && !text.contains("cgroupv2"))
   }
 
   @Test(arguments: ["a\" accept; #", "a\nflush ruleset", "a/../b", "./", "a\0", String(repeating: "a", count: 2_000)])
@@ -46,7 +54,10 @@ import Transport
     let accepted = Set(texts).sorted().filter { (try? Exclusion.parse([$0])) != nil }
     #expect(accepted.count > 20)
     let rules = HostRules([try workload(.user(1000), port: 15_100, excluding: accepted, isClosed: true)])
-    #expect(cl_nft_try(rules.baseTable.replacement + rules.ownedTable(named: "t", nodeUser: 990).replacement) == 0)
+    for reinjects in [true, false] {
+      let owned = rules.ownedTables(named: "t", nodeUser: 990).replacement(reinjects: reinjects)
+      #expect(cl_nft_try(rules.baseTable.replacement + owned) == 0)
+    }
     #expect(cl_nft_try("no such command") == 1)
   }
 }

@@ -32,8 +32,12 @@ struct ListenerPlan {
       for host in place.bind.map({ [$0] }) ?? hosts { add(.gateway(port: place.port, bind: place.bind), place.port, on: host) }
     }
     for workload in snapshot.localWorkloads {
-      let key = snapshot.workloads[workload.workload].key
-      for own in workload.listeners { add(.sidecar(workload: key, bind: own.bind, port: own.port), own.port, on: own.bind) }
+      let facts = snapshot.workloads[workload.workload]
+      // In the host's network, only others than the application would reach an egress listener.
+      let hasOwnNetwork = WorkloadKey(facts).flatMap { captures[$0] } != nil
+      for own in workload.listeners where !(own.isEgress && hasOwnNetwork) {
+        add(.sidecar(workload: facts.key, bind: own.bind, port: own.port), own.port, on: own.bind)
+      }
     }
   }
 
@@ -49,7 +53,7 @@ struct ListenerPlan {
         // UDP, which collides with none of the others.
         listeners.append(ProxyListener(.names(workload: facts.key), on: .ip(address, port: port)))
       }
-    } else if let port = workload.outboundPort {
+    } else if let port = workload.outboundPort, key.flatMap({ captures[$0] }) == nil {
       for address in OutboundPorts.addresses(ofNodeAt: host) { add(.outbound(workload: facts.key), port, on: address) }
     }
     guard let key else { return }

@@ -45,10 +45,14 @@ public actor HostCapture {
   func apply(_ settings: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus]) {
     guard !settings.isEmpty || !awaitedPorts.isEmpty || repairs != nil else { return }
     wanted = snapshot.localWorkloads.compactMap { local in
-      guard let own = WorkloadKey(snapshot.workloads[local.workload]).flatMap({ settings[$0] }), let port = local.outboundPort
-      else { return nil }
+      let facts = snapshot.workloads[local.workload]
+      guard let own = WorkloadKey(facts).flatMap({ settings[$0] }), let port = local.outboundPort else { return nil }
+      let egress = local.listeners.filter(\.isEgress).flatMap { egress in
+        let kind = ProxyListener.Kind.sidecar(workload: facts.key, bind: egress.bind, port: egress.port)
+        return listeners.filter { $0.error == nil && $0.listener.kind == kind }.map(\.listener.address)
+      }
       let strict = own.inboundPorts.filter { local.access.mutualTLS.holds(forPort: $0) }
-      return CapturedWorkload(own, outboundPort: port, strictPorts: strict)
+      return CapturedWorkload(own, outboundPort: port, strictPorts: strict, egressListeners: egress)
     }
     listenerErrors = [:]
     for status in listeners where status.error != nil && status.listener.address.ip?.isLoopback == true {
@@ -97,12 +101,13 @@ public actor HostCapture {
   private func reconcile() {
     guard !isStopped, !DescriptorStore.shared.isFrozen else { return }
     awaitedPorts = ContinuousClock.now < takeoverDeadline ? awaitedPorts.subtracting(wanted.map(\.outboundPort)) : []
-    // One group that has gone would make nftables refuse the rules of all.
-    let present = wanted.filter { $0.settings.selector.controlGroup.map { $0.id != nil } ?? true }
-    let next = Loaded(
-      workloads: present, groupIDs: present.map(\.settings.selector.controlGroup?.id), isTakingOver: !awaitedPorts.isEmpty)
+    let groupIDs = wanted.map(\.settings.selector.controlGroup?.id)
+    var next = Loaded(workloads: wanted, groupIDs: groupIDs, isTakingOver: !awaitedPorts.isEmpty)
+    for index in wanted.indices where wanted[index].settings.selector.controlGroup != nil && groupIDs[index] == nil {
+      next.workloads[index].hasProcesses = false
+    }
     do {
-      if !present.isEmpty {
+      if !wanted.isEmpty {
         if next != loaded { try load(next) }
       } else if !next.isTakingOver {
         try clear()
@@ -134,7 +139,6 @@ public actor HostCapture {
     if let firewall { try firewall.clear() } else if fileExists(recordPath) { try removeLeftovers() }
     (firewall, loaded) = (nil, nil)
     unlink(recordPath)
-    guard wanted.isEmpty else { return }
     repairs?.cancel()
     repairs = nil
   }
@@ -148,4 +152,9 @@ extension WorkloadKey {
     guard let namespace = try? DNSLabel(facts.namespace), let name = try? DNSLabel(facts.name) else { return nil }
     self.init(namespace: namespace, name: name)
   }
+}
+
+extension WorkloadListener {
+  /// Its clients speak as the workload.
+  var isEgress: Bool { table != nil }
 }

@@ -2,7 +2,6 @@
 #include "CLinuxNetwork.h"
 
 #include <arpa/inet.h>
-#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ifaddrs.h>
@@ -10,7 +9,6 @@
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <netinet/in.h>
-#include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +17,6 @@
 #include <sys/mount.h>
 #include <sys/random.h>
 #include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 static int write_file(const char *path, const char *text) {
@@ -232,83 +229,6 @@ int cl_set_mark_rule(bool present, int family, uint32_t mark, uint8_t table, uin
 int cl_bind_privately(const char *source, const char *target) {
   if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0) return -errno;
   return mount(source, target, NULL, MS_BIND, NULL) < 0 ? -errno : 0;
-}
-
-static struct {
-  bool is_loaded;
-  void *(*ctx_new)(uint32_t);
-  void (*ctx_free)(void *);
-  int (*ctx_buffer_output)(void *);
-  int (*ctx_buffer_error)(void *);
-  const char *(*ctx_get_output_buffer)(void *);
-  const char *(*ctx_get_error_buffer)(void *);
-  int (*run_cmd_from_buffer)(void *, const char *);
-} nft;
-
-static void load_nft(void) {
-  void *library = dlopen("libnftables.so.1", RTLD_NOW | RTLD_LOCAL);
-#define FIND(name) (nft.name = (__typeof__(nft.name))dlsym(library, "nft_" #name))
-  nft.is_loaded = library && FIND(ctx_new) && FIND(ctx_free) && FIND(ctx_buffer_output) && FIND(ctx_buffer_error) &&
-                  FIND(ctx_get_output_buffer) && FIND(ctx_get_error_buffer) && FIND(run_cmd_from_buffer);
-#undef FIND
-}
-
-static bool has_nft(void) {
-  static pthread_once_t once = PTHREAD_ONCE_INIT;
-  pthread_once(&once, load_nft);
-  return nft.is_loaded;
-}
-
-int cl_nft_open(void **context) {
-  if (!has_nft()) return -ENOENT;
-  // The library ends the process when it gets no such socket.
-  int probe = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
-  if (probe < 0) return -errno;
-  close(probe);
-  *context = nft.ctx_new(0);
-  if (!*context) return -ENOMEM;
-  nft.ctx_buffer_output(*context);
-  nft.ctx_buffer_error(*context);
-  return 0;
-}
-
-void cl_nft_close(void *context) { nft.ctx_free(context); }
-
-bool cl_nft_run(void *context, const char *commands, const char **text) {
-  // Fetching a buffer rewinds it, but leaves the old text in place until something is written.
-  char *stale = (char *)nft.ctx_get_output_buffer(context);
-  if (stale && *stale) *stale = 0;
-  bool succeeded = nft.run_cmd_from_buffer(context, commands) == 0;
-  *text = succeeded ? nft.ctx_get_output_buffer(context) : nft.ctx_get_error_buffer(context);
-  return succeeded;
-}
-
-int cl_nft_try(const char *commands) {
-  enum { REFUSED = 255 };
-  if (!has_nft()) return -ENOENT;
-  pid_t child = fork();
-  if (child < 0) return -errno;
-  if (child == 0) {
-    if (unshare(CLONE_NEWNET) < 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) < 0) _exit(errno);
-    void *context;
-    const char *text;
-    _exit(cl_nft_open(&context) == 0 && cl_nft_run(context, commands, &text) ? 0 : REFUSED);
-  }
-  int result;
-  while (waitpid(child, &result, 0) < 0) {
-    if (errno != EINTR) return -errno;
-  }
-  return !WIFEXITED(result) || WEXITSTATUS(result) == REFUSED ? 1 : -WEXITSTATUS(result);
-}
-
-static bool has_option(int fd, int option, int expected) {
-  int value;
-  socklen_t length = sizeof value;
-  return getsockopt(fd, SOL_SOCKET, option, &value, &length) == 0 && value == expected;
-}
-
-bool cl_is_netfilter_socket(int fd) {
-  return has_option(fd, SO_DOMAIN, AF_NETLINK) && has_option(fd, SO_PROTOCOL, NETLINK_NETFILTER);
 }
 
 int cl_set_transparent(int fd, int family) {

@@ -23,20 +23,20 @@ final class ApplicationNetwork {
   ///   - owner: the user that the node runs as.
   convenience init(with own: IPAddress, for owner: uid_t) throws {
     try Self.enter(own)
-    let table = PacketTable.namespace(inboundPorts: [], try Exclusions(outbound: [], inbound: []), isOwned: false)
-    try self.init(table, sockets: Self.listen(takesInbound: false), isV6: own.isV6, for: owner)
+    let rules = Ruleset.namespace(inboundPorts: [], try Exclusions(outbound: [], inbound: []), isOwned: false)
+    try self.init(rules, sockets: Self.listen(takesInbound: false), isV6: own.isV6, for: owner)
   }
 
   /// In the container that the calling thread has joined.
   convenience init(ofContainerAt address: IPAddress, ports: [UInt16], _ exclusions: Exclusions, for owner: uid_t) throws {
-    let table = PacketTable.namespace(inboundPorts: ports, exclusions, isOwned: true)
-    try self.init(table, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: owner)
+    let rules = Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true)
+    try self.init(rules, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: owner)
     try Routes.virtualAddresses.add()
   }
 
-  private init(_ table: PacketTable, sockets: [Int32], isV6: Bool, for owner: uid_t) throws {
+  private init(_ rules: Ruleset, sockets: [Int32], isV6: Bool, for owner: uid_t) throws {
     nftables = try Nftables()
-    try nftables.run(table.definition)
+    try nftables.load(rules)
     name = String(cString: cl_private_network_name())
     let maker = SocketMaker(sockets: sockets, isV6: isV6, owner: owner)
     self.maker = BackgroundThread { maker.run() }

@@ -19,6 +19,11 @@ enum CaptureMode: String {
     if mode == .host, arguments.value("forward") != nil {
       throw UsageError("a captured application needs no --forward: it calls services by their names")
     }
+    if mode == .private, arguments.value("forward") != nil {
+      Terminal.errorLine(
+        "warning: any program of this host can speak as the workload through a port of --forward; "
+          + "a captured application needs none: it calls services by their names")
+    }
     guard let mode else { return nil }
     self = mode
   }

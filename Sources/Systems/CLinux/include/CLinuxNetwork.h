@@ -37,7 +37,8 @@ int cl_set_mark_rule(bool present, int family, uint32_t mark, uint8_t table, uin
 /// Gives the calling thread, and the programs that it starts, a mount namespace in which `source` covers `target`.
 int cl_bind_privately(const char *source, const char *target);
 
-/// Makes a context of the system's libnftables. Returns 0, `-ENOENT` without that library, or `-errno`.
+/// Makes a context of the system's libnftables, in the calling thread's network namespace. Returns its netlink socket, which
+/// `cl_nft_close` closes; `-ENOENT` without that library; or `-errno`.
 int cl_nft_open(void **context);
 void cl_nft_close(void *context);
 
@@ -47,9 +48,6 @@ bool cl_nft_run(void *context, const char *commands, const char **text);
 /// Runs commands in a child process with a network namespace of its own. Returns 0; 1 when they are refused; `-ENOENT` without the
 /// library; or `-errno` when there is no such namespace to be had.
 int cl_nft_try(const char *commands);
-
-/// Whether a descriptor is a netlink socket of netfilter.
-bool cl_is_netfilter_socket(int fd);
 
 /// Lets a socket accept connections from TPROXY, and bind to addresses of other hosts.
 int cl_set_transparent(int fd, int family);
