@@ -99,7 +99,7 @@ public actor XDSServer {
   // MARK: Calls
 
   public nonisolated func answer(_ call: GRPCExchange) async {
-    let owners = await workloads.registrars.owning(call.peer.process)
+    let owners = await workloads.registrars.owning(call.peer)
     guard owners.count == 1, let owner = owners.first else { return await answerOutsider(call) }
     switch call.method {
     case Method.stateOfTheWorld, Method.delta: await discover(call, for: owner)

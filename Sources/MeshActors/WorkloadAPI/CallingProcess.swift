@@ -6,6 +6,15 @@ import Transport
 struct CallingProcess {
   let id: pid_t
 
+  /// nil when the peer has ended, or its process id is now one of another user: a connection can outlive the process that made it.
+  init?(_ peer: PeerCredentials) {
+    id = peer.process
+    // Servers connect as root and give it up afterwards.
+    guard id > 0, let user, user == peer.user || peer.user == 0 else { return nil }
+  }
+
+  init(id: pid_t) { self.id = id }
+
   /// This process and those that it descends from, nearest first.
   var lineage: [pid_t] {
     var (list, next) = ([id], id)
@@ -24,13 +33,27 @@ struct CallingProcess {
     return fields.count > 2 ? pid_t(fields[2]) : nil
   }
 
-  /// The systemd unit that it runs in; nil outside of a service, where a control group has more than one program's processes.
-  var service: String? {
-    for line in Self.text(id, "cgroup").split(separator: "\n") {
-      guard let path = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false).last,
-        let unit = path.split(separator: "/").last(where: { $0.hasSuffix(".service") }), !unit.hasPrefix("user@")
-      else { continue }
-      return String(unit)
+  /// The effective one, as in `PeerCredentials`.
+  var user: uid_t? {
+    let line = Self.text(id, "status").split(separator: "\n").first { $0.hasPrefix("Uid:") }
+    return line?.split(separator: "\t").dropFirst(2).first.flatMap { uid_t($0) }
+  }
+
+  var children: [CallingProcess] {
+    Self.text(id, "task/\(id)/children").split(separator: " ").compactMap { pid_t($0) }.map(CallingProcess.init(id:))
+  }
+
+  var service: String? { Self.service(inControlGroups: Self.text(id, "cgroup")) }
+
+  /// The control group of the innermost systemd service, by its hierarchy and whole path: any user can make a unit or a group of any
+  /// name. nil outside of a service, where a control group has more than one program's processes.
+  ///
+  /// - Parameter text: of `/proc/PID/cgroup`.
+  static func service(inControlGroups text: String) -> String? {
+    for line in text.split(separator: "\n") {
+      let parts = line.split(separator: "/")
+      guard let unit = parts.lastIndex(where: { $0.hasSuffix(".service") }), !parts[unit].hasPrefix("user@") else { continue }
+      return parts[...unit].joined(separator: "/")
     }
     return nil
   }
@@ -50,22 +73,26 @@ public struct Registrar: Sendable, Hashable {
   public let process: pid_t
   public let workload: WorkloadKey
   public let account: AccountKey
+
+  /// The user is its own, or that of the command which it has started.
+  fileprivate func runs(in service: String, as user: uid_t) -> Bool {
+    let own = CallingProcess(id: process)
+    return own.service == service && (own.user == user || own.children.contains { $0.user == user })
+  }
 }
 
 extension [Registrar] {
-  /// The registrar that a process descends from, or else those in its systemd service.
-  public func owning(_ process: pid_t) -> [Registrar] {
-    guard process > 0, !isEmpty else { return [] }
-    let caller = CallingProcess(id: process)
-    if let ancestor = ancestor(of: process) { return [ancestor] }
+  /// The registrar that a peer descends from, or else those of its systemd service and user: cron runs the jobs of all users in one.
+  public func owning(_ peer: PeerCredentials) -> [Registrar] {
+    guard !isEmpty, let caller = CallingProcess(peer) else { return [] }
+    if let ancestor = ancestor(of: caller) { return [ancestor] }
     guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return [] }
-    return filter { CallingProcess(id: $0.process).service == service }
+    return filter { $0.runs(in: service, as: peer.user) }
   }
 
   /// The nearest registrar among the process and its ancestors.
-  func ancestor(of process: pid_t) -> Registrar? {
-    guard process > 0, !isEmpty else { return nil }
-    for ancestor in CallingProcess(id: process).lineage {
+  func ancestor(of caller: CallingProcess) -> Registrar? {
+    for ancestor in caller.lineage {
       if let known = first(where: { $0.process == ancestor }) { return known }
     }
     return nil

@@ -7,7 +7,7 @@ import Protobuf
 import Transport
 
 /// SPIFFE's Workload API: gives each application of this host the certificate and tokens of its own workload. The caller is known by its
-/// process, which `mesh-node run` has started or shares a systemd service with.
+/// process, which `mesh-node run` has started or shares a systemd service and a user with.
 public struct WorkloadAPI: Sendable {
   private let workloads: LocalWorkloads
   private let identities: CertificateKeeper
@@ -73,7 +73,7 @@ public struct WorkloadAPI: Sendable {
   }
 
   private func caller(_ call: GRPCExchange) async throws(Refusal) -> Caller {
-    guard let account = await account(of: call.peer.process) else {
+    guard let account = await account(of: call.peer) else {
       throw Refusal(
         .permissionDenied, "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run")
     }
@@ -84,11 +84,12 @@ public struct WorkloadAPI: Sendable {
   }
 
   /// The account of the workload that a process belongs to.
-  private func account(of process: pid_t) async -> AccountKey? {
+  private func account(of peer: PeerCredentials) async -> AccountKey? {
+    guard let process = CallingProcess(peer) else { return nil }
     let registrars = await workloads.registrars
     if let ancestor = registrars.ancestor(of: process) { return ancestor.account }
-    if process > 0, let account = await workloads.account(ofCapturedProcess: process) { return account }
-    let accounts = Set(registrars.owning(process).map(\.account))
+    if let account = await workloads.account(ofCapturedProcess: process.id) { return account }
+    let accounts = Set(registrars.owning(peer).map(\.account))
     return accounts.count == 1 ? accounts.first : nil
   }
 
