@@ -67,7 +67,7 @@ public struct AttachedUnit: Hashable, Sendable {
   /// Contents by path.
   public func files(_ options: Options) -> [String: String] {
     let slices = slices(below: options.slice)
-    let slice = slices[slices.count - 1]
+    let slice = slice(below: options.slice)
     var dropIn = [
       header, "[Unit]", "\(options.failsClosed ? "Requires" : "Wants")=\(workloadService)", "After=\(workloadService)",
       "Wants=\(withdrawService)", "", "[Service]", "Slice=\(slice)",
@@ -81,6 +81,9 @@ public struct AttachedUnit: Hashable, Sendable {
     files[nameServicePath] = options.nameServiceSwitch
     return files
   }
+
+  /// The slice that the service moves into.
+  public func slice(below parent: String) -> String { slices(below: parent).last ?? parent }
 
   /// From the outermost to its own. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
   private func slices(below parent: String) -> [String] {

@@ -5,9 +5,11 @@ The unit web runs on n1, the unit api on n2, and the user www-data of n1 is the 
 
 import contextlib
 import json
+import os
 import shlex
 import shutil
 import sys
+import urllib.parse
 
 import debian
 from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, Lab, as_unit, is_refused, shell
@@ -19,6 +21,9 @@ DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"t
 ATTACH_WEB = "mesh-node attach web --service-account web --port 8000 --port tcp=8001 --now"
 BOTH_TABLES = ["mesh_base", "mesh_capture"]
 TRACES = "nft list ruleset; for v in 4 6; do ip -$v rule; ip -$v route show table all dev lo; done"
+LISTENING = "ss -Hltn | awk '{ print $4 }'"
+XDS = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"
+IDLE_CLIENTS = "import socket, signal; held = [socket.create_connection(('127.0.0.1', {port})) for _ in range(1100)]; signal.pause()"
 
 
 def web_calls(lab, url):
@@ -129,11 +134,36 @@ def only_the_workload_uses_its_port(lab):
             assert is_refused(lab.n1.run(f"runuser -u {user} -- {command}", check=False))
 
 
+def only_the_workload_uses_its_egress_listeners(lab):
+    egress = {"port": {"number": 7500, "protocol": "HTTP_PROXY", "name": "proxy"}, "bind": "127.0.0.1", "hosts": ["*/*"]}
+    command = "curl -sSf --max-time 30 --proxy http://127.0.0.1:7500 api:9000"
+    with lab.applied(("Sidecar", "web", {"workloadSelector": {"labels": {"app": "web"}}, "egress": [egress, {"hosts": ["*/*"]}]})):
+        assert lab.n1.json(as_unit("web", command))["identity"] == "web"
+        assert is_refused(lab.n1.run(f"runuser -u games -- {command}", check=False))
+
+
+def grpc_call(socket, method):
+    return (f"{CURL} -i --http2-prior-knowledge --unix-socket /var/lib/mesh/{socket} -H 'workload.spiffe.io: true' "
+            f"-H 'content-type: application/grpc' --data-binary @/opt/audience localhost{method}")
+
+
 def the_workload_api_knows_an_attached_service(lab):
     lab.n1.write("/opt/audience", "\0\0\0\0\3\n\1a")
-    fetch = (f"{CURL} --http2-prior-knowledge --unix-socket /var/lib/mesh/n1.sock -H 'workload.spiffe.io: true' "
-             "-H 'content-type: application/grpc' --data-binary @/opt/audience localhost/SpiffeWorkloadAPI/FetchJWTSVID | grep -aq /sa/web")
+    fetch = f"{grpc_call('n1.sock', '/SpiffeWorkloadAPI/FetchJWTSVID')} | grep -aq /sa/web"
     assert lab.n1.succeeds(as_unit("web", fetch)) and not lab.n1.succeeds(fetch)
+
+
+def other_users_and_namesakes_of_a_service_get_no_identity(lab):
+    """The unit stands for cron, which runs the jobs of all users."""
+    lab.n1.register("job", "--port 7 --user games -- sleep infinity")
+    eventually(lambda: lab.n1.succeeds("pgrep -u games sleep"), "the job runs")
+    own, namesake = "system.slice/run-job.service", "user.slice/run-job.service"
+    xds = os.path.basename(lab.n1.text("ls /var/lib/mesh/*xds*.sock"))
+    for group, user, belongs in ((own, "games", True), (own, "root", True), (own, "nobody", False), (namesake, "games", False)):
+        for call in (grpc_call("n1.sock", "/SpiffeWorkloadAPI/FetchJWTSVID"), grpc_call(xds, XDS)):
+            answer = lab.n1.text(f"cd /sys/fs/cgroup; mkdir -p {group}; echo $$ >{group}/cgroup.procs; runuser -u {user} -- {call} | tr -cd '[:print:]'")
+            assert "grpc-status" in answer and ("belongs to no workload" not in urllib.parse.unquote(answer)) == belongs, (group, user, answer)
+    lab.n1.run(f"systemctl stop run-job; rmdir /sys/fs/cgroup/{namesake}")
 
 
 def permissive_ports_keep_the_client_address(lab):
@@ -145,6 +175,34 @@ def permissive_ports_keep_the_client_address(lab):
         with lab.applied(DENY_SECRET):
             assert "403" in outside_tries(f"{url}/secret").stderr
     assert lab.n2.json(f"{CURL} {N1}:8000")["client"] == N2
+
+
+def clients_behind_a_bridge_or_dnat_pass_the_policies(lab):
+    """As on a host with Docker, with a firewall that knows connections by conntrack."""
+    lab.n1.run("systemd-run -q -u guest -p Type=exec -p PrivateNetwork=yes sleep infinity")
+    pid = lab.n1.text("systemctl show --value -p MainPID guest")
+    guest = f"nsenter -t {pid} --net"
+    lab.n1.run(f"""ip link add br0 up type bridge nf_call_iptables 1 nf_call_ip6tables 1; ip link add guest up master br0 type veth peer eth0 netns {pid}
+        ip address add 203.0.113.1/24 dev br0; ip address add 2001:db8:1::1/64 dev br0 nodad
+        {guest} sh -c 'ip address add 203.0.113.2/24 dev eth0; ip address add 2001:db8:1::2/64 dev eth0 nodad; ip link set eth0 up'""")
+    lab.n1.run("nft -f -", input="""table inet site {
+        chain translate { type nat hook prerouting priority dstnat; tcp dport 8800 redirect to :8000; }
+        chain in { type filter hook input priority filter; iif "br0" ct state invalid drop; iif "br0" tcp dport 8001 reject with tcp reset; }
+        chain out { type filter hook output priority filter; oif "br0" meta l4proto tcp ct state != established drop; }
+    }""")
+    ways = [(guest, "203.0.113.1:8000", "203.0.113.2"), (guest, "[2001:db8:1::1]:8000", "2001:db8:1::2"), (guest, "203.0.113.1:8800", "203.0.113.2")]
+    for options in ("--fail-closed", ""):
+        lab.n1.run(f"{ATTACH_WEB} {options}")
+        eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "web listens")
+        with lab.applied(DENY_SECRET):
+            for prefix, address, client in ways:
+                assert "403" in lab.n1.run(f"{prefix} {CURL} {address}/secret", check=False).stdout, address
+                assert lab.n1.json(f"{prefix} {CURL} {address}")["client"] == client
+            assert "403" in outside_tries(f"{N1}:8800/secret").stderr
+    assert is_refused(lab.n1.run(f"{guest} {CURL} 203.0.113.1:8001", check=False)), "the host's firewall decides as before"
+    with lab.applied(STRICT):
+        assert all(is_refused(lab.n1.run(f"{prefix} {CURL} {address}", check=False)) for prefix, address, _ in ways)
+    lab.n1.run("systemctl stop guest; ip link delete br0; nft delete table inet site")
 
 
 def connections_keep_the_client_address_after_an_authorizer(lab):
@@ -306,6 +364,16 @@ def a_private_network_needs_no_privilege(lab):
     assert '"identity": "own"' in lab.n1.text(f"runuser -u nobody -g mesh -- {command}")
 
 
+def a_private_network_opens_no_port_on_the_host(lab):
+    egress = {"port": {"number": 7500, "protocol": "HTTP_PROXY", "name": "proxy"}, "bind": "127.0.0.1", "hosts": ["*/*"]}
+    with lab.applied(("Sidecar", "own", {"workloadSelector": {"labels": {"app": "own"}}, "egress": [egress, {"hosts": ["*/*"]}]})):
+        before = set(lab.n1.text(LISTENING).split())
+        lab.n1.register("own", "--port 8000 --capture private --user nobody -- python3 /opt/app.py own 8000")
+        lab.n1.await_service("own")
+        assert set(lab.n1.text(LISTENING).split()) <= before
+        lab.n1.run("systemctl stop run-own")
+
+
 def mistakes_are_refused_and_change_nothing(lab):
     lab.n1.add_service("other", 8500)
     lab.n1.run("runuser -u games -g mesh -- mesh-node run --service free --capture host --port 8600 -- true")
@@ -327,6 +395,25 @@ def mistakes_are_refused_and_change_nothing(lab):
     assert lab.n1.text("nft list ruleset") == rules
 
 
+def units_that_cannot_be_captured_are_refused(lab):
+    def add(name, text):
+        lab.n1.write(f"/etc/systemd/system/{name}", text)
+
+    sleeper = "[Service]\nExecStart=sleep infinity\n"
+    add("joined.service", f"{sleeper}NetworkNamespacePath=/run/netns/blue\n")
+    add("apart.service", "[Service]\nExecStart=unshare --net sleep infinity\n")
+    add("wrapper.service", "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n")
+    add("wrapper@.service", f"[Unit]\nPartOf=wrapper.service\n{sleeper}")
+    add("sliced.service", sleeper)
+    add("sliced.service.d/override.conf", "[Service]\nSlice=batch.slice\n")
+    lab.n1.run("systemctl daemon-reload; systemctl start apart wrapper wrapper@main sliced")
+    eventually(lambda: lab.n1.succeeds("test $(cat /proc/$(systemctl show --value -p MainPID apart)/comm) = sleep"), "apart has its network")
+    for unit, words in (("joined", "attach --pid"), ("apart", "attach --pid"), ("wrapper", "attach wrapper@main.service"), ("sliced", "override.conf")):
+        lab.n1.refuses(f"mesh-node attach {unit} --port 8700 --fail-closed --now", words)
+    assert lab.n1.text("ls /etc/mesh/workloads") == "web.env"
+    lab.n1.run("systemctl stop apart wrapper sliced")
+
+
 def nothing_remains(lab):
     lab.n1.run("mesh-node detach web; systemctl stop run-batch")
     lab.n2.run("systemctl stop mesh-node; mesh-node detach --all")
@@ -334,6 +421,24 @@ def nothing_remains(lab):
         eventually(lambda: host.text(TRACES) == lab.traces, f"rules and routes of {host.name} are as before", 60)
         assert host.text("find /etc/systemd /etc/mesh -name 'mesh.*' -o -name 'mesh-w*' -o -name workloads") == ""
         assert host.json(f"{CURL} localhost:{port}/via/{OUTSIDE}")["name"] == "outside"
+
+
+def the_first_capture_may_come_with_many_descriptors_open(lab):
+    def node():
+        return lab.n1.text("systemctl show --value -p MainPID mesh-node")
+
+    def outbound_ports():
+        listeners = lab.n1.json("mesh-node status -o json")["listeners"]
+        return [entry["address"].rpartition(":")[2] for entry in listeners if entry["kind"] == "outbound"]
+
+    before = node()
+    lab.n1.register("plain", "--port 7")
+    eventually(outbound_ports, "plain has its outbound port")
+    lab.n1.run(f"systemd-run -q -u idle -p LimitNOFILE=2000 python3 -c {shlex.quote(IDLE_CLIENTS.format(port=outbound_ports()[0]))}")
+    eventually(lambda: int(lab.n1.text(f"ls /proc/{before}/fd | wc -l")) > 1100, "the node has accepted the idle clients")
+    assert '"name": "outside"' in lab.n1.text(f"mesh-node run --service once --port 1 --capture host --user nobody -- {CURL} www.outside.test")
+    assert node() == before
+    lab.n1.run("systemctl stop idle run-plain")
 
 
 def hosts_without_ipv6_or_the_capability(lab):
@@ -348,12 +453,16 @@ def hosts_without_ipv6_or_the_capability(lab):
 
 STEPS = [
     attach_running_services, calls_by_name_have_identity_policies_and_metrics, outside_hosts_and_other_programs_are_as_before,
-    a_port_that_is_declared_http_takes_every_client, only_the_workload_uses_its_port, the_workload_api_knows_an_attached_service,
-    permissive_ports_keep_the_client_address, connections_keep_the_client_address_after_an_authorizer,
+    a_port_that_is_declared_http_takes_every_client, only_the_workload_uses_its_port, only_the_workload_uses_its_egress_listeners,
+    the_workload_api_knows_an_attached_service, other_users_and_namesakes_of_a_service_get_no_identity,
+    permissive_ports_keep_the_client_address, clients_behind_a_bridge_or_dnat_pass_the_policies,
+    connections_keep_the_client_address_after_an_authorizer,
     strict_ports_refuse_plain_text_also_without_a_node,
     names, headless_services_of_started_commands, a_service_is_drained_before_it_restarts, calls_wait_for_the_next_process,
     a_flush_is_repaired, a_crash_loop_fails_open, fail_closed_is_a_choice, at_boot_the_first_process_is_captured,
-    containers_are_joined_by_process_id, a_private_network_needs_no_privilege, mistakes_are_refused_and_change_nothing, nothing_remains,
+    containers_are_joined_by_process_id, a_private_network_needs_no_privilege, a_private_network_opens_no_port_on_the_host,
+    mistakes_are_refused_and_change_nothing,
+    units_that_cannot_be_captured_are_refused, nothing_remains, the_first_capture_may_come_with_many_descriptors_open,
     hosts_without_ipv6_or_the_capability,
 ]
 

@@ -78,7 +78,7 @@ class Host(debian.DebianHost):
 
     def tables(self):
         """Without the name of the node's process."""
-        return sorted("_".join(line.split()[2].split("_")[:2]) for line in self.text("nft list tables").splitlines() if "mesh" in line)
+        return sorted("_".join(line.split()[2].split("_")[:2]) for line in self.text("nft list tables inet").splitlines() if "mesh" in line)
 
 
 def as_unit(name, command):
@@ -130,7 +130,7 @@ class Lab(contextlib.ExitStack):
     @contextlib.contextmanager
     def applied(self, *objects):
         """Each object is (kind, name, spec)."""
-        groups = {"Service": "", "ServiceEntry": "networking.istio.io/", "VirtualService": "networking.istio.io/"}
+        groups = {"Service": "", "ServiceEntry": "networking.istio.io/", "VirtualService": "networking.istio.io/", "Sidecar": "networking.istio.io/"}
         text = "\n---\n".join(
             json.dumps({"apiVersion": groups.get(kind, "security.istio.io/") + "v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
             for kind, name, spec in objects)

@@ -1,3 +1,4 @@
+import Capture
 import Glibc
 
 /// systemctl(1)
@@ -6,6 +7,10 @@ enum Systemctl {
   static var isRunning: Bool { access("/run/systemd/system", F_OK) == 0 }
 
   static func run(_ arguments: String...) throws { try ChildProcess.output(of: ["systemctl"] + arguments) }
+
+  static func facts(of unit: String) throws -> UnitFacts {
+    UnitFacts(shown: try ChildProcess.output(of: ["systemctl", "show", unit]))
+  }
 
   static func property(_ name: String, of unit: String) throws -> String {
     let output = try ChildProcess.output(of: ["systemctl", "show", "--value", "--property", name, unit])

@@ -12,22 +12,29 @@ extension AttachedUnit {
     guard ControlGroup.mountPoint != nil else {
       throw CommandFailure("this host has no cgroup v2 hierarchy; capture by user: mesh-node run --capture host --user NAME")
     }
-    guard try Systemctl.property("LoadState", of: service) == "loaded" else {
+    let facts = try Systemctl.facts(of: service)
+    guard facts["LoadState"] == "loaded" else {
       throw CommandFailure("systemd has no unit \(service); see: systemctl list-unit-files --type service")
     }
     guard try Systemctl.property("LoadState", of: workloadService) == "loaded" else {
       throw CommandFailure("systemd has no unit mesh-workload@.service: install the mesh-node package, which has it")
     }
-    guard try Systemctl.property("PrivateNetwork", of: service) != "yes" else {
-      throw CommandFailure("\(service) has a network of its own (PrivateNetwork=): attach it with --pid")
-    }
+    if let obstacle = facts.obstacle { throw CommandFailure(obstacle) }
     try requireOwnDropIn()
     var options = options
-    options.slice = try Systemctl.property("Slice", of: service)
+    options.slice = facts["Slice"]
     options.nameServiceSwitch = NameServiceSwitch.replacement
     options.hidesNSCD = NameServiceSwitch.hasNSCD
     try write(files(options))
     try Systemctl.run("daemon-reload")
+    let loaded = try Systemctl.facts(of: service)
+    guard loaded["Slice"] == slice(below: options.slice) else {
+      try detach()
+      let others = loaded["DropInPaths"].split(separator: " ").filter { $0 != dropInPath }.joined(separator: ", ")
+      throw CommandFailure(
+        "another drop-in keeps \(service) in \(loaded["Slice"]), where it is not captured; "
+          + "give the one with Slice= a name that sorts before mesh.conf, such as 10-slice.conf: \(others)")
+    }
   }
 
   func restart() throws {

@@ -13,9 +13,9 @@ extension Command {
       unit's name is the default of --service.
       With --pid it captures the network of a container, and runs until the container ends. Both need root.
       examples:
-        mesh-node attach reviews --version v2 --port 9080 --now
-        mesh-node attach postgresql@15-main --service db --port 5432 --protocol tcp --fail-closed
-        mesh-node attach --pid $(podman inspect -f '{{.State.Pid}}' web) --service web --port 8000
+        mesh-node attach reviews --service-account reviews --version v2 --port 9080 --now
+        mesh-node attach postgresql@15-main --service db --service-account db --port 5432 --protocol tcp --fail-closed
+        mesh-node attach --pid $(podman inspect -f '{{.State.Pid}}' web) --service web --service-account web --port 8000
       """,
     options: workloadOptions + [
       .flag("now", "restart UNIT, if it runs"), .value("pid", "PID", "a process of the container"),

@@ -1,0 +1,94 @@
+import Glibc
+
+/// The properties of a systemd service that decide whether its slice can be captured.
+public struct UnitFacts: Sendable {
+  private static let containerEngines: Set<Substring> = ["docker", "docker-compose", "podman", "podman-compose", "nerdctl"]
+  private static let startingVerbs: Set<Substring> = ["run", "start", "up", "play"]
+
+  /// `ExecStart` has a line for each command.
+  private var properties: [Substring: [Substring]] = [:]
+
+  /// - Parameter shown: the output of `systemctl show UNIT`.
+  public init(shown: String) {
+    for line in shown.split(separator: "\n") {
+      let parts = line.split(separator: "=", maxSplits: 1)
+      if parts.count == 2 { properties[parts[0], default: []].append(parts[1]) }
+    }
+  }
+
+  public subscript(name: Substring) -> String { properties[name]?.last.map(String.init) ?? "" }
+
+  /// Why attaching the service would not capture its application, and what to attach instead; nil when it would.
+  public var obstacle: String? { ownNetwork ?? wrapper ?? container ?? escapedProcess }
+
+  private var service: String { self["Id"] }
+
+  /// The arguments of each command, from `{ path=/bin/true ; argv[]=/bin/true ; ignore_errors=no ; … }`.
+  private var commands: [[Substring]] {
+    properties["ExecStart", default: []].map { command in
+      let arguments = command.split(separator: "argv[]=").dropFirst().first?.split(separator: " ; ignore_errors=").first
+      return arguments?.split(separator: " ") ?? []
+    }
+  }
+
+  private static func program(_ path: Substring) -> Substring { path.split(separator: "/").last ?? path }
+
+  private var ownNetwork: String? {
+    let path = self["NetworkNamespacePath"]
+    if !path.isEmpty { return Self.isThisNetwork(path) == true ? nil : inOwnNetwork("NetworkNamespacePath=") }
+    if self["PrivateNetwork"] == "yes" { return inOwnNetwork("PrivateNetwork=") }
+    return commands.contains { $0.map(Self.program).contains(["ip", "netns", "exec"]) } ? inOwnNetwork("ip netns exec") : nil
+  }
+
+  private func inOwnNetwork(_ cause: String) -> String {
+    "\(service) has a network of its own (\(cause)); attach that network while it runs: "
+      + "mesh-node attach --pid $(systemctl show --value -p MainPID \(service)) --service NAME --port PORT"
+  }
+
+  /// Debian's postgresql.service and openvpn.service only start and stop the instances of a template together.
+  private var wrapper: String? {
+    guard commands.allSatisfy({ $0.first.map(Self.program) == "true" }) else { return nil }
+    let parts = self["ConsistsOf"].split(separator: " ").filter {
+      (try? AttachedUnit(String($0))) != nil && $0.hasSuffix(".service")
+    }
+    let instead =
+      parts.isEmpty ? "the unit that runs it (systemctl status PID names that)" : parts.sorted().joined(separator: " or ")
+    return "\(service) runs no application itself; attach \(instead)"
+  }
+
+  /// A container runs in its engine's control group and network, not in those of the unit that starts it.
+  private var container: String? {
+    for command in commands {
+      guard let engine = command.map(Self.program).first(where: Self.containerEngines.contains),
+        command.contains(where: Self.startingVerbs.contains)
+      else { continue }
+      let options = command.joined(separator: "=")
+      let isOnHost = options.contains("--network=host") || options.contains("--net=host")
+      if isOnHost, options.contains("--cgroups=split") || options.contains("--cgroups=disabled") { continue }
+      let inspect = "\(engine.prefix { $0 != "-" }) inspect -f"
+      let instead =
+        isOnHost
+        ? "run --capture host --cgroup PATH, with the path in /proc/$(\(inspect) '{{.State.Pid}}' CONTAINER)/cgroup"
+        : "attach --pid $(\(inspect) '{{.State.Pid}}' CONTAINER) --service NAME --port PORT"
+      return "\(service) starts a container, which runs outside the unit; capture the container: mesh-node \(instead)"
+    }
+    return nil
+  }
+
+  /// Whatever the unit says, its running main process shows where the application is.
+  private var escapedProcess: String? {
+    guard let process = pid_t(self["MainPID"]), process > 0 else { return nil }
+    if Self.isThisNetwork("/proc/\(process)/ns/net") == false { return inOwnNetwork("process \(process) is in it") }
+    guard let actual = ControlGroup(ofProcess: process), let own = try? ControlGroup(self["ControlGroup"]),
+      !own.contains(actual)
+    else { return nil }
+    return "the main process of \(service) has moved to the control group \(actual), as PAMName= and su make it; "
+      + "capture its user: mesh-node run --capture host --user NAME"
+  }
+
+  /// nil when there is no such namespace.
+  private static func isThisNetwork(_ path: String) -> Bool? {
+    guard let other = SystemFile.status(path), let own = SystemFile.status("/proc/self/ns/net") else { return nil }
+    return other.st_dev == own.st_dev && other.st_ino == own.st_ino
+  }
+}
