@@ -40,7 +40,7 @@ extension AdminRoutes {
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.file.configuration.isolatesTenants, credentialProblems: credentialProblems(),
-      reachablePorts: await node.snapshots.serving?.reachablePorts(.ofThisHost))
+      reachablePorts: await node.snapshots.serving?.reachablePorts(.ofThisHost), sharedAccounts: await sharedAccounts())
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.

@@ -21,19 +21,23 @@ extension AdminRoutes {
       guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
       return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }
     }
+    let admitted = Set(suggestion.policies.flatMap(\.rules).flatMap(\.principals).map { "spiffe://\($0)" })
+    let shared = await sharedAccounts().filter { admitted.contains($0.principal) }
     return SuggestionAnswer(
-      text: suggestion.yaml(Self.remarks(suggestion, nodes), isDryRun: query["dryRun"] == "true"),
-      policies: suggestion.policies, nodes: nodes)
+      text: suggestion.yaml(Self.remarks(suggestion, nodes, shared), isDryRun: query["dryRun"] == "true"),
+      policies: suggestion.policies, nodes: nodes, sharedAccounts: shared)
   }
 
   /// By which a workload is told from others, the most usual first.
   private static let selectingLabels = ["app", "app.kubernetes.io/name", "service.istio.io/canonical-name"]
 
-  private static func remarks(_ suggestion: PolicySuggestion, _ nodes: [RecordingNode]) -> [String] {
+  private static func remarks(_ suggestion: PolicySuggestion, _ nodes: [RecordingNode], _ shared: [SharedAccount]) -> [String] {
+    let others = shared.isEmpty ? "and no others to these workloads" : "and the same calls by others of their service accounts"
     var remarks = [
       suggestion.policies.isEmpty
-        ? "No call to a workload was seen." : "These policies admit the calls that were seen, and no others to these workloads."
+        ? "No call to a workload was seen." : "These policies admit the calls that were seen, \(others)."
     ]
+    remarks += shared.map { "\($0.reason); \(SharedAccount.hint)." }
     for node in nodes {
       remarks.append(
         node.problem.map { "\(node.name) is missing: \($0)." } ?? "\(node.name) has looked since \(node.since ?? "").")
@@ -58,16 +62,18 @@ extension AdminRoutes {
     let preview = await node.snapshots.accessPreview(with: changes.objects.map { StoredObject($0, created: .max) })
     let (outcome, nodes) = await recordedCalls()
     var answer = PolicyCheckAnswer(nodes: nodes)
+    var admitted: Set<String> = []
     for call in outcome.calls where call.count > call.refused {
       let policies = preview.policies(for: call)
       if policies.isEmpty { continue }
       answer.calls &+= call.count - call.refused
       switch PolicyCheck.answer(to: call, by: policies) {
-      case .allowed: break
+      case .allowed: admitted.insert(call.caller)
       case .refused(let reason): answer.refused.append(PolicyCheckAnswer.Line(call, reason))
       case .open(let reason): answer.open.append(PolicyCheckAnswer.Line(call, reason))
       }
     }
+    answer.sharedAccounts = await sharedAccounts().filter { admitted.contains($0.principal) }
     return answer
   }
 

@@ -58,6 +58,8 @@ public struct LiveConfiguration: Codable, Sendable {
   public var credentialProblems: [String: String]?
   /// Of applications on the node's host; nil from nodes that do not look.
   public var reachablePorts: [ReachablePort]?
+  /// nil from nodes that do not look.
+  public var sharedAccounts: [SharedAccount]?
 }
 
 /// `mesh-node describe`.

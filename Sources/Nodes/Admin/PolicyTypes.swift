@@ -19,6 +19,8 @@ public struct SuggestionAnswer: Codable, Sendable, Hashable {
   public var text: String
   public var policies: [PolicySuggestion.Policy]
   public var nodes: [RecordingNode]
+  /// Those that the policies admit; nil from nodes that do not look.
+  public var sharedAccounts: [SharedAccount]?
 }
 
 /// `mesh-node policy check`'s question.
@@ -42,6 +44,8 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
   /// What the record does not hold decides about these.
   public var open: [Line] = []
   public var nodes: [RecordingNode]
+  /// Those of callers that the policies admit; nil from nodes that do not look.
+  public var sharedAccounts: [SharedAccount]?
 
   public struct Line: Codable, Sendable, Hashable {
     /// SPIFFE id; empty: without identity.

@@ -1,7 +1,7 @@
 /// One line of `mesh-node check`.
 struct CheckResult: Encodable {
   enum Area: String, Encodable, CaseIterable {
-    case kernel, rights, node, ports, peers, firewall, dns, clock, certificates, resources
+    case kernel, rights, node, ports, peers, firewall, dns, clock, certificates, identities, resources
   }
 
   enum Outcome: String, Encodable { case ok, skipped, warning, error }

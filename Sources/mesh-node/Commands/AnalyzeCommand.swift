@@ -121,6 +121,7 @@ private struct Analysis {
           reason: port.reason,
           hint: ReachablePort.hint)
       }
+      found += (live.sharedAccounts ?? []).map(\.finding)
       if live.isolatesTenants == true {
         // What stood before isolation was asked for stays until somebody looks.
         let objects = ChangeSet([ConfigSource(name: "live", text: live.objects)]).objects

@@ -41,7 +41,7 @@ extension Command {
     try show(answer, as: arguments.format) { answer in
       answer.text.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map { Terminal.clean(String($0)) }
     }
-    warn(of: answer.nodes)
+    warn(of: answer.nodes, answer.sharedAccounts ?? [])
     return .done
   }
 
@@ -55,7 +55,7 @@ extension Command {
       sources: try ConfigSources.read(paths), namespace: arguments.value("namespace") ?? "default")
     let answer = try AdminClient(arguments).post("/v1/policy/check", request, as: PolicyCheckAnswer.self)
     try show(answer, as: arguments.format, table: lines)
-    warn(of: answer.nodes)
+    warn(of: answer.nodes, answer.sharedAccounts ?? [])
     return answer.refused.isEmpty ? .done : .found
   }
 
@@ -79,7 +79,10 @@ extension Command {
     return lines
   }
 
-  private static func warn(of nodes: [RecordingNode]) {
+  private static func warn(of nodes: [RecordingNode], _ shared: [SharedAccount]) {
+    for account in shared {
+      Terminal.errorLine(Terminal.styled("warning: ", .yellow) + "\(Terminal.clean(account.reason)); \(SharedAccount.hint)")
+    }
     for node in nodes {
       guard let problem = node.problem else { continue }
       Terminal.errorLine(
