@@ -28,7 +28,7 @@ extension ProcessTests {
       #expect(suggested.output.contains("# \(words)") && !suggested.output.contains("no others"), "\(suggested)")
       let checked = try cluster.command(["policy", "check", "-f", "-"], input: suggested.output)
       let analyzed = try cluster.command(["analyze"])
-      #expect([suggested.status, checked.status] == [0, 0] && analyzed.output.contains("MESH0020"))
+      #expect([suggested.status, checked.status] == [0, 0] && analyzed.output.contains("MESH0006"))
       for text in [suggested.errors, checked.errors, analyzed.output, try cluster.command(["check"]).output] {
         #expect(text.contains(words) && text.contains("--service-account NAME"), "\(text)")
       }

@@ -85,7 +85,7 @@ extension Finding {
     /// A change that does not fit the state: the object has changed meanwhile, or a revision is not kept.
     public static let conflict = "MESH0004"
     /// Several applications have one identity.
-    public static let sharedAccount = "MESH0020"
+    public static let sharedAccount = "MESH0006"
     /// An application can be called past the policies of its workload.
     public static let reachablePort = "MESH0005"
     /// A document that does not configure the mesh, or a kind of a later version.
