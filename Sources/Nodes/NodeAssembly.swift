@@ -9,6 +9,7 @@ import MeshObjects
 import Primitives
 import Proxy
 import SnapshotModel
+import Synchronization
 import Transport
 
 /// How the running parts of a node are made, in this order. Nothing is served yet.
@@ -157,12 +158,17 @@ extension NodeParts {
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, provingTo links: LinkNetwork, _ snapshots: SnapshotKeeper,
     seed: UInt64
   ) -> CertificateKeeper {
-    CertificateKeeper(
+    let linksUpdatedAt = Mutex(ContinuousClock.now)
+    return CertificateKeeper(
       cluster: cluster, system: system, authority: authority, directory: "\(directory)/pki", node: identity, trust: trust,
       operatorRoots: operatorRoots, clock: clock, seed: seed,
       changed: { holdings in
-        do { try links.update(linkCredentials(holdings.node, holdings.trust)) } catch {
-          log.error("the renewed certificate cannot be used for links: \(error)")
+        linksUpdatedAt.withLock { updatedAt in
+          guard updatedAt <= holdings.takenAt else { return }
+          updatedAt = holdings.takenAt
+          do { try links.update(linkCredentials(holdings.node, holdings.trust)) } catch {
+            log.error("the renewed certificate cannot be used for links: \(error)")
+          }
         }
         await snapshots.use(holdings)
       }, report: { [log] in log.warning($0) })

@@ -38,7 +38,10 @@ final class RegistryDriver: TimerHandler {
 
   func receive(_ bytes: [UInt8], from peer: NodeName) {
     guard let message = try? RegistryMessage(decoding: bytes) else { return }
+    let hadSynchronised = registry.hasSynchronised
     act { registry, now, effects in registry.handle(message, from: peer, verify: verifier.verify, at: now, into: &effects) }
+    // Also news where no row has changed: applications wait for it.
+    if registry.hasSynchronised, !hadSynchronised { outputs.changed([]) }
   }
 
   func peersChanged(_ live: [NodeName]) {

@@ -9,6 +9,8 @@ import Transport
 public actor CertificateKeeper {
   /// Everything the node proves itself with at one moment.
   public struct Holdings: Sendable {
+    /// Holdings overtake each other on their way to those who use them: earlier ones must not replace later ones.
+    public let takenAt = ContinuousClock.now
     public var node: NodeIdentity
     public var workloads: [AccountKey: WorkloadIdentity]
     public var trust: TrustBundle

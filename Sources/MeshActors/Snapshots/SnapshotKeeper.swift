@@ -174,9 +174,12 @@ public actor SnapshotKeeper {
 
   private func giveUp(_ id: UInt64) { waiters.removeValue(forKey: id)?.continuation.resume() }
 
+  /// Takes the certificates, unless newer came first.
   public func use(_ holdings: CertificateKeeper.Holdings) async {
-    self.holdings = holdings
-    makeMaterial()
+    if self.holdings.map({ $0.takenAt <= holdings.takenAt }) ?? true {
+      self.holdings = holdings
+      makeMaterial()
+    }
     await refresh()
   }
 

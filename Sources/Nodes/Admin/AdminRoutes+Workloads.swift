@@ -42,6 +42,8 @@ extension AdminRoutes {
       let token = try await workloads.register(registration) { event in
         stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: isCaptured ? true : nil))
       }
+      // One that names its port runs already.
+      if registration.outboundPort == nil { await StartupBarrier(node: node).wait(for: registration.key) }
       try await waitForCapture(of: registration, token: token)
       exchange.openStream {
         Task {
