@@ -30,6 +30,11 @@ public enum ConfigLimits {
   /// Objects that a change is analyzed together with when it is applied: some analyzers compare each with each. Of more,
   /// `analyze` tells by itself.
   static let analyzedMax = 1_000
+  /// Findings of one analyzer, and bytes of the reason of one: some are about pairs of items, and list all that are involved.
+  static let analysisFindingsMax = 20_000
+  static let reasonBytesMax = 2_000
+  /// Combinations of namespace, host and port that an analyzer compares: each object multiplies its own.
+  static let analyzedPlacesMax = 100_000
   /// Warnings and remarks kept for one change set; what follows is left out, and that is said.
   public static let remarksMax = 5_000
   /// Bytes of a direct response body (Istio: error above 1 MB, warning above 100 kB).

@@ -44,6 +44,17 @@ import Testing
     #expect(fields.report.findings.map(\.reason).allSatisfy { $0.contains("instructions") } && fields.report.hasErrors)
   }
 
+  /// Their own products, of namespaces and hosts, are no part of a snapshot.
+  @Test func `analyzers do not spell out every pair of an object's items`() {
+    func names(_ suffix: String) -> String { (1...400).map { "n\($0)\(suffix)" }.joined(separator: ", ") }
+    let text = """
+      {apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: web}, spec: {hosts: [\(names(".com"))],
+       exportTo: [\(names(""))], gateways: [mesh, door], http: [{redirect: {uri: /}}]}}
+      """
+    let plan = Plan(applying: ChangeSet([ConfigSource(name: "", text: text)]), to: [], settings: ReferenceRules.Settings())
+    #expect(!plan.hasErrors && plan.findings.contains { $0.reason.hasSuffix("…") })
+  }
+
   @Test func `a hint lists some subsets, not all`() throws {
     let subsets = (1...100).map { "{name: v\($0)}" }.joined(separator: ", ")
     let head = "apiVersion: networking.istio.io/v1, metadata: {name: web}"

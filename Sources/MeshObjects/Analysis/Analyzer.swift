@@ -50,7 +50,14 @@ struct AnalysisReport {
   private(set) var findings: [Finding] = []
   private var seen: Set<Finding> = []
 
-  mutating func add(_ message: AnalysisMessage, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: String) {
+  mutating func add(
+    _ message: AnalysisMessage, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String
+  ) {
+    guard findings.count < ConfigLimits.analysisFindingsMax else { return }
+    var reason = reason()
+    if reason.utf8.count > ConfigLimits.reasonBytesMax {
+      reason = String(decoding: reason.utf8.prefix(ConfigLimits.reasonBytesMax), as: UTF8.self) + "…"
+    }
     let position = resource.root.node?.position(of: path)
     let finding = Finding(
       severity: message.severity, code: message.rawValue, source: resource.source, position: position, object: resource.label,

@@ -90,10 +90,13 @@ enum DestinationAnalysis {
     }
     var entries: [Place: [(resource: AnalyzedResource, spoken: String)]] = [:]
     var order: [Place] = []
+    var places = 0
     for entry in input.all("ServiceEntry") {
-      for scope in VisibleHosts.scopes(entry.spec["exportTo"].texts, entry.namespace) {
-        for host in entry.spec["hosts"].texts {
+      for scope in VisibleHosts.scopes(entry.spec["exportTo"].texts, entry.namespace)
+      where places < ConfigLimits.analyzedPlacesMax {
+        for host in entry.spec["hosts"].texts where places < ConfigLimits.analyzedPlacesMax {
           for port in entry.spec["ports"].items {
+            places += 1
             let place = Place(scope: scope, host: host, port: port["number"].number ?? 0)
             if entries[place] == nil { order.append(place) }
             entries[place, default: []].append((entry, (port["protocol"].text ?? "").uppercased()))

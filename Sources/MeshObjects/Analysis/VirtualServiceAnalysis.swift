@@ -127,10 +127,11 @@ enum VirtualServiceAnalysis {
     let services = input.all("VirtualService")
     var withSubsets: [(name: String, host: String)] = []
     for service in services {
+      var hosts = Set(service.spec["hosts"].texts)
       for rule in service.spec["http"].items {
         for item in rule["route"].items where !(item["destination"]["subset"].text ?? "").isEmpty {
           let host = item["destination"]["host"].text ?? ""
-          if service.spec["hosts"].texts.contains(host) { withSubsets.append((service.fullName, host)) }
+          if hosts.remove(host) != nil { withSubsets.append((service.fullName, host)) }
         }
       }
     }
@@ -156,11 +157,14 @@ enum VirtualServiceAnalysis {
     }
     var owners: [Place: [AnalyzedResource]] = [:]
     var order: [Place] = []
+    var places = 0
     for service in input.all("VirtualService") {
       let gateways = service.spec["gateways"].texts
       guard gateways.isEmpty || gateways.contains(GatewayName.mesh) else { continue }
-      for scope in VisibleHosts.scopes(service.spec["exportTo"].texts, service.namespace) {
+      for scope in VisibleHosts.scopes(service.spec["exportTo"].texts, service.namespace)
+      where places < ConfigLimits.analyzedPlacesMax {
         for host in service.spec["hosts"].texts {
+          places += 1
           let name = HostName.resolve(host, namespace: service.namespace, domain: input.domain)
           let place = Place(scope: scope, host: name)
           if owners[place] == nil { order.append(place) }
@@ -169,10 +173,13 @@ enum VirtualServiceAnalysis {
       }
     }
     var reported: Set<String> = []
+    let exported = order.filter { $0.scope == "*" }
+    let wildcards = exported.filter { $0.host.hasPrefix("*") }
     for place in order {
       var services = owners[place] ?? []
       if place.scope != "*" {
-        for other in order where other.scope == "*" && HostName.overlap(other.host, place.host) {
+        let candidates = place.host.hasPrefix("*") ? exported : [Place(scope: "*", host: place.host)] + wildcards
+        for other in candidates where HostName.overlap(other.host, place.host) {
           services += owners[other] ?? []
         }
       }

@@ -1,6 +1,6 @@
 import SnapshotModel
 
-// The size of one compiled copy of what is written. The body of a direct response is shared by all copies.
+// The size of one compiled copy of what is written. Bodies and lists that the copies of a snapshot share count too: xDS spells them out.
 
 private func patternBytes(_ text: String) -> Int {
   BudgetLimits.pattern + text.utf8.count + Pattern.instructions(estimatedFor: text) * BudgetLimits.patternInstruction
@@ -25,7 +25,9 @@ extension VirtualService.HTTPRoute {
     bytes += match.sum(\.compiledBytes) + mirrors.sum(\.destination.compiledBytes)
     bytes += route.sum { $0.destination.compiledBytes + $0.headers.compiledBytes }
     bytes += rewrite?.uriRegexRewrite.map { patternBytes($0.match) } ?? 0
-    return bytes + (corsPolicy?.allowOrigins.sum(\.compiledBytes) ?? 0)
+    bytes += directResponse?.body.count ?? 0
+    guard let cors = corsPolicy else { return bytes }
+    return bytes + cors.allowOrigins.sum(\.compiledBytes) + (cors.allowHeaders + cors.exposeHeaders).sum(\.utf8.count)
   }
 }
 
