@@ -9,10 +9,13 @@ struct Newcomers {
   var joins: [NodeName: TokenJoin] = [:]
   /// The version of the trust bundle in which each said it is a member.
   var laterMembers: [NodeName: UInt64] = [:]
+  /// They have proved the join secret.
+  var introduced: Set<NodeName> = []
 
   mutating func forget(_ node: NodeName) {
     joins[node] = nil
     laterMembers[node] = nil
+    introduced.remove(node)
   }
 }
 
@@ -39,6 +42,11 @@ extension ClusterCore {
     }
     guard leader != nil, known.contains(local.name), posture != .gone else { return }
     links.retireToken()
+    // A leader that came with a token has no cluster file that lists them.
+    newcomers.introduced = newcomers.introduced.filter { !known.contains($0) && raft.state.nodes[$0] == nil }
+    for seed in local.listed where newcomers.introduced.contains(seed.name) && raft.state.posture(of: seed.name) != .gone {
+      proposeQuietly(.admitNode(AdmittedNode(name: seed.name, address: seed.address.host, locality: "", canIssue: true)))
+    }
     // Members that never saw this node dial the address in the log.
     guard raft.state.nodes[local.name]?.address != local.address.host else { return }
     proposeQuietly(

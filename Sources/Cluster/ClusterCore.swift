@@ -184,7 +184,8 @@ final class ClusterCore: TurnHandler {
       joining(node, token: token, authority: authority, address: address)
     case .clockDiffers(let node, let seconds): noteClock(of: node, lead: seconds)
     case .refused(.wrongCluster, _, let node?, _, _): partFromForeign(node)
-    case .introduced, .refused, .failed: break
+    case .introduced(let node, _, _): newcomers.introduced.insert(node)
+    case .refused, .failed: break
     }
   }
 
@@ -295,6 +296,12 @@ final class ClusterCore: TurnHandler {
   func report(authorities: AuthorityUse) {
     guard nodeRow.authorities != authorities else { return }
     nodeRow.authorities = authorities
+    try? registry.publish(node: nodeRow)
+  }
+
+  func report(unreachableFrom nodes: [NodeName]) {
+    guard nodeRow.unreachableFrom != nodes else { return }
+    nodeRow.unreachableFrom = nodes
     try? registry.publish(node: nodeRow)
   }
 

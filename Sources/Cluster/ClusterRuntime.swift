@@ -159,6 +159,9 @@ public actor ClusterRuntime {
   /// Tells the others which operator's authority this node trusts, and which has certified it.
   public func report(authorities: AuthorityUse) { core.report(authorities: authorities) }
 
+  /// Tells the others which members cannot connect to this node.
+  public func report(unreachableFrom nodes: [NodeName]) { core.report(unreachableFrom: nodes) }
+
   public func received(_ event: LinkEvent) { core.received(event) }
 
   /// The operator wants this node to go for good: its workloads look to others as leaving, its roles move, and another node takes
@@ -170,7 +173,15 @@ public actor ClusterRuntime {
     while ContinuousClock.now < deadline {
       let view = view
       let votes = view.raft.configuration.voters
-      if !votes.contains(local.name) || votes == [local.name], view.control.roles.roles(heldBy: local.name).isEmpty { return }
+      // A sole voter that went before its successor has the vote would take the cluster with it.
+      let hasSuccessor = view.aliveNodes.contains {
+        $0 != local.name && view.isTrusted($0) && view.control.posture(of: $0) == .active
+      }
+      if !votes.contains(local.name) || (votes == [local.name] && !hasSuccessor),
+        view.control.roles.roles(heldBy: local.name).isEmpty
+      {
+        return
+      }
       try await Task.sleep(for: ClusterLimits.leaderPoll)
     }
     throw MeshError(
@@ -197,7 +208,7 @@ public struct ClusterLocal: Sendable {
   /// Who takes part in consensus while the log says nothing else.
   public var configuration: ClusterConfiguration
   /// It came with a token, so it has no say in how the cluster began, and its `seeds` are only whom it asked first.
-  var hasJoined: Bool { configuration.voters.isEmpty }
+  public var hasJoined: Bool { configuration.voters.isEmpty }
   /// The other nodes that the cluster file makes members.
   public var listed: [Seed] { hasJoined ? [] : seeds }
   /// Voters that the cluster should have: 1, 3, 5 or 7.

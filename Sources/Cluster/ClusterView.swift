@@ -33,6 +33,10 @@ public struct ClusterView: Sendable {
   }
 
   public func member(_ name: NodeName) -> Member? { members.first { $0.name == name } }
+  /// The log has its authority, and it is not being forgotten.
+  public func isTrusted(_ node: NodeName) -> Bool {
+    control.posture(of: node) != .gone && control.trust.anchors.contains { $0.node == node }
+  }
   public var aliveNodes: [NodeName] { members.filter { $0.state == .alive }.map(\.name) }
 
   /// Whether enough voters are alive to decide anything, and who is missing.

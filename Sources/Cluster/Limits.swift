@@ -57,7 +57,7 @@ public enum ClusterLimits {
   /// Digits of a join token: that many contacts with longest names.
   static let tokenTextBytesMax = 4_096
   /// Bytes of the file with the join secret.
-  static let secretFileBytesMax = 4_096
+  public static let secretFileBytesMax = 4_096
   /// Join secrets that may come into force, kept at once.
   static let preparedSecretsMax = 4
 }

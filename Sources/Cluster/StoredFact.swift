@@ -12,6 +12,8 @@ public enum StoredFact {
   public static let registryRows = "registry-rows"
   /// Where the other members were last seen.
   static let addressBook = "address-book"
+  /// The settings of the cluster file when the log last had its edits.
+  public static let fileSettings = "file-settings"
   /// Which outbound port belongs to which workload.
   public static let outboundPorts = "outbound-ports"
   /// The workloads that were registered, for a process that resumes their listeners.

@@ -6,9 +6,7 @@ import Primitives
 import SnapshotModel
 import Transport
 
-/// Brings a new join secret to the members that had the one before, and seals the configuration's Secrets anew.
-///
-/// Whoever joined with a token knows no join secret. It may ask, and cannot open the answer.
+/// Brings the join secret to all members, so that it is lost with no single host, and seals the configuration's Secrets anew.
 public distributed actor JoinSecretActor: MeshActor {
   public static let name = "join-secret"
   public static let targets = ActorTargets.joinSecret
@@ -24,12 +22,26 @@ public distributed actor JoinSecretActor: MeshActor {
     self.actorSystem = actorSystem
   }
 
-  /// The present join secret, sealed for a member that still has the one with that check.
-  public distributed func present(knowing check: [UInt8]) async throws -> [UInt8] {
-    let secrets = cluster.joinSecrets
-    guard secrets.seal.isShared, let secret = secrets.joinSecret else {
+  /// The present join secret, for a member that has none, or one that `present` does not help.
+  public distributed func share() async throws -> [UInt8] { try secretForCaller().bytes }
+
+  private func secretForCaller() throws(MeshError) -> JoinSecret {
+    try checkCaller()
+    guard cluster.secrets.isShared, let secret = cluster.joinSecrets.joinSecret else {
       throw MeshError(.unavailable, "\(cluster.local.name) does not have the present join secret itself")
     }
+    return secret
+  }
+
+  private func checkCaller() throws(MeshError) {
+    if let caller = RemoteCall.caller, !cluster.view.isTrusted(caller) {
+      throw MeshError(.unauthorized, "\(caller) is no member of the cluster")
+    }
+  }
+
+  /// The present join secret, sealed for a member that still has the one with that check.
+  public distributed func present(knowing check: [UInt8]) async throws -> [UInt8] {
+    let (secret, secrets) = (try secretForCaller(), cluster.joinSecrets)
     guard check != secrets.seal.check else {
       throw MeshError(.unavailable, "\(cluster.local.name) knows no later join secret than that")
     }
@@ -46,9 +58,21 @@ public distributed actor JoinSecretActor: MeshActor {
       throw MeshError(
         .conflict, "\(cluster.local.name) has another join secret; see: mesh-node status --node \(cluster.local.name)")
     }
+    try store(next)
+    return true
+  }
+
+  /// As `prepare`, where the present secret is lost and nothing can be sealed with it.
+  public distributed func keep(_ secret: [UInt8]) async throws -> Bool {
+    try checkCaller()
+    guard secret.count <= ClusterLimits.secretFileBytesMax, let next = JoinSecret(bytes: secret) else { return false }
+    try store(next)
+    return true
+  }
+
+  private func store(_ next: JoinSecret) throws(MeshError) {
     do { try files.prepare(next) } catch { throw MeshError(.unavailable, "\(cluster.local.name): \(error)") }
     _ = cluster.joinSecrets.take(next)
-    return true
   }
 
   /// Seals every Secret that was sealed with a former key with the present one, and returns how many; this node has to hold the
@@ -107,6 +131,14 @@ extension ActorTargets {
     // prepare(_:)
     MeshTarget("$s10MeshActors15JoinSecretActorC7prepareySbSays5UInt8VGYaKFTE") { (actor: JoinSecretActor, sealed: [UInt8]) in
       try await actor.prepare(sealed)
+    },
+    // share()
+    MeshTarget("$s10MeshActors15JoinSecretActorC5shareSays5UInt8VGyYaKFTE") { (actor: JoinSecretActor) in
+      try await actor.share()
+    },
+    // keep(_:)
+    MeshTarget("$s10MeshActors15JoinSecretActorC4keepySbSays5UInt8VGYaKFTE") { (actor: JoinSecretActor, secret: [UInt8]) in
+      try await actor.keep(secret)
     },
     // sealAnew(); waits for a majority.
     MeshTarget("$s10MeshActors15JoinSecretActorC8sealAnews6UInt64VyYaKFTE", order: .concurrent) { (actor: JoinSecretActor) in

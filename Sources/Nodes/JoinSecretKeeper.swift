@@ -4,8 +4,9 @@ import MeshActors
 import Primitives
 import Transport
 
-/// Has this node know the cluster's present join secret: after a change, or when it was away during one. A node that joined with a token
-/// has only the key of the Secrets, and is kept up to date with that.
+/// Has this node know the cluster's present join secret: after a join by token, after a change, or when it was away during one.
+///
+/// Members of earlier versions give a node that joined with a token only the key of the Secrets.
 struct JoinSecretKeeper: Sendable {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
@@ -20,12 +21,42 @@ struct JoinSecretKeeper: Sendable {
 
   private static let pause: Duration = .milliseconds(250)
 
+  /// Where the secret is lost nobody answers, until an operator makes a new one.
+  private static let pauseMax: Duration = .seconds(10)
+  private static let askedAtOnce = 4
+
   func run() async {
+    async let acquiring: Void = acquire()
+    await follow()
+    await acquiring
+  }
+
+  private func acquire() async {
+    var pause = Self.pause
+    while cluster.joinSecrets.joinSecret == nil, !Task.isCancelled {
+      if cluster.view.control.identity != nil {
+        if await fetchSecret() { return await cluster.secretChanged() }
+        pause = min(pause * 2, Self.pauseMax)
+      }
+      try? await Task.sleep(for: pause)
+    }
+  }
+
+  private func fetchSecret() async -> Bool {
+    for node in cluster.view.aliveNodes.filter({ $0 != cluster.local.name }).shuffled().prefix(Self.askedAtOnce) {
+      let bytes = try? await RemoteCall.with(timeout: .seconds(2)) { try await JoinSecretActor.on(node, using: system).share() }
+      if let secret = bytes.flatMap({ JoinSecret(bytes: $0) }), cluster.joinSecrets.take(secret) { return true }
+    }
+    return false
+  }
+
+  private func follow() async {
     var known = cluster.joinSecrets.joinSecret
     for await _ in cluster.changes(of: .trust) {
       while !cluster.secrets.isShared, !Task.isCancelled {
         if await !learn() { try? await Task.sleep(for: Self.pause) }
       }
+      if cluster.local.hasJoined { keepKey() }
       // What the log does not know may still turn out to be wrong.
       guard let secret = cluster.joinSecrets.joinSecret, cluster.view.control.identity != nil else { continue }
       let isNew = known?.bytes != secret.bytes
@@ -33,7 +64,7 @@ struct JoinSecretKeeper: Sendable {
       if let problem { log.warning(problem) }
       guard isNew else { continue }
       known = secret
-      if problem == nil { log.info("the cluster has a new join secret, which is in \(files.shared) now") }
+      if problem == nil { log.info("the present join secret of the cluster is in \(files.shared) now") }
       await changed()
     }
   }
@@ -55,7 +86,11 @@ struct JoinSecretKeeper: Sendable {
         if let secret = SecretSeal.unpack(sealed, with: former, cluster: cluster.local.cluster) {
           return cluster.joinSecrets.take(secret)
         }
+        // The others took this node's secret for lost when they changed it.
+        return await fetchSecret()
       } catch let error as MeshError where error.code == .notFound {
+        // The token has shown which cluster is meant; the file is left from another one.
+        if cluster.local.hasJoined { return await fetchSecret() }
         await refused(
           """
           \(files.shared) holds a join secret that this node's cluster never had; copy the file from the host of \(node), \
@@ -68,11 +103,14 @@ struct JoinSecretKeeper: Sendable {
   }
 
   private func learnKey() async -> Bool {
-    guard let key = await configuration.secretsKey(), cluster.joinSecrets.take(key: key) else { return false }
+    await configuration.secretsKey().map { cluster.joinSecrets.take(key: $0) } ?? false
+  }
+
+  private func keepKey() {
+    guard let key = cluster.secrets.sharedKey, key != keyFile.key else { return }
     do { try keyFile.replace(with: key) } catch {
       log.warning("the key of the Secrets cannot be kept, and is asked for again at the next start: \(error)")
     }
-    return true
   }
 }
 

@@ -33,7 +33,7 @@ struct LinkAdmission {
     case .bundle:
       guard !known.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
     case .joinSecret:
-      guard listed.contains(node) || !known.isEmpty else { return Self.unlisted(node) }
+      guard listed.contains(node) || !known.isEmpty || control.nodes[node] != nil else { return Self.unlisted(node) }
     // Judged with its key.
     case .token: break
     }

@@ -58,15 +58,15 @@ struct NodeParts {
       if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
         try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)
       }
+      remembered = try storage.controlState()
       authority = try NodeAuthority(
         directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds,
-        lifetime: file.certificates.authority)
+        lifetime: remembered?.settings.lifetime(.authoritySeconds) ?? file.certificates.authority)
       identity = try NodeIdentity(
         directory: pki, authority: authority, node: node.name, now: clock.seconds, lifetime: file.certificates.node)
       let before = StoredFact.number(try storage.value(StoredFact.incarnation)) ?? 0
       incarnation = max(clock.milliseconds(), before + 1)
       storage.set(StoredFact.incarnation, StoredFact.bytes(incarnation))
-      remembered = try storage.controlState()
       let found = hasSecret ? try secretFiles.load(cluster: file.cluster, remembered: remembered) : nil
       if let warning = found?.warning { log.warning(warning) }
       secrets = ClusterSecrets(

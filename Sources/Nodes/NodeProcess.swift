@@ -63,6 +63,9 @@ public enum NodeProcess {
   ) async throws {
     Allocator.limitArenas(workers: options.workers)
     let log = try NodeLog(node: node.name.string, path: options.logFile)
+    let placement = NodePlacement(of: node, in: file)
+    let node = placement.node
+    if let note = NodePlacement.note(of: node, in: file) { log.warning(note) }
     do {
       _ = try ProcessSettings.raiseDescriptorLimit()
       try ProcessSettings.protectMemory()
@@ -77,9 +80,14 @@ public enum NodeProcess {
     try await runtime.start()
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1")
+    await runtime.startUpkeep()
+    let moving = Task { await runtime.stopWhenMoved(placement) }
     try await serve(runtime, pending)
+    moving.cancel()
     log.info("stopped")
     if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
+    // After a reload the successor moves.
+    if await moving.value, !DescriptorStore.shared.isFrozen { try NodePlacement.startAgain(options.reloadCommand) }
   }
 
   private static func serve(_ runtime: NodeRuntime, _ pending: @escaping PendingSignals) async throws {

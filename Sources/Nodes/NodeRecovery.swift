@@ -1,9 +1,7 @@
 import Cluster
 import Consensus
 import Glibc
-import MeshObjects
 import Primitives
-import SnapshotModel
 
 /// Restores clusters from backups, and takes up clusters that have lost their quorum: on a node that does not run.
 public enum NodeRecovery {
@@ -23,51 +21,35 @@ public enum NodeRecovery {
   }
 
   /// Begins a new cluster with what a backup holds, in the empty data directory of its first node.
-  ///
-  /// - Parameter formerSecret: the file of the join secret of the cluster that was backed up, where the new one has another.
-  public static func restore(
-    _ path: String, file: ClusterFile, node: ClusterFile.Node, formerSecret: String?
-  ) throws(StartFailure) -> Restored {
+  public static func restore(_ source: RestoreSource, file: ClusterFile, node: ClusterFile.Node) throws(StartFailure)
+    -> Restored
+  {
     let directory = file.dataDirectory(of: node)
+    let backup = source.backup
     do {
-      let backup = try Backup(bytes: try readFile(path, bytesMax: ClusterLimits.backupBytesMax))
-      guard backup.cluster != file.cluster.string, let former = try? DNSLabel(backup.cluster) else {
+      guard backup.cluster != file.cluster.string else {
         throw StartFailure(
           """
           the restored cluster needs a name of its own, so that no node of the old one joins it by mistake: \
-          change "cluster" in \(file.path), for example to "\(backup.cluster)-2", and give that file to every host
+          change "cluster" in \(file.path), for example to "\(source.nextName)", and give that file to every host
           """)
       }
       guard isEmpty(directory) else {
         throw StartFailure("\(directory) is not empty: restore writes a new node only; move the directory away first")
       }
       let secret = try JoinSecret(path: file.joinSecretPath)
-      let opening = SecretSeal(
-        joinSecret: try formerSecret.map { path throws(FileError) in try JoinSecret(path: path) }?.bytes ?? secret.bytes,
-        cluster: former, mark: backup.state.identity?.secret)
-      let sealing = SecretSeal(joinSecret: secret.bytes, cluster: file.cluster)
-      var unopened: Set<String> = []
-      let state = backup.state.restored(on: node.name) { key, bytes in
-        guard key.kind == ObjectKind.secret.rawValue else { return bytes }
-        guard let object = try? MeshObject.decode(canonical: bytes, opening: opening.open),
-          case .secret(let values) = object.spec, !values.isSealed
-        else {
-          unopened.insert("\(key.namespace)/\(key.name)")
-          return bytes
-        }
-        return object.stored(sealing: sealing.seal)
-      }
+      let (state, unopened) = source.state(for: file, on: node.name, secret: secret)
       try createDirectories(directory)
       try OfflineRecovery.begin(state, directory: directory, cluster: file.cluster.string, node: node.name)
       return Restored(
         cluster: file.cluster.string, fromCluster: backup.cluster, node: node.name.string,
         takenAt: AdminRoutes.time(milliseconds: backup.milliseconds), takenBy: backup.node, revision: state.revision.number,
         objects: state.objects.count, revisions: state.revisions.all.count, serviceAddresses: state.addresses.count,
-        unopenedSecrets: unopened.sorted())
+        unopenedSecrets: unopened)
     } catch let error as StartFailure {
       throw error
     } catch {
-      throw StartFailure("\(path): \(error)")
+      throw StartFailure("\(error)")
     }
   }
 

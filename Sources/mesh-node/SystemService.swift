@@ -1,4 +1,5 @@
 import Cluster
+import FoundationEssentials
 import Glibc
 import Nodes
 import Primitives
@@ -34,12 +35,14 @@ struct SystemService {
     }
   }
 
-  /// Starts the node and waits for it. After a failure a new cluster file is removed, so that the command can be repeated.
+  /// Starts the node and waits for it. After a failure a new cluster file and restored data are removed, so that the command can be repeated.
   ///
   /// - Parameter text: nil keeps the file that is there.
-  func setUp(clusterFile text: String?, isDone: (NodeStatus) -> Bool) async throws -> NodeStatus {
+  func setUp(
+    clusterFile text: String?, restoring source: RestoreSource? = nil, isDone: (NodeStatus) -> Bool
+  ) async throws -> (status: NodeStatus, restored: NodeRecovery.Restored?) {
     let path = InstalledNode.clusterFile
-    guard let text else { return try await start(ClusterFile(readingFile: path), isDone) }
+    guard let text else { return (try await start(ClusterFile(readingFile: path), isDone), nil) }
     let file = try ClusterFile(parsing: Array(text.utf8), path: path)
     let ports = file.nodes[0].ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     if let obstacle = ports.first(where: { $0.outcome == .error }) {
@@ -48,21 +51,47 @@ struct SystemService {
     try replaceFile(path, with: Array(text.utf8), mode: 0o644)
     // Whatever root's umask is.
     chmod(path, 0o644)
+    var restored: NodeRecovery.Restored?
     do {
       if !file.hasJoined, !fileExists(file.joinSecretPath) {
         try ChildProcess.output(of: ["/proc/self/exe", "init", "--config", path], user: user)
       }
-      return try await start(file, isDone)
+      restored = try source.map { source in
+        try file.asOwner { try NodeRecovery.restore(source, file: file, node: file.nodes[0]) }
+      }
+      // The ports of restored Gateways may be taken on this host; that is mended better with the node running.
+      return (
+        try await start(file) { isDone($0) || (source != nil && $0.consensus.leader != nil && $0.uptimeSeconds > 5) }, restored
+      )
     } catch {
       try? systemctl("stop")
       unlink(path)
-      throw error
+      if restored != nil {
+        try? file.asOwner { try FileManager.default.removeItem(atPath: file.dataDirectory(of: file.nodes[0])) }
+      }
+      throw (error as? StartFailure).map { CommandFailure($0.description) } ?? error
     }
+  }
+
+  /// Why other members cannot call the node that has just joined; nil when they can, or none says.
+  func reachabilityProblem() async throws -> String? {
+    let client = Self.client(of: try ClusterFile(readingFile: InstalledNode.clusterFile))
+    // They may not have heard its address yet.
+    for _ in 0..<5 {
+      guard let found = try? client.get("/v1/reachability", as: ReachabilityInfo.self) else { break }
+      if found.problem != nil || !found.reachedFrom.isEmpty { return found.problem }
+      try await Task.sleep(for: .milliseconds(200))
+    }
+    return nil
+  }
+
+  private static func client(of file: ClusterFile) -> AdminClient {
+    AdminClient(node: file.nodeOfThisHost.name.string, socketPath: file.adminSocketPath(of: file.nodeOfThisHost))
   }
 
   private func start(_ file: ClusterFile, _ isDone: (NodeStatus) -> Bool) async throws -> NodeStatus {
     let node = file.nodeOfThisHost
-    let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    let client = Self.client(of: file)
     Terminal.errorLine("starting node \(node.name) at \(node.address) …")
     try? systemctl("reset-failed")
     try systemctl("enable")

@@ -28,6 +28,22 @@ import Transport
     #expect(Set(recorded) == signatures(CertificateAuthorityActor.targets))
   }
 
+  @Test func `the targets of JoinSecretActor are the calls it takes`() async throws {
+    let recorded = try await JoinSecretActor.recordTargets { actor in
+      _ = try? await actor.present(knowing: [])
+      _ = try? await actor.prepare([])
+      _ = try? await actor.share()
+      _ = try? await actor.keep([])
+      _ = try? await actor.sealAnew()
+    }
+    #expect(Set(recorded) == signatures(JoinSecretActor.targets))
+  }
+
+  @Test func `the targets of ReachabilityActor are the calls it takes`() async throws {
+    let recorded = try await ReachabilityActor.recordTargets { actor in _ = try? await actor.connectBack() }
+    #expect(Set(recorded) == signatures(ReachabilityActor.targets))
+  }
+
   @Test func `the targets of DiscoveryActor are the calls it takes`() async throws {
     let recorded = try await DiscoveryActor.recordTargets { actor in _ = try? await actor.registryDigest() }
     #expect(Set(recorded) == signatures(DiscoveryActor.targets))

@@ -73,8 +73,7 @@ extension ProcessTests {
       let second = secret(cluster)
       #expect(second != first)
       try eventually("n2 to keep the new secret") { kept("n2", cluster) == second }
-      let elsewhere = try cluster.command(["rotate-join-secret"], node: "n4", file: cluster.file(of: "n4"))
-      #expect(elsewhere.status == 1 && elsewhere.errors.contains("joined with a token and has no join secret"), "\(elsewhere)")
+      try eventually("n4, which came with a token, to keep it, too") { kept("n4", cluster) == second }
 
       try cluster.start("n3", file: file)
       try eventually("n3 to have learnt the new secret") { text(of: "\(cluster.directory)/n3-secret") == second }

@@ -90,7 +90,6 @@ extension ProcessTests {
       let key = "\(cluster.dataDirectory("n2"))/pki/secrets-key"
       var info = stat()
       #expect(stat(key, &info) == 0 && info.st_mode & 0o077 == 0)
-      #expect(access("\(try cluster.home(of: "n2"))/.mesh/join-secret", F_OK) != 0)
 
       // Alone, from its own disk.
       try cluster.end("n1")

@@ -8,6 +8,7 @@ extension ProcessTests {
   @Suite struct Survivors {
     @Test func survivorsOfTheFirstHostAdmitANewOneAndFindEachOtherAfterARestart() throws {
       let cluster = try TestCluster.grown()
+      #expect(try cluster.status("n2").links.map(\.peer) == ["n1", "n3"])
       try cluster.end("n1")
       try cluster.waitUntilWritable(["n2", "n3"])
       try cluster.join("n4", token: cluster.token(at: "n2"))
@@ -32,6 +33,37 @@ extension ProcessTests {
       // Its certificate is of a forgotten authority, and it knows neither the addresses nor the authorities of those that run.
       try cluster.restart("n3")
       try cluster.waitUntilWritable(["n3", "n4", "n5"])
+      try eventually("n3 to dial the present members only") { try cluster.status("n3").links.map(\.peer) == ["n4", "n5"] }
+    }
+
+    @Test func aLeaderThatCameWithATokenTakesBackANodeOfTheClusterFile() throws {
+      let cluster = try TestCluster(nodes: 2, settings: #""voters": 1,"#)
+      try cluster.initialize()
+      try cluster.startAll()
+      try cluster.end("n2", with: SIGTERM)
+      try eventually("n2 to be forgotten") { try cluster.command(["forget", "n2"], at: "n1").status == 0 }
+      try cluster.join("n3", token: cluster.token(at: "n1"))
+      try cluster.waitUntilWritable(["n1", "n3"])
+      try cluster.succeed(["drain", "n1"], at: "n1")
+      try eventually("n3 to be the only voter") { try cluster.status("n1").consensus.voters == ["n3"] }
+      try cluster.start("n2")
+      try cluster.waitUntilWritable(["n1", "n2", "n3"])
+    }
+
+    @Test func aForgottenNodeJoinsAnewThroughMembersThatItNeverKnew() throws {
+      let cluster = try TestCluster(nodes: 1)
+      try cluster.initialize()
+      try cluster.startAll()
+      try cluster.join("n2", token: cluster.token(at: "n1"))
+      try cluster.waitUntilWritable(["n1", "n2"])
+      try cluster.end("n2", with: SIGTERM)
+      try eventually("n2 to be forgotten") { try cluster.command(["forget", "n2"]).status == 0 }
+      try cluster.join("n3", token: cluster.token(at: "n1"))
+      try cluster.waitUntilWritable(["n1", "n3"])
+      try cluster.succeed(["leave"], at: "n1")
+      try cluster.waitUntilWritable(["n3"])
+      try cluster.join("n2", token: cluster.token(at: "n3"))
+      try cluster.waitUntilWritable(["n2", "n3"])
     }
   }
 }

@@ -8,7 +8,6 @@ final class VoterDriver {
   private let loop: EventLoop
   private let local: ClusterLocal
   private let raft: RaftDriver
-  private let selection: VoterSelection
   private let members: () -> [Member]
   private var ledSince: Instant?
   private var isStopped = false
@@ -18,7 +17,6 @@ final class VoterDriver {
     self.local = local
     self.raft = raft
     self.members = members
-    selection = VoterSelection(target: local.votersWanted, patience: local.voterPatience)
   }
 
   func start() { loop.schedule(after: ClusterLimits.voterInterval) { [weak self] in self?.look() } }
@@ -48,6 +46,7 @@ final class VoterDriver {
     let caughtUp = status.followers.filter {
       $0.isActive && !$0.receivesSnapshot && $0.match.number &+ ClusterLimits.learnerLagMax >= status.last.index.number
     }
+    let selection = VoterSelection(target: raft.state.settings.voters ?? local.votersWanted, patience: local.voterPatience)
     let change = selection.nextChange(
       local: local.name, configuration: status.configuration, candidates: candidates, caughtUp: Set(caughtUp.map(\.name)))
     if let change { raft.change(change) }

@@ -5,9 +5,9 @@ import Synchronization
 /// The join secret and the key of the Secrets as they are in force on this node. Any thread may ask.
 public final class ClusterSecrets: Sendable {
   private struct State {
-    /// Nil on a node that joined with a token.
+    /// Nil on a node that joined with a token, until a member has given it.
     var joinSecret: JoinSecret?
-    /// What opens the Secrets on such a node, once a member has given it.
+    /// What opens the Secrets on such a node while no member gives it the secret.
     var key: [UInt8]?
     /// Secrets that may come into force.
     var prepared: [JoinSecret] = []
@@ -69,10 +69,10 @@ public final class ClusterSecrets: Sendable {
 
   /// Of all that this node knows, the log says which it is.
   private func refresh(_ state: inout State) {
-    if let mark = state.mark, let present = state.joinSecret {
-      let candidates = present.readings + state.prepared
+    if let mark = state.mark {
+      let candidates = (state.joinSecret?.readings ?? []) + state.prepared
       if let secret = candidates.first(where: { SecretSeal(joinSecret: $0.bytes, cluster: cluster).check == mark.check }) {
-        if !secret.isSame(as: present) { state.prepared = [] }
+        if state.joinSecret?.isSame(as: secret) != true { state.prepared = [] }
         state.joinSecret = secret
       }
     }

@@ -71,9 +71,13 @@ public struct JoinSecret: Sendable, Hashable {
 
   /// Writes a new random secret; an existing file is left as it is and refused.
   public static func create(at path: String) throws(FileError) {
-    if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try createDirectories(String(path[..<slash])) }
+    try createDirectory(of: path)
     guard !fileExists(path) else { throw FileError("\(path) exists already; the cluster keeps its secret") }
     try random().write(to: path)
+  }
+
+  fileprivate static func createDirectory(of path: String) throws(FileError) {
+    if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try createDirectories(String(path[..<slash])) }
   }
 
   func write(to path: String) throws(FileError) { try replaceFile(path, with: bytes + [0x0A], mode: 0o600) }
@@ -162,6 +166,8 @@ public struct JoinSecretFiles: Sendable {
     let file = try? JoinSecret(path: shared)
     guard isNew, file?.readings.contains(where: { $0.isSame(as: secret) }) != true else { return nil }
     do {
+      // A node that joined with a token has had no such file.
+      try JoinSecret.createDirectory(of: shared)
       try secret.write(to: shared)
       return nil
     } catch {

@@ -25,6 +25,8 @@ public struct JoinTokenText: Hashable, Sendable {
     public var domain = "cluster.local"
     /// Objects may not direct what other namespaces send to hosts that are not their own namespace's.
     public var isolatesTenants = false
+    /// Lifetimes of certificates that are not the default: a node makes its authority before it has the log.
+    public var lifetimes = ClusterSettings()
 
     public init() {}
   }
@@ -87,7 +89,8 @@ public struct JoinTokenText: Hashable, Sendable {
       writer.string(common.domain)
       writer.bool(common.isolatesTenants)
     }
-    for contact in contacts where isDualStack { writer.string(contact.hosts.second ?? "") }
+    for contact in contacts where isDualStack || !common.lifetimes.isEmpty { writer.string(contact.hosts.second ?? "") }
+    if !common.lifetimes.isEmpty { common.lifetimes.encode(to: &writer) }
     let check = SHA256.hash(writer.bytes).prefix(4)
     return Self.prefix + hexString(writer.bytes + check)
   }
@@ -149,7 +152,6 @@ public struct JoinTokenText: Hashable, Sendable {
       for label in common.domain.split(separator: ".", omittingEmptySubsequences: false) { _ = try DNSLabel(String(label)) }
       common.isolatesTenants = try reader.bool()
     }
-    self.common = common
     self.contacts =
       try reader.isAtEnd
       ? contacts
@@ -158,6 +160,8 @@ public struct JoinTokenText: Hashable, Sendable {
         guard host.isEmpty || IPAddress(host) != nil else { throw ByteError.malformed }
         return Seed(name: contact.name, address: contact.address, secondHost: host.isEmpty ? nil : host)
       }
+    if !reader.isAtEnd { common.lifetimes = try ClusterSettings(from: &reader) }
+    self.common = common
     try reader.finish()
   }
 }

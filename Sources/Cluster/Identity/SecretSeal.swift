@@ -107,12 +107,18 @@ extension SecretSeal {
       from: old.check, check: new.check, former: new.seal(old.key + delivery(present.bytes, cluster)))
   }
 
+  /// The same where the present secret is lost, and only this key is left of it.
+  public func change(to next: JoinSecret, cluster: DNSLabel) -> SecretChange {
+    let new = SecretSeal(joinSecret: next.bytes, cluster: cluster)
+    return SecretChange(from: check, check: new.check, former: new.seal(key + secureRandom(count: Self.keyBytes)))
+  }
+
   private static func delivery(_ joinSecret: [UInt8], _ cluster: DNSLabel) -> [UInt8] {
     HKDF.derive(
       material: joinSecret, salt: Array(cluster.string.utf8), info: Array("mesh-node next join secret".utf8), count: keyBytes)
   }
 
-  /// Seals a join secret for members that know `former`. Who joined with a token knows no join secret, and cannot open it.
+  /// Seals a join secret for members that know `former`.
   public static func pack(_ secret: JoinSecret, for former: JoinSecret, cluster: DNSLabel) -> [UInt8] {
     seal(secret.bytes, key: delivery(former.bytes, cluster), authenticating: Array(cluster.string.utf8))
   }

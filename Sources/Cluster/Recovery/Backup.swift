@@ -4,7 +4,7 @@ import Primitives
 /// The control state of a cluster at one moment, as a file that is kept elsewhere.
 ///
 /// `magic 8 · format u8 · cluster · node · milliseconds u64 · version · state · SHA-256 of all before`. Values of Secrets are sealed in it,
-/// as they are in the log.
+/// as they are in the log. It has no key that lets a node in or opens gossip.
 public struct Backup: Sendable {
   private static let magic = Array("meshback".utf8)
   private static let format: UInt8 = 1
@@ -28,7 +28,7 @@ public struct Backup: Sendable {
     self.node = node
     self.milliseconds = milliseconds
     self.version = version
-    self.state = state
+    self.state = state.withoutKeys
   }
 
   public var bytes: [UInt8] {

@@ -71,6 +71,9 @@ extension ControlCommand {
     case .changeSecret(let change):
       writer.uint8(17)
       change.encode(to: &writer)
+    case .changeSettings(let change):
+      writer.uint8(19)
+      change.encode(to: &writer)
     }
     return writer.bytes
   }
@@ -126,6 +129,7 @@ extension ControlCommand {
       var change = try ObjectTransaction(from: &reader)
       change.auxiliary = try AuxiliaryChange(from: &reader)
       return .configuration(change)
+    case 19: return .changeSettings(try ClusterSettings(from: &reader))
     default: throw .malformed
     }
   }

@@ -28,6 +28,8 @@ public enum ControlCommand: Hashable, Sendable {
   /// Gives the cluster its identity, unless it has one.
   case identify(ClusterIdentity)
   case changeSecret(SecretChange)
+  /// Replaces the settings that it has, and leaves the others.
+  case changeSettings(ClusterSettings)
 }
 
 /// Configuration objects that change together: all of it, or nothing.

@@ -57,6 +57,9 @@ extension ControlState {
     case .changeSecret(let change):
       outcome = changeSecret(change)
       touched = [.nodes, .trust]
+    case .changeSettings(let change):
+      outcome = changeSettings(change)
+      touched = [.nodes, .trust]
     }
     let isApplied = if case .applied = outcome { true } else { false }
     return AppliedEntry(position: position, outcome: outcome, touched: isApplied ? touched : [])

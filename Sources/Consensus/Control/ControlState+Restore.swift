@@ -1,13 +1,25 @@
 import Primitives
 
 extension ControlState {
+  /// The state without the keys of tokens and gossip, for a copy that leaves the cluster.
+  public var withoutKeys: ControlState {
+    var state = self
+    state.tokens = []
+    state.gossipKeys = []
+    return state
+  }
+
   /// The state that a new cluster of one node begins with when it is restored from this one.
   ///
   /// Objects, their revisions and the addresses of services come back. Who took part does not: authorities, admitted nodes, tokens, keys
   /// and holders were the old cluster's. Epochs and indexes go on from where they were, so that none is used twice.
   ///
-  /// - Parameter rewriting: what an object's bytes become in the new cluster.
-  public func restored(on node: NodeName, rewriting: (RecordKey, [UInt8]) -> [UInt8]) -> ControlState {
+  /// - Parameters:
+  ///   - file: the settings of the new cluster's file; those that are not the default replace the restored ones.
+  ///   - rewriting: what an object's bytes become in the new cluster.
+  public func restored(on node: NodeName, file: ClusterSettings = ClusterSettings(), rewriting: (RecordKey, [UInt8]) -> [UInt8])
+    -> ControlState
+  {
     var state = ControlState()
     state.applied = LogPosition(index: applied.index.next, term: applied.term.next ?? applied.term)
     state.revision = revision
@@ -21,6 +33,7 @@ extension ControlState {
     for revision in revisions.all { state.revisions.append(revision.rewritten(rewriting)) }
     state.addresses = addresses
     state.auxiliary = auxiliary
+    if !settings.isEmpty { state.settings = settings.changed(by: ClusterSettings().change(toward: file, last: nil)) }
     for role in Role.allCases { state.roles[role] = RoleState(epoch: roles[role].epoch) }
     return state
   }

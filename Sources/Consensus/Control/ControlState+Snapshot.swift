@@ -2,15 +2,16 @@ import Primitives
 
 /// The canonical bytes of a control state: equal states have equal bytes, and the last 32 are the SHA-256 of the rest.
 extension ControlState {
-  /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity, 5 auxiliary records;
-  /// older ones are still read.
-  private static let version: UInt8 = 5
+  /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity, 5 auxiliary records,
+  /// 6 settings; older ones are still read.
+  private static let version: UInt8 = 6
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
     // The oldest format that holds the state: there may be nodes that know no newer one.
-    let hasAuxiliary = auxiliary.revision != .zero
-    writer.uint8(hasAuxiliary ? Self.version : identity == nil ? 3 : 4)
+    let version: UInt8 =
+      if !settings.isEmpty { 6 } else if auxiliary.revision != .zero { 5 } else if identity != nil { 4 } else { 3 }
+    writer.uint8(version)
     applied.encode(to: &writer)
     writer.varint(revision.number)
     writer.raw(history.bytes)
@@ -26,11 +27,12 @@ extension ControlState {
     outcomes.encode(to: &writer)
     encodeMembership(to: &writer)
     revisions.encode(to: &writer)
-    if hasAuxiliary {
+    if version >= 5 {
       auxiliary.encode(to: &writer)
       writer.bool(identity != nil)
     }
     identity?.encode(to: &writer)
+    if version >= 6 { settings.encode(to: &writer) }
     let digest = Digest(of: writer.bytes)
     writer.raw(digest.bytes)
     return writer.bytes
@@ -68,6 +70,7 @@ extension ControlState {
     if version >= 5 { state.auxiliary = try AuxiliaryStore(from: &reader) }
     let hasIdentity = version >= 5 ? try reader.bool() : version == 4
     if hasIdentity { state.identity = try ClusterIdentity(from: &reader) }
+    if version >= 6 { state.settings = try ClusterSettings(from: &reader) }
     try reader.finish()
     return state
   }

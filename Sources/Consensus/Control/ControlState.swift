@@ -25,6 +25,7 @@ public struct ControlState: Sendable, Equatable {
   public internal(set) var configuration = ClusterConfiguration()
   /// Nil until all nodes can apply what gives the cluster one.
   public internal(set) var identity: ClusterIdentity?
+  public internal(set) var settings = ClusterSettings()
   /// Nodes that are not `active`.
   public internal(set) var postures: [NodeName: NodePosture] = [:]
   /// The latest changes of the configuration, oldest first.

@@ -98,6 +98,9 @@ extension NodeRow {
     guard let authorities else { return }
     writer.uint64(authorities.trusted)
     writer.uint64(authorities.certified)
+    guard !unreachableFrom.isEmpty else { return }
+    writer.count(unreachableFrom.count)
+    for node in unreachableFrom { writer.string(node.string) }
   }
 
   /// What a newer version appends is ignored: every version must be able to verify rows.
@@ -119,6 +122,8 @@ extension NodeRow {
     secretCheck = Array(try reader.lengthPrefixed(max: MembershipLimits.secretCheckBytesMax))
     guard !reader.isAtEnd else { return }
     authorities = AuthorityUse(trusted: try reader.uint64(), certified: try reader.uint64())
+    guard !reader.isAtEnd else { return }
+    for _ in 0..<(try reader.count(max: MembershipLimits.witnessesMax)) { unreachableFrom.append(try reader.nodeName()) }
   }
 }
 

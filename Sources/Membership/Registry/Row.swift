@@ -104,6 +104,8 @@ public struct NodeRow: Hashable, Sendable {
   public var secretCheck: [UInt8] = []
   /// Nil from versions that know only the nodes' own authorities.
   public var authorities: AuthorityUse?
+  /// Members that were asked to connect to the node's mesh port, and could not.
+  public var unreachableFrom: [NodeName] = []
   /// Set by the registry when it publishes: the owner's rows below it are void.
   public internal(set) var floor: RowVersion = .zero
 

@@ -11,6 +11,8 @@ public enum MembershipLimits {
   public static let localityBytesMax = 191
   /// Bytes that tell one join secret from another: a SHA-256.
   public static let secretCheckBytesMax = 32
+  /// Members that a node asks to connect to it: enough to tell its own trouble from that of one other host.
+  public static let witnessesMax = 3
   /// Bytes of metadata in a member record: it rides on datagrams.
   public static let metadataBytesMax = 64
   /// Highest incarnation taken from the wire: start times in milliseconds use 41 bits, and raising must never overflow.

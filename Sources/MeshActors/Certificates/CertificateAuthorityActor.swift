@@ -36,7 +36,8 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   public distributed func issueNodeCertificate(request: [UInt8]) async throws -> IssuedCertificate {
     let node = RemoteCall.caller ?? cluster.local.name
     let identity = try SPIFFEID.node(trustDomain: authority.trustDomain, name: node)
-    return try await issue(request, for: identity, of: node, lifetime: lifetimes.node)
+    let lifetime = cluster.view.control.settings.lifetime(.nodeSeconds) ?? lifetimes.node
+    return try await issue(request, for: identity, of: node, lifetime: lifetime)
   }
 
   /// Certifies a workload's key. `row` is the registry row, signed by the calling node, that shows the workload: it has to
@@ -52,7 +53,8 @@ public distributed actor CertificateAuthorityActor: MeshActor {
     }
     let identity = try SPIFFEID.workload(
       trustDomain: authority.trustDomain, namespace: workload.namespace.string, serviceAccount: workload.serviceAccount.string)
-    return try await issue(request, for: identity, of: node, lifetime: lifetimes.workload)
+    let lifetime = cluster.view.control.settings.lifetime(.workloadSeconds) ?? lifetimes.workload
+    return try await issue(request, for: identity, of: node, lifetime: lifetime)
   }
 
   private func issue(
@@ -84,7 +86,7 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   }
 }
 
-/// How long the certificates of this cluster live.
+/// How long certificates live by this node's cluster file, which counts where the log has no such setting.
 public struct IssuedLifetimes: Sendable {
   public var node: Duration
   public var workload: Duration

@@ -177,7 +177,7 @@ public distributed actor ConfigActor: MeshActor {
 
   /// The key that opens the configuration's Secrets, for a member that joined with a token.
   public distributed func secretsKey() async throws -> [UInt8] {
-    if let caller = RemoteCall.caller, !isMember(caller) || cluster.view.control.posture(of: caller) == .gone {
+    if let caller = RemoteCall.caller, !isMember(caller) {
       throw MeshError(.unauthorized, "\(caller) is no member of the cluster")
     }
     guard let key = cluster.secrets.sharedKey else {
@@ -195,6 +195,8 @@ public distributed actor ConfigActor: MeshActor {
   /// What the registry says, looked at again when it has changed, not for each change of the configuration.
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
+    let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
+    if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
     // Every node writes its own row after each revision.
     if let known = registered, view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
     {
@@ -232,7 +234,7 @@ public distributed actor ConfigActor: MeshActor {
   /// A certificate that nobody could use would only fill the bundle.
   private func isAuthority(_ der: [UInt8]) -> Bool { (try? Certificate(der: der))?.isAuthority == true }
 
-  private func isMember(_ node: NodeName) -> Bool { cluster.view.control.trust.anchors.contains { $0.node == node } }
+  private func isMember(_ node: NodeName) -> Bool { cluster.view.isTrusted(node) }
 
   /// What a node may put into the log is decided by its certificate's name.
   private func authorize(_ command: ControlCommand, by caller: NodeName?) throws(MeshError) {
@@ -247,7 +249,9 @@ public distributed actor ConfigActor: MeshActor {
       case .joinByToken(let join): isMember(caller) && isAuthority(join.certificate)
       case .removeTrustAnchor: try isHolder(caller, of: .certificateAuthority)
       case .allocateAddresses, .freeAddresses: try isHolder(caller, of: .discovery)
-      case .admitNode(let node): node.name == caller
+      // Or a member vouches for a node of its cluster file, which has proved the join secret to it.
+      case .admitNode(let node): isMember(caller) && cluster.view.control.posture(of: node.name) != .gone
+      case .changeSettings: isMember(caller)
       // What operators ask for, on whichever node they are.
       case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret: isMember(caller)
       case .assignRole, .identify: false

@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import HTTPCodec
 import Primitives
+import Telemetry
 
 extension AdminRoutes {
   /// The state as this node has applied it: consistent at one revision, on any node.
@@ -9,6 +10,12 @@ extension AdminRoutes {
     let backup = Backup(
       cluster: node.cluster.local.cluster.string, node: node.cluster.local.name.string,
       milliseconds: node.parts.clock.milliseconds(), version: MeshVersion.version, state: node.cluster.view.control)
+    let client = client.map(AuditedClient.init)
+    node.parts.audit?.note("configuration") { line in
+      line.add("action", "backup")
+      line.add("revision", backup.revision)
+      client?.add(to: &line)
+    }
     return HTTPResponse(
       status: 200, headers: [HTTPField("content-type", "application/octet-stream")], body: backup.bytes)
   }

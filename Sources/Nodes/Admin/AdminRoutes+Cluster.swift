@@ -70,6 +70,7 @@ extension AdminRoutes {
       revision: view.control.revision.number, servedRevision: serving?.snapshot.revision ?? 0,
       registryDigest: hexString(StoredFact.bytes(view.registry.digestHash)),
       trustBundleVersion: view.control.trust.version.number,
+      joinSecretFile: node.cluster.joinSecrets.joinSecret.map { _ in node.file.joinSecretPath },
       members: MemberCount(alive: counts[0], suspect: counts[1], dead: counts[2], left: counts[3]),
       listeners: (serving?.listeners ?? []).map { ListenerInfo($0) }, certificates: await firstToEnd(),
       requests: RequestCount(
@@ -120,6 +121,7 @@ extension AdminRoutes {
     if !node.cluster.secrets.isShared {
       notes.append("no member has given this node the key of the Secrets yet: what needs a Secret is not served")
     }
+    notes += node.upkeepNotes
     let check = view.control.identity?.secret.check ?? node.cluster.secrets.check
     let others = view.nodesWithAnotherSecret(than: check).map(\.string)
     if !others.isEmpty {
@@ -141,13 +143,14 @@ extension AdminRoutes {
   }
 
   private func links() async -> [LinkInfo] {
-    let known = await node.links.statistics()
-    return node.file.nodes.filter { $0.name != node.node.name }.map { peer in
-      guard let link = known.first(where: { $0.node == peer.name }) else {
-        return LinkInfo(peer: peer.name.string, state: "down", roundTripMilliseconds: nil, detail: peer.address)
+    let open = Dictionary(await node.links.statistics().map { ($0.node, $0) }) { first, _ in first }
+    let dialled = Dictionary(view.dialled.map { ($0.name, $0.address.host) }) { first, _ in first }
+    return Set(open.keys).union(dialled.keys).sorted().map { peer in
+      guard let link = open[peer] else {
+        return LinkInfo(peer: peer.string, state: "down", roundTripMilliseconds: nil, detail: dialled[peer] ?? "")
       }
       return LinkInfo(
-        peer: peer.name.string, state: "up", roundTripMilliseconds: link.roundTripMilliseconds,
+        peer: peer.string, state: "up", roundTripMilliseconds: link.roundTripMilliseconds,
         detail: "\(link.address), up \(Int(link.upSeconds)) s, \(link.bytesSent) bytes out, \(link.bytesReceived) in")
     }
   }

@@ -14,10 +14,12 @@ extension AdminRoutes {
   func rotateJoinSecret() async throws -> [String: String] {
     let present = try presentSecret()
     let next = JoinSecret.random()
-    let change = SecretSeal.change(from: present, to: next, cluster: cluster.local.cluster)
+    let name = cluster.local.cluster
+    let change =
+      present.map { SecretSeal.change(from: $0, to: next, cluster: name) } ?? cluster.secrets.change(to: next, cluster: name)
     try node.parts.secretFiles.prepare(next)
     _ = cluster.joinSecrets.take(next)
-    try await hand(next, to: cluster.view.aliveNodes.filter { $0 != node.node.name }, knowing: present)
+    try await hand(next, knowing: present)
     switch try await propose(.changeSecret(change)) {
     case .applied: break
     case .conflict: throw AdminFailure(code: .conflict, message: "another node changes the join secret at the same time")
@@ -30,11 +32,11 @@ extension AdminRoutes {
     for _ in 0..<ControlLimits.gossipKeysMax { try await rotateGossipKey() }
     var lines = [
       "the cluster has a new join secret; each running node writes it to its joinSecretFile, or says in its log why it cannot",
-      "keep a copy with your backups",
+      "keep a copy of \(node.file.joinSecretPath) with the backups that you make from now on",
     ]
     if count > 0 { lines.append("\(count) Secrets were sealed anew") }
     if let problem { lines.append(problem) }
-    let away = cluster.view.members.filter { !$0.state.isLive }.map(\.name.string)
+    let away = cluster.view.members.filter { !$0.state.isLive && cluster.view.isTrusted($0.name) }.map(\.name.string)
     if !away.isEmpty {
       lines.append("\(away.joined(separator: ", ")): not running, learns it from the others when it comes back")
     }
@@ -44,7 +46,8 @@ extension AdminRoutes {
     return ["message": lines.joined(separator: "\n")]
   }
 
-  private func presentSecret() throws -> JoinSecret {
+  /// nil where this node has the key of the Secrets alone.
+  private func presentSecret() throws -> JoinSecret? {
     let view = cluster.view
     guard view.control.identity != nil else {
       throw AdminFailure(
@@ -52,22 +55,31 @@ extension AdminRoutes {
         message: "the join secret can be changed once all nodes run this version, are known to each other and have one secret; "
           + "see: mesh-node status")
     }
-    guard let secret = cluster.joinSecrets.joinSecret, cluster.secrets.isShared else {
+    guard cluster.secrets.isShared else {
+      throw AdminFailure(
+        code: .conflict, message: "\(node.node.name) has not been given the present join secret yet; try again")
+    }
+    if let secret = cluster.joinSecrets.joinSecret { return secret }
+    let behind = view.nodes(belowCommandVersion: ClusterSettings.commandVersion).filter(view.aliveNodes.contains)
+    guard behind.isEmpty else {
       throw AdminFailure(
         code: .conflict,
-        message: "\(node.node.name) joined with a token and has no join secret; run this on the host of a node that has one")
+        message: "\(node.node.name) has no join secret; run this on the host of a node that has one, "
+          + "or first upgrade \(behind.map(\.string).joined(separator: ", "))")
     }
-    return secret
+    return nil
   }
 
-  private func hand(_ next: JoinSecret, to nodes: [NodeName], knowing present: JoinSecret) async throws {
-    let sealed = SecretSeal.pack(next, for: present, cluster: cluster.local.cluster)
-    let system = node.system
+  private func hand(_ next: JoinSecret, knowing present: JoinSecret?) async throws {
+    let sealed = present.map { SecretSeal.pack(next, for: $0, cluster: cluster.local.cluster) }
+    let (system, view) = (node.system, cluster.view)
     try await withThrowingTaskGroup(of: Void.self) { group in
-      for node in nodes {
+      for peer in view.aliveNodes where peer != node.node.name && view.isTrusted(peer) {
         group.addTask {
           _ = try await RemoteCall.with(timeout: .seconds(5)) {
-            try await JoinSecretActor.on(node, using: system).prepare(sealed)
+            let actor = try JoinSecretActor.on(peer, using: system)
+            guard let sealed else { return try await actor.keep(next.bytes) }
+            return try await actor.prepare(sealed)
           }
         }
       }

@@ -25,7 +25,7 @@ extension AdminRoutes {
     // Then nodes with one address family: a node that lacks that family is refused before it joins.
     let others = live.filter { $0.name != node.node.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
     let contacts = (local + others).map { Seed(name: $0.name, address: $0.address, secondHost: $0.hosts.second) }
-    let token = node.file.newToken(contacts: contacts)
+    let token = node.file.newToken(contacts: contacts, decided: view.control.settings)
     // Whoever comes with a token has no join secret, from which the first gossip key is made.
     if view.control.gossipKeys.isEmpty { try await rotateGossipKey() }
     let now = node.parts.clock.milliseconds()
@@ -124,8 +124,13 @@ extension AdminRoutes {
     }
     await renewal()
     try await commit(.forgetNode(name))
-    try await changeGossipKeys()
-    return ["message": "\(name) is forgotten; it may come back as a new node with the join secret or a token"]
+    let forgotten = "\(name) is forgotten; it may come back as a new node with the join secret or a token"
+    guard request.force == true else {
+      try await changeGossipKeys()
+      return ["message": forgotten]
+    }
+    try await eventually("this node to forget \(name)") { view in !view.control.trust.anchors.contains { $0.node == name } }
+    return ["message": "\(forgotten)\n\(try await revokeKnowledge(of: name))"]
   }
 
   /// Forgets a node that runs, and knows the join secret.
@@ -138,20 +143,46 @@ extension AdminRoutes {
       try? await commit(.setPosture(name, .active))
       throw error
     }
+    // Before it loses its name, so that it takes no other; and again afterwards, for those that it makes meanwhile.
+    let tokens = try await revokeAllTokens()
     await renewal()
     // Forgetting it frees its name, and it may be quick to take that again before it is denied.
     repeat {
       try await commit(.forgetNode(name))
       try await commit(.setPosture(name, .gone))
     } while cluster.view.control.trust.anchors.contains { $0.node == name }
-    try await changeGossipKeys()
+    let revoked = try await revokeKnowledge(of: name, tokens: tokens)
     try await eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     return [
-      "message": """
-      \(name) is shut out: nodes and workloads refuse it, and it comes back with a new token only
-      It knows the join secret and the Secrets of the configuration. In the wrong hands, replace both: mesh-node rotate-join-secret
-      """
+      "message": "\(name) is shut out: nodes and workloads refuse it, and it comes back with a new token only\n\(revoked)"
     ]
+  }
+
+  /// A member knows the keys of all tokens, of gossip and of the Secrets, and the join secret. Returns what to tell the operator.
+  ///
+  /// - Parameter earlier: tokens that were revoked already.
+  private func revokeKnowledge(of name: NodeName, tokens earlier: [JoinToken] = []) async throws -> String {
+    let tokens = try await earlier + revokeAllTokens()
+    var lines: [String] = []
+    do { lines.append(try await rotateJoinSecret()["message"] ?? "") } catch {
+      try await changeGossipKeys()
+      let reason = (error as? AdminFailure)?.message ?? (error as? MeshError)?.message ?? "\(error)"
+      lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node rotate-join-secret")
+    }
+    if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
+    let guests = Set(tokens.filter { $0.author == name.string }.flatMap(\.joined)).filter(cluster.view.isTrusted).sorted()
+    if !guests.isEmpty {
+      lines.append("tokens made at \(name) have let in \(guests.map(\.string).joined(separator: ", ")), which stay members")
+    }
+    lines.append("it could read the Secrets of the configuration: replace their values if it is in the wrong hands")
+    return lines.joined(separator: "\n")
+  }
+
+  /// Used ones, too: their keys still prove the nodes that they let in.
+  private func revokeAllTokens() async throws -> [JoinToken] {
+    let tokens = cluster.view.control.tokens
+    for token in tokens { try await commit(.revokeToken(token.id)) }
+    return tokens
   }
 
   /// Waits, not for long, until certificates are replaced that were signed by a node which is about to be forgotten.

@@ -81,6 +81,7 @@ struct AdminRoutes {
     case ("GET", "/v1/process"): try Self.json(await process())
     case ("POST", "/v1/token/create"): try Self.json(await createToken(Self.decode(request)))
     case ("POST", "/v1/token/revoke"): try Self.json(await revokeToken(Self.decode(request)))
+    case ("GET", "/v1/reachability"): try Self.json(await node.reachability.survey())
     case ("GET", "/v1/tokens"): try Self.json(tokens())
     case ("POST", "/v1/dashboard"): try Self.json(openDashboard())
     case ("POST", "/v1/kubernetes/access"): try Self.json(await grantKubernetesAccess(Self.decode(request)))

@@ -74,6 +74,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var servedRevision: UInt64
   public var registryDigest: String
   public var trustBundleVersion: UInt64
+  /// nil while the node does not have the join secret, and from nodes that do not say.
+  public var joinSecretFile: String?
   public var members: MemberCount
   public var listeners: [ListenerInfo]
   /// The one that ends first of each kind; nil from nodes that do not say.

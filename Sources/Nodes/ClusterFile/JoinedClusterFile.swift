@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import FoundationEssentials
 import Membership
 import Primitives
@@ -18,11 +19,13 @@ extension ClusterFile {
     let standard = JoinTokenText.Common()
     let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \"\(token.common.domain)\",\n"
     let policy = token.common.isolatesTenants ? "  \"configuration\": { \"tenantIsolation\": true },\n" : ""
+    let lifetimes = ClusterSettings.Key.allCases.compactMap { key in token.common.lifetimes[key].map { "\"\(key)\": \($0)" } }
+    let certificates = lifetimes.isEmpty ? "" : "  \"certificates\": { \(lifetimes.joined(separator: ", ")) },\n"
     return """
       {
         "cluster": "\(token.cluster)",
         "trustDomain": "\(token.trustDomain)",
-      \(domain + policy + (isInstalled ? InstalledNode.settings : ""))\
+      \(domain + policy + certificates + (isInstalled ? InstalledNode.settings : ""))\
         "voters": \(token.voters),
         "joined": true,
         "ports": { \(ports.joined(separator: ", ")) },
@@ -37,18 +40,21 @@ extension ClusterFile {
   /// The cluster file of an installed node that begins a cluster alone.
   public static func text(
     bootstrapping cluster: DNSLabel, as name: NodeName, address: String, secondAddress: String?, locality: String,
-    isGateway: Bool
+    isGateway: Bool, domains: RestoredDomains? = nil
   ) -> String {
-    """
-    {
-      "cluster": "\(cluster)",
-    \(InstalledNode.settings)\
-      "nodes": [
-    \(entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
-      ]
+    let names = [("trustDomain", domains?.trustDomain), ("domain", domains?.domain)].compactMap { key, value in
+      value.map { "  \"\(key)\": \"\($0)\",\n" }
     }
+    return """
+      {
+        "cluster": "\(cluster)",
+      \(names.joined() + InstalledNode.settings)\
+        "nodes": [
+      \(entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
+        ]
+      }
 
-    """
+      """
   }
 
   private static func entry(_ name: NodeName, address: String, secondAddress: String?, locality: String, isGateway: Bool)
@@ -64,12 +70,19 @@ extension ClusterFile {
   }
 
   /// A new token for this cluster; `contacts` are the nodes to ask.
-  public func newToken(contacts: [Seed]) -> JoinTokenText {
+  ///
+  /// - Parameter decided: the settings of the log.
+  public func newToken(contacts: [Seed], decided: ClusterSettings = ClusterSettings()) -> JoinTokenText {
+    let settings = settings.changed(by: decided)
+    let lifetimes = [ClusterSettings.Key.workloadSeconds, .nodeSeconds, .authoritySeconds].compactMap { key in
+      settings[key].flatMap { $0 == key.defaultValue ? nil : (key, $0) }
+    }
     var common = JoinTokenText.Common()
     common.domain = domain
-    common.isolatesTenants = configuration.isolatesTenants
+    common.isolatesTenants = settings.isolatesTenants == true
+    common.lifetimes = ClusterSettings(Dictionary(uniqueKeysWithValues: lifetimes))
     return JoinTokenText(
-      cluster: cluster, trustDomain: trustDomain, voters: voters,
+      cluster: cluster, trustDomain: trustDomain, voters: settings.voters ?? voters,
       ports: [ports.link, ports.mesh, ports.metrics, ports.health, ports.outboundFirst], contacts: contacts,
       common: common)
   }

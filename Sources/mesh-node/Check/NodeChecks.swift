@@ -14,7 +14,7 @@ enum NodeChecks {
     var results = [readiness(status), leader(status), version(status), capabilities(client)].compactMap(\.self)
     results += notes(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results += membership(others) + versions(of: others, comparedTo: status.version, client)
-    return results + NetworkChecks.reachability(of: peers, ports, severity: .error)
+    return ClusterChecks.added(to: results, client, status) + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
 
   private static func readiness(_ status: NodeStatus) -> CheckResult {

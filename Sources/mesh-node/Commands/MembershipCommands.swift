@@ -69,9 +69,9 @@ extension Command {
       Afterwards a new node may take the name, with keys of its own: with the join secret when the cluster file names it, else
       with a token. Gossip gets a new key. A node that is alive is refused; end it with: mesh-node leave
       --force shuts out a node that runs: all others refuse it and its workloads at once, also on open connections, and only a new
-      token lets it in again.
+      token lets it in again. --force also revokes what the node knew, alive or not: all join tokens, and the join secret.
       """,
-    options: [.flag("force", "also a node that is alive")]
+    options: [.flag("force", "also a node that is alive; revokes all tokens and changes the join secret")]
   ) { arguments in
     guard let name = arguments.operands.first, arguments.operands.count == 1 else {
       throw UsageError("say which node: forget NODE")

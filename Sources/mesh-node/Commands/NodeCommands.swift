@@ -18,7 +18,9 @@ extension Command {
         "\(file.path) is of a node that joins with a token; it needs no join secret, and a new one would keep it out of its cluster"
       )
     }
-    do { try JoinSecret.create(at: file.joinSecretPath) } catch { throw CommandFailure("\(error)") }
+    do { try file.asOwner { try JoinSecret.create(at: file.joinSecretPath) } } catch let error as FileError {
+      throw CommandFailure("\(error)")
+    }
     Terminal.line("wrote \(file.joinSecretPath); copy it to every host of the cluster, then: mesh-node start --node NAME")
     return .done
   }

@@ -9,9 +9,9 @@ extension Command {
     "backup", .operate, operands: "FILE", summary: "write the cluster's state to a file, while it runs",
     discussion: """
       Any node can give it; it is consistent at one revision: the configuration with its history, the addresses of services, the
-      trusted authorities, what is kept of tokens, roles. Values of Secrets stay sealed with the join secret: keep that, too,
-      and keep it elsewhere. Private keys of nodes and the registry of workloads are not in it. The file is readable by its owner
-      only and carries its digest. - writes to standard output.
+      trusted authorities, roles. Values of Secrets stay sealed with the join secret: keep that, too, and keep it elsewhere.
+      Keys of nodes, tokens and gossip, and the registry of workloads are not in it. The file is readable by its owner only and
+      carries its digest. - writes to standard output.
       """
   ) { arguments in
     guard arguments.operands.count == 1 else { throw UsageError("say where to: backup FILE") }
@@ -20,18 +20,33 @@ extension Command {
       var bytes: Int
       var revision: UInt64
       var objects: Int
+      /// nil where this host has none.
+      var joinSecretFile: String?
     }
     let path = arguments.operands[0] == "-" ? "/dev/stdout" : arguments.operands[0]
     let client = try AdminClient(arguments)
     let bytes = try client.bytes("/v1/backup")
+    let secretPath = try ClusterFile.load(arguments).joinSecretPath
+    let hasSecret = access(secretPath, F_OK) == 0 || errno == EACCES
+    let advice = "keep it away from the cluster's hosts, with a copy of \(secretPath): its Secrets open with that alone"
+    if !hasSecret {
+      Terminal.errorLine(
+        "warning: the Secrets of this backup open with the join secret alone, and \(secretPath) is missing; "
+          + "if you have no copy, run mesh-node rotate-join-secret and take another backup")
+    }
     do {
       let backup = try Backup(bytes: bytes)
       try replaceFile(path, with: bytes, mode: 0o600)
       // What goes to standard output is the backup, and nothing else.
-      if ownDescriptor(path) == STDOUT_FILENO { return .done }
-      let written = Written(file: path, bytes: bytes.count, revision: backup.revision, objects: backup.objectCount)
+      if ownDescriptor(path) == STDOUT_FILENO {
+        if hasSecret, isatty(STDERR_FILENO) == 1 { Terminal.errorLine(advice) }
+        return .done
+      }
+      let written = Written(
+        file: path, bytes: bytes.count, revision: backup.revision, objects: backup.objectCount,
+        joinSecretFile: hasSecret ? secretPath : nil)
       try show(written, as: arguments.format) {
-        ["wrote \($0.file): revision \($0.revision), \($0.objects) objects, \($0.bytes) bytes"]
+        ["wrote \($0.file): revision \($0.revision), \($0.objects) objects, \($0.bytes) bytes"] + (hasSecret ? [advice] : [])
       }
     } catch let error as BackupError {
       throw CommandFailure("what node \(client.node) gave is no backup: \(error)")
@@ -45,33 +60,18 @@ extension Command {
       Run it for the first node, which does not run and whose data directory is empty. The cluster file has to give the cluster a new
       name: so no node of the old one joins by mistake. The configuration, its history and the addresses of services come back.
       Authorities, tokens, gossip keys and roles do not: the nodes make new ones. Then start this node, and the others with empty data
-      directories. - reads the backup from standard input.
+      directories. - reads the backup from standard input. With the package, all this is: mesh-node bootstrap --restore FILE
       """,
     options: [.value("former-secret", "FILE", "the old cluster's join secret, where the new one has another")]
   ) { arguments in
     guard arguments.operands.count == 1 else { throw UsageError("say from which file: restore FILE") }
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    let path = arguments.operands[0] == "-" ? "/dev/stdin" : arguments.operands[0]
-    if let secret = arguments.value("former-secret"), !fileExists(secret) {
-      throw CommandFailure(
-        "--former-secret \(secret): there is no such file; it is the join secret of the cluster that was backed up")
-    }
+    let source = try RestoreSource(arguments.operands[0], arguments)
     do {
-      let restored = try NodeRecovery.restore(
-        path, file: file, node: node, formerSecret: arguments.value("former-secret"))
-      try show(restored, as: arguments.format) { restored in
-        var lines = [
-          "restored revision \(restored.revision) of cluster \(restored.fromCluster), taken \(restored.takenAt) by \(restored.takenBy)",
-          "\(restored.objects) objects, \(restored.revisions) revisions of history, \(restored.serviceAddresses) service addresses",
-        ]
-        if !restored.unopenedSecrets.isEmpty {
-          let list = restored.unopenedSecrets.joined(separator: ", ")
-          lines.append("not readable, as the join secret differs (see --former-secret); apply again: \(list)")
-        }
-        lines.append("not restored: authorities, tokens, gossip keys, roles; make new tokens once the cluster runs")
-        lines.append("next: mesh-node start --node \(restored.node), then the others with empty data directories")
-        return lines
+      let restored = try file.asOwner { try NodeRecovery.restore(source, file: file, node: node) }
+      try show(restored, as: arguments.format) {
+        $0.lines + ["next: mesh-node start --node \($0.node), then the others with empty data directories"]
       }
     } catch let error as StartFailure { throw CommandFailure(error.description) }
     return .done
@@ -93,7 +93,7 @@ extension Command {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
     do {
-      let result = try NodeRecovery.recoverQuorum(file: file, node: node, confirmed: arguments.flag("yes"))
+      let result = try file.asOwner { try NodeRecovery.recoverQuorum(file: file, node: node, confirmed: arguments.flag("yes")) }
       try show(result, as: arguments.format) { result in
         let voters = result.formerVoters.joined(separator: ", ")
         var lines = ["\(result.node): the log ends at term \(result.lastTerm), index \(result.lastIndex); voters \(voters)"]
@@ -109,5 +109,33 @@ extension Command {
       }
     } catch let error as StartFailure { throw CommandFailure(error.description) }
     return .done
+  }
+}
+
+extension RestoreSource {
+  /// - Parameter name: of the backup's file, or `-`.
+  init(_ name: String, _ arguments: Arguments) throws {
+    let secret = arguments.value("former-secret")
+    if let secret, !fileExists(secret) {
+      throw CommandFailure(
+        "--former-secret \(secret): there is no such file; it is the join secret of the cluster that was backed up")
+    }
+    do { try self.init(path: name == "-" ? "/dev/stdin" : name, formerSecret: secret) } catch {
+      throw CommandFailure(error.description)
+    }
+  }
+}
+
+extension NodeRecovery.Restored {
+  var lines: [String] {
+    var lines = [
+      "restored revision \(revision) of cluster \(fromCluster), taken \(takenAt) by \(takenBy)",
+      "\(objects) objects, \(revisions) revisions of history, \(serviceAddresses) service addresses",
+    ]
+    if !unopenedSecrets.isEmpty {
+      let list = unopenedSecrets.joined(separator: ", ")
+      lines.append("not readable, as the join secret differs (see --former-secret); apply again: \(list)")
+    }
+    return lines + ["not restored: authorities, tokens, gossip keys, roles; make new tokens once the cluster runs"]
   }
 }

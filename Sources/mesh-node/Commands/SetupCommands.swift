@@ -19,25 +19,57 @@ extension Command {
     discussion: """
       Writes /etc/mesh/cluster.json and a join secret, and starts mesh-node.service. It needs the package, and root.
       The node has the name of the host, unless --node gives another. Other hosts follow with: mesh-node join TOKEN
+      --restore begins with the configuration of a backup, when the old cluster is lost. CLUSTER may be left out then (shop becomes
+      shop-2), and so may --address on a host with a default route.
       """,
-    options: [.value("address", "ADDRESS", "the address at which other nodes reach this host")] + nodeOptions
+    options: [
+      .value("address", "ADDRESS", "the address at which other nodes reach this host"),
+      .value("restore", "FILE", "begin with what this backup holds; - reads it from standard input"),
+      .value("former-secret", "FILE", "with --restore: the old cluster's join secret, which opens the backup's Secrets"),
+      .flag("without-secrets", "with --restore: go on although its Secrets cannot be opened"),
+    ] + nodeOptions
   ) { arguments in
-    guard arguments.operands.count == 1, let address = arguments.value("address") else {
-      throw UsageError("name the cluster and this host's address: bootstrap CLUSTER --address ADDRESS")
-    }
-    let text = ClusterFile.text(
-      bootstrapping: try DNSLabel(arguments.operands[0]), as: try nodeName(arguments), address: address,
-      secondAddress: arguments.value("second-address"), locality: arguments.value("locality") ?? "",
-      isGateway: arguments.flag("gateway"))
+    let source = try arguments.value("restore").map { try RestoreSource($0, arguments) }
+    let text = try bootstrapFile(arguments, restoring: source)
     let service = try SystemService(arguments)
     guard !fileExists(InstalledNode.clusterFile) else {
       throw CommandFailure("this host has a node already, see \(InstalledNode.clusterFile) and: mesh-node status")
     }
-    let status = try await service.setUp(clusterFile: text) { $0.ready }
+    let file = try ClusterFile(parsing: Array(text.utf8), path: InstalledNode.clusterFile)
+    if let unopened = source?.unopenedSecrets(for: file), !unopened.isEmpty, !arguments.flag("without-secrets") {
+      throw CommandFailure(
+        """
+        the Secrets \(unopened.joined(separator: ", ")) open only with the join secret that the old cluster had at the time of the backup
+        name its file with --former-secret FILE, or go on with --without-secrets and apply them again
+        """)
+    }
+    let (status, restored) = try await service.setUp(clusterFile: text, restoring: source) { $0.ready }
     try show(status, as: arguments.format) { status in
-      ["node \(status.node) of the new cluster \(status.cluster) is ready; to add a host: mesh-node token create"]
+      (restored?.lines ?? []) + [
+        "node \(status.node) of the new cluster \(status.cluster) \(status.ready ? "is ready" : "is not ready, see mesh-node status"); to add a host: mesh-node token create",
+        "for the day that all hosts are lost, \(ClusterChecks.whatToKeep(secretAt: file.joinSecretPath))",
+      ]
     }
     return .done
+  }
+
+  private static func bootstrapFile(_ arguments: Arguments, restoring source: RestoreSource?) throws -> String {
+    guard source != nil || (arguments.value("former-secret") == nil && !arguments.flag("without-secrets")) else {
+      throw UsageError("--former-secret and --without-secrets go with --restore FILE")
+    }
+    let routed = source == nil ? nil : IPAddress.beyondDefaultRoute.lazy.compactMap(\.sourceOfRoute).first
+    guard arguments.operands.count <= 1, let cluster = arguments.operands.first ?? source?.nextName,
+      let address = arguments.value("address") ?? routed.map({ "\($0)" })
+    else { throw UsageError("name the cluster and this host's address: bootstrap CLUSTER --address ADDRESS") }
+    if let source, source.backup.cluster == cluster {
+      throw UsageError(
+        "the restored cluster needs a name of its own, such as \(source.nextName), so that no node of the old one joins it by mistake"
+      )
+    }
+    return ClusterFile.text(
+      bootstrapping: try DNSLabel(cluster), as: try nodeName(arguments), address: address,
+      secondAddress: arguments.value("second-address"), locality: arguments.value("locality") ?? "",
+      isGateway: arguments.flag("gateway"), domains: source?.domains)
   }
 
   static let join = Command(
@@ -65,8 +97,11 @@ extension Command {
     }
     try service.offer(joining.token)
     defer { unlink(InstalledNode.tokenFile) }
-    let status = try await service.setUp(clusterFile: text) { $0.ready && $0.members.alive > 1 && $0.trustBundleVersion > 0 }
+    let (status, _) = try await service.setUp(clusterFile: text) {
+      $0.ready && $0.members.alive > 1 && $0.trustBundleVersion > 0
+    }
     try show(status, as: arguments.format) { ["node \($0.node) at \($0.address) has joined the cluster \($0.cluster)"] }
+    if let problem = try await service.reachabilityProblem() { Terminal.errorLine("warning: \(Terminal.clean(problem))") }
     return .done
   }
 
@@ -96,9 +131,5 @@ extension JoinTokenText {
     }
   }
 
-  /// Asking the kernel for it sends nothing.
-  private func source(toward host: String) -> IPAddress? {
-    guard let address = SocketAddress(endpoint: host, port: MeshPorts(of: self).link) else { return nil }
-    return try? Socket.datagrams(to: address).localAddress?.ip
-  }
+  private func source(toward host: String) -> IPAddress? { IPAddress(host)?.sourceOfRoute }
 }

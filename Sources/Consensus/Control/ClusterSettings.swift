@@ -1,0 +1,90 @@
+import Primitives
+
+/// Settings of the cluster file that hold for all nodes, and that may change while the cluster runs.
+///
+/// Nodes that joined with a token have files of their own, so the log decides. A setting that it lacks is taken from the node's file.
+public struct ClusterSettings: Hashable, Sendable {
+  /// The `ControlState.commandVersion` that every node needs before the log has one.
+  public static let commandVersion: UInt16 = 4
+
+  /// Named as in the cluster file. The numbers are the log's.
+  public enum Key: UInt8, CaseIterable, Sendable {
+    case voters = 1
+    case tenantIsolation = 2
+    case workloadSeconds = 3
+    case nodeSeconds = 4
+    case authoritySeconds = 5
+
+    public var defaultValue: UInt64 {
+      switch self {
+      case .voters: 3
+      case .tenantIsolation: 0
+      case .workloadSeconds, .nodeSeconds: 86_400
+      case .authoritySeconds: 3650 * 86_400
+      }
+    }
+
+    func admits(_ value: UInt64) -> Bool {
+      switch self {
+      case .voters: [1, 3, 5, 7].contains(value)
+      case .tenantIsolation: value <= 1
+      case .workloadSeconds, .nodeSeconds, .authoritySeconds: ClusterSettings.lifetimeSeconds.contains(value)
+      }
+    }
+  }
+
+  /// From a time in which a renewal can be repeated, to ten years.
+  public static let lifetimeSeconds: ClosedRange<UInt64> = 10...(3650 * 86_400)
+
+  private var values: [Key: UInt64]
+
+  public init(_ values: [Key: UInt64] = [:]) { self.values = values }
+
+  public subscript(key: Key) -> UInt64? { values[key] }
+  public var isEmpty: Bool { values.isEmpty }
+
+  public var voters: Int? { values[.voters].map { Int($0) } }
+  public var isolatesTenants: Bool? { values[.tenantIsolation].map { $0 == 1 } }
+  public func lifetime(_ key: Key) -> Duration? { values[key].map { .seconds($0) } }
+
+  public func changed(by change: ClusterSettings) -> ClusterSettings { ClusterSettings(values.merging(change.values) { $1 }) }
+
+  /// What a node proposes when these are the log's settings: the values that an operator has edited in its file, and those that the log
+  /// lacks. A file that is merely old changes nothing.
+  ///
+  /// - Parameter last: the file as it was when the log last had its edits; nil at the first start.
+  public func change(toward file: ClusterSettings, last: ClusterSettings?) -> ClusterSettings {
+    ClusterSettings(
+      file.values.filter { key, value in
+        let isEdited = last?[key].map { $0 != value } ?? false
+        return value != values[key] ?? key.defaultValue && (isEdited || values[key] == nil)
+      })
+  }
+
+  public func encode(to writer: inout ByteWriter) {
+    writer.count(values.count)
+    for (key, value) in values.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+      writer.uint8(key.rawValue)
+      writer.varint(value)
+    }
+  }
+
+  public init(from reader: inout ByteReader) throws(ByteError) {
+    values = [:]
+    for _ in 0..<(try reader.count(max: Key.allCases.count)) {
+      guard let key = Key(rawValue: try reader.uint8()) else { throw .malformed }
+      let value = try reader.varint()
+      guard key.admits(value) else { throw .malformed }
+      values[key] = value
+    }
+  }
+}
+
+extension ControlState {
+  mutating func changeSettings(_ change: ClusterSettings) -> Outcome {
+    let next = settings.changed(by: change)
+    guard next != settings else { return .unchanged(revision: revision) }
+    settings = next
+    return .applied(revision: revision)
+  }
+}

@@ -1,0 +1,60 @@
+import Cluster
+import Distributed
+import Membership
+import Primitives
+import Transport
+
+/// Finds out whether other nodes can connect to this one. Links do not show it: a node behind NAT opens them all itself.
+public distributed actor ReachabilityActor: MeshActor {
+  public static let name = "reachability"
+  public static let targets = ActorTargets.reachability
+  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
+
+  /// Long enough for one lost SYN to be sent again.
+  private static let connectTimeout: Duration = .seconds(2)
+
+  private let cluster: ClusterRuntime
+
+  public init(cluster: ClusterRuntime, actorSystem: SocketActorSystem) {
+    self.cluster = cluster
+    self.actorSystem = actorSystem
+  }
+
+  /// Whether the mesh port of the caller takes a connection, at the address that this node's proxy would use.
+  public distributed func connectBack() async throws -> Bool {
+    guard let member = RemoteCall.caller.flatMap(cluster.view.member), member.state.isLive,
+      let host = member.hosts.reached(from: cluster.local.hosts),
+      let address = SocketAddress(endpoint: host, port: cluster.local.meshPort)
+    else { throw MeshError(.unavailable, "\(cluster.local.name) knows no address of the caller") }
+    return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
+  }
+
+  /// Asks a few members to connect to this node, and tells the cluster of those that could not. Returns the answers that came.
+  public static func survey(_ cluster: ClusterRuntime, using system: SocketActorSystem) async -> [NodeName: Bool] {
+    let witnesses = cluster.view.aliveNodes.filter { $0 != cluster.local.name }.shuffled().prefix(MembershipLimits.witnessesMax)
+    let answers = await withTaskGroup(of: (NodeName, Bool?).self) { group in
+      for node in witnesses {
+        group.addTask {
+          let answer = try? await RemoteCall.with(timeout: connectTimeout * 2) {
+            try await on(node, using: system).connectBack()
+          }
+          return (node, answer)
+        }
+      }
+      var answers: [NodeName: Bool] = [:]
+      for await (node, answer) in group { answers[node] = answer }
+      return answers
+    }
+    if !answers.isEmpty { await cluster.report(unreachableFrom: answers.filter { !$0.value }.keys.sorted()) }
+    return answers
+  }
+}
+
+extension ActorTargets {
+  static let reachability = [
+    // connectBack(); waits for the network.
+    MeshTarget("$s10MeshActors17ReachabilityActorC11connectBackSbyYaKFTE", order: .concurrent) { (actor: ReachabilityActor) in
+      try await actor.connectBack()
+    }
+  ]
+}

@@ -1,0 +1,111 @@
+import Cluster
+import Glibc
+import Membership
+import Primitives
+import Transport
+
+/// The address that takes the place of one which a host no longer has.
+enum AddressChoice {
+  private static let privateBlocks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"]
+  private static let unusableBlocks = ["169.254.0.0/16", "fe80::/10"]
+
+  /// The nearest one in the same /24 or /64, else the one that leads to the cluster.
+  ///
+  /// Never a public one for a private one: while a VPN is down, the default route is no way to the cluster.
+  ///
+  /// - Parameter sources: the addresses from which the host reaches other nodes, then that of its default route.
+  static func replacement(for lost: IPAddress, among own: [IPAddress], sources: [IPAddress]) -> IPAddress? {
+    let usable = own.filter { address in
+      address.isV6 == lost.isV6 && !address.isLoopback && !isIn(unusableBlocks, address)
+        && (isIn(privateBlocks, address) || !isIn(privateBlocks, lost))
+    }
+    let neighbours = usable.filter { commonBits($0, lost) >= (lost.isV6 ? 64 : 24) }
+    return neighbours.max { commonBits($0, lost) < commonBits($1, lost) } ?? sources.first(where: usable.contains)
+  }
+
+  private static func isIn(_ blocks: [String], _ address: IPAddress) -> Bool {
+    blocks.contains { AddressBlock($0)?.contains(address.bytes) == true }
+  }
+
+  private static func commonBits(_ a: IPAddress, _ b: IPAddress) -> Int {
+    let differences = zip(a.bytes, b.bytes).map(^)
+    guard let first = differences.firstIndex(where: { $0 != 0 }) else { return differences.count * 8 }
+    return first * 8 + differences[first].leadingZeroBitCount
+  }
+}
+
+/// Where a node listens: at the addresses of the cluster file while its host has them, else at those that the host has in their place.
+struct NodePlacement: Sendable {
+  private let file: ClusterFile
+  private let written: ClusterFile.Node
+  /// With the addresses to listen at.
+  private(set) var node: ClusterFile.Node
+
+  private static let interval: Duration = .seconds(2)
+  /// Looks that have to agree before the node moves: a lease that is renewed, or a cable that is replugged, takes an address away briefly.
+  private static let looks = 3
+
+  init(of written: ClusterFile.Node, in file: ClusterFile) {
+    (self.file, self.written, node) = (file, written, written)
+    // At a first start a missing address is a mistake in the file, or the wrong host.
+    if fileExists("\(file.dataDirectory(of: written))/node.json") { node = present }
+  }
+
+  static func note(of node: ClusterFile.Node, in file: ClusterFile) -> String? {
+    guard let written = file.nodes.first(where: { $0.name == node.name }), written.hosts != node.hosts else { return nil }
+    return "this host does not have \(Set(written.hosts.all).subtracting(node.hosts.all).sorted().joined(separator: " and ")), "
+      + "so the node runs at \(node.hosts.all.joined(separator: " and ")); correct \(file.path) when there is time"
+  }
+
+  /// Returns the other addresses when the node has to move to them; nil when cancelled, or when it never will.
+  func nextAddresses() async -> [String]? {
+    guard written.ipAddresses.contains(where: { !$0.isLoopback }) else { return nil }
+    var differing = 0
+    while (try? await Task.sleep(for: Self.interval)) != nil {
+      let hosts = present.hosts
+      differing = hosts == node.hosts ? 0 : differing + 1
+      if differing == Self.looks { return hosts.all }
+    }
+    return nil
+  }
+
+  /// Starts this program again in this process, which has stopped its node: every listener depends on the address.
+  static func startAgain(_ command: [String]) throws(StartFailure) {
+    // The descriptors that systemd passed at the first start are closed by now.
+    unsetenv("LISTEN_PID")
+    if let program = command.first { execvp(program, command.map { strdup($0) } + [nil]) }
+    throw StartFailure("the host has another address, and the node could not start itself again: \(SystemError.text(errno))")
+  }
+
+  private var present: ClusterFile.Node {
+    var next = written
+    next.address = place(written.address, now: node.address)
+    next.secondAddress = written.secondAddress.map { place($0, now: node.secondAddress ?? $0) }
+    return next
+  }
+
+  private func place(_ wanted: String, now current: String) -> String {
+    guard let lost = IPAddress(wanted), !lost.isLoopback else { return wanted }
+    let own = ClusterFile.interfaceAddresses
+    if own.contains(wanted) || Self.canBind(lost) { return wanted }
+    if own.contains(current) { return current }
+    let peers = file.nodes.filter { $0.name != written.name }.flatMap(\.ipAddresses)
+    let sources = (peers + IPAddress.beyondDefaultRoute).compactMap(\.sourceOfRoute)
+    return AddressChoice.replacement(for: lost, among: own.compactMap { IPAddress($0) }, sources: sources).map { "\($0)" }
+      ?? current
+  }
+
+  /// Also an address of a local route, or any with `ip_nonlocal_bind`.
+  private static func canBind(_ address: IPAddress) -> Bool {
+    do throws(SystemError) { try Listener.checkAvailable(.ip(address, port: 0)) } catch { return error.code != EADDRNOTAVAIL }
+    return true
+  }
+}
+
+extension IPAddress {
+  /// Addresses for documentation, to which no host has a route of its own.
+  public static let beyondDefaultRoute = ["198.51.100.1", "2001:db8:ffff::1"].compactMap { IPAddress($0) }
+
+  /// The address from which this host would reach this one. Asking the kernel for it sends nothing.
+  public var sourceOfRoute: IPAddress? { try? Socket.datagrams(to: .ip(self, port: MeshPorts().link)).localAddress?.ip }
+}

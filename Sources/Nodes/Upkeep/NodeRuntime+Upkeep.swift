@@ -1,0 +1,34 @@
+import Cluster
+import Primitives
+
+/// What a node does so that the cluster depends on no single host, and what `status` says of it.
+extension NodeRuntime {
+  nonisolated var reachability: Reachability { Reachability(cluster: cluster, system: system) }
+
+  private nonisolated var settingsKeeper: SettingsKeeper {
+    SettingsKeeper(cluster: cluster, file: file, storage: parts.storage, log: log)
+  }
+
+  func startUpkeep() {
+    tasks.append(Task { await self.settingsKeeper.run() })
+    tasks.append(Task { await self.reachability.run(self.log) })
+  }
+
+  /// Whether the node was stopped because its host has another address.
+  func stopWhenMoved(_ placement: NodePlacement) async -> Bool {
+    guard let addresses = await placement.nextAddresses(), !isStopping else { return false }
+    log.warning("the addresses of this host have changed; the node starts again at \(addresses.joined(separator: " and "))")
+    askToLeave()
+    return true
+  }
+
+  nonisolated var upkeepNotes: [String] {
+    var notes = reachability.notes + [settingsKeeper.note, NodePlacement.note(of: node, in: file)].compactMap(\.self)
+    if cluster.joinSecrets.joinSecret == nil, cluster.secrets.isShared {
+      notes.append(
+        "no member has given this node the join secret, without which the Secrets of a backup cannot be restored; "
+          + "upgrade and start a node that has it, or make a new one: mesh-node rotate-join-secret")
+    }
+    return notes
+  }
+}

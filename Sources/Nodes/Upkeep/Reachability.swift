@@ -1,0 +1,65 @@
+import Cluster
+import Membership
+import MeshActors
+import Primitives
+import Transport
+
+/// Whether other members can connect to a node, as found just now.
+public struct ReachabilityInfo: Codable, Sendable {
+  public var reachedFrom: [String]
+  /// Names those that could not; nil when all that answered could.
+  public var problem: String?
+}
+
+/// Has other members try this node's mesh port, and words what all nodes have found.
+struct Reachability {
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+
+  /// While nobody has answered, or somebody could not connect.
+  private static let retryInterval: Duration = .seconds(3)
+  /// A firewall seldom changes under a running node, and `check` asks at once.
+  private static let interval: Duration = .seconds(300)
+
+  func run(_ log: NodeLog) async {
+    let actor = ReachabilityActor(cluster: cluster, actorSystem: system)
+    // The system holds it weakly.
+    defer { withExtendedLifetime(actor) {} }
+    var due = ContinuousClock.now
+    var wasUnreachable = false
+    while !Task.isCancelled {
+      try? await Task.sleep(for: Self.retryInterval)
+      let own = cluster.view.registry.nodes.first { $0.owner == cluster.local.name }
+      guard ContinuousClock.now >= due || own?.row.unreachableFrom.isEmpty == false else { continue }
+      let found = await survey()
+      if let problem = found.problem, !wasUnreachable { log.warning(problem) }
+      wasUnreachable = found.problem != nil
+      if !found.reachedFrom.isEmpty { due = .now + Self.interval }
+    }
+  }
+
+  func survey() async -> ReachabilityInfo {
+    let answers = await ReachabilityActor.survey(cluster, using: system).sorted { $0.key < $1.key }
+    let failed = answers.filter { !$0.value }.map(\.key)
+    return ReachabilityInfo(
+      reachedFrom: answers.filter(\.value).map(\.key.string),
+      problem: failed.isEmpty ? nil : problem(of: cluster.local.name, at: cluster.local.address.host, from: failed))
+  }
+
+  /// One for each live node that says it is not reached.
+  var notes: [String] {
+    let view = cluster.view
+    return view.registry.nodes.filter { !$0.row.unreachableFrom.isEmpty }.compactMap { node in
+      guard let member = view.member(node.owner), member.state.isLive else { return nil }
+      return problem(of: node.owner, at: member.address.host, from: node.row.unreachableFrom)
+    }
+  }
+
+  private func problem(of node: NodeName, at host: String, from others: [NodeName]) -> String {
+    """
+    \(node) cannot be reached from \(others.map(\.string).joined(separator: ", ")), so calls to its workloads fail: \
+    \(AddressForm.hostPort(host, cluster.local.meshPort)) is behind NAT or a firewall; \
+    open the port, or give the node an address to which the other hosts have a route
+    """
+  }
+}

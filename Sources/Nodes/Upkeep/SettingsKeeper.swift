@@ -1,0 +1,84 @@
+import Cluster
+import Consensus
+import Primitives
+
+/// Puts the settings of this node's cluster file into the log, once after each start.
+struct SettingsKeeper {
+  let cluster: ClusterRuntime
+  let file: ClusterFile
+  let storage: NodeStorage
+  let log: NodeLog
+
+  func run() async {
+    var reader = ByteReader((try? storage.value(StoredFact.fileSettings)) ?? [])
+    let last = try? ClusterSettings(from: &reader)
+    if last == nil { rememberFile() }
+    while !Task.isCancelled {
+      if await decide(since: last) { return rememberFile() }
+      try? await Task.sleep(for: .seconds(1))
+    }
+  }
+
+  /// Whether the log has all that it needs of the file.
+  private func decide(since last: ClusterSettings?) async -> Bool {
+    let view = cluster.view
+    guard view.raft.leader != nil, view.isTrusted(cluster.local.name) else { return false }
+    let change = view.control.settings.change(toward: file.settings, last: last)
+    if change.isEmpty { return true }
+    guard isNeeded(view), view.nodes(belowCommandVersion: ClusterSettings.commandVersion).isEmpty else { return false }
+    switch try? await cluster.propose(.changeSettings(change)) {
+    case .applied?: log.info("the cluster goes by these settings of \(file.path) now: \(change.words)")
+    case .unchanged?: break
+    default: return false
+    }
+    return true
+  }
+
+  /// Nodes that share one file need no log for it, and so stay free to go back to an earlier version.
+  private func isNeeded(_ view: ClusterView) -> Bool {
+    let listed = Set(file.nodes.map(\.name))
+    return file.hasJoined || !view.control.settings.isEmpty || view.control.trust.anchors.contains { !listed.contains($0.node) }
+  }
+
+  private func rememberFile() {
+    var writer = ByteWriter()
+    file.settings.encode(to: &writer)
+    storage.set(StoredFact.fileSettings, writer.bytes)
+  }
+
+  /// Where the file says one thing and other nodes may go by another.
+  var note: String? {
+    let view = cluster.view
+    let decided = view.control.settings
+    let waiting = decided.change(toward: file.settings, last: nil)
+    let behind = waiting.isEmpty || !isNeeded(view) ? [] : view.nodes(belowCommandVersion: ClusterSettings.commandVersion)
+    if !behind.isEmpty {
+      return "\(waiting.words) of \(file.path) holds for this node alone until these are upgraded, started or forgotten: "
+        + behind.map(\.string).joined(separator: ", ")
+    }
+    // The file of a node that joined is the program's, and shows the day of its join.
+    let overruled = ClusterSettings.Key.allCases.compactMap { key in
+      decided[key].flatMap { $0 == file.settings[key] ? nil : (key, $0) }
+    }
+    guard !file.hasJoined, !overruled.isEmpty else { return nil }
+    let words = ClusterSettings(Dictionary(uniqueKeysWithValues: overruled)).words
+    return "the cluster goes by \(words), as set on another node; \(file.path) says otherwise: correct it"
+  }
+}
+
+extension ClusterFile {
+  var settings: ClusterSettings {
+    ClusterSettings([
+      .voters: UInt64(voters), .tenantIsolation: configuration.isolatesTenants ? 1 : 0,
+      .workloadSeconds: UInt64(certificates.workload.inSeconds), .nodeSeconds: UInt64(certificates.node.inSeconds),
+      .authoritySeconds: UInt64(certificates.authority.inSeconds),
+    ])
+  }
+}
+
+extension ClusterSettings {
+  fileprivate var words: String {
+    Key.allCases.compactMap { key in self[key].map { key == .tenantIsolation ? "\(key) \($0 == 1)" : "\(key) \($0)" } }
+      .joined(separator: ", ")
+  }
+}

@@ -1,0 +1,26 @@
+import Nodes
+
+/// Checks of what the cluster needs from a running node: that it can be called, and that it holds the join secret.
+enum ClusterChecks {
+  /// - Parameter others: of the node, whose notes may say the same as a warning.
+  static func added(to others: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
+    var results = others
+    // Earlier versions do not have the route.
+    let found = try? client.get("/v1/reachability", as: ReachabilityInfo.self)
+    if let problem = found?.problem {
+      results.removeAll { $0.finding.hasPrefix("\(client.node) cannot be reached from") }
+      results.append(.error(.peers, problem, why: "the other nodes take its workloads for healthy", fix: nil))
+    } else if let nodes = found?.reachedFrom, !nodes.isEmpty {
+      results.append(.ok(.peers, "this node is reached from \(nodes.joined(separator: ", "))"))
+    }
+    if let path = status.joinSecretFile {
+      results.append(.ok(.node, "this host has the join secret; \(whatToKeep(secretAt: path))"))
+    }
+    return results
+  }
+
+  /// What restores the cluster when all its hosts are lost.
+  static func whatToKeep(secretAt path: String) -> String {
+    "keep a copy of \(path) and regular backups (mesh-node backup FILE) away from the cluster's hosts"
+  }
+}
