@@ -154,10 +154,12 @@ reload: build ## replace the processes of two nodes under load, also by programs
 
 upgrade: build ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
 	$(call python) Tests/RealProcesses/upgrade.py $(RELEASE)/mesh-node $(if $(FROM),--from "$(FROM)")
+	$(call python) Tests/RealProcesses/healing.py $(RELEASE)/mesh-node
 
 package-test: build tools ## install, join, upgrade, kill, remove and purge on three Debian hosts with systemd (root)
 	@scripts/install-tools debootstrap
 	$(call python) Tests/RealProcesses/package.py $(RELEASE)/mesh-node
+	$(call python) Tests/RealProcesses/hosts.py $(RELEASE)/mesh-node
 	$(call python) Tests/RealProcesses/host_limits.py $(RELEASE)/mesh-node
 
 chaos: build tools ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)

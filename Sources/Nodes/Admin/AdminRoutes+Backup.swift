@@ -10,7 +10,7 @@ extension AdminRoutes {
     let backup = Backup(
       cluster: node.cluster.local.cluster.string, node: node.cluster.local.name.string,
       milliseconds: node.parts.clock.milliseconds(), version: MeshVersion.version, state: node.cluster.view.control)
-    let client = client.map(AuditedClient.init)
+    let client = auditedClient
     node.parts.audit?.note("configuration") { line in
       line.add("action", "backup")
       line.add("revision", backup.revision)
