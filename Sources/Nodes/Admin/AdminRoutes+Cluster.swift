@@ -76,7 +76,9 @@ extension AdminRoutes {
       requests: RequestCount(
         total: statistics.counters.requests, serverErrors: Self.serverErrors(statistics.metrics),
         active: UInt64(statistics.requestsUnderWay)),
-      links: await links(), notEnforced: serving?.notEnforced ?? [], xdsClients: await node.xds.status)
+      links: await links(), notEnforced: serving?.notEnforced ?? [],
+      openGuards: await node.snapshots.openGuards(beside: view.control.auxiliary).map(\.text), xdsClients: await node.xds.status
+    )
   }
 
   /// What is wrong without keeping the node from carrying traffic.
