@@ -22,6 +22,13 @@ extension SnapshotCompiler {
     if discovery.forget(key) == nil { drop(key) }
   }
 
+  /// Takes the one setting of the cluster file that changes under a running node.
+  public mutating func use(isolatesTenants: Bool) {
+    guard base.isolatesTenants != isolatesTenants else { return }
+    base.isolatesTenants = isolatesTenants
+    adoptConfiguration()
+  }
+
   private mutating func take(_ object: StoredObject) {
     guard objects.put(object) else { return }
     markChanged(object.key)

@@ -23,7 +23,7 @@ extension MeshSnapshot {
 /// decide alike; only the order of clusters and workloads may differ.
 public struct SnapshotCompiler: Sendable {
   /// What the node was started with, and with it what the mesh's own configuration says.
-  let base: MeshSettings
+  var base: MeshSettings
   let settings: MeshSettings
   let settingsFindings: [Finding]
   let id: UInt64

@@ -56,6 +56,17 @@ import Testing
     }
   }
 
+  @Test func `it comes and goes with the isolation of tenants`() throws {
+    var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    compiler.replace(workloads: try workloads())
+    compiler.replace(
+      objects: Fixture.stored(Self.door + policy("a", in: "edge", "\(Self.selector), action: DENY, rules: [{}]")))
+    for (isolates, expected) in [(false, ["a"]), (true, []), (false, ["a"])] {
+      compiler.use(isolatesTenants: isolates)
+      #expect(names(compiler.compile(revision: 1, registryVersion: 1).snapshot.gateways[0].access.requests.deny) == expected)
+    }
+  }
+
   @Test func `another namespace does not widen what was allowed for the gateway itself`() throws {
     let guest = Self.door + policy("guest", in: "edge", "\(Self.selector), rules: [{}]")
     let both = try compile(guest + policy("own", in: "istio-system", "\(Self.selector), rules: [{}]")).gateways[0].access

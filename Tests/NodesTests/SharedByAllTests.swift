@@ -156,6 +156,13 @@ extension ProcessTests {
 }
 
 @Suite struct AddressChoiceTests {
+  @Test func `a host that gets the address of a contact keeps its own node`() throws {
+    let nodes = #"[{"name": "b", "address": "192.0.2.2"}, {"name": "a", "address": "192.0.2.1"}]"#
+    let file = try ClusterFile(
+      parsing: Array(#"{"cluster": "c", "joined": true, "nodes": \#(nodes)}"#.utf8), path: "cluster.json")
+    #expect(file.node(onHostWith: ["192.0.2.1"]) { $0.name.string == "b" }.name.string == "b")
+  }
+
   @Test(
     arguments: [
       ("10.0.0.5", ["172.17.0.1", "10.0.0.77"], ["172.17.0.1"], "10.0.0.77"),

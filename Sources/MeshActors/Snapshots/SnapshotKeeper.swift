@@ -386,6 +386,7 @@ public actor SnapshotKeeper {
 
   /// Gives the compiler the objects that have changed.
   private func feed(_ control: ControlState) {
+    compiler.use(isolatesTenants: control.settings.isolatesTenants ?? layout.settings.isolatesTenants)
     if control.addresses != allocated {
       let changes = control.addresses.changes(since: allocated)
       allocated = control.addresses
@@ -401,8 +402,8 @@ public actor SnapshotKeeper {
 
   /// Gives the compiler the workloads that have changed; false when there are none.
   @discardableResult private func feed(_ view: ClusterView) -> Bool {
-    // The cluster file tells where a node is that has not been seen in this life.
-    let seeds = cluster.local.seeds.map { ($0.name, $0.hosts) }
+    // For nodes that have not been seen in this life.
+    let seeds = (view.dialled + cluster.local.seeds).map { ($0.name, $0.hosts) }
     let surroundings = WorkloadFeed.Surroundings(
       live: Set(view.members.filter { $0.state == .alive }.map(\.name)),
       addresses: Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }

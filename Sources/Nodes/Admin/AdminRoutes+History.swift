@@ -39,7 +39,8 @@ extension AdminRoutes {
     }
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
-      isolatesTenants: node.file.configuration.isolatesTenants, credentialProblems: credentialProblems(),
+      isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.file.configuration.isolatesTenants,
+      credentialProblems: credentialProblems(),
       reachablePorts: await node.snapshots.serving?.reachablePorts(.ofThisHost), sharedAccounts: await sharedAccounts())
   }
 

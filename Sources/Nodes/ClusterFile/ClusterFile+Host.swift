@@ -9,6 +9,8 @@ extension ClusterFile {
   /// Loopback addresses are every host's. Behind a translated address only the data directory tells; where nothing does, it is the
   /// first of the file.
   public func node(onHostWith addresses: Set<String>, hasData: (Node) -> Bool) -> Node {
+    // The others in such a file are of the day of the join, and this host may have one of their addresses by now.
+    if hasJoined, hasData(nodes[0]) { return nodes[0] }
     let here = nodes.filter { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") }
     let candidates = here.isEmpty ? nodes : here
     return candidates.first(where: hasData) ?? candidates[0]
