@@ -11,6 +11,22 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case path
   case linkFrames = "link-frames"
   case callMessages = "call-messages"
+  case gossip
+  case registry
+  case raft
+  case catchUp = "catch-up"
+  case controlCommands = "control-commands"
+  case controlState = "control-state"
+  case linkHandshake = "link-handshake"
+  case remoteValues = "remote-values"
+  case xdsRequests = "xds-requests"
+  case xdsAccessLogs = "xds-access-logs"
+  case workloadAPI = "workload-api"
+  case processorResponse = "processor-response"
+  case pluginArguments = "plugin-arguments"
+  case moduleArchive = "module-archive"
+  case imageName = "image-name"
+  case spiffeBundle = "spiffe-bundle"
   case clientAnswer = "client-answer"
   case url
   case json
@@ -37,6 +53,22 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .path: fuzzPath(bytes)
     case .linkFrames: fuzzLinkFrames(bytes)
     case .callMessages: fuzzCallMessages(bytes)
+    case .gossip: fuzzGossip(bytes)
+    case .registry: fuzzRegistry(bytes)
+    case .raft: fuzzRaft(bytes)
+    case .catchUp: fuzzCatchUp(bytes)
+    case .controlCommands: fuzzControlCommands(bytes)
+    case .controlState: fuzzControlState(bytes)
+    case .linkHandshake: fuzzLinkHandshake(bytes)
+    case .remoteValues: fuzzRemoteValues(bytes)
+    case .xdsRequests: fuzzXDSRequests(bytes)
+    case .xdsAccessLogs: fuzzXDSAccessLogs(bytes)
+    case .workloadAPI: fuzzWorkloadAPI(bytes)
+    case .processorResponse: fuzzProcessorResponse(bytes)
+    case .pluginArguments: fuzzPluginArguments(bytes)
+    case .moduleArchive: fuzzModuleArchive(bytes)
+    case .imageName: fuzzImageName(bytes)
+    case .spiffeBundle: fuzzSPIFFEBundle(bytes)
     case .clientAnswer: fuzzClientAnswer(bytes)
     case .url: fuzzURL(bytes)
     case .json: fuzzJSON(bytes)

@@ -1,0 +1,72 @@
+import Cluster
+import Glibc
+import Primitives
+import SnapshotModel
+import Telemetry
+import Transport
+
+@testable import EnvoyAPI
+@testable import MeshActors
+
+// What Envoys and applications of the host send to the node's sockets.
+
+private final class TwoResources: ResourceSource {
+  let revision: UInt64 = 1
+  let limitations: Set<String> = []
+  func all(_ type: ResourceType) -> [Resource] { ["a", "b"].map { Resource($0, V3.Cluster(), onRejection: .remove) } }
+  func resource(_ type: ResourceType, named name: String) -> Resource? { all(type).first { $0.name == name } }
+}
+
+/// The requests of one stream, in both forms of the protocol.
+func fuzzXDSRequests(_ bytes: [UInt8]) {
+  let source = TwoResources()
+  for isDelta in [false, true] {
+    var session = DiscoverySession(isDelta: isDelta)
+    for text in bytes.messages {
+      guard let request = try? DiscoveryRequest(parsing: text, isDelta: isDelta) else { continue }
+      session.receive(request)
+      _ = session.responses(from: source)
+      promise(session.responses(from: source).isEmpty, "nothing is sent without a cause")
+      _ = session.status
+    }
+  }
+}
+
+func fuzzXDSAccessLogs(_ bytes: [UInt8]) {
+  guard let logs = try? V3.StreamAccessLogsMessage(parsing: bytes) else { return }
+  var series = CallSeries<String>(step: 1)
+  for entry in logs.httpLogs.logEntry {
+    let common = entry.commonProperties
+    _ = (common.upstreamRemoteAddress.envoyInternalAddress.endpointId, common.responseFlags.faultInjected)
+    let call = ReportedCall(
+      .received(common.upstreamCluster), status: UInt16(clamping: entry.response.responseCode ?? 0), flags: [],
+      duration: common.duration ?? .zero)
+    promise(call.numbers.durations.percentile(0.5) != nil, "each request has its bucket")
+    series.add(call.numbers, to: common.upstreamCluster)
+  }
+  _ = series.recent(elapsed: 1)
+}
+
+private let workloadAPI: (issuer: TokenIssuer, trusted: TrustedDomains) = fixture {
+  var template = Array("/tmp/mesh-fuzz-XXXXXX".utf8CString)
+  let directory = mkdtemp(&template).map { String(cString: $0) } ?? ""
+  defer {
+    for name in ["ca-key.pem", "ca-cert.pem"] { unlink("\(directory)/\(name)") }
+    rmdir(directory)
+  }
+  let authority = try NodeAuthority(
+    directory: directory, trustDomain: "cluster.local", node: try NodeName("n1"), now: 1_800_000_000, lifetime: .seconds(3_600))
+  let trust = try TrustBundle(trustDomain: "cluster.local", authorities: [authority.certificate], version: 1)
+  return (
+    TokenIssuer(authority, WallClock { 1_800_000_000_000 }),
+    TrustedDomains(trust, signers: [authority.certificate], SnapshotSettings.WorkloadTLS(), BundleKeeper.Holdings(), after: nil)
+  )
+}
+
+func fuzzWorkloadAPI(_ bytes: [UInt8]) {
+  promise(
+    (try? workloadAPI.issuer.validate(bytes, by: workloadAPI.trusted)) == nil, "no token is valid that the node has not signed")
+  if let claims = try? JSONValue(parsing: bytes, limits: JSONValue.Limits(bytes: 1 << 16, depth: 16, values: 4_096)) {
+    _ = ClaimsMessage.fields(of: claims)
+  }
+}
