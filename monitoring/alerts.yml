@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the TCP connections to {{ $labels.destination_service }} fail"
           action: mesh-node top
+      - alert: MeshFilterFails
+        expr: sum by (workload_namespace, workload, filter) (rate(mesh_filter_failures_total[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.filter }} fails at {{ $labels.workload }}; requests pass a script that fails"
+          action: mesh-node top
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

@@ -63,6 +63,7 @@ public enum NodeProcess {
   ) async throws {
     Allocator.limitArenas(workers: options.workers)
     let log = try NodeLog(node: node.name.string, path: options.logFile)
+    log.takeCrashes()
     let placement = NodePlacement(of: node, in: file)
     let node = placement.node
     if let note = NodePlacement.note(of: node, in: file) { log.warning(note) }
@@ -77,6 +78,7 @@ public enum NodeProcess {
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     ForeignPortRecord.attach(to: runtime.proxy.foreignPorts, runtime.parts)
     await runtime.ownTraffic.use(storageTrouble: { [weak runtime] in runtime?.storageTrouble })
+    await runtime.ownTraffic.use(runtime.snapshots.crashWatch)
     try await runtime.start()
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1")

@@ -1,3 +1,4 @@
+import CLinux
 import HTTPCodec
 import Primitives
 import SnapshotModel
@@ -68,11 +69,13 @@ public final class ProxyRuntime: Sendable {
   /// Returns when all workers serve it. A listener that cannot be opened is reported and does not stop the rest. Requests
   /// under way finish on the state they began with.
   public func publish(_ state: ProxyState) async -> PublishResult {
-    let (serving, known) = book.withLock { book in
-      book.generation += 1
-      let serving = ServingState(state, generation: book.generation, after: book.serving)
-      book.serving = serving
-      return (serving, book.open)
+    cl_use_signal_stack()
+    let before = book.withLock { $0 }
+    // Outside the lock: it reads files and may take long, and the node's status must not wait for it.
+    let serving = ServingState(state, generation: before.generation + 1, after: before.serving)
+    let known = book.withLock { book in
+      (book.generation, book.serving) = (serving.generation, serving)
+      return book.open
     }
     let wanted = Set(state.listeners)
     let gone = known.keys.filter { !wanted.contains($0) }

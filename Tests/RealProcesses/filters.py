@@ -124,6 +124,7 @@ def main():
         skip("wrk is missing")
     clang = prepare()
     import filter_host_cases  # noqa: F401
+    import filter_script_cases  # noqa: F401
     from filter_cases import CASES
     from filter_site import HTTP_PORT, Site
     with Site(options.program, clang, **({"workers": 1, "nodes": 1, "accessLog": "off"} if options.measure else {})) as site:

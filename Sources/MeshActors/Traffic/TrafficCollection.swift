@@ -16,6 +16,8 @@ public struct MeshTraffic: Sendable {
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
   public var certificateNotes: Set<CertificateNote> = []
   public var storageTroubles: [NodeName: String] = [:]
+  /// `TrafficReport.problems`
+  public var problems: [NodeName: [String]] = [:]
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
@@ -29,6 +31,7 @@ public struct MeshTraffic: Sendable {
     missingDestinations.formUnion(report.missing ?? [])
     certificateNotes.formUnion(report.certificateNotes ?? [])
     storageTroubles[node] = report.storageTrouble
+    problems[node] = report.problems
   }
 }
 

@@ -22,6 +22,7 @@ public actor TrafficKeeper {
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
   private var certificateNotes: [CertificateNote] = []
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
+  private var crashWatch: CrashWatch?
   private var storageTrouble: @Sendable () -> String? = { nil }
 
   public init(proxy: ProxyRuntime, clock: WallClock) {
@@ -47,6 +48,7 @@ public actor TrafficKeeper {
   public func note(_ events: [ClusterEvent]) { record.add(events) }
   public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
+  public func use(_ crashWatch: CrashWatch?) { self.crashWatch = crashWatch }
   public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
 
   /// Counts calls that did not pass this node's workers.
@@ -114,11 +116,18 @@ public actor TrafficKeeper {
 
   // MARK: Telling
 
+  /// One script may fail at every workload, with another error on each worker; `status` has them all.
+  private static let problemsMax = 5
+
   func report(_ question: TrafficQuestion) async -> TrafficReport {
     var report = TrafficReport()
     let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
     if question.recent || question.history != nil || wantsReceived { await read() }
-    if question.recent { addRecent(to: &report, question) }
+    if question.recent {
+      let problems = await (crashWatch?.reasonsNotReady ?? []) + proxy.filterProblems()
+      report.problems = Array(problems.prefix(Self.problemsMax))
+      addRecent(to: &report, question)
+    }
     if wantsReceived { report.received = receivedRequests(of: question.workloads.map(Set.init)) }
     if let id = question.history { report.history = history(of: id) }
     if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }

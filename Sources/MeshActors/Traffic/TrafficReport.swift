@@ -34,6 +34,8 @@ public struct TrafficReport: Sendable, Codable {
   public var certificateNotes: [CertificateNote]?
   /// What keeps the node from storing changes.
   public var storageTrouble: String?
+  /// Filters that fail there, a safe start, a compiler that is stuck.
+  public var problems: [String]?
   /// Its wall clock, in milliseconds since 1970.
   public var time: UInt64?
   /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.

@@ -15,7 +15,10 @@ enum HostProblems {
     let storage = traffic.storageTroubles.sorted { $0.key < $1.key }.map { node, trouble in
       MeshHealth.Facts.HostProblem(node: node.string, text: "On node \(node), \(trouble)")
     }
-    return stopped(view, at: now) + storage + clocks(traffic.clockLeads)
+    let told = traffic.problems.sorted { $0.key < $1.key }.flatMap { node, problems in
+      problems.map { MeshHealth.Facts.HostProblem(node: node.string, text: "On node \(node), \($0)") }
+    }
+    return stopped(view, at: now) + told + storage + clocks(traffic.clockLeads)
   }
 
   private static func stopped(_ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {

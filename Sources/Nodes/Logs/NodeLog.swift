@@ -1,3 +1,4 @@
+import CLinux
 import FoundationEssentials
 import Glibc
 import Primitives
@@ -41,6 +42,9 @@ public final class NodeLog: Sendable {
   }
 
   deinit { if descriptor > STDERR_FILENO { close(descriptor) } }
+
+  /// From now on a crash of the process leaves its cause here.
+  func takeCrashes() { cl_crash_report(descriptor, node) }
 
   func info(_ text: String) { write(.info, text) }
   func warning(_ text: String) { write(.warning, text) }

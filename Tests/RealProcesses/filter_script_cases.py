@@ -1,0 +1,99 @@
+"""Cases of filters.py for scripts that would end their node, and for those that fail."""
+
+import base64
+import contextlib
+import hmac
+import json
+import pathlib
+import signal
+from concurrent import futures
+
+from filter_cases import PLACES, case, lua, same
+from filter_site import resource
+from mesh import eventually
+
+ENDLESS_MATCH = "string.find(string.rep('a', 1e5), '.-.-.-.-b')"
+
+
+def on_request(body):
+    return f"function envoy_on_request(h) {body} end"
+
+
+@case
+def no_script_ends_or_hangs_its_node(site):
+    process = site.pid("n1")
+    for body, limit in [
+        ("local function f() coroutine.wrap(f)() end f()", "stack"),
+        ("local function f() string.gsub('a', 'a', f) end f()", "stack"),
+        ("local function f() table.sort({1, 2}, function() coroutine.wrap(f)() end) end f()", "stack"),
+        ("local t = setmetatable({}, {__index = function(t) return ('a'):gsub('a', t) end}) return t.a", "stack"),
+        # Neither an instruction nor an allocation lies between the calls.
+        ("local f = print for _ = 1, 150000 do f = coroutine.wrap(f) end f()", "stack"),
+        (ENDLESS_MATCH, "time"),
+        ("string.find(string.rep('a', 2e7), string.rep('a', 1e7) .. 'b', 1, true)", "time"),
+        ("table.insert({}, -2^31, 1)", "time"),
+    ]:
+        with site.applied(lua("wild", "near", on_request(body))):
+            same((site.ask("/near").status, site.ask("/far").status), (503, 200))
+            site.await_note(f"exceeded its {limit} limit")
+    same(site.pid("n1"), process)
+
+
+@case
+def a_script_reads_verified_claims_and_its_failures_are_shown(site):
+    def encoded(data):
+        return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+    key = b"k" * 32
+    claims = {"iss": "test", "sub": "jo", "verified": True, "groups": ["a", "b"], "scope": "read write", "plan": {"seats": 3}}
+    token = encoded(b'{"alg":"HS256"}') + "." + encoded(json.dumps(claims).encode())
+    token += "." + encoded(hmac.digest(key, token.encode(), "sha256"))
+    rule = {"issuer": "test", "jwks": json.dumps({"keys": [{"kty": "oct", "alg": "HS256", "k": encoded(key)}]})}
+    script = on_request("""
+      local found = h:streamInfo():dynamicMetadata():get("envoy.filters.http.jwt_authn")
+      local claims = found.payload
+      local values = {found.test.sub, tostring(claims.verified), claims.groups[2], claims.scope[2], claims.plan.seats + 1}
+      h:headers():replace("x-claims", table.concat(values, " "))
+    """)
+    for on, path in PLACES:
+        node = "n2" if on == "far" else "n1"
+        with site.applied(resource("RequestAuthentication", "jwt", on, jwtRules=[rule]), lua("claims", on, script)):
+            same(site.ask(path, authorization=f"Bearer {token}").seen.get("x-claims"), "jo true b write 4")
+            assert "fails for some requests" not in site.command("status", node=node)
+            same(site.ask(path).status, 200)
+            site.await_note("fails for some requests: script:3", node)
+            assert '/claims"} 1' in site.metrics(node)
+            eventually(lambda: "fails for some requests" in site.command("top"), "top names the script")
+
+
+@case
+def a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
+    def log():
+        return pathlib.Path(site.directory, "n2.log").read_text()
+
+    def ask_until_it_runs(before):
+        while log().count("the match begins") == before:
+            with contextlib.suppress(OSError):
+                site.ask("/far")
+
+    def crash_in_filter():
+        before = log().count("the match begins")
+        with futures.ThreadPoolExecutor() as pool:
+            pool.submit(ask_until_it_runs, before)
+            eventually(lambda: log().count("the match begins") > before, "the script runs", 60)
+            site.processes["n2"].send_signal(signal.SIGSEGV)
+            site.processes["n2"].wait(60)
+        # The signal came after the script had passed its limit.
+        if " in TrafficExtension default/fatal: SIGSEGV" not in log().rsplit("crashed at revision", 1)[1].splitlines()[0]:
+            records.unlink()
+        site.start_node("n2")
+        return records.exists() and records.read_bytes().count(b"default/fatal") == 2
+
+    records = pathlib.Path(site.directory, ".mesh/n2/crashes")
+    with site.applied(lua("fatal", "far", on_request(f"h:logWarn('the match begins') {ENDLESS_MATCH}"))):
+        eventually(crash_in_filter, "two crashes in the filter", 180)
+        site.await_note("safe start without TrafficExtension default/fatal:", "n2")
+        eventually(lambda: site.exchange(b"") == b"hello ", "other workloads of the node are served", 60)
+        site.await_note("the safe start leaves it out", "n2")
+        same((site.ask("/far").status, site.is_ready("n2")), (503, False))
+        eventually(lambda: "safe start" in site.command("top"), "top on another node says so")
+    eventually(lambda: site.is_ready("n2") and site.ask("/far").status == 200, "the safe start is over", 60)
