@@ -244,7 +244,7 @@ let package = Package(
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "EnvoyAPI",
-  "KubernetesAPI", "Nodes",
+  "KubernetesAPI", "Nodes", "TestSupport",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

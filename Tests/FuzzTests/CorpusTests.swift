@@ -44,7 +44,7 @@ import Testing
       corpus: corpus, random: SeededGenerator(seed: environment["MESH_FUZZ_SEED"].flatMap { UInt64($0) } ?? 1))
     // A broken promise ends the process, so a long run keeps the input that it is about to try.
     let kept = Self.corpus.appending(path: "../../../.build/fuzz-input").standardized
-    for _ in 0..<(runs ?? 200) {
+    for _ in 0..<(runs ?? (target == .configuration ? 40 : 200)) {
       let input = mutator.next()
       if runs != nil { try Data(input).write(to: kept) }
       target.run(input)

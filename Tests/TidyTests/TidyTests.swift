@@ -178,6 +178,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Nodes", "FuzzTargets", "Glibc", "Synchronization", "FoundationEssentials",
+        "TestSupport", "Dispatch",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "CLinux", "Glibc"]),

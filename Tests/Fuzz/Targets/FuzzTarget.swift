@@ -1,5 +1,20 @@
 /// What can be fuzzed. Each takes any bytes, and traps where a promise of the code under it is broken.
 public enum FuzzTarget: String, CaseIterable, Sendable {
+  case configuration
+  case objects
+  case yaml
+  case duration
+  case logFormat = "log-format"
+  case labelQuery = "label-query"
+  case joinToken = "join-token"
+  case backup
+  case redaction
+  case protobufBody = "protobuf-body"
+  case jsonPatch = "json-patch"
+  case mergePatch = "merge-patch"
+  case fieldSet = "field-set"
+  case jsonPath = "json-path"
+  case customSchema = "custom-schema"
   case http1Request = "http1-request"
   case http1Response = "http1-response"
   case chunked
@@ -42,6 +57,21 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
 
   public func run(_ bytes: [UInt8]) {
     switch self {
+    case .configuration: fuzzConfiguration(bytes)
+    case .objects: fuzzObjects(bytes)
+    case .yaml: fuzzYAML(bytes)
+    case .duration: fuzzDuration(bytes)
+    case .logFormat: fuzzLogFormat(bytes)
+    case .labelQuery: fuzzLabelQuery(bytes)
+    case .joinToken: fuzzJoinToken(bytes)
+    case .backup: fuzzBackup(bytes)
+    case .redaction: fuzzRedaction(bytes)
+    case .protobufBody: fuzzProtobufBody(bytes)
+    case .jsonPatch: fuzzJSONPatch(bytes)
+    case .mergePatch: fuzzMergePatch(bytes)
+    case .fieldSet: fuzzFieldSet(bytes)
+    case .jsonPath: fuzzJSONPath(bytes)
+    case .customSchema: fuzzCustomSchema(bytes)
     case .http1Request: fuzzRequest(bytes)
     case .http1Response: fuzzResponse(bytes)
     case .chunked: fuzzChunked(bytes)
