@@ -183,6 +183,7 @@ h2spec: build ## run h2spec (in PATH, or $$H2SPEC) against the gateway, cleartex
 simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
 	swift build -c release --product simulate
 	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100))
+	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 
 mutations: libraries ## show that the simulation catches deliberate faults
 	MESH_MUTATIONS=1 swift build -c release --product simulate --scratch-path .build/mutations

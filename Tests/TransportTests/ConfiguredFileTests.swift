@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Glibc
 import Testing
 import Transport
@@ -10,7 +10,7 @@ import Transport
   init() throws {
     try FileManager.default.createDirectory(atPath: "\(root)/data/pki", withIntermediateDirectories: true)
     for name in ["data/\(DataDirectories.lockName)", "data/pki/key.pem", "own.pem"] {
-      try Data("text".utf8).write(to: URL(fileURLWithPath: "\(root)/\(name)"))
+      try Data("text".utf8).write(to: URL(filePath: "\(root)/\(name)"))
     }
   }
 
