@@ -44,7 +44,7 @@ def a_script_reads_verified_claims_and_its_failures_are_shown(site):
     def encoded(data):
         return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
     key = b"k" * 32
-    claims = {"iss": "test", "sub": "jo", "verified": True, "groups": ["a", "b"], "scope": "read write", "plan": {"seats": 3}}
+    claims = {"iss": "test", "sub": "jo", "exp": 9999999999, "verified": True, "groups": ["a", "b"], "scope": "read write", "plan": {"seats": 3}}
     token = encoded(b'{"alg":"HS256"}') + "." + encoded(json.dumps(claims).encode())
     token += "." + encoded(hmac.digest(key, token.encode(), "sha256"))
     rule = {"issuer": "test", "jwks": json.dumps({"keys": [{"kty": "oct", "alg": "HS256", "k": encoded(key)}]})}

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 import HTTPCodec
 import Primitives
@@ -277,7 +278,11 @@ final class SmallHTTPConnection: EventHandler {
       if let deadline { loop.cancel(deadline) }
       let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, client: client, wantsBody: request.method != "HEAD")
       let handler = handler
-      Task(priority: .userInitiated) { await handler(request, exchange) }
+      Task(priority: .userInitiated) {
+        // Threads of Swift's pool have none, and a stack overflow on one would end the node without a word.
+        cl_use_signal_stack()
+        await handler(request, exchange)
+      }
     } catch {
       isAnswering = true
       let response = HTTPResponse(

@@ -132,7 +132,9 @@ bool clua_watchdog_start(void *library_function) {
   if (pthread_create(&thread, NULL, watch, NULL)) return false;
   pthread_detach(thread);
   sigaction(STALL_SIGNAL, &(struct sigaction){.sa_sigaction = on_stall, .sa_flags = SA_SIGINFO | SA_RESTART}, NULL);
-  sigaction(SIGSEGV, &(struct sigaction){.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO | SA_ONSTACK}, &earlier_fault);
+  // Not deferred, as Wasmtime's handler expects, which this one may call.
+  struct sigaction fault = {.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
+  sigaction(SIGSEGV, &fault, &earlier_fault);
   return true;
 }
 
