@@ -91,11 +91,10 @@ class Cluster:
         token = json.loads(self.any_member().run("mesh-node token create -o json").stdout)["token"]
         host.run(f"mesh-node join --gateway --timeout {PATIENCE}s {token}")
         self.members.append(host)
-        self.shorten_lifetimes(host)
         self.start_application(host)
 
     def shorten_lifetimes(self, host):
-        """Certificates of a day that were issued before would not end in any test, so they are deleted."""
+        """For the whole cluster. Certificates of a day that were issued before would not end in any test, so they are deleted."""
         file = json.loads(host.run("cat /etc/mesh/cluster.json").stdout)
         host.write("/etc/mesh/cluster.json", json.dumps({**file, "certificates": self.lifetimes}))
         host.run(f"systemctl stop mesh-node; cd /var/lib/mesh/{host.name}/pki; rm -f node-cert.pem workload.*-cert.pem; systemctl start mesh-node")
