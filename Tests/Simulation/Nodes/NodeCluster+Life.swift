@@ -148,8 +148,12 @@ extension NodeCluster {
   }
 
   /// A node that no file names comes with a token that an operator made.
-  mutating func join(through member: Int? = nil) {
-    guard let contact = member ?? up.first(where: isRunning), let name = try? NodeName("j\(nodes.count)") else { return }
+  mutating func join() {
+    guard let contact = up.first(where: isRunning) else { return }
+    join(with: createToken(by: contact), through: contact)
+  }
+
+  mutating func createToken(by contact: Int) -> JoinTokenID {
     let token = JoinTokenID(generator.next())
     let created = wall(contact)
     propose(
@@ -157,6 +161,11 @@ extension NodeCluster {
         JoinToken(
           id: token, verifier: [UInt8](repeating: 7, count: 32), createdAt: created, expiresAt: created + 40_000_000, uses: 1,
           author: "operator")), by: contact)
+    return token
+  }
+
+  mutating func join(with token: JoinTokenID, through contact: Int) {
+    guard let name = try? NodeName("j\(nodes.count)") else { return }
     let index = addHost(name)
     nodes[index].token = token
     let live = nodes[contact].process?.swim.members.filter(\.state.isLive) ?? []

@@ -62,7 +62,15 @@ public struct OperatorRun {
 
   private mutating func join() {
     let (size, contact) = (cluster.up.count + 1, any(of: cluster.up))
-    cluster.join(through: contact)
+    // The command tries again until the log has the token.
+    for _ in 0..<10 {
+      let token = cluster.createToken(by: contact)
+      guard cluster.run(atMost: .seconds(2), until: { $0.nodes[contact].process?.control.token(token) != nil }) else {
+        continue
+      }
+      cluster.join(with: token, through: contact)
+      break
+    }
     settle("a join through \(cluster.nodes[contact].name)") { $0.members.count == size }
   }
 
@@ -90,6 +98,10 @@ public struct OperatorRun {
     let staying = any(of: cluster.up)
     let moving = some(of: cluster.up.filter { $0 != staying })
     reboot(moving) { cluster in for host in moving { cluster.renumber(host) } }
+    settle("the log's learning of new addresses") { cluster in
+      let known = cluster.leader.flatMap { cluster.nodes[$0].process?.control.nodes } ?? [:]
+      return moving.allSatisfy { known[cluster.nodes[$0].name]?.address == cluster.nodes[$0].address.host }
+    }
   }
 
   private mutating func cut() {
