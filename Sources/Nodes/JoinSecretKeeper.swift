@@ -34,7 +34,8 @@ struct JoinSecretKeeper: Sendable {
   private func acquire() async {
     var pause = Self.pause
     while cluster.joinSecrets.joinSecret == nil, !Task.isCancelled {
-      if cluster.view.control.identity != nil {
+      // Without a leader it may be a forgotten node that asks one which does not know that yet.
+      if cluster.view.control.identity != nil, cluster.view.raft.leader != nil {
         if await fetchSecret() { return await cluster.secretChanged() }
         pause = min(pause * 2, Self.pauseMax)
       }
