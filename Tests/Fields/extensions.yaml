@@ -105,7 +105,6 @@ spec:
       value:
         typed_per_filter_config:
           envoy.filters.http.local_ratelimit:
-            "@type": type.googleapis.com/envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit
             token_bucket: {max_tokens: 5, fill_interval: 60s}
 # Scene: local limit by reference
 apiVersion: networking.istio.io/v1alpha3
@@ -149,7 +148,7 @@ spec:
           domain: shop
           timeout: 1s
           failure_mode_deny: true
-          rate_limit_service: {grpc_service: {envoy_grpc: {cluster_name: "outbound|80||web.default.svc.cluster.local"}}}
+          rate_limit_service: {grpc_service: {envoy_grpc: {cluster_name: "outbound|80||helper.default.svc.cluster.local"}}}
   - applyTo: VIRTUAL_HOST
     match: {routeConfiguration: {portNumber: 8080, vhost: {name: "inbound|http|80"}}}
     patch:
@@ -195,7 +194,7 @@ spec:
   - providers: [{name: prometheus}]
     reportingInterval: 10s
     overrides:
-    - {match: {metric: REQUEST_COUNT, mode: CLIENT}, tagOverrides: {a: {operation: UPSERT, value: request.method}}}
+    - {match: {metric: REQUEST_COUNT, mode: CLIENT}, tagOverrides: {a: {value: response.code + 1}, b: {operation: REMOVE}}}
     - {match: {customMetric: istio_request_bytes}, disabled: true}
 # Scene: telemetry of a service
 apiVersion: telemetry.istio.io/v1

@@ -107,12 +107,13 @@ spec:
       weight: 3
       filters: [{type: RequestHeaderModifier, requestHeaderModifier: {remove: [x-d]}}]
     - {name: shop, namespace: other, port: 80}
-  - matches: [{path: {value: /b}}]
+  - matches: [{path: {type: Exact, value: /b}}]
     filters:
     - type: RequestRedirect
       requestRedirect: {scheme: https, hostname: b.test, port: 8443, statusCode: 301, path: {type: ReplaceFullPath, replaceFullPath: /c}}
   - matches: [{path: {value: /c}}]
     filters: [{type: ExternalAuth, externalAuth: {protocol: GRPC, backendRef: {name: web, port: 80}, grpc: {allowedHeaders: [x-a]}}}]
+    sessionPersistence: {type: Header}
     backendRefs: [{name: web, port: 80}]
   - {matches: [{path: {value: /d}}], filters: [{type: ExtensionRef, extensionRef: {group: a.test, kind: B, name: c}}]}
 ---

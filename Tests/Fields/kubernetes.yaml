@@ -4,10 +4,11 @@ kind: Service
 metadata: {name: near}
 spec:
   selector: {app: web}
+  sessionAffinity: ClientIP
   clusterIP: 10.96.0.5
   clusterIPs: ["fd00::5"]
   trafficDistribution: PreferClose
-  ports: [{name: http, port: 80, targetPort: 8080, protocol: TCP}, {name: second, port: 81, appProtocol: grpc}]
+  ports: [{name: http-a, port: 80, targetPort: 8080}, {name: second, port: 81, appProtocol: grpc}, {name: third, port: 53, protocol: UDP}]
 ---
 apiVersion: v1
 kind: Service

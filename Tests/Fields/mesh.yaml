@@ -4,6 +4,7 @@ kind: ConfigMap
 metadata: {name: istio, namespace: istio-system}
 data:
   mesh:
+    defaultServiceExportTo: [default]
     trustDomainAliases: [old.test]
     enableAutoMtls: false
     outboundTrafficPolicy: {mode: REGISTRY_ONLY, tls: {mode: SIMPLE, caCertificates: /tls/ca.pem}}
@@ -61,10 +62,9 @@ metadata: {name: istio, namespace: istio-system}
 data:
   mesh:
     rootNamespace: root
-    defaultServiceExportTo: [default]
     defaultVirtualServiceExportTo: [default]
     defaultDestinationRuleExportTo: [default]
-    discoverySelectors: [{matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [default, root]}]}]
+    discoverySelectors: [{matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [default, root, istio-system]}]}]
 ---
 {apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: all, namespace: root}, spec: {mtls: {mode: STRICT}}}
 ---
@@ -86,7 +86,7 @@ data:
     extensionProviders:
     - name: grpc
       envoyExtAuthzGrpc:
-        service: web.default.svc.cluster.local
+        service: helper.default.svc.cluster.local
         port: 80
         timeout: 1s
         failOpen: true
@@ -95,7 +95,7 @@ data:
         includeRequestBodyInCheck: {maxRequestBytes: 100, allowPartialMessage: true, packAsBytes: true}
     - name: http
       envoyExtAuthzHttp:
-        service: web.default.svc.cluster.local
+        service: helper.default.svc.cluster.local
         port: 80
         timeout: 1s
         failOpen: true
@@ -122,22 +122,22 @@ data:
     extensionProviders:
     - {name: file, envoyFileAccessLog: {path: /dev/stdout, omitEmptyValues: true, logFormat: {labels: {a: "%PROTOCOL%"}}}}
     - {name: lines, envoyFileAccessLog: {path: /dev/stderr, logFormat: {text: "%PROTOCOL%"}}}
-    - {name: records, envoyOtelAls: {service: web.default.svc.cluster.local, port: 80, logName: a, logFormat: {text: "%PROTOCOL%"}}}
+    - {name: records, envoyOtelAls: {service: helper.default.svc.cluster.local, port: 80, logName: a, logFormat: {text: "%PROTOCOL%"}}}
     - name: requests
       envoyHttpAls:
-        service: web.default.svc.cluster.local
+        service: helper.default.svc.cluster.local
         port: 80
         logName: b
         additionalRequestHeadersToLog: [x-a]
         additionalResponseHeadersToLog: [x-b]
         additionalResponseTrailersToLog: [x-c]
         filterStateObjectsToLog: [a]
-    - {name: connections, envoyTcpAls: {service: web.default.svc.cluster.local, port: 80, logName: c}}
-    - {name: datadog, datadog: {service: web.default.svc.cluster.local, port: 80}}
-    - {name: lightstep, lightstep: {service: web.default.svc.cluster.local, port: 80}}
-    - {name: opencensus, opencensus: {service: web.default.svc.cluster.local, port: 80}}
-    - {name: skywalking, skywalking: {service: web.default.svc.cluster.local, port: 80}}
-    - {name: stackdriver, stackdriver: {service: web.default.svc.cluster.local, port: 80}}
+    - {name: connections, envoyTcpAls: {service: helper.default.svc.cluster.local, port: 80, logName: c}}
+    - {name: datadog, datadog: {service: helper.default.svc.cluster.local, port: 80}}
+    - {name: lightstep, lightstep: {service: helper.default.svc.cluster.local, port: 80}}
+    - {name: opencensus, opencensus: {service: helper.default.svc.cluster.local, port: 80}}
+    - {name: skywalking, skywalking: {service: helper.default.svc.cluster.local, port: 80}}
+    - {name: stackdriver, stackdriver: {service: helper.default.svc.cluster.local, port: 80}}
 # Scene: traces by OTLP over HTTP
 apiVersion: v1
 kind: ConfigMap
@@ -148,7 +148,7 @@ data:
     extensionProviders:
     - name: spans
       opentelemetry:
-        service: web.default.svc.cluster.local
+        service: helper.default.svc.cluster.local
         port: 80
         maxTagLength: 100
         http: {path: /spans, timeout: 3s, headers: [{name: x-a, value: b}, {name: x-b, envName: B}]}
@@ -162,7 +162,7 @@ data:
   mesh:
     defaultProviders: {tracing: [spans]}
     extensionProviders:
-    - {name: spans, opentelemetry: {service: web.default.svc.cluster.local, port: 80, grpc: {timeout: 3s, initialMetadata: [{name: x-a, value: b}]}}}
+    - {name: spans, opentelemetry: {service: helper.default.svc.cluster.local, port: 80, grpc: {timeout: 3s, initialMetadata: [{name: x-a, value: b}]}}}
 # Scene: traces for Zipkin
 apiVersion: v1
 kind: ConfigMap
@@ -173,7 +173,7 @@ data:
     extensionProviders:
     - name: spans
       zipkin:
-        service: web.default.svc.cluster.local
+        service: helper.default.svc.cluster.local
         port: 80
         path: /spans
         timeout: 3s
@@ -189,7 +189,7 @@ data:
     enableTracing: true
     defaultConfig:
       tracing:
-        zipkin: {address: "web.default.svc.cluster.local:80"}
+        zipkin: {address: "helper.default.svc.cluster.local:80"}
         sampling: 20
         customTags: {a: {literal: {value: b}}}
         maxPathTagLength: 100

@@ -20,8 +20,8 @@ spec:
       port: 80
       sourceLabels: {app: web}
       sourceNamespace: default
-      gateways: [mesh]
       statPrefix: counted
+    - {uri: {prefix: /h}, gateways: [mesh]}
     route:
     - destination: {host: web, subset: v1, port: {number: 80}}
       weight: 60
@@ -86,6 +86,13 @@ spec:
     route:
     - {destination: {host: web, subset: v1, port: {number: 9000}}, weight: 60}
     - {destination: {host: web, port: {number: 9000}}, weight: 40}
+# Scene: server names
+{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {name: all}, spec: {hosts: ["*.a.test"], ports: [{number: 443, name: tls, protocol: TLS}]}}
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: all}
+spec: {hosts: ["*.a.test"], tls: [{match: [{sniHosts: [b.a.test]}], route: [{destination: {host: web, port: {number: 443}}}]}]}
 # Scene: traffic policy
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
@@ -164,6 +171,11 @@ spec:
     - {destination: {host: web, subset: v1, port: {number: 80}}, weight: 30}
     - {destination: {host: web, subset: v2, port: {number: 80}}, weight: 30}
     - {destination: {host: web, port: {number: 80}}, weight: 40}
+# Scene: names of servers of the mesh
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: web}
+spec: {host: web, trafficPolicy: {portLevelSettings: [{port: {number: 80}, tls: {mode: ISTIO_MUTUAL, subjectAltNames: [a.test]}}]}}
 # Scene: failover
 apiVersion: networking.istio.io/v1
 kind: DestinationRule
@@ -250,7 +262,14 @@ spec:
   exportTo: [default]
   subjectAltNames: ["spiffe://cluster.local/ns/default/sa/a"]
   endpoints:
-  - {address: 192.0.2.1, ports: {other: 8081}, labels: {security.istio.io/tlsMode: istio}, locality: east/a, weight: 3, serviceAccount: b}
+  - {address: 192.0.2.1, ports: {other: 8081}, locality: east/a, weight: 3}
+  - {address: 10.0.0.1, serviceAccount: b}
+  - {address: 192.0.2.3, labels: {security.istio.io/tlsMode: istio}}
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: listed}
+spec: {host: listed.test, trafficPolicy: {tls: {mode: SIMPLE, caCertificates: /tls/ca.pem}}}
 ---
 apiVersion: networking.istio.io/v1
 kind: ServiceEntry
@@ -266,13 +285,15 @@ apiVersion: networking.istio.io/v1
 kind: WorkloadEntry
 metadata: {name: machine}
 spec:
-  address: 192.0.2.2
-  ports: {http: 8081}
-  labels: {app: machine, security.istio.io/tlsMode: istio}
+  address: 10.0.0.1
+  ports: {http: 8080}
+  labels: {app: machine}
   locality: east/a
   weight: 3
   serviceAccount: b
   network: own
+---
+{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: far}, spec: {address: 192.0.2.2, labels: {app: machine}}}
 ---
 apiVersion: networking.istio.io/v1
 kind: DestinationRule

@@ -27,7 +27,7 @@ spec:
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata: {name: asked}
-spec: {targetRefs: [{group: "", kind: Service, name: web}], action: CUSTOM, provider: {name: sessions}, rules: [{}]}
+spec: {targetRefs: [{kind: Service, name: web}], action: CUSTOM, provider: {name: sessions}, rules: [{}]}
 ---
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy

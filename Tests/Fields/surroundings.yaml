@@ -24,3 +24,5 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: ca}
 data: {ca.crt: "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"}
+---
+{apiVersion: v1, kind: Service, metadata: {name: helper}, spec: {ports: [{name: http, port: 80}]}}

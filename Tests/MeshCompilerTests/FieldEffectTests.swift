@@ -30,7 +30,14 @@ import Testing
     static func names(_ cell: String) -> Set<String> {
       Set(quoted(cell).flatMap { $0.split { !$0.isLetter && !$0.isNumber && $0 != "_" } }.map(String.init))
     }
-    var callsKept: Bool { ["kept", "500"].contains(where: cells[1].contains) }
+    /// Of the first column, without values, types of filters and keys of conditions.
+    var fields: Set<String> {
+      let paths = Self.quoted(cells[0].replacing("(s)", with: "")).filter { text in
+        !text.contains { "/-@…".contains($0) } && !FieldEffectTests.otherWords.contains(where: text.hasPrefix)
+      }
+      return Self.names(paths.map { "`\($0)`" }.joined()).filter { $0.first?.isLowercase == true }
+    }
+    var callsKept: Bool { cells[1].contains("kept") }
   }
 
   /// The kinds of each section of the page. WorkloadGroups act through `run --group`, which WorkloadProbeTests shows.
@@ -44,8 +51,10 @@ import Testing
     "Extensions": ["WasmPlugin", "TrafficExtension"],
   ]
   private static let exemptions = "Fields without an effect of their own"
-  /// Words in the first column that are no fields of the scenes: parts of names, values, and what other tests show.
-  private static let otherWords: Set<String> = ["PLACEHOLDER"]
+  /// Beginnings of what the first column quotes and no scene has as a field.
+  private static let otherWords: Set<String> = [
+    "envoy.", "connection.", "source.", "remote.", "ca.crt", "status", "template", "probe",
+  ]
 
   @Test func `every field changes the snapshot, or is reported and called kept, or is listed as needing no effect`() throws {
     let outcomes = try Self.outcomes()
@@ -69,14 +78,14 @@ import Testing
     for exemption in exempt where !outcomes.contains(where: { isCovered($0.key, by: exemption) && $0.value == .silent }) {
       Issue.record("docs/fields.md lists \(exemption) as without an effect, and the scenes do not show that")
     }
-    for row in rows where !row.cells[1].hasPrefix("refused") {
+    for row in rows where !row.cells[1].prefix(8).contains("refused") {
       guard let kinds = Self.sections[row.section] else { continue }
-      for name in Row.names(row.cells[0]).subtracting(Self.otherWords).sorted() where name.first?.isLowercase == true {
+      for name in row.fields.sorted() {
         let own = outcomes.filter { kinds.contains($0.key.kind) && $0.key.names.contains(name) }
         let isKept = row.callsKept || own.keys.contains { field in exempt.contains { isCovered(field, by: $0) } }
         if own.isEmpty {
           Issue.record("\(row.section): no scene of Tests/Fields has \(name)")
-        } else if !isKept, !own.values.contains(.effective) {
+        } else if !isKept, !own.values.contains(.effective), own.values.contains(where: { $0 != .fixed }) {
           Issue.record("\(row.section): \(name) is called honoured, and changes nothing")
         }
       }

@@ -14,7 +14,7 @@ import Testing
   /// Sections of the map and the fields that they call kept.
   static let kept: [String: Set<String>] = [
     "VirtualService": ["statPrefix", "sourceSubnet"],
-    "DestinationRule": ["zoneAwareLbSetting", "backendUtilization", "tunnel"],
+    "DestinationRule": ["zoneAwareLbSetting", "backendUtilization", "tunnel", "subjectAltNames"],
     "ServiceEntry, WorkloadEntry, WorkloadGroup": [],
     "Sidecar": ["egressProxy"],
   ]

@@ -398,6 +398,11 @@ extension DestinationRule.ClientTLS: FieldDecodable {
       if files || credentialName != nil {
         fields.error("mode", "ISTIO_MUTUAL uses the workload's identity; certificate fields are not allowed with it")
       }
+      if !subjectAltNames.isEmpty {
+        fields.report.notEnforced(
+          fields.path / "subjectAltNames",
+          "with ISTIO_MUTUAL, each endpoint has to prove the account that it is registered with")
+      }
     case .simple:
       if credentialName != nil && (files || revocations != nil) {
         fields.error("credentialName", "credentialName and certificate files exclude each other")

@@ -187,6 +187,8 @@ extension Gateway.TLS.CertificateFiles: FieldDecodable {
   init(_ fields: inout Fields) {
     serverCertificate = fields.requiredString("serverCertificate")
     privateKey = fields.requiredString("privateKey")
-    caCertificates = fields.string("caCertificates")
+    if fields.text("caCertificates") != nil {
+      fields.report.notEnforced(fields.path / "caCertificates", "clients are verified by caCertificates of the server's tls")
+    }
   }
 }

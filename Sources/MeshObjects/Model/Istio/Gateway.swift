@@ -63,7 +63,6 @@ public struct Gateway: Hashable, Sendable {
     public struct CertificateFiles: Hashable, Sendable {
       public var serverCertificate: String
       public var privateKey: String
-      public var caCertificates: String?
     }
 
     public enum Mode: String, CaseIterable, Hashable, Sendable {

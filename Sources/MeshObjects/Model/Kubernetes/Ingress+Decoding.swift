@@ -117,6 +117,8 @@ extension Ingress {
 extension IngressClass: FieldDecodable {
   init(_ fields: inout Fields) {
     controller = fields.requiredString("controller")
-    fields.ignore("parameters")
+    if fields.has("parameters"), controller == Ingress.istioController {
+      fields.report.notEnforced(fields.path / "parameters", "no parameter is read")
+    }
   }
 }

@@ -54,7 +54,7 @@ struct ExtensionProvider: FieldDecodable {
       var format = written?.labels ?? written?.text ?? .text
       format.omitsMissing = fields.bool("omitEmptyValues") ?? false
       log = RequestLog(.file(path), format: format)
-      fields.ignore("filterStateObjectsToLog")
+      fields.noteFilterState()
     }
   }
 
@@ -94,7 +94,7 @@ struct ExtensionProvider: FieldDecodable {
       receiver.loggedFields.request = fields.loggedFields("additionalRequestHeadersToLog")
       receiver.loggedFields.response = fields.loggedFields("additionalResponseHeadersToLog")
       receiver.loggedFields.trailers = fields.loggedFields("additionalResponseTrailersToLog")
-      fields.ignore("filterStateObjectsToLog")
+      fields.noteFilterState()
       log = RequestLog(.service(receiver), format: .text)
     }
   }
@@ -104,7 +104,7 @@ struct ExtensionProvider: FieldDecodable {
     init(_ fields: inout Fields) {
       var receiver = TelemetryReceiver(fields.calledService(), .accessLog(isTCP: true))
       receiver.logName = fields.text("logName") ?? "tcp_envoy_accesslog"
-      fields.ignore("filterStateObjectsToLog")
+      fields.noteFilterState()
       log = RequestLog(.service(receiver), format: .text)
     }
   }
@@ -199,6 +199,11 @@ private struct SentHeader: FieldDecodable {
 }
 
 extension Fields {
+  fileprivate mutating func noteFilterState() {
+    let name = "filterStateObjectsToLog"
+    if has(name) { report.notEnforced(path / name, "there is no filter state to log") }
+  }
+
   fileprivate mutating func sentHeaders(_ name: String) -> [TelemetryReceiver.Header] {
     (list(name) as [SentHeader]).compactMap(\.header)
   }
