@@ -62,6 +62,7 @@ extension ProcessTests {
       let applied = try cluster.command(["apply", "--wait", "-f", "-"], input: Self.deny("ingressgateway"))
       #expect(applied.status == 0 && !applied.output.contains("IST0127"), "\(applied)")
       #expect(try cluster.get("/details/0", through: "n1").status == 403)
+      #expect(try !cluster.command(["analyze"]).output.contains("IST0127"))
     }
   }
 }

@@ -15,6 +15,8 @@ public struct AnalysisInput {
   var meshNetworks = DocumentTree(nil)
   /// Nodes open the ports of gateways themselves, so that no Service has to.
   public var nodesOpenPorts = false
+  /// Policies of other namespaces do not select the gateways of nodes.
+  public var isolatesTenants = false
   /// Codes, or `*`, that an object asks not to be told of, by its label (Istio, `galley.istio.io/analyze-suppress`).
   private var suppressed: [String: Set<String>] = [:]
   /// Where the control plane is, and by default the gateways.

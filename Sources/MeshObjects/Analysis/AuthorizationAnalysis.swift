@@ -71,10 +71,20 @@ enum AuthorizationAnalysis {
     if isForAll && selector.isEmpty { return }
     let candidates = isForAll ? workloads.values.flatMap { $0 } : workloads[policy.namespace] ?? []
     if candidates.contains(where: { Labels.match(selector, $0.labels) }) { return }
+    if selectsGateway(PolicyTarget(matchLabels: selector, references: []), of: policy.namespace, input) { return }
     let reason =
       selector.isEmpty
       ? "the namespace \(policy.namespace) has no workload" : "no workload has the labels \(GatewayAnalysis.text(selector))"
     report.add(.noMatchingWorkloads, policy, at: selector.isEmpty ? .spec : .spec / "selector", reason)
+  }
+
+  /// The gateway of a node, from whatever namespace; or a Gateway by the label of its Pods.
+  private static func selectsGateway(_ target: PolicyTarget, of namespace: String, _ input: AnalysisInput) -> Bool {
+    if let name = target.selectedGateway, input.find(.kubernetesGateway, name, from: namespace) != nil { return true }
+    return !input.isolatesTenants
+      && input.pods.contains { pod in
+        pod.namespace == input.controlNamespace && pod.name.hasPrefix("istio-ingressgateway") && target.singlesOut(pod.labels)
+      }
   }
 
   /// With `*` at the beginning or end of the pattern, or alone.

@@ -21,6 +21,7 @@ actor ConfigurationReview {
     let now = admin.node.parts.clock.seconds
     var input = AnalysisInput { Certificate.problem(ofChain: $0, now: now) }
     input.nodesOpenPorts = true
+    input.isolatesTenants = admin.node.file.configuration.isolatesTenants
     input.use(credentialProblems: admin.credentialProblems())
     input.add(ConfigSource(name: "", text: await admin.registeredObjects()))
     // Each is a source of its own, so that places are those within it.

@@ -110,6 +110,7 @@ private struct Analysis {
     if isLive {
       let live = try AdminClient(arguments).get("/v1/live", as: LiveConfiguration.self)
       input.nodesOpenPorts = true
+      input.isolatesTenants = live.isolatesTenants == true
       input.use(credentialProblems: live.credentialProblems ?? [:])
       let replaced = Set(changes.objects.map(\.key.description))
       found += ChangeSet([ConfigSource(name: "live", text: live.objects)]).findings.filter { !replaced.contains($0.object) }
