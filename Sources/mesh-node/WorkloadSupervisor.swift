@@ -45,6 +45,7 @@ final class WorkloadSupervisor {
     self.client = client
     self.request = request
     self.request.network = network?.name
+    self.request.user = user?.id
     self.command = command
     self.user = user
     self.stopTimeout = stopTimeout

@@ -34,13 +34,9 @@ struct CallingProcess {
   }
 
   /// The effective one, as in `PeerCredentials`.
-  var user: uid_t? {
+  private var user: uid_t? {
     let line = Self.text(id, "status").split(separator: "\n").first { $0.hasPrefix("Uid:") }
     return line?.split(separator: "\t").dropFirst(2).first.flatMap { uid_t($0) }
-  }
-
-  var children: [CallingProcess] {
-    Self.text(id, "task/\(id)/children").split(separator: " ").compactMap { pid_t($0) }.map(CallingProcess.init(id:))
   }
 
   var service: String? { Self.service(inControlGroups: Self.text(id, "cgroup")) }
@@ -71,14 +67,10 @@ struct CallingProcess {
 /// The process that has registered a workload.
 public struct Registrar: Sendable, Hashable {
   public let process: pid_t
+  /// Its own, and that of the command which it starts.
+  let users: Set<uid_t>
   public let workload: WorkloadKey
   public let account: AccountKey
-
-  /// The user is its own, or that of the command which it has started.
-  fileprivate func runs(in service: String, as user: uid_t) -> Bool {
-    let own = CallingProcess(id: process)
-    return own.service == service && (own.user == user || own.children.contains { $0.user == user })
-  }
 }
 
 extension [Registrar] {
@@ -87,7 +79,7 @@ extension [Registrar] {
     guard !isEmpty, let caller = CallingProcess(peer) else { return [] }
     if let ancestor = ancestor(of: caller) { return [ancestor] }
     guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return [] }
-    return filter { $0.runs(in: service, as: peer.user) }
+    return filter { $0.users.contains(peer.user) && CallingProcess(id: $0.process).service == service }
   }
 
   /// The nearest registrar among the process and its ancestors.

@@ -115,7 +115,9 @@ public actor LocalWorkloads {
     entries.values.compactMap { entry in
       let registration = entry.registration
       let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
-      return registration.process.map { Registrar(process: $0, workload: registration.key, account: account) }
+      return registration.process.map {
+        Registrar(process: $0, users: registration.users, workload: registration.key, account: account)
+      }
     }
   }
 

@@ -25,6 +25,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var locality: String?
   /// The process that asks for it: the application descends from it, or shares its systemd service.
   public var process: Int32?
+  /// Of that process and of the application.
+  public var users: Set<UInt32> = []
   /// An Envoy that serves Gateways.
   public var isGateway = false
   /// Further ports on which it listens, each with a name of its own.

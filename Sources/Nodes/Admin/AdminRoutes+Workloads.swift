@@ -193,6 +193,7 @@ extension WorkloadRegistration {
       })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
+    users = Set([peer?.user, request.user].compactMap(\.self))
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     if let text = request.metrics {

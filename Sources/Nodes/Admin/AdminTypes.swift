@@ -292,6 +292,8 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   /// The Unix socket of the process that has made a network for it, which hands out sockets inside; the application's calls are captured.
   public var network: String?
   public var hostCapture: HostCaptureRequest?
+  /// The user id of the application, where it is not that of the process that registers it.
+  public var user: UInt32?
   /// Ports that the node opens for it, each leading to a host and port of the mesh.
   public var forwards: [Forward]?
   /// Where the application shows metrics in Prometheus' text: `PORT/PATH`.
