@@ -28,7 +28,7 @@ extension NodeRuntime {
       if isStopping { return ["the node is stopping"] }
       if isResuming { return ["the node waits for its workloads to register again"] }
       var reasons = snapshots.crashWatch?.reasonsNotReady ?? []
-      guard let serving = snapshots.lastServing else { return reasons + ["the proxy has no snapshot yet"] }
+      guard let serving = await snapshots.serving else { return reasons + ["the proxy has no snapshot yet"] }
       let view = cluster.view
       if serving.snapshot.revision == 0, view.raft.leader == nil {
         reasons.append("no configuration is known and the voters have no leader")

@@ -22,8 +22,6 @@ extension ProcessTests {
 
     private func cluster() throws -> TestCluster {
       let cluster = try TestCluster(nodes: 1)
-      // Swift's own report would take seconds for each crash.
-      cluster.environment = ["SWIFT_BACKTRACE=enable=no"]
       try cluster.initialize()
       try cluster.startAll()
       return cluster

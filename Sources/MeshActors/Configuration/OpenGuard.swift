@@ -24,5 +24,7 @@ public struct OpenGuard: Codable, Sendable, Hashable {
 
 extension SnapshotKeeper {
   /// Of the configuration that is served, and of the custom resources beside it.
-  public func openGuards(beside auxiliary: AuxiliaryStore) -> [OpenGuard] { decoded.openGuards + OpenGuard.all(in: auxiliary) }
+  public nonisolated func openGuards(beside auxiliary: AuxiliaryStore) async -> [OpenGuard] {
+    await (serving?.openGuards ?? []) + OpenGuard.all(in: auxiliary)
+  }
 }

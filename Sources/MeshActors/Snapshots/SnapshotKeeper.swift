@@ -25,6 +25,7 @@ public actor SnapshotKeeper {
     public var findings: [Finding]
     /// Objects of the log that are not in force, each with the reason.
     public var notEnforced: [String]
+    var openGuards: [OpenGuard]
     /// Ports that could not be opened; they are tried again until they can.
     public var unopened: [UnopenedPort]
     /// Ports of applications that other hosts reach only through this node.
@@ -83,10 +84,10 @@ public actor SnapshotKeeper {
   public nonisolated let hostCapture: HostCapture
   /// What is served while the cluster's own word is not to be had: the last state of an earlier life.
   private var remembered: ControlState?
-  public private(set) var serving: Serving? { didSet { published.withLock { [serving] in $0 = serving } } }
+  /// Does not wait for this actor: status and readiness have to answer while the compiler is stuck.
+  public nonisolated var serving: Serving? { get async { published.withLock { $0 } } }
   private nonisolated let published = Mutex<Serving?>(nil)
-  /// `serving`, for answers that must come while the compiler is stuck.
-  public nonisolated var lastServing: Serving? { published.withLock { $0 } }
+  private var served: Serving? { didSet { published.withLock { [served] in $0 = served } } }
   public nonisolated let crashWatch: CrashWatch?
   private var safeFeed: SafeFeed
   /// Has an element after each new `serving`, for one reader.
@@ -130,7 +131,7 @@ public actor SnapshotKeeper {
   // MARK: Serving
 
   /// The revision the workers serve.
-  public var servedRevision: UInt64 { serving?.snapshot.revision ?? 0 }
+  public var servedRevision: UInt64 { served?.snapshot.revision ?? 0 }
 
   nonisolated func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
     await runtime.pastRequests(question)
@@ -353,13 +354,14 @@ public actor SnapshotKeeper {
     // Rules lead only to listeners that are open.
     if !result.listeners.isEmpty { await hostCapture.apply(hostCaptures, snapshot, listeners) }
     let unopened = listeners.compactMap { UnopenedPort($0, snapshot) }
-    if unopened != serving?.unopened ?? [] {
+    if unopened != served?.unopened ?? [] {
       report(unopened, Set(listeners.filter { $0.error == nil }.map { "\($0.listener.address)" }))
     }
     if !unopened.isEmpty { reopenLater() }
-    serving = Serving(
+    served = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
-      notEnforced: decoded.notEnforced, unopened: unopened, capturedPorts: hostCaptures.values.flatMap(\.inboundPorts))
+      notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,
+      capturedPorts: hostCaptures.values.flatMap(\.inboundPorts))
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     publications.continuation.yield()
     await cluster.report(revisionServed: snapshot.revision)

@@ -54,7 +54,7 @@ extension AdminRoutes {
 
   func status() async -> NodeStatus {
     let view = view
-    let serving = node.snapshots.lastServing
+    let serving = await node.snapshots.serving
     let statistics = await node.proxy.statistics()
     let reasons = await node.reasonsNotReady
     let counts = MemberState.allCases.map { state in view.members.filter { $0.state == state }.count }

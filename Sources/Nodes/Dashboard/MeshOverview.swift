@@ -65,7 +65,7 @@ actor OverviewKeeper {
 
   private func updateGuards() async {
     let auxiliary = cluster.view.control.auxiliary
-    let revisions = SIMD2(proxy.snapshot?.revision ?? 0, auxiliary.revision.number)
+    let revisions = SIMD2(await snapshots.serving?.snapshot.revision ?? 0, auxiliary.revision.number)
     if revisions != guards.revisions { guards = (revisions, await snapshots.openGuards(beside: auxiliary)) }
   }
 

@@ -211,9 +211,10 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context) {
     // Another thread's report must not be cut short.
     else sleep(1);
   }
-  sigaction(number, &earlier[kind], NULL);
-  // A fault comes again when the handler returns; these do not.
-  if (info->si_code <= 0 || number == SIGTRAP || number == SIGSYS) raise(number);
+  // Swift's handler prints a backtrace and returns, which ends the process only where the signal comes again by itself.
+  bool comes_again = info->si_code > 0 ? number != SIGTRAP && number != SIGSYS : number == SIGABRT && info->si_pid == getpid();
+  sigaction(number, comes_again ? &earlier[kind] : &(struct sigaction){.sa_handler = SIG_DFL}, NULL);
+  if (info->si_code <= 0 || !comes_again) raise(number);
 }
 
 void cl_crash_report(int log, const char *node) {
