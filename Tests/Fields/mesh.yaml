@@ -48,6 +48,8 @@ data:
         xForwardedPort: {enabled: true}
         preserveHttp1HeaderCase: true
         setCurrentClientCertDetails: {subject: false, cert: true, chain: true, dns: false, uri: false}
+# Scene: profile of an edge
+{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: {defaultConfig: {connectionSettings: {profile: EDGE}}}}}
 # Scene: another trust domain
 apiVersion: v1
 kind: ConfigMap

@@ -32,8 +32,7 @@ struct FieldScene {
   static func decode(_ document: YAMLNode) -> ChangeSet {
     var document = document
     for (key, value) in DocumentTree(document)["data"].entries where !value.entries.isEmpty {
-      let text = value.node.map { String(decoding: JSONText.canonical($0), as: UTF8.self) } ?? ""
-      document = document.replacing([.field("data"), .field(key)], with: .text(text))
+      document = document.replacing([.field("data"), .field(key)], with: .text(value.node?.yaml ?? ""))
     }
     return ChangeSet([ConfigSource(name: "scene", bytes: JSONText.canonical(document))])
   }
