@@ -48,6 +48,7 @@ def a_running_node_follows_its_host(hosts):
     move(hosts[0], 11, 21)
     for host in hosts[:2]:
         eventually(lambda: sees(host, {"n1": f"{NETWORK}.21", "n2": f"{NETWORK}.22"}), "n1 is followed", 60)
+    eventually(lambda: hosts[0].run("mesh-node check", check=False).returncode == 0, "n1 passes its check", 60)
     assert "this node is reached from n2" in hosts[0].run("mesh-node check").stdout
 
 
@@ -107,7 +108,7 @@ def main(program):
         hosts[1].connect("hosts", f"{NETWORK}.12/24")
         hosts[2].connect("inner", f"{INNER}.13/24")
         hosts[2].run(f"ip route add default via {INNER}.1")
-        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -o short-precise -u 'mesh*'").stdout for host in hosts))
+        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -t mesh-node", check=False).stdout for host in hosts))
 
 
 if __name__ == "__main__":
