@@ -331,6 +331,7 @@ final class ClusterCore: TurnHandler {
   }
 
   func leadershipChanged() {
+    if raft.status.leader != nil { observer.forgetLeader() }
     let term = raft.isLeader ? raft.status.term : nil
     if term != ledTerm {
       let led = ledTerm
@@ -403,29 +404,6 @@ final class ClusterCore: TurnHandler {
 final class RowSigning {
   var key: PrivateKey
   init(_ key: PrivateKey) { self.key = key }
-}
-
-extension SWIM.LinkDownReason {
-  init(_ cause: LinkDownCause) {
-    self =
-      switch cause {
-      case .closed: .closed
-      case .reset: .reset
-      case .timedOut: .timedOut
-      }
-  }
-}
-
-extension ClusterChange {
-  init(_ touched: AppliedEntry.Touched) {
-    self = []
-    if touched.contains(.objects) { insert(.objects) }
-    if touched.contains(.roles) { insert(.roles) }
-    if touched.contains(.trust) { insert(.trust) }
-    if touched.contains(.addresses) { insert(.addresses) }
-    if touched.contains(.nodes) { insert(.members) }
-    if touched.contains(.auxiliary) { insert(.auxiliary) }
-  }
 }
 
 extension ClusterCore {

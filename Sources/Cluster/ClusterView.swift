@@ -89,6 +89,18 @@ extension RaftStatus {
   var hasBegun: Bool { last.index > .zero || !configuration.isVoter(local) }
 }
 
+extension ClusterChange {
+  init(_ touched: AppliedEntry.Touched) {
+    self = []
+    if touched.contains(.objects) { insert(.objects) }
+    if touched.contains(.roles) { insert(.roles) }
+    if touched.contains(.trust) { insert(.trust) }
+    if touched.contains(.addresses) { insert(.addresses) }
+    if touched.contains(.nodes) { insert(.members) }
+    if touched.contains(.auxiliary) { insert(.auxiliary) }
+  }
+}
+
 /// What changed since the last view.
 public struct ClusterChange: OptionSet, Sendable {
   public let rawValue: UInt8

@@ -49,6 +49,9 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     return heard.leader
   }
 
+  /// This node hears from the log itself now: the leader that it followed from outside may have handed over to it.
+  func forgetLeader() { heard = nil }
+
   func peersChanged() {
     let peers = outputs.peers()
     if let leader = heard?.leader, !peers.contains(leader) { heard = nil }
@@ -141,6 +144,10 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     timer = nil
     let now = EventLoop.monotonicNow()
     states.expire(at: now)
+    if heard != nil, leader == nil {
+      heard = nil
+      outputs.leaderHeard()
+    }
     if now >= nextAnnouncement { announceNow() }
     feed(.tick)
   }

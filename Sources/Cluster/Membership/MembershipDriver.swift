@@ -171,6 +171,17 @@ private final class GossipPort {
   init(_ address: SocketAddress) throws(SystemError) { socket = try DatagramSocket(boundTo: address) }
 }
 
+extension SWIM.LinkDownReason {
+  init(_ cause: LinkDownCause) {
+    self =
+      switch cause {
+      case .closed: .closed
+      case .reset: .reset
+      case .timedOut: .timedOut
+      }
+  }
+}
+
 extension SocketAddress {
   init?(_ address: NodeAddress) {
     guard let ip = IPAddress(address.host) else { return nil }
