@@ -39,7 +39,7 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
     let usual = min(rest / (2 * nodes), ask.limit / batches)
     let batch = min(rest, max(1, usual, min(ask.waiting, rest / nodes)), RateLimitLimits.batchMax)
     lent += batch
-    loans[node, default: 0] += batch
+    loans[node] = min((loans[node] ?? 0) + batch, RateLimitLoan.countMax)
     if batch > 0 { holders.insert(node) }
     return .loan(
       RateLimitLoan(

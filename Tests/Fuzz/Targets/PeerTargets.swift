@@ -134,9 +134,10 @@ func fuzzControlCommands(_ bytes: [UInt8]) {
   apply(bytes.messages, to: &state)
 }
 
-/// A snapshot, and commands that follow it.
+/// A snapshot without its checksum, and commands that follow it.
 func fuzzControlState(_ bytes: [UInt8]) {
-  guard var state = try? ControlState(restoring: bytes.messages.first ?? []) else { return }
+  let body = bytes.messages.first ?? []
+  guard var state = try? ControlState(restoring: body + Digest(of: body).bytes) else { return }
   _ = state.freeAddresses(for: ["new.example"])
   for revision in state.revisions.all { _ = state.objects(at: revision.previous) }
   // Nothing follows the last index that a log may have.
