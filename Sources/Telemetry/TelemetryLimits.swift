@@ -29,6 +29,8 @@ public enum TelemetryLimits {
   public static let accessLogFieldBytesMax = 4_096
   /// Bytes of an access-log format string.
   public static let accessLogFormatBytesMax = 8_192
+  /// Wrong operators of one format, and those without a value, that are named.
+  static let formatProblemsMax = 32
   /// Bytes of a field's name in an operator.
   public static let fieldNameBytesMax = 256
   /// Operators that one `COALESCE` tries in turn.

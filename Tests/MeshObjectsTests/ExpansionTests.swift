@@ -55,6 +55,13 @@ import Testing
     #expect(!plan.hasErrors && plan.findings.contains { $0.reason.hasSuffix("…") })
   }
 
+  @Test func `a value with thousands of wrong operators has a few errors`() {
+    let value = (1...5_000).map { "%WRONG_\($0)%" }.joined()
+    let route = "{redirect: {uri: /}, headers: {request: {set: {a: '\(value)'}}}}"
+    let head = "apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: web}"
+    #expect(reasons("{\(head), spec: {hosts: [web], http: [\(route)]}}").count == 32)
+  }
+
   @Test func `a hint lists some subsets, not all`() throws {
     let subsets = (1...100).map { "{name: v\($0)}" }.joined(separator: ", ")
     let head = "apiVersion: networking.istio.io/v1, metadata: {name: web}"

@@ -18,6 +18,7 @@ public struct CommandFormat: Hashable, Sendable {
     var parts: [Part] = []
     var problems: [CommandProblem] = []
     var absent: [String] = []
+    var failures = 0
     var text: [UInt8] = []
     var rest = Array(value.utf8)[...]
     while let byte = rest.popFirst() {
@@ -33,13 +34,22 @@ public struct CommandFormat: Hashable, Sendable {
       guard let written = Self.operatorText(&rest) else { return nil }
       if !text.isEmpty { parts.append(.text(text)) }
       text = []
+      let isFull = failures >= TelemetryLimits.formatProblemsMax
+      // Advice on a name that is not known takes a search among all that are.
+      if isFull, !CommandOperator.isKnown(written) {
+        parts.append(.command(.absent, max: nil))
+        continue
+      }
       do throws(CommandProblem) {
         let bounded = try CommandOperator.parse(written)
         parts.append(.command(bounded.command, max: bounded.max))
-        if bounded.command == .absent, !absent.contains(written) { absent.append(written) }
+        if bounded.command == .absent, absent.count < TelemetryLimits.formatProblemsMax, !absent.contains(written) {
+          absent.append(written)
+        }
       } catch {
         parts.append(.command(.absent, max: nil))
-        if !problems.contains(error) { problems.append(error) }
+        failures += 1
+        if !isFull, !problems.contains(error) { problems.append(error) }
       }
     }
     if !text.isEmpty || parts.isEmpty { parts.append(.text(text)) }
@@ -105,6 +115,11 @@ extension CommandOperator {
       max = Int(length)
     }
     return try make(name, argument ?? "", max: max, written)
+  }
+
+  fileprivate static func isKnown(_ written: String) -> Bool {
+    let name = String(written.prefix { $0 != "(" && $0 != ":" })
+    return plain[name] != nil || rows[name] != nil
   }
 
   private static func make(
