@@ -171,7 +171,7 @@ let package = Package(
     .testTarget(
       name: "FilterTests", dependencies: ["Proxy", "MeshActors", "Primitives", "Protobuf", "SnapshotModel"],
       swiftSettings: strict),
-    .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives"], swiftSettings: strict),
     .testTarget(
       name: "KubernetesAPITests", dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "Primitives", "Protobuf"],
       swiftSettings: strict),
