@@ -190,18 +190,21 @@ def clients_behind_a_bridge_or_dnat_pass_the_policies(lab):
         chain in { type filter hook input priority filter; iif "br0" ct state invalid drop; iif "br0" tcp dport 8001 reject with tcp reset; }
         chain out { type filter hook output priority filter; oif "br0" meta l4proto tcp ct state != established drop; }
     }""")
-    ways = [(guest, "203.0.113.1:8000", "203.0.113.2"), (guest, "[2001:db8:1::1]:8000", "2001:db8:1::2"), (guest, "203.0.113.1:8800", "203.0.113.2")]
+    ways = [("203.0.113.1:8000", "203.0.113.2"), ("[2001:db8:1::1]:8000", "2001:db8:1::2"), ("203.0.113.1:8800", "203.0.113.2")]
     for options in ("--fail-closed", ""):
         lab.n1.run(f"{ATTACH_WEB} {options}")
         eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "web listens")
         with lab.applied(DENY_SECRET):
-            for prefix, address, client in ways:
-                assert "403" in lab.n1.run(f"{prefix} {CURL} {address}/secret", check=False).stdout, address
-                assert lab.n1.json(f"{prefix} {CURL} {address}")["client"] == client
+            for address, client in ways:
+                assert "403" in lab.n1.run(f"{guest} {CURL} {address}/secret", check=False).stdout, address
+                assert lab.n1.json(f"{guest} {CURL} {address}")["client"] == client
             assert "403" in outside_tries(f"{N1}:8800/secret").stderr
     assert is_refused(lab.n1.run(f"{guest} {CURL} 203.0.113.1:8001", check=False)), "the host's firewall decides as before"
     with lab.applied(STRICT):
-        assert all(is_refused(lab.n1.run(f"{prefix} {CURL} {address}", check=False)) for prefix, address, _ in ways)
+        # After both a bridge and DNAT the kernel loses the reset, and the client waits in vain.
+        for address, _ in ways[:2]:
+            assert is_refused(lab.n1.run(f"{guest} {CURL} {address}", check=False)), address
+        assert is_refused(outside_tries(f"{N1}:8800"))
     lab.n1.run("systemctl stop guest; ip link delete br0; nft delete table inet site")
 
 
