@@ -4,6 +4,7 @@ import base64
 import contextlib
 import hmac
 import json
+import os
 import pathlib
 import signal
 from concurrent import futures
@@ -11,12 +12,18 @@ from concurrent import futures
 from filter_cases import PLACES, case, lua, same
 from filter_site import resource
 from mesh import eventually
+from replaceable import has_ended
 
 ENDLESS_MATCH = "string.find(string.rep('a', 1e5), '.-.-.-.-b')"
 
 
 def on_request(body):
     return f"function envoy_on_request(h) {body} end"
+
+
+def crash(site, node):
+    os.kill(pid := site.pid(node), signal.SIGSEGV)
+    eventually(lambda: has_ended(pid), f"{node} ends", 60)
 
 
 @case
@@ -80,8 +87,7 @@ def a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
         with futures.ThreadPoolExecutor() as pool:
             pool.submit(ask_until_it_runs, before)
             eventually(lambda: log().count("the match begins") > before, "the script runs", 60)
-            site.processes["n2"].send_signal(signal.SIGSEGV)
-            site.processes["n2"].wait(60)
+            crash(site, "n2")
         # The signal came after the script had passed its limit.
         if " in TrafficExtension default/fatal: SIGSEGV" not in log().rsplit("crashed at revision", 1)[1].splitlines()[0]:
             records.unlink()
@@ -97,3 +103,23 @@ def a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
         same((site.ask("/far").status, site.is_ready("n2")), (503, False))
         eventually(lambda: "safe start" in site.command("top"), "top on another node says so")
     eventually(lambda: site.is_ready("n2") and site.ask("/far").status == 200, "the safe start is over", 60)
+
+
+@case
+def a_filter_of_the_revision_that_is_left_out_refuses_the_calls_of_its_workload(site):
+    def status(ask, *arguments):
+        with contextlib.suppress(OSError):
+            return ask(*arguments).status
+
+    def status_of_client():
+        return status(site.ask_as_client, "far")
+
+    with site.applied(lua("guard", "client", on_request(""), match=[{"mode": "CLIENT"}])):
+        for _ in range(2):
+            eventually(lambda: status_of_client() == 200, "the client is served", 60)
+            crash(site, "n1")
+            site.start_node("n1")
+        site.await_note("mesh-safe-start-1 (connections) at default/client")
+        eventually(lambda: status(site.ask, "/far") == 200, "the gateway is served", 60)
+        assert status_of_client() != 200
+    eventually(lambda: status_of_client() == 200 and site.is_ready("n1"), "the safe start is over", 60)
