@@ -87,7 +87,8 @@ struct LinkHello: Hashable, Sendable {
     let id = try reader.lengthPrefixed(max: ClusterID.byteCount)
     clusterID = ClusterID(bytes: id)
     guard id.isEmpty || clusterID != nil else { throw .malformed }
-    if !reader.isAtEnd { member = try MemberProof(from: &reader) }
+    // One that is absent or cannot be read proves nothing, and the peer may have other reasons to be believed.
+    member = try? MemberProof(from: &reader)
   }
 
   init(
