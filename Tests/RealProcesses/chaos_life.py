@@ -82,6 +82,11 @@ class Life:
         self.clients = Clients(self.cluster, self.options.seed, CLIENT_PAUSE)
 
     def judge(self):
+        def lack():
+            done = {record["kind"] for record in list(self.clients.history) if "refusal" not in record}
+            return not done >= {"write", "read"} and "no write or no consistent read has succeeded"
+
+        wait_until_none(lack)
         self.clients.stop()
         problems, numbers = judge_history(self.cluster, self.clients)
         self.problems += problems
@@ -239,6 +244,7 @@ class Life:
         host = cluster.new_host()
         host.copy(f"{source.disk}/upper/opt/backup", "/opt/backup")
         host.copy(f"{source.state}/join-secret", "/opt/join-secret")
+        host.run("chmod 600 /opt/join-secret")
         for member in cluster.members:
             cluster.lose(member)
         output = cluster.bootstrap(host, "--restore /opt/backup --former-secret /opt/join-secret")
