@@ -126,7 +126,7 @@ class Life:
 
     def reboot(self, hosts=None):
         hosts = hosts or self.some(self.cluster.members, len(self.cluster.members))
-        is_orderly = self.draws.random() < 0.5
+        is_orderly = self.draws.random() < 0.5 and not self.options.short
         self.say(f"{'reboot' if is_orderly else 'power cut'} of {names(hosts)}")
         for host in hosts:
             if is_orderly:
