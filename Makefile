@@ -161,6 +161,7 @@ package-test: build tools ## install, join, upgrade, kill, remove and purge on t
 	$(call python) Tests/RealProcesses/package.py $(RELEASE)/mesh-node
 	$(call python) Tests/RealProcesses/hosts.py $(RELEASE)/mesh-node
 	$(call python) Tests/RealProcesses/host_limits.py $(RELEASE)/mesh-node
+	$(call python) Tests/RealProcesses/replacement.py $(RELEASE)/mesh-node
 
 chaos: build tools ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call python) Tests/RealProcesses/chaos.py $(RELEASE)/mesh-node --minutes $(or $(MINUTES),5) $(if $(SEED),--seed $(SEED))
