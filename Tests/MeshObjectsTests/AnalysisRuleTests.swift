@@ -203,6 +203,9 @@ import Testing
     #expect(codes(Self.filter) == ["IST0101", "MESH0005"])
     #expect(codes(Self.filter + limits) == ["MESH0005"])
     #expect(codes(Self.filter + limits.replacing("domain: shop", with: "domain: other")) == ["IST0101", "MESH0005"])
+    let json = #"{"domain": "shop", "descriptors": [{"key": "PATH", "rate_limit": {"unit": "day", "requests_per_unit": 1}}]}"#
+    let inJSON = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: limits}\ndata: {a.json: '\(json)'}"
+    #expect(codes(Self.filter + inJSON) == ["MESH0005"])
     #expect(codes(Self.filter + service) == ["MESH0005"])
     #expect(codes(Self.filter.replacing("\":path\"", with: "x-user") + service) == [])
     // What was applied before counts for a change.

@@ -17,10 +17,15 @@ public enum RateLimitConfiguration {
 
   /// At most, told without reading them.
   static func compiledBytes(of map: ConfigMap) -> Int {
-    map.data.values.filter { $0.contains("descriptors:") && $0.contains("domain:") }.sum { text in
+    map.data.values.filter(mayHoldLimits).sum { text in
       let hasAliases = text.utf8.contains(0x26) && text.utf8.contains(0x2A)
       return min(ConfigLimits.nodesMax, text.utf8.count * (hasAliases ? ConfigLimits.aliasGrowthMax : 1) / 4) * 64
     }
+  }
+
+  /// Whether it has both keys, as YAML or JSON spell them.
+  private static func mayHoldLimits(_ text: String) -> Bool {
+    ["descriptors", "domain"].allSatisfy { key in [":", " :", "\"", "'"].contains { text.contains(key + $0) } }
   }
 
   private static func read(_ map: ConfigMap, into report: inout Report) -> [(name: String, domain: RateLimitDomain)] {
@@ -30,7 +35,7 @@ public enum RateLimitConfiguration {
       return []
     }
     return map.data.sorted { $0.key < $1.key }.compactMap { name, text in
-      guard text.contains("descriptors:"), text.contains("domain:") else { return nil }
+      guard mayHoldLimits(text) else { return nil }
       let (documents, error) = YAMLParser.parse(Array(text.utf8))
       if let error, error.reason.contains(YAMLTreeBuilder.aliasRule) {
         report.errorUnlessStored(.root / "data" / name, "line \(error.position.line): \(error.reason)", hint: nil)
