@@ -5,7 +5,6 @@ The unit web runs on n1, the unit api on n2, and the user www-data of n1 is the 
 
 import contextlib
 import json
-import os
 import shlex
 import shutil
 import sys
@@ -142,9 +141,9 @@ def only_the_workload_uses_its_egress_listeners(lab):
         assert is_refused(lab.n1.run(f"runuser -u games -- {command}", check=False))
 
 
-def grpc_call(socket, method):
+def grpc_call(socket, method, body="--data-binary @/opt/audience"):
     return (f"{CURL} -i --http2-prior-knowledge --unix-socket /var/lib/mesh/{socket} -H 'workload.spiffe.io: true' "
-            f"-H 'content-type: application/grpc' --data-binary @/opt/audience localhost{method}")
+            f"-H 'content-type: application/grpc' {body} localhost{method}")
 
 
 def the_workload_api_knows_an_attached_service(lab):
@@ -158,9 +157,10 @@ def other_users_and_namesakes_of_a_service_get_no_identity(lab):
     lab.n1.register("job", "--port 7 --user games -- sleep infinity")
     eventually(lambda: lab.n1.succeeds("pgrep -u games sleep"), "the job runs")
     own, namesake = "system.slice/run-job.service", "user.slice/run-job.service"
-    xds = os.path.basename(lab.n1.text("ls /var/lib/mesh/*xds*.sock"))
+    # Without a body: xDS may answer before one has ended, and curl takes the reset that follows for an error.
+    calls = grpc_call("n1.sock", "/SpiffeWorkloadAPI/FetchJWTSVID"), grpc_call("n1.xds.sock", XDS, "-X POST")
     for group, user, belongs in ((own, "games", True), (own, "root", True), (own, "nobody", False), (namesake, "games", False)):
-        for call in (grpc_call("n1.sock", "/SpiffeWorkloadAPI/FetchJWTSVID"), grpc_call(xds, XDS)):
+        for call in calls:
             answer = lab.n1.text(f"cd /sys/fs/cgroup; mkdir -p {group}; echo $$ >{group}/cgroup.procs; runuser -u {user} -- {call} | tr -cd '[:print:]'")
             assert "grpc-status" in answer and ("belongs to no workload" not in urllib.parse.unquote(answer)) == belongs, (group, user, answer)
     lab.n1.run(f"systemctl stop run-job; rmdir /sys/fs/cgroup/{namesake}")
