@@ -84,10 +84,13 @@ extension ProcessTests {
       let port: UInt16
       var headers: [String] = []
 
-      /// Opens a session with a code of the admin socket, as `mesh-node dashboard` gets it.
+      /// Opens a session with a code of the admin socket, which answers only other processes than its own.
       init(of node: NodeRuntime) throws {
-        let answer = try RawClient(path: node.file.adminSocketPath(of: node.node)).request("POST", "/v1/dashboard", body: "[]")
-        let url = try #require(answer.body.firstMatch(of: /"url":"http:\/\/([0-9.]+):([0-9]+)\/#code=([0-9a-f]+)"/)?.output)
+        let command = try RunningProcess(
+          [Programs.meshNode, "dashboard", "--no-browser", "--config", node.file.path, "--node", node.node.name.string],
+          log: "\(node.file.path).dashboard.log")
+        try #require(try command.ended() == 0, "\(command.output)")
+        let url = try #require(command.output.firstMatch(of: /http:\/\/([0-9.]+):([0-9]+)\/#code=([0-9a-f]+)/)?.output)
         (address, port) = (String(url.1), try #require(UInt16(url.2)))
         let session = try ask("POST", "session", body: "\"\(url.3)\"")
         #expect(session.status == 200)
