@@ -23,6 +23,16 @@ extension ClusterCore {
     if peers.update(raft.state, hasLeader: leader != nil) { publish(.raft) }
   }
 
+  /// A newcomer may be the only member left at a known address after the next crash.
+  func updatePeersSoon() {
+    guard !exchange(&peers.isUpdateDue, with: true) else { return }
+    loop.schedule(after: ClusterLimits.addressBookDelay) { [weak self] in
+      guard let self else { return }
+      peers.isUpdateDue = false
+      if !isStopped { updatePeers() }
+    }
+  }
+
   func nodesChanged() {
     takePosture(raft.state.posture(of: local.name))
     membership.take(raft.state.gossipKeys)

@@ -205,6 +205,7 @@ final class ClusterCore: TurnHandler {
     let members = membership.members
     registry.peersChanged(members.filter(\.state.isLive).map(\.name))
     observer.peersChanged()
+    updatePeersSoon()
     candidatesChanged()
     publish(.members)
   }

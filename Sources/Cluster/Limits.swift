@@ -52,6 +52,8 @@ public enum ClusterLimits {
   public static let backupBytesMax = RaftLimits.snapshotBytesMax + 4_096
   /// Bytes of a name in a backup's head.
   static let backupTextBytesMax = 256
+  /// From a change of the members until their addresses are stored: nodes that start together make one write.
+  static let addressBookDelay: Duration = .milliseconds(100)
   /// Nodes that a join token names, so that one of them is there.
   static let tokenContactsMax = 8
   /// Digits of a join token: that many contacts with longest names.

@@ -8,6 +8,7 @@ final class PeerDriver {
   /// Of a token that this process was started with.
   var contacts: [Seed] = []
   private(set) var seeds: [Seed] = []
+  var isUpdateDue = false
 
   private let local: ClusterLocal
   private let links: LinkNetwork

@@ -39,6 +39,7 @@ extension NodeCluster {
     if let leader = nodes[index].process?.heard?.leader, !live.contains(leader) { nodes[index].process?.heard = nil }
     feedObserver(index, .peers(live.filter { $0 != nodes[index].name }))
     announceHead(index)
+    queue.add(.peersDue(index, life: nodes[index].life), at: self.now + .milliseconds(100))
     candidatesChanged(index)
   }
 

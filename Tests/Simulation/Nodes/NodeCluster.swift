@@ -140,6 +140,7 @@ public struct NodeCluster {
     case timer(Int, life: Int)
     case written(Int, life: Int, Persistence)
     case lookForRoom(Int, life: Int)
+    case peersDue(Int, life: Int)
     case start(Int)
     case dies(Int, life: Int)
     case fault(Fault)
@@ -257,6 +258,7 @@ public struct NodeCluster {
     case .timer(let index, let life): timerFired(index, life: life)
     case .written(let index, let life, let persistence): written(index, life: life, persistence)
     case .lookForRoom(let index, let life): lookForRoom(index, life: life)
+    case .peersDue(let index, let life): if nodes[index].life == life { updatePeers(index) }
     case .start(let index): if nodes[index].process == nil, !nodes[index].hasLeft { start(index) }
     case .dies(let index, let life):
       guard nodes[index].life == life else { break }
@@ -274,7 +276,7 @@ public struct NodeCluster {
   private func host(of event: Event) -> Int? {
     switch event {
     case .deliver(_, _, let index, _), .timer(let index, _), .written(let index, _, _), .act(let index, _, _, _): index
-    case .lookForRoom(let index, _): index
+    case .lookForRoom(let index, _), .peersDue(let index, _): index
     default: nil
     }
   }
