@@ -69,6 +69,11 @@ import Testing
       "RequestAuthentication"
     ),
     (perRoute("rbac", "{rbac: {rules: {action: DENY}}}"), "ALLOW or DENY"),
+    (filter("lua.v3.Lua", "default_source_code: {inline_bytes: aDpyZXNwb25kKHt9LCBuaWwp}"), "TrafficExtension"),
+    (filter("fault.v3.HTTPFault", "abort: {http_status: 403, percentage: {numerator: 100}}"), "directResponse"),
+    (patch("{require_tls: ALL}", to: "VIRTUAL_HOST", "MERGE"), "httpsRedirect"),
+    (ingress("kubernetes.io/ingress.allow-http: 'false'"), "httpsRedirect"),
+    (ingress("alb.ingress.kubernetes.io/security-groups: sg-1"), "ipBlocks"),
     (perRoute("lua", "{source_code: {inline_string: 'h:respond({}, nil)'}}"), "TrafficExtension"),
     (patch("{direct_response: {status: 403}}", to: "HTTP_ROUTE"), "directResponse"),
     (patch("{transport_socket: {typed_config: {require_client_certificate: true}}}", to: "FILTER_CHAIN", "MERGE"), "MUTUAL"),

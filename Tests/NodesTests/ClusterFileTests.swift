@@ -34,6 +34,7 @@ import Transport
     let file = try parse(Self.whole.replacing("\"nodes\"", with: more + "\"nodes\""))
     let contact = Seed(name: try NodeName("a"), address: NodeAddress(host: "192.0.2.1", port: 15010))
     let token = try JoinTokenText(parsing: file.newToken(contacts: [contact]).text)
+    #expect(try JoinTokenText(parsing: "\(token.text)\n\nToken 3b53, good until noon:\n  mesh-node join @FILE\n") == token)
     let text = ClusterFile.text(joining: token, as: try NodeName("c"), address: "192.0.2.3", locality: "")
     let joined = try parse(text)
     #expect(joined.hasJoined && joined.nodes.map(\.name.string) == ["c", "a"])

@@ -9,6 +9,7 @@ enum AnnotationGuards {
 
   private static let addressLists = [
     "source-range", "whitelist", "allowlist", "allow-list", "inbound-cidrs", "allowed-ip-ranges", "firewall-rules",
+    "security-groups",
   ]
   private static let denyLists = ["denylist", "deny-list", "blacklist", "blocklist", "block-cidrs"]
   private static let ruleLists = [
@@ -26,6 +27,9 @@ enum AnnotationGuards {
 
   static func guards(in annotations: DocumentTree, at path: FieldPath) -> [UnenforcedGuard] {
     annotations.entries.compactMap { key, value in
+      if key == "kubernetes.io/ingress.allow-http", value.text?.lowercased() == "false" {
+        return UnenforcedGuard("the annotation \(key)", at: path / key, use: .httpsOnly)
+      }
       guard let name = controllerSetting(key), let text = value.text?.lowercased(),
         let replacement = replacement(for: name, text)
       else { return nil }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Patches of an EnvoyFilter that restrict access and are not run here.
 enum PatchGuards {
   /// Envoy's filters that turn callers away, by the part of their name and of their type's package.
@@ -75,6 +77,11 @@ enum PatchGuards {
     if value.hasEntry(where: { $0 == "directresponse" && ($1["status"].number ?? 0) >= 400 }) {
       return ("a route that refuses requests", .response)
     }
+    // Other statuses imitate a failure.
+    if value.hasEntry(where: { $0 == "abort" && [401, 403].contains($1["http_status"].number ?? $1["httpStatus"].number) }) {
+      return ("a fault that refuses requests", .response)
+    }
+    if value.hasEntry(where: { $0 == "requiretls" && !["NONE", "0"].contains($1.text) }) { return ("require_tls", .httpsOnly) }
     return nil
   }
 
@@ -97,7 +104,11 @@ enum PatchGuards {
   }
 
   private static func answersRequests(_ value: DocumentTree) -> Bool {
-    value.hasEntry { $1.text?.contains(":respond") == true }
+    value.hasEntry { key, entry in
+      guard let text = entry.text else { return false }
+      let code = key == "inlinebytes" ? String(decoding: Base64.decode(text) ?? [], as: UTF8.self) : text
+      return code.contains(":respond")
+    }
   }
 
   private static func hasFile(_ value: DocumentTree) -> Bool { value.hasEntry { key, _ in key == "filename" } }

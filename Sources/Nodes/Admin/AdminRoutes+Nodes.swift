@@ -124,7 +124,8 @@ extension AdminRoutes {
     }
     await renewal()
     try await commit(.forgetNode(name))
-    let forgotten = "\(name) is forgotten; it may come back as a new node with the join secret or a token"
+    let forgotten =
+      "\(name) is forgotten; it may come back as a new node with a token, or with the join secret if all cluster files list it"
     guard request.force == true else {
       try await changeGossipKeys()
       return ["message": forgotten]
