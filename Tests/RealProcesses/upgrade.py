@@ -15,7 +15,7 @@ from mesh import eventually
 from replaceable import ReplaceableMesh
 from steady_load import ROUTES, Load, answers, run_steps
 
-LAST_RELEASE = "b5fccfb"
+LAST_RELEASE = "e7aae30a"
 NODES = ("n1", "n2", "n3")
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 
