@@ -99,7 +99,12 @@ import Transport
   }
 
   @Test func `a bulk transfer arrives whole, and a slow reader holds its sender back`() async throws {
-    let size = 48 << 20
+    func largestBuffer(_ name: String) throws -> Int {
+      try #require(text(of: "/proc/sys/net/ipv4/\(name)").split(whereSeparator: \.isWhitespace).last.flatMap { Int($0) })
+    }
+    // The kernel holds bytes in two send buffers and in the proxy's receive buffer, which newer kernels grow to 32 MiB.
+    let inKernel = try largestBuffer("tcp_rmem") + 2 * largestBuffer("tcp_wmem")
+    let size = max(48, (inKernel >> 20 + 4) * 4 / 3 + 1) << 20
     let sent = Mutex(0)
     let origin = Origin { _, wire in
       let block = (0..<(1 << 20)).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
