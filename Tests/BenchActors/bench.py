@@ -1,6 +1,6 @@
 """Measures remote actor calls beside Erlang's distribution over TLS and gRPC in Go: two processes and one connection each.
 
-usage: bench.py BENCH_ACTORS [--quick] [--only NAME] [-o json] [--write docs/benchmarks.md]
+usage: bench.py BENCH_ACTORS [--quick] [--only NAME] [-o json] [--write docs/reference/benchmarks.md]
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """Measures mesh-node beside Envoy, nginx, HAProxy, Traefik and Caddy: the same work through each in turn, in one run, several rounds.
 
-usage: bench.py MESH_NODE MESH_LOAD [--quick] [--only NAME] [--write docs/benchmarks.md]
+usage: bench.py MESH_NODE MESH_LOAD [--quick] [--only NAME] [--write docs/reference/benchmarks.md]
 """
 
 import contextlib

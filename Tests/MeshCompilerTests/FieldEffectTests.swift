@@ -2,7 +2,7 @@ import Testing
 
 @testable import MeshObjects
 
-/// Holds docs/fields.md to its word. Each field of the objects in Tests/Fields is removed or changed: that changes the snapshot,
+/// Holds docs/reference/fields.md to its word. Each field of the objects in Tests/Fields is removed or changed: that changes the snapshot,
 /// or the field has a finding and the page calls it kept, or the page lists it among those that need no effect.
 @Suite struct FieldEffectTests {
   private struct Field: Hashable {
@@ -73,10 +73,10 @@ import Testing
         row.cells[0].hasPrefix(field.kind) && !row.cells[0].contains("`")
           || !Row.names(row.cells[0] + row.cells[1]).isDisjoint(with: field.names + [field.kind])
       }
-      #expect(isCalledKept, "\(field.text) is reported, and docs/fields.md does not call it kept")
+      #expect(isCalledKept, "\(field.text) is reported, and docs/reference/fields.md does not call it kept")
     }
     for exemption in exempt where !outcomes.contains(where: { isCovered($0.key, by: exemption) && $0.value == .silent }) {
-      Issue.record("docs/fields.md lists \(exemption) as without an effect, and the scenes do not show that")
+      Issue.record("docs/reference/fields.md lists \(exemption) as without an effect, and the scenes do not show that")
     }
     for row in rows where !row.cells[1].prefix(8).contains("refused") {
       guard let kinds = Self.sections[row.section] else { continue }
@@ -93,7 +93,7 @@ import Testing
   }
 
   private static func rows() throws -> [Row] {
-    try FieldScene.text(of: "docs/fields.md").split(separator: "\n## ").flatMap { section in
+    try FieldScene.text(of: "docs/reference/fields.md").split(separator: "\n## ").flatMap { section in
       let lines = section.split(separator: "\n")
       return lines.filter { $0.hasPrefix("| ") }.dropFirst().map { line in
         Row(section: String(lines[0]), cells: line.dropFirst(2).split(separator: " | ").map(String.init) + [""])

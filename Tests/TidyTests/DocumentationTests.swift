@@ -4,7 +4,7 @@ import Testing
 /// What the pages name is there: files, types, tests, headings, make targets, commands and their options.
 @Suite struct DocumentationTests {
   struct Page: Sendable, CustomTestStringConvertible {
-    /// From the package root, such as `docs/wire.md`.
+    /// From the package root, such as `docs/internals/wire.md`.
     let path: String
     /// Without blocks of code.
     let text: String
@@ -21,6 +21,16 @@ import Testing
       code = blocks.map(String.init) + text.matches(of: /`([^`\n]+)`/).map { String($0.output.1) }
     }
 
+    /// The file that a relative link of this page names, from the package root.
+    func resolve(_ link: String) -> String {
+      guard !link.isEmpty else { return path }
+      var parts = path.split(separator: "/").dropLast()
+      for part in link.split(separator: "/") {
+        if part == "..", !parts.isEmpty { parts.removeLast() } else { parts.append(part) }
+      }
+      return parts.joined(separator: "/")
+    }
+
     /// The anchors of its headings, as GitHub makes them.
     var anchors: Set<String> {
       Set(
@@ -32,7 +42,7 @@ import Testing
   }
 
   static let pages: [Page] = {
-    let docs = (try? FileManager.default.contentsOfDirectory(atPath: SourceTree.root.appending(path: "docs").path)) ?? []
+    let docs = (try? FileManager.default.subpathsOfDirectory(atPath: SourceTree.root.appending(path: "docs").path)) ?? []
     return (["README.md", "ARCHITECTURE.md"] + docs.filter { $0.hasSuffix(".md") }.sorted().map { "docs/\($0)" }).map(Page.init)
   }()
 
@@ -45,11 +55,9 @@ import Testing
   }
 
   @Test(arguments: pages) func `every link leads somewhere`(page: Page) {
-    let folder = page.path.hasPrefix("docs/") ? "docs/" : ""
     for match in page.text.matches(of: /\]\(([^)\s]+)\)/) where !match.output.1.contains(":") {
       let parts = match.output.1.split(separator: "#", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-      let up = parts[0].hasPrefix("../")
-      let file = parts[0].isEmpty ? page.path : up ? String(parts[0].dropFirst(3)) : folder + parts[0]
+      let file = page.resolve(parts[0])
       #expect(Self.exists(file), "\(match.output.1)")
       if parts.count == 2, let target = Self.pages.first(where: { $0.path == file }) {
         #expect(target.anchors.contains(parts[1]), "\(file) has no heading for #\(parts[1])")
@@ -70,7 +78,8 @@ import Testing
 
   /// Pages about the code, whose capitalised names are those of types, files and folders.
   private static let codePages: Set<String> = [
-    "ARCHITECTURE.md", "docs/compilation.md", "docs/contributing.md", "docs/reliability.md", "docs/testing.md", "docs/wire.md",
+    "ARCHITECTURE.md", "docs/internals/compilation.md", "docs/internals/contributing.md", "docs/reliability.md",
+    "docs/internals/testing.md", "docs/internals/wire.md",
   ]
 
   /// Types, and files and folders without their endings.
@@ -108,7 +117,7 @@ import Testing
 
   @Test func `every target is described`() {
     let targets = Set(SourceTree.files.map { $0.path.split(separator: "/") }.filter { $0[1] != "Systems" }.map { $0[0...1] })
-    for (folder, page) in [("Sources", "ARCHITECTURE.md"), ("Tests", "docs/testing.md")] {
+    for (folder, page) in [("Sources", "ARCHITECTURE.md"), ("Tests", "docs/internals/testing.md")] {
       let text = Self.contents(of: page)
       let names = targets.filter { $0[0] == folder && (folder == "Sources" || $0[1].hasSuffix("Tests")) }.map { $0[1] }
       #expect(names.count > 10)
@@ -124,12 +133,12 @@ import Testing
     let routes = names(
       #/"(?:GET|POST)", (?:request\.path == )?"(\/v1\/[a-z\/-]+)"/#, in: "Sources/Nodes/Admin/AdminRoutes.swift")
     #expect(routes.count > 20)
-    let socket = Self.contents(of: "docs/admin-socket.md")
+    let socket = Self.contents(of: "docs/reference/admin-socket.md")
     #expect(routes.filter { !socket.contains("`\($0)`") }.sorted() == [])
 
     let metrics = names(#/"((?:mesh|istio)_[a-z_]+)"/#, in: "Sources/Nodes/Metrics/")
     #expect(metrics.count > 20)
-    let monitoring = Self.contents(of: "docs/monitoring.md")
+    let monitoring = Self.contents(of: "docs/reference/monitoring.md")
     #expect(metrics.filter { !monitoring.contains("`\($0)`") }.sorted() == [])
 
     // What Grafana and the alerts ask for exists.

@@ -4,7 +4,7 @@ import Testing
 /// The pages for users name every command, option and key that the program knows, and no others.
 @Suite struct ManualTests {
   private static func page(_ name: String) throws -> String {
-    let path = SourceTree.root.appending(path: "docs/\(name)").path
+    let path = SourceTree.root.appending(path: "docs/reference/\(name)").path
     return String(decoding: try #require(FileManager.default.contents(atPath: path)), as: UTF8.self)
   }
 
@@ -20,12 +20,13 @@ import Testing
       .union(Self.captures(#/= Command\(\s*"([a-z-]+)"/#, in: "Sources/mesh-node/Demo/"))
     #expect(commands.count > 20)
     for name in commands.sorted() where !page.contains("`\(name)") {
-      Issue.record("docs/commands.md does not name the command '\(name)'")
+      Issue.record("docs/reference/commands.md does not name the command '\(name)'")
     }
     let options = Self.captures(#/\.(?:value|flag)\(\s*"([a-z-]+)"/#, in: "Sources/mesh-node/")
     let named = Set(page.matches(of: #/--([a-z][a-z-]*)/#).map { String($0.output.1) })
-    #expect(options.subtracting(named).sorted() == [], "options that docs/commands.md does not name")
-    #expect(named.subtracting(options).sorted() == [], "options that docs/commands.md names and the program does not have")
+    #expect(options.subtracting(named).sorted() == [], "options that docs/reference/commands.md does not name")
+    #expect(
+      named.subtracting(options).sorted() == [], "options that docs/reference/commands.md names and the program does not have")
   }
 
   @Test func `keys of the cluster file are those that the program reads`() throws {
@@ -35,7 +36,9 @@ import Testing
     #expect(keys.count > 20)
     let rows = page.split(separator: "\n").filter { $0.hasPrefix("| `") }
     let named = Set(rows.compactMap { $0.firstMatch(of: #/^\| `([A-Za-z]+)`/#).map { String($0.output.1) } })
-    #expect(keys.subtracting(named).sorted() == [], "keys that docs/cluster-file.md does not describe")
-    #expect(named.subtracting(keys).sorted() == [], "keys that docs/cluster-file.md describes and the program does not read")
+    #expect(keys.subtracting(named).sorted() == [], "keys that docs/reference/cluster-file.md does not describe")
+    #expect(
+      named.subtracting(keys).sorted() == [], "keys that docs/reference/cluster-file.md describes and the program does not read"
+    )
   }
 }

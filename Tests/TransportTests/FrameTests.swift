@@ -62,7 +62,7 @@ private func rawHeader(_ length: UInt32, kind: UInt8, lane: UInt8, id: UInt64 = 
     Frame(kind: .cancel, lane: .calls, id: 9),
   ]
 
-  @Test("a header has exactly the bytes of docs/wire.md") func header() {
+  @Test("a header has exactly the bytes of docs/internals/wire.md") func header() {
     let frame = Frame(kind: .reply, lane: .calls, id: 0x0102_0304_0506_0708, body: [0xAA])
     #expect(frame.encoded() == [[0, 0, 0, 1, 33, 1, 1, 2, 3, 4, 5, 6, 7, 8, 0xAA]])
   }

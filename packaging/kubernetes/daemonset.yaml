@@ -1,4 +1,4 @@
-# One node on each Kubernetes host. It needs the ConfigMap and the Secret that docs/capture.md describes, and your image's name.
+# One node on each Kubernetes host. It needs the ConfigMap and the Secret that docs/tasks/capture.md describes, and your image's name.
 apiVersion: v1
 kind: Namespace
 metadata:

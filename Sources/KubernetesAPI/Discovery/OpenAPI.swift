@@ -51,7 +51,8 @@ struct OpenAPI {
   static func builtInSchema(_ resource: Resource) -> JSONValue {
     let description =
       switch resource.storage {
-      case .configuration: "Configures the mesh. The server validates it; docs/fields.md of mesh-node lists the fields."
+      case .configuration:
+        "Configures the mesh. The server validates it; docs/reference/fields.md of mesh-node lists the fields."
       case .auxiliary: "Stored for controllers; it does not configure the mesh."
       case .view: "A read-only view of the mesh's nodes and workloads."
       case .review: "Asks who the user is, or what the user may do."

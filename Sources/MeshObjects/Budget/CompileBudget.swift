@@ -1,4 +1,4 @@
-/// The one budget for what objects compile to (docs/compilation.md). Validation refuses a change that does not fit, and the
+/// The one budget for what objects compile to (docs/internals/compilation.md). Validation refuses a change that does not fit, and the
 /// compiler leaves out stored objects that do not.
 ///
 /// While everything fits, a change costs what its own objects cost. Which objects are left out depends on the objects alone, not on

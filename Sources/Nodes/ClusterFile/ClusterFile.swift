@@ -70,7 +70,7 @@ public struct ClusterFile: Sendable {
     let bytes: [UInt8]
     do { bytes = try readFile(path, bytesMax: FileLimits.clusterFileBytesMax) } catch {
       throw ClusterFileError(
-        "\(path): \(error)\nA cluster file names the nodes; see docs/cluster-file.md, or use --config FILE.")
+        "\(path): \(error)\nA cluster file names the nodes; see docs/reference/cluster-file.md, or use --config FILE.")
     }
     try self.init(parsing: bytes, path: path)
   }

@@ -18,7 +18,8 @@ struct DashboardServer {
     guard Self.isOfThisHost(request.authority) else {
       let place = node.dashboard.address.map { "http://\($0)/" } ?? "its own address"
       return HTTPResponse(
-        status: 421, text: "the dashboard answers at \(place) only; from another machine use ssh -L (docs/monitoring.md)\n")
+        status: 421,
+        text: "the dashboard answers at \(place) only; from another machine use ssh -L (docs/reference/monitoring.md)\n")
     }
     guard Self.isOfThisPage(request) else {
       return HTTPResponse(status: 403, text: "other pages may not ask the dashboard\n")

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The head of a request: the bytes before its arguments (docs/wire.md).
+/// The head of a request: the bytes before its arguments (docs/internals/wire.md).
 ///
 /// `remaining u32 ms · route u32 · flags u8 · [trace 24 bytes] · argument count u8`
 struct CallHead: Hashable, Sendable {

@@ -1,4 +1,4 @@
-/// The tags of the compact value encoding (docs/wire.md). A tag of 128 or more is a whole number from 0 to 127.
+/// The tags of the compact value encoding (docs/internals/wire.md). A tag of 128 or more is a whole number from 0 to 127.
 enum ValueTag {
   static let null: UInt8 = 0
   static let `false`: UInt8 = 1

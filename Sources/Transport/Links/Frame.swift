@@ -10,7 +10,7 @@ public enum Lane: UInt8, CaseIterable, Sendable {
   case bulk = 2
 }
 
-/// The kind of a frame. The numbers are the wire's (docs/wire.md) and are never used again for something else.
+/// The kind of a frame. The numbers are the wire's (docs/internals/wire.md) and are never used again for something else.
 public enum FrameKind: UInt8, CaseIterable, Sendable {
   /// The sender's identity; the first frame of each side.
   case hello = 1

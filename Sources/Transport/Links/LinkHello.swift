@@ -5,7 +5,7 @@ extension ProtocolRange {
   public static let links = ProtocolRange(1...1)
 }
 
-/// The first message of each side on a link (docs/wire.md).
+/// The first message of each side on a link (docs/internals/wire.md).
 struct LinkHello: Hashable, Sendable {
   static let magic = Array("MESH".utf8)
   static let proofBytes = 32
