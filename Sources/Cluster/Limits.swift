@@ -1,4 +1,5 @@
 import Consensus
+import Primitives
 import Transport
 
 /// Bounds of the drivers. What the cores and links bound themselves is not repeated here.
@@ -14,7 +15,7 @@ public enum ClusterLimits {
   /// does not fall out at the next one.
   static let roomBytesMin: UInt64 = 1 << 20
   /// Between two looks for room: the first soon, later ones further apart.
-  static let roomIntervals: ClosedRange<Duration> = .milliseconds(250) ... .seconds(4)
+  static let roomBackoff = Backoff(from: .milliseconds(250), upTo: .seconds(4))
   /// Entries applied since the last snapshot that cause the next: keeps the log, and a restart, short.
   static let entriesBetweenSnapshots = 2_000
   /// Bytes of a snapshot that is written into the log's database, which takes no entry meanwhile; a larger one gets a file.

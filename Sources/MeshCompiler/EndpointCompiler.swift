@@ -166,12 +166,8 @@ struct EndpointCompiler {
     return Endpoint(place, weight: weight, health: .healthy)
   }
 
-  /// FNV-1a; stable over processes and releases, because rings and slow start depend on it.
-  static func key(_ text: String) -> UInt64 {
-    var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-    for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
-    return hash
-  }
+  /// Stable over processes and releases, because rings and slow start depend on it.
+  static func key(_ text: String) -> UInt64 { FNV1a.hash(text.utf8) }
 }
 
 extension WorkloadRecord {

@@ -19,10 +19,8 @@ struct JoinSecretKeeper: Sendable {
   /// The operator has given this node a secret that is none of the cluster's.
   let refused: @Sendable (String) async -> Void
 
-  private static let pause: Duration = .milliseconds(250)
-
   /// Where the secret is lost nobody answers, until an operator makes a new one.
-  private static let pauseMax: Duration = .seconds(10)
+  private static let backoff = Backoff(from: .milliseconds(250), upTo: .seconds(10))
   private static let askedAtOnce = 4
 
   func run() async {
@@ -32,12 +30,13 @@ struct JoinSecretKeeper: Sendable {
   }
 
   private func acquire() async {
-    var pause = Self.pause
+    var backoff = Self.backoff
+    var pause = backoff.next()
     while cluster.joinSecrets.joinSecret == nil, !Task.isCancelled {
       // Without a leader it may be a forgotten node that asks one which does not know that yet.
       if cluster.view.control.identity != nil, cluster.view.raft.leader != nil {
         if await fetchSecret() { return await cluster.secretChanged() }
-        pause = min(pause * 2, Self.pauseMax)
+        pause = backoff.next()
       }
       try? await Task.sleep(for: pause)
     }
@@ -55,7 +54,7 @@ struct JoinSecretKeeper: Sendable {
     var known = cluster.joinSecrets.joinSecret
     for await _ in cluster.changes(of: .trust) {
       while !cluster.secrets.isShared, !Task.isCancelled {
-        if await !learn() { try? await Task.sleep(for: Self.pause) }
+        if await !learn() { try? await Task.sleep(for: Self.backoff.initial) }
       }
       if cluster.local.hasJoined { keepKey() }
       // What the log does not know may still turn out to be wrong.

@@ -26,7 +26,7 @@ public struct ByteTable<Value: Sendable>: Sendable {
   }
 
   private mutating func insert(_ key: [UInt8], _ value: Value) {
-    var slot = Int(truncatingIfNeeded: Self.hash(key.span)) & mask
+    var slot = Int(truncatingIfNeeded: FNV1a.slotHash(ignoringCase: key.span)) & mask
     while slots[slot] != 0 {
       if keys[Int(slots[slot]) - 1] == key { return }
       slot = (slot + 1) & mask
@@ -42,7 +42,7 @@ public struct ByteTable<Value: Sendable>: Sendable {
 
   public subscript(_ key: Span<UInt8>) -> Value? {
     if keys.isEmpty { return nil }
-    var slot = Int(truncatingIfNeeded: Self.hash(key)) & mask
+    var slot = Int(truncatingIfNeeded: FNV1a.slotHash(ignoringCase: key)) & mask
     while slots[slot] != 0 {
       let entry = Int(slots[slot]) - 1
       if Self.equal(keys[entry], key) { return values[entry] }
@@ -57,12 +57,5 @@ public struct ByteTable<Value: Sendable>: Sendable {
     guard stored.count == key.count else { return false }
     for i in 0..<stored.count where stored[i] != ASCII.lowercased(key[i]) { return false }
     return true
-  }
-
-  /// FNV-1a over the lower-cased bytes.
-  private static func hash(_ key: Span<UInt8>) -> UInt64 {
-    var h: UInt64 = 0xCBF2_9CE4_8422_2325
-    for i in key.indices { h = (h ^ UInt64(ASCII.lowercased(key[i]))) &* 0x0000_0100_0000_01B3 }
-    return h ^ (h >> 29)
   }
 }

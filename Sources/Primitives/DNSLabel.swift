@@ -8,7 +8,7 @@ public struct NameError: Error, Hashable, Sendable, CustomStringConvertible {
 public enum ASCII {
   public static func isLowerAlphanumeric(_ b: UInt8) -> Bool { isDigit(b) || (b >= 0x61 && b <= 0x7A) }
   public static func isDigit(_ b: UInt8) -> Bool { b >= 0x30 && b <= 0x39 }
-  public static func lowercased(_ b: UInt8) -> UInt8 { b >= 0x41 && b <= 0x5A ? b | 0x20 : b }
+  @inlinable public static func lowercased(_ b: UInt8) -> UInt8 { b >= 0x41 && b <= 0x5A ? b | 0x20 : b }
   /// The value of a hexadecimal digit in either case.
   @inlinable public static func hexValue(_ b: UInt8) -> UInt8? {
     switch b {

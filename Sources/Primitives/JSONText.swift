@@ -1,12 +1,12 @@
 /// Text in JSON.
 public enum JSONText {
-  /// A quoted string that YAML readers accept too: what they refuse raw or read as a line break is escaped.
+  /// A quoted string that YAML readers accept too: characters that they refuse or read as a line break are escaped.
   ///
-  /// - Parameter isForPeople: escapes what would turn the text around in a terminal, too; stored text stays as it always was.
+  /// - Parameter isForPeople: also escapes characters that reorder text in a terminal; stored text never has those escapes.
   public static func append(_ text: String, to bytes: inout [UInt8], isForPeople: Bool = false) {
     bytes.append(0x22)
     let source = Array(text.utf8)
-    // What stands for itself is copied in one piece, up to the next character that does not.
+    // A run of characters that need no escape is copied in one piece.
     var plain = 0
     var index = 0
     while index < source.count {
@@ -25,6 +25,13 @@ public enum JSONText {
     }
     bytes += source[plain...]
     bytes.append(0x22)
+  }
+
+  /// The same as a `String`, for JSON that is written by interpolation.
+  public static func quoted(_ text: String) -> String {
+    var bytes: [UInt8] = []
+    append(text, to: &bytes)
+    return String(decoding: bytes, as: UTF8.self)
   }
 
   /// nil for a character that stands for itself.

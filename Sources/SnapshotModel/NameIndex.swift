@@ -89,10 +89,5 @@ public struct NameIndex: Sendable {
     return true
   }
 
-  /// FNV-1a over the lower-cased bytes.
-  private static func hash(_ name: Span<UInt8>) -> UInt32 {
-    var h: UInt64 = 0xCBF2_9CE4_8422_2325
-    for i in name.indices { h = (h ^ UInt64(ASCII.lowercased(name[i]))) &* 0x0000_0100_0000_01B3 }
-    return UInt32(truncatingIfNeeded: h ^ (h >> 29))
-  }
+  private static func hash(_ name: Span<UInt8>) -> UInt32 { UInt32(truncatingIfNeeded: FNV1a.slotHash(ignoringCase: name)) }
 }

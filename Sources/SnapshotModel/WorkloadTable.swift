@@ -26,9 +26,7 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
 
   /// The workload called `<namespace>/<workload name>@<node>`.
   public func index(ofKey key: Span<UInt8>) -> WorkloadIndex? {
-    var hash = KeyHash()
-    for position in key.indices { hash.add(key[position]) }
-    let wanted = hash.value
+    let wanted = Self.folded(FNV1a.hash(key))
     for place in shards[Int(wanted) & (shards.count - 1)] where place.hash == wanted {
       if Self.has(facts[Int(place.index)], key) { return Int(place.index) }
     }
@@ -76,21 +74,17 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
 
   // MARK: Keys
 
-  /// FNV-1a, folded to 32 bits. Keys come from signed registrations, not from clients.
-  private struct KeyHash {
-    private var state: UInt64 = 0xCBF2_9CE4_8422_2325
-    mutating func add(_ byte: UInt8) { state = (state ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
-    var value: UInt32 { UInt32(truncatingIfNeeded: state ^ (state >> 32)) }
-  }
+  /// Keys come from signed registrations, not from clients, so FNV-1a is enough.
+  private static func folded(_ hash: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: hash ^ (hash >> 32)) }
 
   private static func hash(_ workload: WorkloadFacts) -> UInt32 {
-    var hash = KeyHash()
-    for byte in workload.namespace.utf8 { hash.add(byte) }
+    var hash = FNV1a()
+    hash.add(workload.namespace.utf8)
     hash.add(0x2F)
-    for byte in workload.name.utf8 { hash.add(byte) }
+    hash.add(workload.name.utf8)
     hash.add(0x40)
-    for byte in workload.node.string.utf8 { hash.add(byte) }
-    return hash.value
+    hash.add(workload.node.string.utf8)
+    return folded(hash.value)
   }
 
   private static func has(_ workload: WorkloadFacts, _ key: Span<UInt8>) -> Bool {

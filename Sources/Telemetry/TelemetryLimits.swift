@@ -78,7 +78,6 @@ public enum TelemetryLimits {
   public static let exportBytesMax = 16 << 20
   /// Batches under way to one receiver, so that a far one does not hold up the rest.
   static let exportsAtOnce = 4
-  /// Between two tries while a receiver cannot take anything, doubled each time.
-  static let exportPauseMin: Duration = .seconds(1)
-  static let exportPauseMax: Duration = .seconds(30)
+  /// The delay between two attempts while a receiver accepts nothing.
+  static let exportBackoff = Backoff(from: .seconds(1), upTo: .seconds(30))
 }

@@ -141,9 +141,5 @@ enum StableHash {
     return z ^ (z >> 31)
   }
 
-  static func hash(_ bytes: Span<UInt8>) -> UInt64 {
-    var h: UInt64 = 0xCBF2_9CE4_8422_2325
-    for index in bytes.indices { h = (h ^ UInt64(bytes[index])) &* 0x0000_0100_0000_01B3 }
-    return mix(h)
-  }
+  static func hash(_ bytes: Span<UInt8>) -> UInt64 { mix(FNV1a.hash(bytes)) }
 }

@@ -186,7 +186,7 @@ public final class SharedHost: Sendable {
     let old = coolsUntil.load(ordering: .relaxed)
     guard old <= now.nanoseconds else { return }
     let failures = connectFailures.load(ordering: .relaxed)
-    let pause = min(TrafficLimits.connectCooldownMax, TrafficLimits.connectCooldownBase * (1 << min(failures, 16)))
+    let pause = TrafficLimits.connectCooldown.delay(afterEarlierFailures: Int(failures))
     if coolsUntil.compareExchange(expected: old, desired: (now + pause).nanoseconds, ordering: .relaxed).exchanged {
       connectFailures.wrappingAdd(1, ordering: .relaxed)
     }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Limits on the cost of deciding one request, and on the state of balancing. Each value has its unit and its reason.
 public enum TrafficLimits {
   /// Retries that a caller may ask for itself, whatever its field says.
@@ -30,10 +32,8 @@ public enum TrafficLimits {
   static let ejectionFactorMax = 1_000_000
   /// The longest ejection of an outlier (Envoy's `max_ejection_time`).
   public static let ejectionTimeMax: Duration = .seconds(300)
-  /// How long an endpoint rests after its first failed connection; doubled by each further failure in a row.
-  public static let connectCooldownBase: Duration = .milliseconds(500)
-  /// The longest such rest: an endpoint that comes back is used again within this time.
-  public static let connectCooldownMax: Duration = .seconds(10)
+  /// How long an endpoint is avoided after failed connections. One that comes back is used again within the limit.
+  public static let connectCooldown = Backoff(from: .milliseconds(500), upTo: .seconds(10))
   /// Share of a priority's endpoints that may fail before load spills to the next: 100 / 140 (Envoy's overprovisioning).
   public static let overprovisioningPercent = 140
   static let overprovisioning = 1.4

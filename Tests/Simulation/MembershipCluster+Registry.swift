@@ -4,10 +4,8 @@ import Primitives
 extension MembershipCluster {
   /// A keyed checksum stands in for signatures: whoever does not know the owner's key cannot make one.
   public static func signature(of payload: [UInt8], key: [UInt8]) -> [UInt8] {
-    var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-    for byte in key + payload { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
     var writer = ByteWriter()
-    writer.uint64(hash)
+    writer.uint64(FNV1a.hash(key + payload))
     return writer.bytes
   }
 

@@ -22,7 +22,7 @@ import Testing
 
   @Test func `a receiver that takes nothing is left alone for longer and longer, and loses nothing that has room`() throws {
     var queue = ExportQueue()
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     var now = Instant.zero + .seconds(10)
     for number in 1...3 { queue.add(Self.batch(UInt8(number))) }
     var pauses: [Duration] = []
@@ -30,7 +30,7 @@ import Testing
       let next = queue.next(at: now)
       let batch = try #require(next)
       #expect(batch.bytes.first == 1)
-      queue.ended(batch, .later(after: nil), at: now, draws: &draws)
+      queue.ended(batch, .later(after: nil), at: now, random: &random)
       let other = queue.next(at: now)
       #expect(queue.isFailing && other == nil)
       let retry = try #require(queue.retriesAt)
@@ -43,7 +43,7 @@ import Testing
     // One at a time, until it takes something.
     var others = [queue.next(at: now)]
     #expect(others == [nil])
-    queue.ended(batch, .taken(rejected: 3), at: now, draws: &draws)
+    queue.ended(batch, .taken(rejected: 3), at: now, random: &random)
     others = [queue.next(at: now), queue.next(at: now)]
     #expect(!queue.isFailing && !others.contains(nil))
     #expect(queue.counts.sent == 7 && queue.counts.refused == 3 && queue.counts.dropped == 0)
@@ -51,12 +51,12 @@ import Testing
 
   @Test func `a receiver may say when it can be asked again`() throws {
     var queue = ExportQueue()
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     queue.add(Self.batch(1))
     let batch = queue.next(at: .zero)
-    queue.ended(try #require(batch), .later(after: .seconds(90)), at: .zero, draws: &draws)
+    queue.ended(try #require(batch), .later(after: .seconds(90)), at: .zero, random: &random)
     #expect(queue.retriesAt == .zero + .seconds(90))
-    queue.hurry()
+    queue.retryNow()
     let again = queue.next(at: .zero)
     #expect(again == batch)
   }

@@ -11,8 +11,7 @@ struct StaticFile: Sendable {
   private init(type: String, text: String) {
     self.type = type
     bytes = Array(text.utf8)
-    let hash = bytes.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
-    entityTag = "\"\(String(hash, radix: 16))\""
+    entityTag = "\"\(String(FNV1a.hash(bytes), radix: 16))\""
   }
 
   private static let files = [

@@ -289,26 +289,27 @@ final class RaftDriver: TimerHandler, TurnHandler {
     lacksRoom = true
     outputs.failed("the disk of this node is full (\(detail)): it decides nothing with the others until there is room again")
     feed(.storageFull)
-    // What would have told of it may be among the effects that were dropped.
+    // The notice of the lost leadership may be among the effects that were dropped.
     outputs.leadershipChanged()
     fail(
       everyoneWith: MeshError(.unavailable, "the disk of this node is full; the change may come into force all the same"))
-    lookForRoom(after: ClusterLimits.roomIntervals.lowerBound)
+    lookForRoom(ClusterLimits.roomBackoff)
   }
 
-  private func lookForRoom(after interval: Duration) {
-    let next = min(interval * 2, ClusterLimits.roomIntervals.upperBound)
-    loop.schedule(after: interval) { [weak self] in
+  private func lookForRoom(_ backoff: Backoff) {
+    var backoff = backoff
+    let delay = backoff.next()
+    loop.schedule(after: delay) { [weak self, backoff] in
       guard let self, !isStopped, lacksRoom else { return }
       let done = LoopBound(self, on: loop)
-      storage.recover { result in done.loop.post { done.value.foundRoom(result, next: next) } }
+      storage.recover { result in done.loop.post { done.value.foundRoom(result, backoff) } }
     }
   }
 
-  private func foundRoom(_ result: Result<RecoveredState?, StorageError>, next: Duration) {
+  private func foundRoom(_ result: Result<RecoveredState?, StorageError>, _ backoff: Backoff) {
     guard !isStopped, lacksRoom else { return }
     switch result {
-    case .success(nil), .failure(.full): lookForRoom(after: next)
+    case .success(nil), .failure(.full): lookForRoom(backoff)
     case .failure(let error):
       hasFailed = true
       outputs.failed("reading the Raft log again: \(error)")

@@ -60,12 +60,8 @@ struct OwnerRows: Hashable, Sendable {
     return changes
   }
 
-  /// FNV-1a, 64 bits. An owner that makes its own rows collide only hides its own news.
-  static func hash(_ bytes: [UInt8]) -> UInt64 {
-    var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-    for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
-    return hash
-  }
+  /// An owner that makes its own rows collide only hides its own updates.
+  static func hash(_ bytes: [UInt8]) -> UInt64 { FNV1a.hash(bytes) }
 
   /// What the owner adds to the digest of the whole registry.
   func digest(of owner: NodeName) -> UInt64 {

@@ -26,8 +26,8 @@ public enum FetchLimits {
 
   /// How often a document is asked for at most and at least: a hint of a year must not keep a withdrawn authority trusted for so long.
   static let intervals: ClosedRange<Duration> = .seconds(60) ... .seconds(3600)
-  /// How long after a first failure it is asked for again, and after many.
-  static let backoffs: ClosedRange<Duration> = .seconds(1) ... .seconds(60)
+  /// The delay before a failed fetch is repeated.
+  static let backoff = Backoff(from: .seconds(1), upTo: .seconds(60))
   /// Between two questions when somebody, who may be anybody, shows that there is a newer one.
   static let hurriedInterval: Duration = .seconds(60)
   /// Documents of a kind that are asked for at a time; others wait their turn.

@@ -71,7 +71,7 @@ public actor ModuleKeeper {
   }
 
   private func keep(_ source: ModuleSource) async {
-    var pause = ModuleLimits.retryPause.lowerBound
+    var backoff = ModuleLimits.backoff
     var lastReason = ""
     while !Task.isCancelled {
       do {
@@ -85,8 +85,7 @@ public actor ModuleKeeper {
           publish(.failure(WasmError(reason)), of: source)
         }
       }
-      try? await Task.sleep(for: pause)
-      pause = min(pause * 2, ModuleLimits.retryPause.upperBound)
+      try? await Task.sleep(for: backoff.next())
     }
   }
 

@@ -16,8 +16,8 @@ enum ModuleLimits {
   /// How long a node leaves the fetch to another, and how often it asks that node meanwhile.
   static let peerWait: Duration = .seconds(60)
   static let peerPause: Duration = .milliseconds(200)
-  /// The pause after a failure; it doubles.
-  static let retryPause: ClosedRange<Duration> = .seconds(2)...(.seconds(60))
+  /// The delay before a failed load is repeated.
+  static let backoff = Backoff(from: .seconds(2), upTo: .seconds(60))
   /// Unused files stay for a rollback (Istio, `WASM_MODULE_EXPIRY`).
   static let unusedSeconds = 86_400
 }

@@ -286,7 +286,7 @@ final class SmallHTTPConnection: EventHandler {
     } catch {
       isAnswering = true
       let response = HTTPResponse(
-        status: error.status, text: "{\"code\":\"invalid\",\"message\":\"\(error)\",\"findings\":[]}\n",
+        status: error.status, text: #"{"code":"invalid","message":\#(JSONText.quoted("\(error)")),"findings":[]}\#n"#,
         type: "application/json")
       finish(response.serialized() ?? [])
     }

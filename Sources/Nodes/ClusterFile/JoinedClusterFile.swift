@@ -1,12 +1,11 @@
 import Cluster
 import Consensus
-import FoundationEssentials
 import Membership
 import Primitives
 import Transport
 
 extension ClusterFile {
-  /// The cluster file of a node that joins with a token: itself, whom it asks first, and what the token says of the cluster.
+  /// The cluster file of a node that joins with a token: the node itself, its first contacts, and the cluster settings of the token.
   public static func text(
     joining token: JoinTokenText, as name: NodeName, address: String, secondAddress: String? = nil, locality: String,
     isGateway: Bool = false, isInstalled: Bool = false
@@ -17,14 +16,14 @@ extension ClusterFile {
     let own = entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway)
     let ports = zip(["link", "mesh", "metrics", "health", "outboundFirst"], token.ports).map { #""\#($0)": \#($1)"# }
     let standard = JoinTokenText.Common()
-    let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \"\(token.common.domain)\",\n"
+    let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \(JSONText.quoted(token.common.domain)),\n"
     let policy = token.common.isolatesTenants ? "  \"configuration\": { \"tenantIsolation\": true },\n" : ""
     let lifetimes = ClusterSettings.Key.allCases.compactMap { key in token.common.lifetimes[key].map { "\"\(key)\": \($0)" } }
     let certificates = lifetimes.isEmpty ? "" : "  \"certificates\": { \(lifetimes.joined(separator: ", ")) },\n"
     return """
       {
         "cluster": "\(token.cluster)",
-        "trustDomain": "\(token.trustDomain)",
+        "trustDomain": \(JSONText.quoted("\(token.trustDomain)")),
       \(domain + policy + certificates + (isInstalled ? InstalledNode.settings : ""))\
         "voters": \(token.voters),
         "joined": true,
@@ -43,7 +42,7 @@ extension ClusterFile {
     isGateway: Bool, domains: RestoredDomains? = nil
   ) -> String {
     let names = [("trustDomain", domains?.trustDomain), ("domain", domains?.domain)].compactMap { key, value in
-      value.map { "  \"\(key)\": \"\($0)\",\n" }
+      value.map { "  \"\(key)\": \(JSONText.quoted($0)),\n" }
     }
     return """
       {
@@ -60,13 +59,10 @@ extension ClusterFile {
   private static func entry(_ name: NodeName, address: String, secondAddress: String?, locality: String, isGateway: Bool)
     -> String
   {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .withoutEscapingSlashes
-    func quoted(_ text: String) -> String { String(decoding: (try? encoder.encode(text)) ?? Data(), as: UTF8.self) }
-    let second = secondAddress.map { #", "secondAddress": \#(quoted($0))"# } ?? ""
-    let place = locality.isEmpty ? "" : #", "locality": \#(quoted(locality))"#
+    let second = secondAddress.map { #", "secondAddress": \#(JSONText.quoted($0))"# } ?? ""
+    let place = locality.isEmpty ? "" : #", "locality": \#(JSONText.quoted(locality))"#
     let gateway = isGateway ? #", "gateway": true"# : ""
-    return #"    { "name": "\#(name)", "address": \#(quoted(address))\#(second)\#(place)\#(gateway) }"#
+    return #"    { "name": "\#(name)", "address": \#(JSONText.quoted(address))\#(second)\#(place)\#(gateway) }"#
   }
 
   /// A new token for this cluster; `contacts` are the nodes to ask.

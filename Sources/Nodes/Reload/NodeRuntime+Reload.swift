@@ -52,7 +52,7 @@ extension NodeRuntime {
 
   /// Starts the running program until it takes over. The proxy serves its last snapshot meanwhile.
   private func fallBack(with descriptors: [String: Int32], _ isToldToEnd: @Sendable () -> Bool) async -> Bool {
-    var pause = ReloadLimits.fallbackPauses.lowerBound
+    var backoff = ReloadLimits.fallbackBackoff
     while true {
       do {
         let successor = try await Successor(program: Successor.runningProgram, of: parts, isFallback: true)
@@ -66,12 +66,11 @@ extension NodeRuntime {
         log.error(reason)
         refuseRequests(because: reason)
       }
-      let next = ContinuousClock.now + pause
+      let next = ContinuousClock.now + backoff.next()
       while ContinuousClock.now < next {
         if isToldToEnd() { return false }
         try? await Task.sleep(for: ReloadLimits.signalInterval)
       }
-      pause = min(pause * 2, ReloadLimits.fallbackPauses.upperBound)
     }
   }
 

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Times and sizes of replacing a node's process.
 public enum ReloadLimits {
   /// For the new program to load and read the cluster file. The node works as usual meanwhile.
@@ -7,7 +9,7 @@ public enum ReloadLimits {
   /// The longest reload: a start that fails, then one of the previous program.
   public static let total = (preparation + start) * 2
   /// Between two starts of the running program after a reload that failed: a cause that passes costs little, one that stays fills no log.
-  static let fallbackPauses: ClosedRange<Duration> = .seconds(1) ... .seconds(15)
+  static let fallbackBackoff = Backoff(from: .seconds(1), upTo: .seconds(15))
   /// Between two looks for a signal in such a pause.
   static let signalInterval: Duration = .milliseconds(100)
   /// Bytes that the data directory has to take before a reload begins: what a voter needs to decide again after a full disk.

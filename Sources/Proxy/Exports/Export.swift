@@ -100,7 +100,7 @@ final class Export: TimerHandler {
 
   func flush() {
     endBatch()
-    queue.hurry()
+    queue.retryNow()
     send()
   }
 
@@ -131,7 +131,7 @@ final class Export: TimerHandler {
 
   private func ended(_ batch: ExportQueue.Batch, _ verdict: ExportVerdict) {
     let wasFailing = queue.isFailing
-    queue.ended(batch, verdict, at: worker.loop.now, draws: &worker.draws)
+    queue.ended(batch, verdict, at: worker.loop.now, random: &worker.draws)
     if queue.isFailing, !worker.state.tells(key) {
       while queue.dropOldest() {}
       return

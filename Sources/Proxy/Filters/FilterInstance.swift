@@ -47,7 +47,7 @@ final class FilterInstance {
   private var state = State.loading
   /// The definition has not been started yet. The VM of the one before serves meanwhile.
   private var isOutdated = true
-  private var reloadPause = FilterLimits.reloadPause.lowerBound
+  private var reloadBackoff = FilterLimits.reloadBackoff
   private var startedAt = Instant.zero
   private var lastFailure: (reason: String, at: Instant)?
   private let crashLabel: CrashLabel
@@ -77,7 +77,7 @@ final class FilterInstance {
 
   func update(_ new: ExtensionFilter) {
     if new != definition {
-      (definition, isOutdated, reloadPause, lastFailure) = (new, true, FilterLimits.reloadPause.lowerBound, nil)
+      (definition, isOutdated, reloadBackoff, lastFailure) = (new, true, FilterLimits.reloadBackoff, nil)
       if case .running = state {} else { state = .loading }
     }
     if isOutdated { start() }
@@ -137,10 +137,10 @@ final class FilterInstance {
 
   private func fail(_ reason: String, pause: Duration? = nil) {
     let now = EventLoop.monotonicNow()
-    if now - startedAt > FilterLimits.reloadPause.upperBound { reloadPause = FilterLimits.reloadPause.lowerBound }
-    let time = definition.failStrategy == .reload ? now + (pause ?? reloadPause) : .distantFuture
+    if now - startedAt > reloadBackoff.limit { reloadBackoff.reset() }
+    let delay = reloadBackoff.next()
+    let time = definition.failStrategy == .reload ? now + (pause ?? delay) : .distantFuture
     enter(.failed(Self.printable(reason), reloadsAt: time))
-    reloadPause = min(reloadPause * 2, FilterLimits.reloadPause.upperBound)
     report(failure: reason)
   }
 

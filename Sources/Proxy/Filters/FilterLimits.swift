@@ -1,3 +1,4 @@
+import Primitives
 import WebAssembly
 
 /// Bounds of plug-ins, scripts and external processors.
@@ -45,7 +46,7 @@ enum FilterLimits {
   /// How long a request waits for a module that is being fetched (Istio's time for a fetch).
   static let loadWait: Duration = .seconds(15)
   /// The pause before a failed VM is replaced. It doubles, so that a module that always loops leaves the worker to others.
-  static let reloadPause: ClosedRange<Duration> = .seconds(1)...(.seconds(30))
+  static let reloadBackoff = Backoff(from: .seconds(1), upTo: .seconds(30))
 
   /// Calls of one filter under way on one worker: one for each request of a burst, but no endless recursion.
   static let calls = 4_096

@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 import Traffic
 import Transport
@@ -16,9 +17,7 @@ extension PickRequest {
   /// Of an opaque connection only the source's address can be sticky.
   private static func hash(_ caller: Caller, _ cluster: Cluster) -> UInt64? {
     guard case .consistentHash(.sourceAddress, _) = cluster.loadBalancer.algorithm else { return nil }
-    var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-    for byte in caller.address.ip?.bytes ?? [] { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
-    return hash
+    return FNV1a.hash(caller.address.ip?.bytes ?? [])
   }
 }
 

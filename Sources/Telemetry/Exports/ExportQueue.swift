@@ -32,7 +32,7 @@ public struct ExportQueue: Sendable {
 
   private var waiting: [Batch] = []
   private var underWay = 0
-  private var pause: Duration = .zero
+  private var backoff = TelemetryLimits.exportBackoff
   private var pausedUntil = Instant.zero
   /// Of `waiting`.
   public private(set) var byteCount = 0
@@ -74,7 +74,7 @@ public struct ExportQueue: Sendable {
   /// When `next` may have one again, where it had none for now.
   public var retriesAt: Instant? { waiting.isEmpty || underWay > 0 ? nil : pausedUntil }
 
-  public mutating func ended(_ batch: Batch, _ verdict: ExportVerdict, at now: Instant, draws: inout SeededGenerator) {
+  public mutating func ended(_ batch: Batch, _ verdict: ExportVerdict, at now: Instant, random: inout SeededGenerator) {
     underWay -= 1
     switch verdict {
     case .taken(let rejected):
@@ -85,19 +85,18 @@ public struct ExportQueue: Sendable {
       waiting.insert(batch, at: 0)
       byteCount += batch.bytes.count
       // Others that were under way fail for the same reason.
-      if now >= pausedUntil || pause == .zero {
-        pause = min(max(pause * 2, TelemetryLimits.exportPauseMin), TelemetryLimits.exportPauseMax)
+      if now >= pausedUntil || backoff.isReset {
         // Workers and nodes do not all come back at once.
-        pausedUntil = now + max(asked ?? .zero, draws.duration(in: pause / 2...pause))
+        pausedUntil = now + max(asked ?? .zero, random.jittered(backoff.next()))
       }
       isFailing = true
       return
     }
     isFailing = false
-    pause = .zero
+    backoff.reset()
     pausedUntil = now
   }
 
-  /// The last chance of all that is left.
-  public mutating func hurry() { pausedUntil = .zero }
+  /// Ends the backoff, so that the remaining batches get a last attempt.
+  public mutating func retryNow() { pausedUntil = .zero }
 }

@@ -261,11 +261,10 @@ final class WatchTable: Sendable {
   private func retry(_ node: NodeName, _ state: inout State) {
     guard !state.isClosed, state.retries[node] == nil, !state.gone.contains(node) else { return }
     state.retries[node] = Task { [weak self, pause] in
-      var delay = LinkLimits.redialMin
+      var backoff = LinkLimits.redial
       while true {
-        do { try await pause(delay) } catch { return }
+        do { try await pause(backoff.next()) } catch { return }
         guard let self, !self.sendWaiting(for: node) else { return }
-        delay = min(delay * 2, LinkLimits.redialMax)
       }
     }
   }

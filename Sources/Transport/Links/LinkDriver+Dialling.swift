@@ -29,7 +29,7 @@ extension LinkDriver {
     guard peer.dial == nil else { return }
     if let redialAt = peer.redialAt, peer.failures > 0 {
       // Soon enough to wait for; otherwise the callers are told now what was wrong the last time.
-      if redialAt - loop.now > LinkLimits.redialMin * 4 { drop(outbox, peer.lastFailure) }
+      if redialAt - loop.now > LinkLimits.redial.initial * 4 { drop(outbox, peer.lastFailure) }
       return
     }
     dial(node)
@@ -82,12 +82,12 @@ extension LinkDriver {
     // A node replaces a certificate that is out of date within a second, and a clock may be corrected at any moment.
     let isLasting = refusal != nil && refusal != .untrustedCertificate
     let delay = isLasting ? LinkLimits.redialRefused : Self.redialDelay(failures: failures)
-    scheduleDial(node, after: random.duration(in: (delay / 2)...delay))
+    scheduleDial(node, after: random.jittered(delay))
   }
 
   /// The longest wait before the next attempt after that many failed ones, at least one; half of it is jitter.
   static func redialDelay(failures: Int) -> Duration {
-    min(LinkLimits.redialMin * (1 << min(max(failures, 1) - 1, 10)), LinkLimits.redialMax)
+    LinkLimits.redial.delay(afterEarlierFailures: failures - 1)
   }
 
   func drop(_ outbox: Outbox, _ reason: String) {

@@ -18,7 +18,7 @@ extension LinkDriver {
       if let present = peers[node]?.link {
         // It was made before both sides knew where they belong.
         if refusal == .wrongCluster { return present.close(.goodbye(reason)) }
-        if link.isReplacement { scheduleReplacement(node, within: LinkLimits.redialMax...(LinkLimits.redialMax * 2)) }
+        if link.isReplacement { scheduleReplacement(node, within: LinkLimits.redial.limit...(LinkLimits.redial.limit * 2)) }
         return
       }
       dialFailed(node, reason, link.address, refusal: refusal)
@@ -50,7 +50,7 @@ extension LinkDriver {
     guard wasCurrent else { return }
     events(.down(node, Self.cause(end), text: reason))
     guard !isClosing, peers[node]?.isWanted == true, peers[node]?.dial == nil else { return }
-    let low = local.name < node ? LinkLimits.redialMin / 2 : LinkLimits.redialMin * 2
+    let low = local.name < node ? LinkLimits.redial.initial / 2 : LinkLimits.redial.initial * 2
     scheduleDial(node, after: random.duration(in: low...(low * 2)))
   }
 

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Bounds of frames, links and calls. Each is refused by name when crossed, never truncated.
 public enum LinkLimits {
   /// Bytes of a frame's body on the wire: with its header one frame fills one TLS record (RFC 8446 section 5.1, 2^14), so
@@ -79,10 +81,8 @@ public enum LinkLimits {
   public static let aliveWindow: Duration = .milliseconds(1_500)
   /// A retired link that still owes replies.
   public static let retirementTimeout: Duration = .seconds(300)
-  /// The first wait before dialling again; doubles with each failure, with jitter of a half.
-  public static let redialMin: Duration = .milliseconds(50)
-  /// The longest wait before dialling again after connect errors.
-  public static let redialMax: Duration = .seconds(2)
+  /// The delay before dialling again after connect errors.
+  public static let redial = Backoff(from: .milliseconds(50), upTo: .seconds(2))
   /// The wait after the peer refused us: only a person or a new certificate changes that.
   public static let redialRefused: Duration = .seconds(10)
   /// A goodbye that the peer has not read.
