@@ -40,9 +40,9 @@ extension ClusterCore {
       let since = rowlessSince[name] ?? now
       if rowlessSince[name] == nil {
         rowlessSince[name] = now
-        loop.schedule(after: ClusterLimits.rowPatience + .milliseconds(10)) { [weak self] in self?.candidatesChanged() }
+        loop.schedule(after: ClusterLimits.rowTimeout + .milliseconds(10)) { [weak self] in self?.candidatesChanged() }
       }
-      return now - since < ClusterLimits.rowPatience ? 0 : nil
+      return now - since < ClusterLimits.rowTimeout ? 0 : nil
     }
   }
 

@@ -31,7 +31,7 @@ extension ClusterCore {
   private func lostQuorum(since started: ContinuousClock.Instant, deadline: ContinuousClock.Instant) -> MeshError? {
     let now = ContinuousClock.now
     let isLost = !ClusterView.quorum(raftStatus, membership.members).isReachable
-    guard now >= deadline || (isLost && started.duration(to: now) > ClusterLimits.quorumPatience) else { return nil }
+    guard now >= deadline || (isLost && started.duration(to: now) > ClusterLimits.quorumTimeout) else { return nil }
     guard isLost else {
       return MeshError(.timeout, "the voters elected no leader in time; see: mesh-node status")
     }

@@ -216,7 +216,7 @@ public struct ClusterLocal: Sendable {
   /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.
   public var isResuming = false
   /// How long a voter may be dead before another node gets its vote.
-  public var voterPatience: Duration = .seconds(30)
+  public var voterGracePeriod: Duration = .seconds(30)
   public init(
     name: NodeName, cluster: DNSLabel, trustDomain: String, address: NodeAddress, locality: String, incarnation: UInt64,
     meshPort: UInt16, seeds: [Seed], configuration: ClusterConfiguration

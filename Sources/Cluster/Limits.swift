@@ -25,7 +25,7 @@ public enum ClusterLimits {
   /// Between two looks for a leader while there is none: well below an election.
   static let leaderPoll: Duration = .milliseconds(15)
   /// How long a live member may be without a row before nobody waits for its trust: many times what a first exchange takes.
-  static let rowPatience: Duration = .seconds(10)
+  static let rowTimeout: Duration = .seconds(10)
   /// A timer this late means that the process was stopped: its registry may be far behind.
   static let stall: Duration = .seconds(5)
   /// How long a new gossip key is known before it is used for sending: many times what the log takes to reach everybody.
@@ -41,8 +41,8 @@ public enum ClusterLimits {
   static let voterInterval: Duration = .milliseconds(500)
   /// Entries that a learner may lack when it becomes a voter.
   static let learnerLagMax: UInt64 = 64
-  /// How long a proposal waits while too few voters are alive: longer than a failover, shorter than a person's patience.
-  static let quorumPatience: Duration = .seconds(3)
+  /// How long a proposal waits while too few voters are alive: longer than a failover, shorter than a person would wait.
+  static let quorumTimeout: Duration = .seconds(3)
   /// Owners whose certificate chains are remembered as good: twice the members, the present and the next certificate of each.
   static let verifiedChainsMax = 8_192
   /// Seconds by which a wall clock may be off before its node issues nothing: new certificates are back-dated by this much, so whoever

@@ -22,9 +22,9 @@ public actor XDSServer {
   }
 
   private let workloads: LocalWorkloads
-  private let identities: CertificateKeeper
-  private let snapshots: SnapshotKeeper
-  private let traffic: TrafficKeeper
+  private let identities: CertificateManager
+  private let snapshots: SnapshotPublisher
+  private let traffic: TrafficRecorder
   private let nodeAddress: String
   private var clients: [ObjectIdentifier: Client] = [:]
   /// nil without clients.
@@ -32,7 +32,7 @@ public actor XDSServer {
   private var latestSubscriptions: [ResourceType: Subscription] = [:]
 
   public init(
-    workloads: LocalWorkloads, identities: CertificateKeeper, snapshots: SnapshotKeeper, traffic: TrafficKeeper,
+    workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, traffic: TrafficRecorder,
     nodeAddress: String
   ) {
     self.workloads = workloads

@@ -40,7 +40,7 @@ public enum KubernetesLimits {
   /// Short enough for a quiet watcher's version to stay within the history of a busy cluster.
   static let bookmarkInterval = Duration.seconds(30)
   /// How long a watch waits for a version that this node has not received yet.
-  static let futureVersionPatience = Duration.seconds(3)
+  static let futureVersionTimeout = Duration.seconds(3)
   /// Changes of one resource that a node keeps, and their bytes.
   static let cachedChangesMax = 1_000
   static let cachedChangeBytesMax = 4 << 20

@@ -22,13 +22,14 @@ public struct KubernetesServer: Sendable {
 
     let cluster: ClusterRuntime
     let configuration: ConfigurationClient
-    let snapshots: SnapshotKeeper
+    let snapshots: SnapshotPublisher
     let domain: String
     let clock: WallClock
     let audit: Audit
 
     public init(
-      cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotKeeper, domain: String, clock: WallClock,
+      cluster: ClusterRuntime, configuration: ConfigurationClient, snapshots: SnapshotPublisher, domain: String,
+      clock: WallClock,
       audit: @escaping Audit
     ) {
       self.cluster = cluster
@@ -88,7 +89,7 @@ public struct KubernetesServer: Sendable {
     let known = node.cluster.view.control.storeRevision
     if let version, version.index <= known, known != .zero { return [] }
     do {
-      try await node.catchUp(within: version == nil ? KubernetesLimits.readTimeout : KubernetesLimits.futureVersionPatience)
+      try await node.catchUp(within: version == nil ? KubernetesLimits.readTimeout : KubernetesLimits.futureVersionTimeout)
       return []
     } catch  where isRead {
       if let version, version.index > known { throw Watcher.expired }

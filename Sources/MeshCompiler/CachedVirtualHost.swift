@@ -8,7 +8,7 @@ final class CachedVirtualHost: Sendable {
   let host: String
   let port: UInt16
   let domains: [String]
-  let content: CallByNeed<HostRoutes>
+  let content: Lazy<HostRoutes>
   /// The rules its routes are compiled from, in their order.
   let rules: [VirtualServiceIndex.Entry]
   /// Where the destinations of the rules lead.
@@ -27,7 +27,7 @@ final class CachedVirtualHost: Sendable {
   }
 
   init(
-    _ host: String, port: UInt16, domains: [String], content: CallByNeed<HostRoutes>, rules: [VirtualServiceIndex.Entry],
+    _ host: String, port: UInt16, domains: [String], content: Lazy<HostRoutes>, rules: [VirtualServiceIndex.Entry],
     dependencies: DestinationDependencies
   ) {
     self.host = host

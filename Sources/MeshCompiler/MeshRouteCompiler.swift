@@ -185,7 +185,7 @@ final class MeshRouteCompiler {
     }
     return routes.map {
       CachedVirtualHost(
-        service.host, port: port, domains: domains, content: CallByNeed(HostRoutes($0)), rules: [],
+        service.host, port: port, domains: domains, content: Lazy(HostRoutes($0)), rules: [],
         dependencies: DestinationDependencies())
     }
   }

@@ -70,7 +70,7 @@ struct TCPServiceCache {
     let (routes, queries) = pool.recording { pool in rules.map { body($0, &pool) } ?? [] }
     let own = pool.destination(query, client: client)
     // Most services have no rules, and few are ever called.
-    let content = CallByNeed { TCPRoutes(routes + [TCPRoute(to: own)]) }
+    let content = Lazy { TCPRoutes(routes + [TCPRoute(to: own)]) }
     var made = TCPService(host: service.host, protocol: service.declaration(of: port), address: address, content: content)
     made.takeAddresses(of: service)
     let dependencies = DestinationDependencies(queries + [query], for: client, &pool)

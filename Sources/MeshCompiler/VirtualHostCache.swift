@@ -155,7 +155,7 @@ struct VirtualHostCache {
     }
     compiled += 1
     let dependencies = DestinationDependencies(queries(), for: client, &pool)
-    let content = CallByNeed { HostRoutes(compile(dependencies)) }
+    let content = Lazy { HostRoutes(compile(dependencies)) }
     if earlier?.content.isMade == true {
       // Who has been called stays ready to be called.
       warmed += 1

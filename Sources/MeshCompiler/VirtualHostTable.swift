@@ -13,7 +13,7 @@ struct VirtualHostTable {
 
   /// Adds a virtual host; a domain that an earlier one claimed stays with that one. Returns its index, nil when nothing
   /// is left for it.
-  @discardableResult mutating func add(name: String, domains: [String], content: CallByNeed<HostRoutes>) -> Int? {
+  @discardableResult mutating func add(name: String, domains: [String], content: Lazy<HostRoutes>) -> Int? {
     let index = virtualHosts.count
     var free: [String] = []
     for domain in domains {
@@ -47,7 +47,7 @@ extension RouteTable.PortTable {
   }
 
   /// Adds a virtual host whose domains no other one has.
-  mutating func append(name: String, domains: [String], content: CallByNeed<HostRoutes>) {
+  mutating func append(name: String, domains: [String], content: Lazy<HostRoutes>) {
     var own: [String] = []
     for domain in domains where owner(of: domain) == nil {
       assign(domain, to: virtualHosts.count)
@@ -63,7 +63,7 @@ extension RouteTable.PortTable {
     if index < virtualHosts.count { for domain in virtualHosts[index].domains { assign(domain, to: index) } }
   }
 
-  mutating func replaceRoutes(at index: Int, with content: CallByNeed<HostRoutes>) {
+  mutating func replaceRoutes(at index: Int, with content: Lazy<HostRoutes>) {
     var virtualHost = virtualHosts[index]
     virtualHost.content = content
     virtualHosts.replace(at: index, with: virtualHost)

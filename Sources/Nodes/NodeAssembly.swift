@@ -56,7 +56,7 @@ extension NodeParts {
   }
 
   /// What the proxy works by whatever the configuration says.
-  func proxyLayout() throws -> SnapshotKeeper.Layout {
+  func proxyLayout() throws -> SnapshotPublisher.Layout {
     var settings = MeshSettings(
       cluster: file.cluster.string, trustDomain: file.trustDomain, localNode: node.name, localAddress: node.address,
       localLocality: Locality(parsing: node.locality))
@@ -80,13 +80,13 @@ extension NodeParts {
     options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }
     let logs = RequestLogs(in: directory, log)
     options.openLog = { logs.sink($0) }
-    return SnapshotKeeper.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
+    return SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
       logs.options(for: wanted, over: options)
     }
   }
 
   /// Serves nothing until it gets a first snapshot.
-  func proxy(_ layout: SnapshotKeeper.Layout, seed: UInt64) throws -> ProxyRuntime {
+  func proxy(_ layout: SnapshotPublisher.Layout, seed: UInt64) throws -> ProxyRuntime {
     let empty = MeshSnapshot.compile(revision: 0, registryVersion: 0, objects: [], workloads: [], settings: layout.settings)
     // The kernel spreads connections over all inherited sockets, so each needs a worker.
     let workers = max(options.workers, previousWorkers)
@@ -94,10 +94,10 @@ extension NodeParts {
       workers: workers, serving: ProxyState(snapshot: empty.snapshot, options: layout.options), seed: seed)
   }
 
-  func snapshots(_ layout: SnapshotKeeper.Layout, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> SnapshotKeeper {
+  func snapshots(_ layout: SnapshotPublisher.Layout, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> SnapshotPublisher {
     let ports = PortLog(log)
     let capture = HostCapture(node: node.name, incarnation: incarnation, directory: directory) { [log] in log.warning($0) }
-    return SnapshotKeeper(
+    return SnapshotPublisher(
       cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
       report: { ports.note($0, open: $1) })
@@ -105,12 +105,12 @@ extension NodeParts {
 
   /// The actors that other nodes call. The system holds them weakly.
   func actors(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotKeeper, _ traffic: TrafficKeeper,
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ traffic: TrafficRecorder,
     borrowingFor proxy: ProxyRuntime
   ) -> [any MeshActor] {
     let wallSeconds: @Sendable () -> Int64 = { [clock] in clock.seconds }
     return [
-      ProxyActor(keeper: snapshots, traffic: traffic, actorSystem: system),
+      ProxyActor(publisher: snapshots, traffic: traffic, actorSystem: system),
       ConfigActor(
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,
         snapshots: snapshots, wallSeconds: wallSeconds, actorSystem: system),
@@ -127,39 +127,40 @@ extension NodeParts {
     ]
   }
 
-  func bundles(for snapshots: SnapshotKeeper, resolvingBy proxy: ProxyRuntime, on loop: EventLoop, seed: UInt64) -> BundleKeeper
+  func bundles(for snapshots: SnapshotPublisher, resolvingBy proxy: ProxyRuntime, on loop: EventLoop, seed: UInt64)
+    -> SPIFFEBundleCache
   {
-    BundleKeeper(
+    SPIFFEBundleCache(
       client: HTTPClient(loop: loop) { name, answer in proxy.lookUp(name, answer) },
       directory: "\(directory)/spiffe-bundles", seed: seed, unixSeconds: { [clock] in clock.seconds },
       tell: { [log] in log.note($0) }, changed: { await snapshots.use($0) })
   }
 
-  func keySets(for snapshots: SnapshotKeeper, resolvingBy proxy: ProxyRuntime, on loop: EventLoop, seed: UInt64) -> KeySetKeeper
+  func keySets(for snapshots: SnapshotPublisher, resolvingBy proxy: ProxyRuntime, on loop: EventLoop, seed: UInt64) -> JWKSCache
   {
-    KeySetKeeper(
+    JWKSCache(
       client: HTTPClient(loop: loop) { name, answer in proxy.lookUp(name, answer) },
       allowedHosts: Set(file.keySetHosts), directory: "\(directory)/key-sets", seed: seed,
       unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) }, changed: { await snapshots.use($0) })
   }
 
   func modules(_ system: SocketActorSystem, _ cluster: ClusterRuntime, for proxy: ProxyRuntime, on loop: EventLoop)
-    -> ModuleKeeper
+    -> WasmModuleLoader
   {
     let fetcher = ModuleFetcher(
       client: HTTPClient(loop: loop) { name, answer in proxy.lookUp(name, answer) }, allowedHosts: file.moduleHosts,
       insecureRegistries: file.insecureRegistries)
-    return ModuleKeeper(
+    return WasmModuleLoader(
       cluster: cluster, system: system, proxy: proxy, fetcher: fetcher, directory: "\(directory)/modules",
       library: file.wasmtimeLibrary.map { file.resolved($0) }, tell: { [log] in log.note($0) })
   }
 
   func identities(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, provingTo links: LinkNetwork, _ snapshots: SnapshotKeeper,
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, provingTo links: LinkNetwork, _ snapshots: SnapshotPublisher,
     seed: UInt64
-  ) -> CertificateKeeper {
+  ) -> CertificateManager {
     let linksUpdatedAt = Mutex(ContinuousClock.now)
-    return CertificateKeeper(
+    return CertificateManager(
       cluster: cluster, system: system, authority: authority, directory: "\(directory)/pki", node: identity, trust: trust,
       operatorRoots: operatorRoots, clock: clock, seed: seed,
       changed: { holdings in

@@ -21,20 +21,20 @@ actor NodeRuntime {
   nonisolated let system: SocketActorSystem
   nonisolated let cluster: ClusterRuntime
   nonisolated let proxy: ProxyRuntime
-  nonisolated let snapshots: SnapshotKeeper
+  nonisolated let snapshots: SnapshotPublisher
   private nonisolated let actors: [any MeshActor]
-  nonisolated let ownTraffic: TrafficKeeper
+  nonisolated let ownTraffic: TrafficRecorder
   nonisolated let meshTraffic: TrafficCollection
-  nonisolated let overview: OverviewKeeper
+  nonisolated let overview: OverviewCache
   nonisolated let discovery: DiscoveryController
   nonisolated let workloads: LocalWorkloads
-  nonisolated let identities: CertificateKeeper
+  nonisolated let identities: CertificateManager
   nonisolated let configuration: ConfigurationClient
   nonisolated let serving: RevisionPropagation
-  nonisolated let bundles: BundleKeeper
-  nonisolated let keySets: KeySetKeeper
+  nonisolated let bundles: SPIFFEBundleCache
+  nonisolated let keySets: JWKSCache
   nonisolated let xds: XDSServer
-  nonisolated let modules: ModuleKeeper
+  nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now
   private nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
@@ -85,13 +85,13 @@ actor NodeRuntime {
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
-    ownTraffic = TrafficKeeper(proxy: proxy, clock: clock)
+    ownTraffic = TrafficRecorder(proxy: proxy, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
-    overview = OverviewKeeper(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
+    overview = OverviewCache(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
     modules = parts.modules(system, cluster, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [
-        ModuleActor(keeper: modules, actorSystem: system)
+        ModuleActor(loader: modules, actorSystem: system)
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
@@ -148,14 +148,14 @@ actor NodeRuntime {
     // Below the tasks that answer people: what is compiled now is not what they wait for.
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
-    tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.hurry(source) } })
+    tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.refreshNow(source) } })
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
     tasks.append(Task { await self.catchingUp.run(self.configuration) })
     await kubernetes.openIfWanted(on: self)
     tasks.append(Task { await self.watchRegistry() })
     tasks.append(Task { await Self.returnMemory() })
-    tasks.append(Task { await self.joinSecretKeeper.run() })
+    tasks.append(Task { await self.joinSecretSynchronizer.run() })
     tasks.append(Task { await self.watchCertificates() })
     tasks.append(Task { await MetricsPush(node: self).run() })
     if parts.isResuming { await resume() } else if node.gateway { tasks.append(Task { await self.publishGateway() }) }
@@ -274,7 +274,7 @@ actor NodeRuntime {
   private func watchRegistry() async {
     while !Task.isCancelled {
       try? await Task.sleep(for: .seconds(5))
-      let lagging = await discovery.nodesOutOfStep(patience: .seconds(15))
+      let lagging = await discovery.nodesOutOfStep(gracePeriod: .seconds(15))
       if lagging != outOfStep, !lagging.isEmpty {
         log.warning("the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for 15 s")
       }

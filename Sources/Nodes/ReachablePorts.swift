@@ -23,7 +23,7 @@ public struct ReachablePort: Codable, Sendable, Hashable {
   var note: String { "\(reason); \(Self.hint)" }
 }
 
-extension SnapshotKeeper.Serving {
+extension SnapshotPublisher.Serving {
   /// Of this host's workloads.
   func reachablePorts(_ sockets: @autoclosure () -> ListeningSockets) -> [ReachablePort] {
     let strict = snapshot.localWorkloads.filter { !$0.isGateway && $0.access.mutualTLS != MutualTLSDemand() }

@@ -6,9 +6,9 @@ import SnapshotModel
 /// Holds a registered application back until its node can serve its calls.
 struct StartupBarrier {
   /// From the node's start. A node that reaches nobody in this time serves what its disk remembers.
-  private static let peersPatience: Duration = .seconds(5)
+  private static let peersTimeout: Duration = .seconds(5)
   /// For a published row to get into the snapshot: one turn of the control loop, unless the compiler refuses the row.
-  private static let rowPatience: Duration = .seconds(1)
+  private static let rowTimeout: Duration = .seconds(1)
   private static let interval: Duration = .milliseconds(10)
 
   let node: NodeRuntime
@@ -16,13 +16,13 @@ struct StartupBarrier {
   func wait(for workload: WorkloadKey) async {
     // Its outbound port is closed until then.
     await wait { await !node.isResuming }
-    let deadline = node.startedAt + Self.peersPatience
+    let deadline = node.startedAt + Self.peersTimeout
     if ContinuousClock.now < deadline {
       _ = await node.catchingUp.isDone()
       await wait(until: deadline) { hasPeersRows }
       await node.snapshots.refresh()
     }
-    await wait(until: .now + Self.rowPatience) { await isServed(workload) }
+    await wait(until: .now + Self.rowTimeout) { await isServed(workload) }
   }
 
   /// The remembered ones lack every endpoint that has come or moved while the node was away.

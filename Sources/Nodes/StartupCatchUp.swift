@@ -12,7 +12,7 @@ actor StartupCatchUp {
   }
 
   /// How long those who ask for the configuration wait after the start: several elections.
-  private static let patience: Duration = .seconds(2)
+  private static let timeout: Duration = .seconds(2)
   /// Between two attempts while nobody leads.
   private static let interval: Duration = .milliseconds(100)
 
@@ -21,20 +21,20 @@ actor StartupCatchUp {
 
   /// Asks until somebody who leads has said what is decided, and this node has it.
   func run(_ configuration: ConfigurationClient) async {
-    let patience = Task {
-      try? await Task.sleep(for: Self.patience)
+    let timer = Task {
+      try? await Task.sleep(for: Self.timeout)
       self.become(.late)
     }
     while !Task.isCancelled {
       do {
-        try await configuration.reachDecided(deadline: .now + Self.patience)
-        patience.cancel()
+        try await configuration.reachDecided(deadline: .now + Self.timeout)
+        timer.cancel()
         return become(.done)
       } catch {
         try? await Task.sleep(for: Self.interval)
       }
     }
-    patience.cancel()
+    timer.cancel()
     become(.late)
   }
 

@@ -55,13 +55,13 @@ public struct VirtualHost: Sendable {
   public var name: String
   public var domains: [String]
   /// Its routes, compiled when a request first needs them: most hosts of a large mesh are never called from a node.
-  public var content: CallByNeed<HostRoutes>
+  public var content: Lazy<HostRoutes>
 
   public init(name: String, domains: [String], routes: [Route]) {
-    self.init(name: name, domains: domains, content: CallByNeed(HostRoutes(routes)))
+    self.init(name: name, domains: domains, content: Lazy(HostRoutes(routes)))
   }
 
-  public init(name: String, domains: [String], content: CallByNeed<HostRoutes>) {
+  public init(name: String, domains: [String], content: Lazy<HostRoutes>) {
     self.name = name
     self.domains = domains
     self.content = content

@@ -9,7 +9,7 @@ public struct TCPService: Sendable {
   /// All of its addresses as written, where it has several.
   public var allAddresses: [String] = []
   /// Its routes, made when a connection first needs them.
-  public var content: CallByNeed<TCPRoutes>
+  public var content: Lazy<TCPRoutes>
   /// Rules of this service by the server name of a TLS client, most specific first.
   public var serverNames: [ServerNameRoute]
   /// Blocks of addresses that stand for the service.
@@ -19,11 +19,11 @@ public struct TCPService: Sendable {
     host: String, protocol: PortProtocol, address: [UInt8], routes: [TCPRoute], serverNames: [ServerNameRoute] = []
   ) {
     self.init(
-      host: host, protocol: `protocol`, address: address, content: CallByNeed(TCPRoutes(routes)), serverNames: serverNames)
+      host: host, protocol: `protocol`, address: address, content: Lazy(TCPRoutes(routes)), serverNames: serverNames)
   }
 
   package init(
-    host: String, protocol: PortProtocol, address: [UInt8], content: CallByNeed<TCPRoutes>, serverNames: [ServerNameRoute] = []
+    host: String, protocol: PortProtocol, address: [UInt8], content: Lazy<TCPRoutes>, serverNames: [ServerNameRoute] = []
   ) {
     self.serverNames = serverNames
     self.host = host

@@ -72,9 +72,9 @@ final class WorkloadSupervisor {
       if stream == nil && !stopping && ContinuousClock.now >= nextAttempt { try register() }
       try readEvents()
       try maintainDataPlane()
-      let isHurried = stream == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
+      let pollsFast = stream == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
       let watched = [stream?.descriptor, container?.exitDescriptor].compactMap { $0 }
-      Signals.wait(on: watched, timeout: .milliseconds(isHurried ? 100 : 1000))
+      Signals.wait(on: watched, timeout: .milliseconds(pollsFast ? 100 : 1000))
     }
   }
 

@@ -145,7 +145,7 @@ struct ObserverTests {
     try bench.feed(.peers(names))
     try bench.announce()
     for _ in 0..<20 where bench.state != bench.voter.state {
-      bench.now = bench.now + Observer.patience
+      bench.now = bench.now + Observer.timeout
       try bench.feed(.tick)
     }
     #expect(bench.state == bench.voter.state)

@@ -138,16 +138,16 @@ import Testing
     var stage = Stage()
     let a = try source("a")
     stage.want([a])
-    stage.note(stage.cache.hurry(a, at: stage.moment))
+    stage.note(stage.cache.refreshNow(a, at: stage.moment))
     #expect(stage.asked.count == 1, "it is being asked")
     stage.answer("one")
-    for _ in 0..<1_000 { stage.note(stage.cache.hurry(a, at: stage.moment)) }
+    for _ in 0..<1_000 { stage.note(stage.cache.refreshNow(a, at: stage.moment)) }
     #expect(stage.asked.isEmpty && stage.wait() == 60 && stage.asked.count == 1)
     stage.answer("two")
     stage.seconds += 100
-    stage.note(stage.cache.hurry(a, at: stage.moment))
+    stage.note(stage.cache.refreshNow(a, at: stage.moment))
     #expect(stage.asked.count == 1)
-    stage.note(stage.cache.hurry(try source("b"), at: stage.moment))
+    stage.note(stage.cache.refreshNow(try source("b"), at: stage.moment))
     #expect(stage.asked.count == 1, "nobody wants it")
   }
 
@@ -217,7 +217,7 @@ import Testing
         let wanted = sources.filter { _ in generator.chance(0.8) }
         stage.want(wanted)
         confirmed = confirmed.filter { wanted.contains($0.key) }
-      case 1: stage.note(stage.cache.hurry(sources[generator.index(below: 20)], at: stage.moment))
+      case 1: stage.note(stage.cache.refreshNow(sources[generator.index(below: 20)], at: stage.moment))
       case 2...3:
         _ = stage.wait()
       default:

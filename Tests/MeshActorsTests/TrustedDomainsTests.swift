@@ -16,7 +16,7 @@ import Testing
 
   private func trusted(_ written: SnapshotSettings.WorkloadTLS, after old: TrustedDomains? = nil) throws -> TrustedDomains {
     let url = try HTTPURL(parsing: "https://partner.example/")
-    var bundles = BundleKeeper.Holdings()
+    var bundles = SPIFFEBundleCache.Holdings()
     bundles.version = 1
     bundles.authorities = [url: [partner.certificate]]
     let key = try partner.certificate.publicKey.der

@@ -26,7 +26,7 @@ private protocol Deferred {
   var content: Any { get }
 }
 
-extension CallByNeed: Deferred {
+extension Lazy: Deferred {
   fileprivate var content: Any { value }
 }
 

@@ -67,7 +67,7 @@ func table(
   let virtualHosts = hosts.map { host in
     VirtualHost(
       name: "\(host.domains[0]):\(port)", domains: host.domains,
-      content: byNeed ? CallByNeed { HostRoutes(host.routes) } : CallByNeed(HostRoutes(host.routes)))
+      content: byNeed ? Lazy { HostRoutes(host.routes) } : Lazy(HostRoutes(host.routes)))
   }
   var exact: [(key: [UInt8], value: Int)] = []
   var wildcards: [(suffix: [UInt8], virtualHost: Int)] = []

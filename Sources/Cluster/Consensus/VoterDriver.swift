@@ -46,7 +46,8 @@ final class VoterDriver {
     let caughtUp = status.followers.filter {
       $0.isActive && !$0.receivesSnapshot && $0.match.number &+ ClusterLimits.learnerLagMax >= status.last.index.number
     }
-    let selection = VoterSelection(target: raft.state.settings.voters ?? local.votersWanted, patience: local.voterPatience)
+    let selection = VoterSelection(
+      target: raft.state.settings.voters ?? local.votersWanted, gracePeriod: local.voterGracePeriod)
     let change = selection.nextChange(
       local: local.name, configuration: status.configuration, candidates: candidates, caughtUp: Set(caughtUp.map(\.name)))
     if let change { raft.change(change) }

@@ -58,7 +58,7 @@ public struct Observer: Sendable, Equatable {
   /// When somebody whose word counts last said how far the log is.
   private var heardAt = Instant.zero
 
-  public static let patience: Duration = .seconds(2)
+  public static let timeout: Duration = .seconds(2)
   /// Without a word for this long the voters are asked: more than two beats of a leader that has nothing new to say.
   public static let silence: Duration = .seconds(7)
   static let distrustTime: Duration = .seconds(60)
@@ -109,7 +109,7 @@ public struct Observer: Sendable, Equatable {
   /// Nobody whose word counts says anything, or somebody else says that there is more: those whose word counts are asked.
   private mutating func ask(_ others: [NodeName], at now: Instant, into effects: inout [Effect]) {
     guard now >= nextQuestion else { return }
-    nextQuestion = now + Self.patience / 2
+    nextQuestion = now + Self.timeout / 2
     var live = others.filter { peers.contains($0) }
     generator.shuffle(&live)
     for peer in live.prefix(Self.askedAtOnce) { effects.append(.send(.askHead, to: peer)) }
@@ -125,7 +125,7 @@ public struct Observer: Sendable, Equatable {
   private mutating func expire(at now: Instant) {
     if let pull, now >= pull.until {
       // Silence is no lie, but the next attempt goes to the voter itself.
-      distrusted[pull.peer] = now + Self.patience
+      distrusted[pull.peer] = now + Self.timeout
       self.pull = nil
     }
     if let transfer, now >= transfer.until { self.transfer = nil }
@@ -137,7 +137,7 @@ public struct Observer: Sendable, Equatable {
     let gap = target.head.index.distance(from: state.applied.index)
     guard gap > 0, gap <= RaftLimits.recentEntriesMax else { return beginTransfer(at: now, into: &effects) }
     let peer = source(target.voter)
-    pull = Pull(peer: peer, until: now + Self.patience, trial: state)
+    pull = Pull(peer: peer, until: now + Self.timeout, trial: state)
     effects.append(.send(.pull(after: state.head, through: target.head.index), to: peer))
   }
 
@@ -157,7 +157,7 @@ public struct Observer: Sendable, Equatable {
     guard var pull, pull.peer == peer, pull.trial.applied.index == after, let target else { return }
     self.pull = nil
     guard !entries.isEmpty else {
-      if peer != target.voter { distrusted[peer] = now + Self.patience }
+      if peer != target.voter { distrusted[peer] = now + Self.timeout }
       return
     }
     for entry in entries.prefix(while: { $0.index <= target.head.index }) {
@@ -167,7 +167,7 @@ public struct Observer: Sendable, Equatable {
     }
     guard pull.trial.applied.index >= target.head.index else {
       guard pull.bytes <= RaftLimits.recentBytesMax else { return beginTransfer(at: now, into: &effects) }
-      pull.until = now + Self.patience
+      pull.until = now + Self.timeout
       effects.append(.send(.pull(after: pull.trial.head, through: target.head.index), to: peer))
       self.pull = pull
       return
@@ -190,7 +190,7 @@ public struct Observer: Sendable, Equatable {
 
   private mutating func beginTransfer(at now: Instant, into effects: inout [Effect]) {
     guard let voter = targetVoter, transfer == nil else { return }
-    transfer = Transfer(voter: voter, until: now + Self.patience)
+    transfer = Transfer(voter: voter, until: now + Self.timeout)
     effects.append(.send(.pullState(at: nil, offset: 0), to: voter))
   }
 
@@ -206,7 +206,7 @@ public struct Observer: Sendable, Equatable {
     guard piece.total == transfer.total, piece.offset == transfer.bytes.count, piece.total <= RaftLimits.snapshotBytesMax
     else { return }
     transfer.bytes += piece.bytes
-    transfer.until = now + Self.patience
+    transfer.until = now + Self.timeout
     guard transfer.bytes.count == transfer.total else {
       self.transfer = transfer
       if !piece.bytes.isEmpty {

@@ -29,11 +29,11 @@ public struct VoterSelection: Hashable, Sendable {
   /// Voters wanted: 1, 3, 5 or 7.
   public var target: Int
   /// How long a voter may be dead before another node takes its vote.
-  public var patience: Duration
+  public var gracePeriod: Duration
 
-  public init(target: Int, patience: Duration = .seconds(30)) {
+  public init(target: Int, gracePeriod: Duration = .seconds(30)) {
     self.target = target
-    self.patience = patience
+    self.gracePeriod = gracePeriod
   }
 
   /// How many voters there should be: never an even number. Voters that are dead count, because they may come back.
@@ -52,7 +52,7 @@ public struct VoterSelection: Hashable, Sendable {
     let known = Dictionary(candidates.map { ($0.name, $0) }) { first, _ in first }
     let desired = desiredCount(candidates, configuration)
     let departing = configuration.voters.filter { known[$0]?.isGoing ?? true }
-    let lost = configuration.voters.filter { voter in known[voter].map { !$0.isGoing && $0.absence > patience } ?? false }
+    let lost = configuration.voters.filter { voter in known[voter].map { !$0.isGoing && $0.absence > gracePeriod } ?? false }
     let good = configuration.voters.filter { !departing.contains($0) && !lost.contains($0) }
     let spare = replacements(configuration, candidates, beside: good)
     let ready = spare.first { caughtUp.contains($0) && configuration.learners.contains($0) }

@@ -16,9 +16,9 @@ public struct CallCollection: Sendable {
     public var calls: [RecordedCall] { RecordedCall.merged(reports.values.flatMap(\.calls)) }
   }
 
-  private let survey: ProxySurvey
+  private let survey: ProxyFanOut
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem) { survey = ProxySurvey(cluster: cluster, system: system) }
+  public init(cluster: ClusterRuntime, system: SocketActorSystem) { survey = ProxyFanOut(cluster: cluster, system: system) }
 
   public func collect(within timeout: Duration) async -> Outcome {
     let outcome = await survey.ask(within: timeout, unless: "its version keeps no record of calls") {

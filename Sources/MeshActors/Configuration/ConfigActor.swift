@@ -24,7 +24,7 @@ public distributed actor ConfigActor: MeshActor {
   private let nodePorts: NodePorts?
   private let wallSeconds: @Sendable () -> Int64
   /// Has decoded the same objects: sharing them saves the time and the memory.
-  private let snapshots: SnapshotKeeper?
+  private let snapshots: SnapshotPublisher?
   private var decoded = DecodedObjects()
   /// What `decoded` holds, as validation looks it up.
   private var configuration: ConfigurationIndex
@@ -35,7 +35,7 @@ public distributed actor ConfigActor: MeshActor {
   /// - Parameter nodePorts: ports that no Gateway may open.
   public init(
     cluster: ClusterRuntime, domain: String, isolatesTenants: Bool = false, nodePorts: NodePorts? = nil,
-    snapshots: SnapshotKeeper? = nil, wallSeconds: @escaping @Sendable () -> Int64, actorSystem: SocketActorSystem
+    snapshots: SnapshotPublisher? = nil, wallSeconds: @escaping @Sendable () -> Int64, actorSystem: SocketActorSystem
   ) {
     self.wallSeconds = wallSeconds
     self.isolatesTenants = isolatesTenants

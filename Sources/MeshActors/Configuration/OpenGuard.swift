@@ -22,7 +22,7 @@ public struct OpenGuard: Codable, Sendable, Hashable {
   }
 }
 
-extension SnapshotKeeper {
+extension SnapshotPublisher {
   /// Of the configuration that is served, and of the custom resources beside it.
   public nonisolated func openGuards(beside auxiliary: AuxiliaryStore) async -> [OpenGuard] {
     await (serving?.openGuards ?? []) + OpenGuard.all(in: auxiliary)

@@ -24,8 +24,8 @@ public actor DiscoveryController {
     _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch))
   }
 
-  /// Asks every live node for its digest and returns those that have differed for longer than `patience`.
-  public func nodesOutOfStep(patience: Duration) async -> [NodeName] {
+  /// Asks every live node for its digest and returns those that have differed for longer than `gracePeriod`.
+  public func nodesOutOfStep(gracePeriod: Duration) async -> [NodeName] {
     guard await cluster.epoch(of: .discovery) != nil else { return [] }
     let own = cluster.view.registry.digestHash
     var lagging: [NodeName] = []
@@ -41,7 +41,7 @@ public actor DiscoveryController {
       }
       let since = differingSince[node] ?? .now
       differingSince[node] = since
-      if since.duration(to: .now) > patience { lagging.append(node) }
+      if since.duration(to: .now) > gracePeriod { lagging.append(node) }
     }
     return lagging
   }

@@ -155,9 +155,9 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   }
 
   /// Somebody has seen that there is a newer document: it is asked for now, but so often only, whoever says so.
-  mutating func hurry(_ source: DocumentSource, at moment: Moment) -> [Action] {
+  mutating func refreshNow(_ source: DocumentSource, at moment: Moment) -> [Action] {
     guard let entry = entries[source], entry.attempt == nil else { return [] }
-    entries[source]?.due = min(entry.due, max(moment.now, entry.askedAt + FetchLimits.hurriedInterval))
+    entries[source]?.due = min(entry.due, max(moment.now, entry.askedAt + FetchLimits.forcedRefreshInterval))
     return advance(to: moment)
   }
 

@@ -29,7 +29,7 @@ public enum FetchLimits {
   /// The delay before a failed fetch is repeated.
   static let backoff = Backoff(from: .seconds(1), upTo: .seconds(60))
   /// Between two questions when somebody, who may be anybody, shows that there is a newer one.
-  static let hurriedInterval: Duration = .seconds(60)
+  static let forcedRefreshInterval: Duration = .seconds(60)
   /// Documents of a kind that are asked for at a time; others wait their turn.
   static let attemptsMax = 8
 }

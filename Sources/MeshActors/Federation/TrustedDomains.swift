@@ -24,7 +24,8 @@ public struct TrustedDomains: Sendable {
   ///   - written: what the mesh's configuration adds.
   ///   - old: of the state before. A set that stays is the same object, by which requests know tokens that were verified with it.
   init(
-    _ trust: TrustBundle, signers: [Certificate], _ written: SnapshotSettings.WorkloadTLS, _ bundles: BundleKeeper.Holdings,
+    _ trust: TrustBundle, signers: [Certificate], _ written: SnapshotSettings.WorkloadTLS,
+    _ bundles: SPIFFEBundleCache.Holdings,
     after old: TrustedDomains?
   ) {
     (own, self.trust, self.written, self.bundles) = (trust.trustDomain, trust, written, bundles.version)
@@ -63,7 +64,7 @@ public struct TrustedDomains: Sendable {
 extension TrustBundle {
   /// What workloads trust: this, and what the mesh's configuration adds. What cannot be added is left out: trust is never
   /// wider than it was written.
-  func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: BundleKeeper.Authorities) -> TrustBundle {
+  func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: SPIFFEBundleCache.Authorities) -> TrustBundle {
     var all = authorities
     var bound: [BoundAuthority] = []
     for authority in written.authorities {
@@ -81,7 +82,7 @@ extension TrustBundle {
   }
 
   private static func authorities(
-    of source: TrustedAuthority.Source, _ bundles: BundleKeeper.Authorities
+    of source: TrustedAuthority.Source, _ bundles: SPIFFEBundleCache.Authorities
   ) -> [Certificate] {
     switch source {
     case .pem(let pem): ((try? Certificate.parse(pem: Array(pem.utf8))) ?? []).filter(\.isAuthority)

@@ -8,14 +8,14 @@ public distributed actor ModuleActor: MeshActor {
   public static let targets = ActorTargets.modules
   public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
-  private let keeper: ModuleKeeper
+  private let loader: WasmModuleLoader
 
-  public init(keeper: ModuleKeeper, actorSystem: SocketActorSystem) {
-    self.keeper = keeper
+  public init(loader: WasmModuleLoader, actorSystem: SocketActorSystem) {
+    self.loader = loader
     self.actorSystem = actorSystem
   }
 
-  public distributed func part(_ key: String, _ offset: Int) async throws -> ModulePart { await keeper.part(key, at: offset) }
+  public distributed func part(_ key: String, _ offset: Int) async throws -> ModulePart { await loader.part(key, at: offset) }
 }
 
 /// A node's answer about a module.

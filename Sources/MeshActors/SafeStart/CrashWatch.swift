@@ -52,7 +52,7 @@ public final class CrashWatch: Sendable {
     MemoryGauge.kills.map { CrashRecord.KillCount(boot: $0.boot, count: $0.count) }
   }
 
-  // MARK: Told by the keeper of snapshots
+  // MARK: Called by SnapshotPublisher
 
   func roundBegan(with control: ControlState) {
     cl_use_signal_stack()

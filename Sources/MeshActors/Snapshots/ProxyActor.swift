@@ -12,18 +12,18 @@ public distributed actor ProxyActor: MeshActor {
   public static let targets = ActorTargets.proxy
   public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
-  private let keeper: SnapshotKeeper
-  private let traffic: TrafficKeeper
+  private let publisher: SnapshotPublisher
+  private let traffic: TrafficRecorder
 
-  public init(keeper: SnapshotKeeper, traffic: TrafficKeeper, actorSystem: SocketActorSystem) {
-    self.keeper = keeper
+  public init(publisher: SnapshotPublisher, traffic: TrafficRecorder, actorSystem: SocketActorSystem) {
+    self.publisher = publisher
     self.traffic = traffic
     self.actorSystem = actorSystem
   }
 
   /// Returns when this node's workers serve the revision or a later one; the revision they serve.
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
-    try await keeper.awaitServing(revision: revision)
+    try await publisher.awaitServing(revision: revision)
   }
 
   /// Returns when this node's workers route by a signed row, or by a later one in its place.
@@ -31,29 +31,29 @@ public distributed actor ProxyActor: MeshActor {
     guard case .rows(let rows, _)? = try? RegistryMessage(decoding: row), rows.count == 1,
       let signed = rows.first, let named = try? Row(payload: signed.payload)
     else { throw MeshError(.invalid, "not a row") }
-    try await keeper.awaitRouting(named.key, named.version)
+    try await publisher.awaitRouting(named.key, named.version)
   }
 
   /// The revision this node's workers serve.
-  public distributed func servedRevision() async -> UInt64 { await keeper.servedRevision }
+  public distributed func servedRevision() async -> UInt64 { await publisher.servedRevision }
 
   /// Ports of the configuration that this node could not open.
-  public distributed func unopenedPorts() async -> [UnopenedPort] { await keeper.serving?.unopened ?? [] }
+  public distributed func unopenedPorts() async -> [UnopenedPort] { await publisher.serving?.unopened ?? [] }
 
   /// Who called this node's workloads and gateways, and for what.
-  public distributed func recordedCalls() async -> CallReport { await keeper.recordedCalls() }
+  public distributed func recordedCalls() async -> CallReport { await publisher.recordedCalls() }
 
   /// How this node's dry-run policies would have decided.
-  public distributed func dryRunCounts() async -> [DryRunCount] { await keeper.dryRunCounts() }
+  public distributed func dryRunCounts() async -> [DryRunCount] { await publisher.dryRunCounts() }
 
   /// Who calls whom from this node, and what it has seen of the cluster.
   public distributed func traffic(_ question: TrafficQuestion) async -> TrafficReport { await traffic.report(question) }
 
   /// Requests that have passed here, as far as they are kept.
   public distributed func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
-    await keeper.pastRequests(question)
+    await publisher.pastRequests(question)
   }
 
   /// Requests that have passed here since the caller's last look.
-  public distributed func tap(_ question: TapQuestion) async -> TapReport { await keeper.tap(question) }
+  public distributed func tap(_ question: TapQuestion) async -> TapReport { await publisher.tap(question) }
 }

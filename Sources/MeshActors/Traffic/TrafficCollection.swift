@@ -63,7 +63,7 @@ public actor TrafficCollection {
 
   /// A page asks every two seconds.
   private static let pause: Duration = .seconds(1)
-  private static let patience: Duration = .milliseconds(900)
+  private static let timeout: Duration = .milliseconds(900)
   /// A node that is only slow is not called silent.
   private static let silence: Duration = .seconds(5)
 
@@ -92,7 +92,7 @@ public actor TrafficCollection {
     }
     var hasNews = nodes.contains { questions[$0.key] == nil }
     nodes = nodes.filter { questions[$0.key] != nil }
-    let answers = await ask(questions, within: Self.patience)
+    let answers = await ask(questions, within: Self.timeout)
     let now = EventLoop.monotonicNow()
     var traffic = MeshTraffic(number: (last?.traffic.number ?? 0) + 1, time: clock.milliseconds())
     for (node, answer) in answers.sorted(by: { $0.key < $1.key }) {
@@ -136,7 +136,7 @@ public actor TrafficCollection {
     var question = TrafficQuestion()
     question.history = id
     var sums = [[CallNumbers]](repeating: Array(repeating: CallNumbers(), count: CallSeriesSteps.count), count: 2)
-    for (_, answer) in await ask(all: question, within: Self.patience) {
+    for (_, answer) in await ask(all: question, within: Self.timeout) {
       for (list, packed) in ((try? answer.get())?.history ?? []).prefix(sums.count).enumerated() {
         for (step, numbers) in ((try? CallNumbers.history(decoding: packed)) ?? []).enumerated() {
           sums[list][step].add(numbers)
@@ -157,7 +157,7 @@ public actor TrafficCollection {
       return question
     }
     var received: [String: ReceivedRequests] = [:]
-    for (node, answer) in await ask(questions, within: Self.patience) {
+    for (node, answer) in await ask(questions, within: Self.timeout) {
       // Earlier versions tell them unasked, with their recent calls.
       for one in (try? answer.get())?.received ?? nodes[node]?.report?.received ?? [] {
         received["\(one.workload)@\(node)"] = one
@@ -170,7 +170,7 @@ public actor TrafficCollection {
   public func certificates() async -> [NodeName: [CertificateSpan]] {
     var question = TrafficQuestion()
     question.certificates = true
-    return await ask(all: question, within: Self.patience).compactMapValues { (try? $0.get())?.certificates }
+    return await ask(all: question, within: Self.timeout).compactMapValues { (try? $0.get())?.certificates }
   }
 
   /// The rules for calls to a service: any node with a caller knows them. Empty: requests go to all of its endpoints.
@@ -178,22 +178,22 @@ public actor TrafficCollection {
     var question = TrafficQuestion()
     question.rules = id
     let local = cluster.local.name
-    if let own = try? await ask([local: question], within: Self.patience)[local]?.get().rules { return own }
-    return await ask(all: question, within: Self.patience).values.lazy.compactMap { (try? $0.get())?.rules }.first ?? []
+    if let own = try? await ask([local: question], within: Self.timeout)[local]?.get().rules { return own }
+    return await ask(all: question, within: Self.timeout).values.lazy.compactMap { (try? $0.get())?.rules }.first ?? []
   }
 
   // MARK: Asking
 
   private func ask(
-    all question: TrafficQuestion, within patience: Duration
+    all question: TrafficQuestion, within timeout: Duration
   ) async -> [NodeName: Result<TrafficReport, MeshError>] {
-    await ask(Dictionary(uniqueKeysWithValues: liveNodes.map { ($0, question) }), within: patience)
+    await ask(Dictionary(uniqueKeysWithValues: liveNodes.map { ($0, question) }), within: timeout)
   }
 
   private func ask(
-    _ questions: [NodeName: TrafficQuestion], within patience: Duration
+    _ questions: [NodeName: TrafficQuestion], within timeout: Duration
   ) async -> [NodeName: Result<TrafficReport, MeshError>] {
-    await ProxySurvey(cluster: cluster, system: system).ask(Array(questions.keys), within: patience) { node, proxy in
+    await ProxyFanOut(cluster: cluster, system: system).ask(Array(questions.keys), within: timeout) { node, proxy in
       try await proxy.traffic(questions[node] ?? TrafficQuestion())
     }
   }

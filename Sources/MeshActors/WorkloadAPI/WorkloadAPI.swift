@@ -10,13 +10,13 @@ import Transport
 /// process, which `mesh-node run` has started or shares a systemd service and a user with.
 public struct WorkloadAPI: Sendable {
   private let workloads: LocalWorkloads
-  private let identities: CertificateKeeper
-  private let snapshots: SnapshotKeeper
+  private let identities: CertificateManager
+  private let snapshots: SnapshotPublisher
   let tokens: TokenIssuer
 
   /// - Parameter authority: signs tokens.
   public init(
-    workloads: LocalWorkloads, identities: CertificateKeeper, snapshots: SnapshotKeeper, authority: NodeAuthority,
+    workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, authority: NodeAuthority,
     clock: WallClock
   ) {
     self.workloads = workloads

@@ -34,7 +34,7 @@ public actor LocalWorkloads {
     /// Without a request for so long it has finished: one that was chosen before the others agreed has come by then.
     public var quiet: Duration = .milliseconds(50)
     /// How long a new registration waits for one of the same name to end.
-    public var replacementPatience: Duration = .milliseconds(600)
+    public var replacementTimeout: Duration = .milliseconds(600)
     /// How long newcomers wait on a node that does not know who had which outbound port: by then every running application has
     /// registered again with its own (`mesh-node run` tries four times a second).
     public var homecoming: Duration = .seconds(1)
@@ -61,7 +61,7 @@ public actor LocalWorkloads {
   private var isClosed = false
   private var isFrozen = false
   private var previous = PreviousWorkloads()
-  private var certificates: CertificateKeeper?
+  private var certificates: CertificateManager?
 
   public init(
     cluster: ClusterRuntime, loop: EventLoop, ports: OutboundPorts, remember: @escaping Remember, timing: Timing = Timing(),
@@ -187,7 +187,7 @@ public actor LocalWorkloads {
 
   /// A workload that is started again at once may find its former registration about to end.
   private func formerEnds(_ key: WorkloadKey) async {
-    let deadline = ContinuousClock.now + timing.replacementPatience
+    let deadline = ContinuousClock.now + timing.replacementTimeout
     while entries[key] != nil, !isClosed, ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(25)) }
   }
 
@@ -265,7 +265,7 @@ public actor LocalWorkloads {
   // MARK: Health
 
   /// From now on a workload is healthy only while its account has a valid certificate there.
-  public func require(certificatesOf keeper: CertificateKeeper) { certificates = keeper }
+  public func require(certificatesOf manager: CertificateManager) { certificates = manager }
 
   /// Returns at once while the workload has a valid certificate. Otherwise it is not healthy, and is told why, until it has one.
   private func awaitCertificate(_ key: WorkloadKey, token: UInt64) async {

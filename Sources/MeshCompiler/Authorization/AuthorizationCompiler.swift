@@ -9,7 +9,7 @@ struct AuthorizationCompiler {
     var spec: AuthorizationPolicy
     var isDryRun = false
     /// Its rules for requests and for connections, compiled when they first apply to somebody here.
-    fileprivate(set) var rules: CallByNeed<Rules>?
+    fileprivate(set) var rules: Lazy<Rules>?
 
     init(key: ObjectKey, spec: AuthorizationPolicy, isDryRun: Bool = false) {
       self.key = key
@@ -36,7 +36,7 @@ struct AuthorizationCompiler {
   /// The same policy, whose rules are compiled once.
   func prepared(_ policy: Policy) -> Policy {
     var result = policy
-    result.rules = CallByNeed { [self] in
+    result.rules = Lazy { [self] in
       Rules(requests: compile(policy, .requests), connections: compile(policy, .connections))
     }
     return result

@@ -132,7 +132,7 @@ extension GatewayAPI {
         let own = owners.filter { (topology.listeners[$0].spec.hostname ?? "*") == best }
         let candidates = candidates(own, host)
         let routes = compiler.routes(candidates, port: port, destination)
-        virtualHosts.add(name: "\(host):\(port)", domains: [host], content: CallByNeed(HostRoutes(routes)))
+        virtualHosts.add(name: "\(host):\(port)", domains: [host], content: Lazy(HostRoutes(routes)))
         if gateways.count > 1 { ownersByHost.append(routes.map { owner(of: $0, among: candidates, gateways) }) }
       }
       return (RouteTable(ports: [virtualHosts.portTable(port)], fallback: .notFound), ownersByHost)

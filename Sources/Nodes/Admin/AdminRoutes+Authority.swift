@@ -8,7 +8,7 @@ import Transport
 
 /// The authority that signs the certificates of nodes and workloads: the nodes' own, or one that an operator brings.
 extension AdminRoutes {
-  private static let patience: Duration = .seconds(60)
+  private static let timeout: Duration = .seconds(60)
   private var cluster: ClusterRuntime { node.cluster }
 
   func authority() -> AuthorityInfo {
@@ -53,7 +53,7 @@ extension AdminRoutes {
   }
 
   private func goOver(to authority: UInt64) async throws {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.timeout
     while !cluster.view.isAlone(authority) {
       guard ContinuousClock.now < deadline else {
         let behind = cluster.view.nodesWithout(authority).behind.map(\.string).joined(separator: ", ")

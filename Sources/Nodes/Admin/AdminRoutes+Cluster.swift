@@ -82,7 +82,7 @@ extension AdminRoutes {
   }
 
   /// What is wrong without keeping the node from carrying traffic.
-  private func notes(_ view: ClusterView, _ serving: SnapshotKeeper.Serving?) async -> [String] {
+  private func notes(_ view: ClusterView, _ serving: SnapshotPublisher.Serving?) async -> [String] {
     var notes: [String] = []
     if !view.quorum.isReachable { notes.append(view.noQuorum.message) }
     if let trouble = await node.identities.trouble { notes.append(trouble) }

@@ -21,7 +21,7 @@ extension AdminRoutes {
     let title = "AuthorizationPolicy \(namespace)/\(name)"
     guard PolicyRules.isDryRun(object.meta) else { return DescriptionInfo(sections: [DescriptionInfo.Section(title, lines)]) }
     lines.append("dry run: it is asked, and decides nothing")
-    let counts = await DryRunSurvey(cluster: node.cluster, system: node.system)
+    let counts = await DryRunFanOut(cluster: node.cluster, system: node.system)
       .counts(of: namespace, name, action: policy.action == .deny ? "deny" : "allow", within: .seconds(5))
     return DescriptionInfo(sections: [
       DescriptionInfo.Section(title, lines), DescriptionInfo.Section("Calls", Self.words(for: counts)),

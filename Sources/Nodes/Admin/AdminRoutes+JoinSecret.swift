@@ -7,7 +7,7 @@ import Transport
 
 /// Gives a running cluster another join secret.
 extension AdminRoutes {
-  private static let patience: Duration = .seconds(15)
+  private static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
 
   /// Every node that is there has the new secret on its disk before the log says that it counts, so that none has to do without.
@@ -89,7 +89,7 @@ extension AdminRoutes {
 
   /// Live nodes that have not said in time that they have the secret with that check.
   private func nodesWithout(_ check: [UInt8]) async -> [NodeName] {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.timeout
     while true {
       let late = cluster.view.nodesWithAnotherSecret(than: check)
       if late.isEmpty || ContinuousClock.now >= deadline { return late }
@@ -98,13 +98,13 @@ extension AdminRoutes {
   }
 
   private func sealSecretsAnew() async throws -> UInt64 {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.timeout
     while true {
       do {
         guard let holder = cluster.view.control.roles[.configuration].holder else {
           throw MeshError(.notHolder, "nobody holds the configuration role")
         }
-        return try await RemoteCall.with(timeout: Self.patience) {
+        return try await RemoteCall.with(timeout: Self.timeout) {
           try await JoinSecretActor.on(holder, using: node.system).sealAnew()
         }
       } catch let error as MeshError where ContinuousClock.now < deadline && error.code != .invalid {

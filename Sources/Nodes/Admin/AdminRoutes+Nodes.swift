@@ -7,7 +7,7 @@ import Transport
 
 /// What operators do to nodes, tokens, roles and keys.
 extension AdminRoutes {
-  private static let patience: Duration = .seconds(15)
+  private static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
 
   // MARK: Tokens
@@ -92,7 +92,7 @@ extension AdminRoutes {
 
   func depart() async -> [String: String] {
     var words = "node \(node.node.name) withdraws its workloads, tells the others and stops"
-    do { try await cluster.depart(within: Self.patience) } catch {
+    do { try await cluster.depart(within: Self.timeout) } catch {
       words += "\nits vote and roles could not be moved first: \((error as? MeshError)?.message ?? "\(error)")"
     }
     // Whatever keeps the process running would bring it back at once.
@@ -236,7 +236,7 @@ extension AdminRoutes {
     try await eventually("the cluster to take in this node") { view in
       view.raft.leader == nil || view.control.trust.anchors.contains { $0.node == node.node.name }
     }
-    return try await cluster.propose(command, within: Self.patience)
+    return try await cluster.propose(command, within: Self.timeout)
   }
 
   private func commit(_ command: ControlCommand) async throws {
@@ -249,10 +249,10 @@ extension AdminRoutes {
   }
 
   private func eventually(_ what: String, _ condition: (ClusterView) -> Bool) async throws {
-    let deadline = ContinuousClock.now + Self.patience
+    let deadline = ContinuousClock.now + Self.timeout
     while !condition(cluster.view) {
       guard ContinuousClock.now < deadline else {
-        throw AdminFailure(code: .timeout, message: "waited \(Self.patience) for \(what); see: mesh-node status")
+        throw AdminFailure(code: .timeout, message: "waited \(Self.timeout) for \(what); see: mesh-node status")
       }
       try await Task.sleep(for: .milliseconds(25))
     }

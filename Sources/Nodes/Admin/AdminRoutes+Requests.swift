@@ -45,10 +45,10 @@ extension AdminRoutes {
   }
 
   private func send(_ question: TapQuestion, to exchange: HTTPExchange) async {
-    let survey = ProxySurvey(cluster: node.cluster, system: node.system)
+    let fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
     var known: [MissingNode] = []
     while !Task.isCancelled {
-      let outcome = await survey.ask(within: .seconds(1), unless: "its version tells no requests") {
+      let outcome = await fanOut.ask(within: .seconds(1), unless: "its version tells no requests") {
         try await $0.tap(question)
       }
       let missing = RequestSearch.list(outcome.missing)
@@ -82,9 +82,9 @@ extension TapFilter {
 
 /// Asks all nodes for requests that have been.
 struct RequestSearch {
-  private let survey: ProxySurvey
+  private let fanOut: ProxyFanOut
 
-  init(_ node: NodeRuntime) { survey = ProxySurvey(cluster: node.cluster, system: node.system) }
+  init(_ node: NodeRuntime) { fanOut = ProxyFanOut(cluster: node.cluster, system: node.system) }
 
   func story(of id: String) async -> (RequestStory, missing: [MissingNode]) {
     let (seen, missing) = await latest(PastRequestQuestion(id: id, limit: PastRequestLimits.toldOfOneMax))
@@ -93,7 +93,7 @@ struct RequestSearch {
 
   /// The newest first.
   func latest(_ question: PastRequestQuestion) async -> ([SeenRequest], missing: [MissingNode]) {
-    let outcome = await survey.ask(within: .seconds(5), unless: "its version keeps no requests") {
+    let outcome = await fanOut.ask(within: .seconds(5), unless: "its version keeps no requests") {
       try await $0.pastRequests(question)
     }
     let seen = outcome.answers.flatMap { node, report in report.requests.map { SeenRequest($0, on: node.string) } }

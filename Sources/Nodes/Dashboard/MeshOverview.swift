@@ -19,7 +19,7 @@ struct MeshOverview: Sendable {
 }
 
 /// Makes the overview once for all who look at it, and anew when something has changed.
-actor OverviewKeeper {
+actor OverviewCache {
   private struct State: Equatable {
     var traffic: UInt64
     var known: Known
@@ -34,14 +34,15 @@ actor OverviewKeeper {
   private let collection: TrafficCollection
   private let cluster: ClusterRuntime
   private let proxy: ProxyRuntime
-  private let snapshots: SnapshotKeeper
+  private let snapshots: SnapshotPublisher
   private let clock: WallClock
   private var guards: (revisions: SIMD2<UInt64>, open: [OpenGuard]) = (.zero, [])
   private var last: (state: State, overview: MeshOverview)?
   private var endpoints: (of: Known, endpoints: ServiceEndpoints)?
 
   init(
-    _ collection: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotKeeper, clock: WallClock
+    _ collection: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher,
+    clock: WallClock
   ) {
     (self.collection, self.cluster, self.proxy, self.snapshots, self.clock) = (collection, cluster, proxy, snapshots, clock)
   }

@@ -7,7 +7,7 @@ import Telemetry
 /// What is wrong with the hosts of the mesh themselves, for `top` and the dashboard of any node.
 enum HostProblems {
   /// A reload or restart is over by then.
-  private static let stopPatience: Duration = .seconds(5)
+  private static let stopGracePeriod: Duration = .seconds(5)
   /// As between linked nodes. It is above the time that an answer may take.
   private static let clockToleranceSeconds: UInt64 = 5
 
@@ -23,7 +23,7 @@ enum HostProblems {
 
   private static func stopped(_ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {
     ExpectedNode.all(in: view).filter { node in
-      node.member.map { $0.state == .left && now - $0.since >= stopPatience } ?? true
+      node.member.map { $0.state == .left && now - $0.since >= stopGracePeriod } ?? true
     }.map { node in
       let state = node.member == nil ? "has not been heard of" : "is stopped"
       return MeshHealth.Facts.HostProblem(

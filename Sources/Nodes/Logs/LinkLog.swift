@@ -18,7 +18,7 @@ actor LinkLog {
   private var clockLeads: [NodeName: Int64] = [:]
 
   /// Nodes that start together fail to reach each other for a moment; that is no news.
-  private static let patience: Duration = .seconds(3)
+  private static let gracePeriod: Duration = .seconds(3)
 
   init(_ log: NodeLog) { self.log = log }
 
@@ -57,14 +57,14 @@ actor LinkLog {
       if troubles.count >= LogLimits.linkTroublesMax { troubles = [:] }
       troubles[key] = Trouble(since: .now, cause: cause, text: text)
       Task {
-        try? await Task.sleep(for: Self.patience)
+        try? await Task.sleep(for: Self.gracePeriod)
         say(key)
       }
       return
     }
     troubles[key]?.cause = cause
     troubles[key]?.text = text
-    if let since = troubles[key]?.since, since.duration(to: .now) >= Self.patience { say(key) }
+    if let since = troubles[key]?.since, since.duration(to: .now) >= Self.gracePeriod { say(key) }
   }
 
   private func say(_ key: String) {

@@ -5,12 +5,12 @@ import Primitives
 extension NodeRuntime {
   nonisolated var reachability: Reachability { Reachability(cluster: cluster, system: system) }
 
-  private nonisolated var settingsKeeper: SettingsKeeper {
-    SettingsKeeper(cluster: cluster, file: file, storage: parts.storage, log: log)
+  private nonisolated var settingsProposer: SettingsProposer {
+    SettingsProposer(cluster: cluster, file: file, storage: parts.storage, log: log)
   }
 
   func startUpkeep() {
-    tasks.append(Task { await self.settingsKeeper.run() })
+    tasks.append(Task { await self.settingsProposer.run() })
     tasks.append(Task { await self.reachability.run(self.log) })
   }
 
@@ -23,7 +23,7 @@ extension NodeRuntime {
   }
 
   nonisolated var upkeepNotes: [String] {
-    var notes = reachability.notes + [settingsKeeper.note, NodePlacement.note(of: node, in: file)].compactMap(\.self)
+    var notes = reachability.notes + [settingsProposer.note, NodePlacement.note(of: node, in: file)].compactMap(\.self)
     if cluster.joinSecrets.joinSecret == nil, cluster.secrets.isShared {
       notes.append(
         "no member has given this node the join secret, without which the Secrets of a backup cannot be restored; "

@@ -37,7 +37,7 @@ struct LinkKeepalive: Sendable, Equatable {
   /// Whether to ask now. Of two sides that are at rest the one that dialled asks, which also measures the round trip.
   func isDue(at now: Instant, isDialler: Bool) -> Bool {
     guard let askedAt else { return true }
-    if let since = unansweredSince { return now - since >= LinkLimits.answerPatience }
+    if let since = unansweredSince { return now - since >= LinkLimits.responseTimeout }
     return isDialler ? now - askedAt >= LinkLimits.restInterval : now - heardAt >= LinkLimits.restInterval * 5 / 4
   }
 

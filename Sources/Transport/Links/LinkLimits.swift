@@ -72,7 +72,7 @@ public enum LinkLimits {
   /// Between two pings of a link at rest: membership, not the link, finds out that a node has died.
   public static let restInterval: Duration = .seconds(10)
   /// A peer that may owe an answer for this long is pinged at the next look.
-  public static let answerPatience: Duration = .milliseconds(500)
+  public static let responseTimeout: Duration = .milliseconds(500)
   /// Without any byte from a peer that may owe an answer, a ping's at least: it is dead.
   public static let silenceTimeout: Duration = .seconds(3)
   /// Seconds by which two wall clocks may differ before it is said: certificates are valid from some seconds before their issue.

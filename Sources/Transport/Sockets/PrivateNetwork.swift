@@ -48,7 +48,7 @@ public final class PrivateNetwork: Sendable {
     guard try connection.peerCredentials().process == process else { throw SystemError(operation, code: EPERM) }
     var listening: [UInt16: Int32] = [:]
     _ = Self.ask(connection.descriptor, for: 0)
-    for descriptor in Self.receive(connection.descriptor, within: SocketLimits.privateNetworkPatience) {
+    for descriptor in Self.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) {
       if let port = Socket.address(descriptor, getsockname)?.port { listening[port] = descriptor } else { close(descriptor) }
     }
     guard listening[Port.calls[0]] != nil else {
@@ -97,16 +97,16 @@ public final class PrivateNetwork: Sendable {
     stock.withLock { stock in
       if stock.ready.count < SocketLimits.privateSocketsKept / 2 { collect(&stock, within: .zero) }
       // More connections at once than there were sockets: they are made in some microseconds.
-      if stock.ready.isEmpty { collect(&stock, within: SocketLimits.privateNetworkPatience) }
+      if stock.ready.isEmpty { collect(&stock, within: SocketLimits.privateNetworkTimeout) }
       let taken = stock.ready.popLast()
       refill(&stock)
       return taken
     }
   }
 
-  private func collect(_ stock: inout Stock, within patience: Duration) {
+  private func collect(_ stock: inout Stock, within timeout: Duration) {
     guard stock.awaited > 0 else { return }
-    let came = Self.receive(maker, within: patience)
+    let came = Self.receive(maker, within: timeout)
     stock.ready += came
     stock.awaited -= min(stock.awaited, came.count)
   }
@@ -122,10 +122,10 @@ public final class PrivateNetwork: Sendable {
     withUnsafeBytes(of: count) { cl_send(maker, $0.baseAddress, 1) } == 1
   }
 
-  private static func receive(_ maker: Int32, within patience: Duration) -> [Int32] {
+  private static func receive(_ maker: Int32, within timeout: Duration) -> [Int32] {
     var wait = pollfd(fd: maker, events: Int16(POLLIN), revents: 0)
     guard
-      poll(&wait, 1, Int32(patience.components.seconds * 1000 + patience.components.attoseconds / 1_000_000_000_000_000)) > 0
+      poll(&wait, 1, Int32(timeout.components.seconds * 1000 + timeout.components.attoseconds / 1_000_000_000_000_000)) > 0
     else { return [] }
     var descriptors = [Int32](repeating: -1, count: Int(CL_DESCRIPTORS_MAX))
     var count: Int32 = 0

@@ -16,7 +16,7 @@ public enum SocketLimits {
   /// 2 kB of the kernel's.
   static let privateSocketsKept = 32
   /// How long the process that makes them may take. It does nothing else.
-  static let privateNetworkPatience: Duration = .milliseconds(500)
+  static let privateNetworkTimeout: Duration = .milliseconds(500)
   /// How long a message waits for room in systemd's queue, which is not read during a `daemon-reload`.
   static let serviceManagerTimeoutMilliseconds: Int32 = 2_000
   /// Bytes of the names in systemd's store up to which sockets keep their full ones: some 900 sockets.

@@ -59,7 +59,8 @@ private let workloadAPI: (issuer: TokenIssuer, trusted: TrustedDomains) = fixtur
   let trust = try TrustBundle(trustDomain: "cluster.local", authorities: [authority.certificate], version: 1)
   return (
     TokenIssuer(authority, WallClock { 1_800_000_000_000 }),
-    TrustedDomains(trust, signers: [authority.certificate], SnapshotSettings.WorkloadTLS(), BundleKeeper.Holdings(), after: nil)
+    TrustedDomains(
+      trust, signers: [authority.certificate], SnapshotSettings.WorkloadTLS(), SPIFFEBundleCache.Holdings(), after: nil)
   )
 }
 

@@ -10,7 +10,7 @@ func fuzzTraceContext(_ bytes: [UInt8]) {
   promise(TraceContext(traceparent: text.span) == context, "and others read the same")
 }
 
-/// Any bytes as what a receiver says of a batch: it can ask for patience, within limits.
+/// Any bytes as what a receiver says of a batch: it can ask for a delay, within limits.
 func fuzzExportAnswer(_ bytes: [UInt8]) {
   let details = Array(Base64.encode(bytes).utf8)
   let verdicts = [

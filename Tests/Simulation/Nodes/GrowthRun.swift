@@ -15,7 +15,7 @@ public struct GrowthRun {
   /// Promises that were broken, and what did not come about; empty when all is well.
   public private(set) var violations: [String] = []
   private var cluster: NodeCluster
-  private static let patience: Duration = .seconds(60)
+  private static let timeout: Duration = .seconds(60)
 
   /// Takes each of these sizes in turn, from one node.
   public init(sizes: [Int], votersWanted: Int, seed: UInt64) {
@@ -30,7 +30,7 @@ public struct GrowthRun {
   }
 
   private mutating func settle(_ what: String, _ condition: (NodeCluster) -> Bool) {
-    guard !cluster.run(atMost: Self.patience, until: { condition($0) && $0.lacking.isEmpty }) else { return }
+    guard !cluster.run(atMost: Self.timeout, until: { condition($0) && $0.lacking.isEmpty }) else { return }
     violations = cluster.checker.all + [what] + cluster.lacking + [cluster.summary]
   }
 

@@ -304,7 +304,7 @@ public struct NodeCluster {
         seed: generator.next(), at: clock),
       registry: Registry(owner: node.name, incarnation: incarnation, seed: generator.next(), at: clock),
       raft: raft, control: control, observer: Observer(local: node.name, seed: generator.next()),
-      lease: RoleLease(local: node.name), voters: VoterSelection(target: votersWanted, patience: .seconds(4)),
+      lease: RoleLease(local: node.name), voters: VoterSelection(target: votersWanted, gracePeriod: .seconds(4)),
       snapshotIndex: node.disk.raft.snapshot?.position.index ?? .zero, at: clock)
     updatePeers(index)
     noteHistory(index)

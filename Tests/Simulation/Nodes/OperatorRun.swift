@@ -19,7 +19,7 @@ public struct OperatorRun {
   public private(set) var taken: [Step] = []
   private var cluster: NodeCluster
   private var generator: SeededGenerator
-  private static let patience: Duration = .seconds(60)
+  private static let timeout: Duration = .seconds(60)
 
   public var summary: String { cluster.summary }
   public var story: [String] { cluster.story }
@@ -127,10 +127,10 @@ public struct OperatorRun {
   private mutating func settle(_ event: String, _ condition: (NodeCluster) -> Bool = { _ in true }) {
     guard violations.isEmpty else { return }
     cluster.isStill = true
-    var isWell = cluster.run(atMost: Self.patience) { condition($0) && $0.lacking.isEmpty }
+    var isWell = cluster.run(atMost: Self.timeout) { condition($0) && $0.lacking.isEmpty }
     let (lacking, before) = (cluster.lacking, cluster.counts.writesAcknowledged)
     cluster.isStill = false
-    isWell = isWell && cluster.run(atMost: Self.patience) { $0.counts.writesAcknowledged > before + 3 }
+    isWell = isWell && cluster.run(atMost: Self.timeout) { $0.counts.writesAcknowledged > before + 3 }
     if !isWell { violations = cluster.checker.all + ["the cluster has not come back after \(event)"] + lacking }
   }
 

@@ -14,7 +14,7 @@ import Traffic
 import Transport
 
 /// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.
-public actor SnapshotKeeper {
+public actor SnapshotPublisher {
   /// What the workers serve, and what came of it.
   public struct Serving: Sendable {
     public var snapshot: MeshSnapshot
@@ -68,12 +68,12 @@ public actor SnapshotKeeper {
   private var compiler: SnapshotCompiler
   /// TLS contexts by identity, made anew when a certificate or the trust bundle changes.
   private var material: [SPIFFEID: ProxyIdentities.Workload] = [:]
-  private var holdings: CertificateKeeper.Holdings?
+  private var holdings: CertificateManager.Holdings?
   /// What the mesh's configuration said of TLS when those were made.
   private var workloadTLS = SnapshotSettings.WorkloadTLS()
   /// What the SPIFFE bundles hold that it names.
-  private var bundles = BundleKeeper.Holdings()
-  private var keySets = KeySetKeeper.Holdings()
+  private var bundles = SPIFFEBundleCache.Holdings()
+  private var keySets = JWKSCache.Holdings()
   /// Whom workloads trust, by trust domain; nil before the first certificates.
   public private(set) var trustedDomains: TrustedDomains?
   private var outboundPorts: [WorkloadKey: UInt16] = [:]
@@ -176,7 +176,7 @@ public actor SnapshotKeeper {
   private func giveUp(_ id: UInt64) { waiters.removeValue(forKey: id)?.continuation.resume() }
 
   /// Takes the certificates, unless newer came first.
-  public func use(_ holdings: CertificateKeeper.Holdings) async {
+  public func use(_ holdings: CertificateManager.Holdings) async {
     if self.holdings.map({ $0.takenAt <= holdings.takenAt }) ?? true {
       self.holdings = holdings
       makeMaterial()
@@ -185,7 +185,7 @@ public actor SnapshotKeeper {
   }
 
   /// Takes what is known of SPIFFE bundles, unless newer came first: it holds for the handshakes to come.
-  public func use(_ bundles: BundleKeeper.Holdings) async {
+  public func use(_ bundles: SPIFFEBundleCache.Holdings) async {
     guard bundles.version > self.bundles.version else { return }
     self.bundles = bundles
     makeMaterial()
@@ -193,7 +193,7 @@ public actor SnapshotKeeper {
   }
 
   /// Takes the key sets of tokens, unless newer came first.
-  public func use(_ keySets: KeySetKeeper.Holdings) async {
+  public func use(_ keySets: JWKSCache.Holdings) async {
     guard keySets.version > self.keySets.version else { return }
     self.keySets = keySets
     await refresh()

@@ -12,7 +12,7 @@ import WebAssembly
 ///
 /// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to the
 /// origin; when it fails, the next one does.
-public actor ModuleKeeper {
+public actor WasmModuleLoader {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
   private let proxy: ProxyRuntime

@@ -1,14 +1,14 @@
 import Synchronization
 
-/// A value that is made when it is first asked for, once, whoever asks and from whatever thread.
+/// A value that is computed once, on first use, from any thread.
 ///
-/// What makes it is a function of values that do not change, so nobody can tell when it was made. A value that is there costs
-/// one load; only who finds none takes a lock.
-public final class CallByNeed<Value: AnyObject & Sendable>: Sendable {
+/// The initializer reads only immutable values, so the moment of the computation is not observable. A computed value costs
+/// one load; a lock is taken only before that.
+public final class Lazy<Value: AnyObject & Sendable>: Sendable {
   /// The value, retained; 0 until it is made, and never changed after that. As bits, because generic atomics look up the
   /// metadata of their type at every load.
   @usableFromInline let known: Atomic<UInt>
-  /// Let go when the value is there.
+  /// Released once the value is computed.
   private let initializer: Mutex<(@Sendable () -> Value)?>
 
   public init(_ make: @escaping @Sendable () -> Value) {
@@ -37,10 +37,10 @@ public final class CallByNeed<Value: AnyObject & Sendable>: Sendable {
 
   @inlinable public var value: Value { ifMade ?? made() }
 
-  /// Whether somebody has asked for it.
+  /// Whether the value has been computed.
   public var isMade: Bool { known.load(ordering: .acquiring) != 0 }
 
-  /// The value for somebody who only looks: it is not kept for that.
+  /// The value, without caching it if it has to be computed.
   public var peek: Value {
     if let value = ifMade { return value }
     let make = initializer.withLock { $0 }
@@ -50,7 +50,7 @@ public final class CallByNeed<Value: AnyObject & Sendable>: Sendable {
   @usableFromInline @inline(never) func made() -> Value {
     initializer.withLock { initializer in
       if let value = ifMade { return value }
-      guard let make = initializer else { preconditionFailure("without a value there is always what makes it") }
+      guard let make = initializer else { preconditionFailure("a Lazy has either a value or an initializer") }
       let value = make()
       initializer = nil
       known.store(Self.bits(of: value), ordering: .releasing)

@@ -4,7 +4,7 @@ import Primitives
 import Transport
 
 /// Carries out what a `DocumentCache` decides: asks servers, keeps documents on the disk, and hands on what has changed.
-actor DocumentKeeper<Content: Equatable & Sendable> {
+actor DocumentFetcher<Content: Equatable & Sendable> {
   /// Fetches a document within a time.
   typealias Fetch = @Sendable (HTTPURL, Duration) async throws(HTTPClientError) -> [UInt8]
   typealias Contents = [DocumentSource: Content]
@@ -55,7 +55,7 @@ actor DocumentKeeper<Content: Equatable & Sendable> {
   }
 
   /// Somebody has seen that there is a newer document.
-  func hurry(_ source: DocumentSource) async { await carryOut(cache.hurry(source, at: moment)) }
+  func refreshNow(_ source: DocumentSource) async { await carryOut(cache.refreshNow(source, at: moment)) }
 
   func close() {
     isClosed = true

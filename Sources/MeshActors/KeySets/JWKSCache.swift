@@ -8,7 +8,7 @@ import SnapshotModel
 ///
 /// What configuration of many people names is asked from the inside of the network: it leads to no address of this host, of its link or of
 /// a metadata service, and follows no redirect.
-public struct KeySetKeeper: Sendable {
+public struct JWKSCache: Sendable {
   /// What is known at one moment.
   public struct Holdings: Sendable {
     /// Later ones have higher numbers.
@@ -18,7 +18,7 @@ public struct KeySetKeeper: Sendable {
     public init() {}
   }
 
-  private let documents: DocumentKeeper<JSONWebKeySet>
+  private let documents: DocumentFetcher<JSONWebKeySet>
 
   /// - Parameters:
   ///   - allowedHosts: that may be at any address.
@@ -31,7 +31,7 @@ public struct KeySetKeeper: Sendable {
   ) {
     var rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
     rules.addresses = .outward(exceptions: allowedHosts)
-    documents = DocumentKeeper(
+    documents = DocumentFetcher(
       Self.kind, files: DocumentFiles(in: directory, bytesMax: JSONWebKeySet.limits.bytes), seed: seed,
       fetch: { [rules] url, limit throws(HTTPClientError) in try await client.document(at: url, rules, within: limit) },
       unixSeconds: unixSeconds, tell: tell
@@ -62,8 +62,8 @@ public struct KeySetKeeper: Sendable {
   }
 
   /// Asks for a key set early that did not have the key of some token. Anybody can send such a token, so this is done once a minute.
-  public func hurry(_ source: TokenRule.KeySource) async {
-    if let source = DocumentSource(source) { await documents.hurry(source) }
+  public func refreshNow(_ source: TokenRule.KeySource) async {
+    if let source = DocumentSource(source) { await documents.refreshNow(source) }
   }
 
   public func close() async { await documents.close() }

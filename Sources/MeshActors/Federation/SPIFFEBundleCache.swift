@@ -5,7 +5,7 @@ import Transport
 
 /// Keeps the SPIFFE bundles that the mesh's configuration names (Istio, `caCertificates[].spiffeBundleUrl`): asks for each as often
 /// as it wants to be asked, keeps the last good one, in memory and on the disk, and hands on what has changed.
-public struct BundleKeeper: Sendable {
+public struct SPIFFEBundleCache: Sendable {
   /// Authorities by the URL that they were fetched from.
   public typealias Authorities = [HTTPURL: [Certificate]]
 
@@ -20,7 +20,7 @@ public struct BundleKeeper: Sendable {
     public init() {}
   }
 
-  private let documents: DocumentKeeper<SPIFFEBundle>
+  private let documents: DocumentFetcher<SPIFFEBundle>
 
   /// - Parameters:
   ///   - directory: where bundles are kept for the next start.
@@ -36,11 +36,11 @@ public struct BundleKeeper: Sendable {
   }
 
   init(
-    fetch: @escaping DocumentKeeper<SPIFFEBundle>.Fetch, directory: String, seed: UInt64,
+    fetch: @escaping DocumentFetcher<SPIFFEBundle>.Fetch, directory: String, seed: UInt64,
     unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (DocumentNews) -> Void,
     changed: @escaping @Sendable (Holdings) async -> Void
   ) {
-    documents = DocumentKeeper(
+    documents = DocumentFetcher(
       Self.kind, files: DocumentFiles(in: directory, bytesMax: FetchLimits.bundleBytesMax), seed: seed, fetch: fetch,
       unixSeconds: unixSeconds, tell: tell
     ) { contents, version in

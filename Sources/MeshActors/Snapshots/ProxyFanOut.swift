@@ -4,7 +4,7 @@ import Primitives
 import Transport
 
 /// Asks the proxies of all nodes the same, at the same time.
-public struct ProxySurvey: Sendable {
+public struct ProxyFanOut: Sendable {
   public struct Outcome<Answer: Sendable>: Sendable {
     public var answers: [NodeName: Answer] = [:]
     /// Members that have not answered, each with the reason.

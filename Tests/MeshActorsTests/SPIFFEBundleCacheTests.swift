@@ -11,14 +11,14 @@ import Testing
 private final class Stage: Sendable {
   private struct State {
     var answers: [HTTPURL: [UInt8]] = [:]
-    var seen: [BundleKeeper.Authorities] = []
+    var seen: [SPIFFEBundleCache.Authorities] = []
     var news: [DocumentNews] = []
   }
   private let state = Mutex(State())
   private let (told, sink) = AsyncStream.makeStream(of: Void.self)
 
   var news: [DocumentNews] { state.withLock { $0.news } }
-  var seen: [BundleKeeper.Authorities] { state.withLock { $0.seen } }
+  var seen: [SPIFFEBundleCache.Authorities] { state.withLock { $0.seen } }
 
   func answer(_ url: HTTPURL, _ document: [UInt8]) { state.withLock { $0.answers[url] = document } }
 
@@ -27,8 +27,8 @@ private final class Stage: Sendable {
     for await _ in told where news.count >= count { return }
   }
 
-  func keeper(in directory: String) -> BundleKeeper {
-    BundleKeeper(
+  func keeper(in directory: String) -> SPIFFEBundleCache {
+    SPIFFEBundleCache(
       fetch: { url, _ throws(HTTPClientError) in
         guard let answer = self.state.withLock({ $0.answers[url] }) else { throw HTTPClientError(url, "nothing there") }
         return answer
@@ -40,7 +40,7 @@ private final class Stage: Sendable {
   }
 }
 
-@Suite struct BundleKeeperTests {
+@Suite struct SPIFFEBundleCacheTests {
   private let directory = "/tmp/mesh-bundles-\(getpid())-\(UInt64.random(in: .min ... .max))"
 
   private var files: [String] {
@@ -80,7 +80,7 @@ private final class Stage: Sendable {
   /// JWT keys, the sequence and the hint may change every minute; trust does not.
   @Test func `only other authorities are news`() throws {
     let (a, b) = (try TestSigner(), try TestSigner())
-    let kind = BundleKeeper.kind
+    let kind = SPIFFEBundleCache.kind
     let first = try kind.parse(TestSigner.bundle([a], sequence: 1, hint: 600))
     #expect(kind.hint(first) == .seconds(600))
     #expect(!kind.differs(first, try kind.parse(TestSigner.bundle([a], sequence: 2))))

@@ -10,7 +10,7 @@ import Testing
 @testable import Transport
 
 /// Key sets from a server in this process.
-@Suite struct KeySetKeeperTests {
+@Suite struct JWKSCacheTests {
   private let directory = "/tmp/mesh-key-sets-\(getpid())-\(UInt64.random(in: .min ... .max))"
 
   /// A provider with one key, whose paths other than the two it needs are redirects to them.
@@ -41,8 +41,8 @@ import Testing
     try loop.start()
     defer { loop.stop() }
     let (news, sink) = AsyncStream.makeStream(of: DocumentNews.self)
-    let holdings = Mutex(KeySetKeeper.Holdings())
-    let keeper = KeySetKeeper(
+    let holdings = Mutex(JWKSCache.Holdings())
+    let keeper = JWKSCache(
       client: HTTPClient(loop: loop) { _, answer in answer([]) }, allowedHosts: hosts, directory: directory, seed: 1,
       unixSeconds: { Int64(time(nil)) }, tell: { sink.yield($0) },
       changed: { new in holdings.withLock { if new.version > $0.version { $0 = new } } })

@@ -7,7 +7,7 @@ import Transport
 /// Has this node know the cluster's present join secret: after a join by token, after a change, or when it was away during one.
 ///
 /// Members of earlier versions give a node that joined with a token only the key of the Secrets.
-struct JoinSecretKeeper: Sendable {
+struct JoinSecretSynchronizer: Sendable {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
   let configuration: ConfigurationClient
@@ -115,9 +115,9 @@ struct JoinSecretKeeper: Sendable {
 }
 
 extension NodeRuntime {
-  nonisolated var joinSecretKeeper: JoinSecretKeeper {
+  nonisolated var joinSecretSynchronizer: JoinSecretSynchronizer {
     let (links, parts, identities, log) = (links, parts, identities, log)
-    return JoinSecretKeeper(
+    return JoinSecretSynchronizer(
       cluster: cluster, system: system, configuration: configuration, files: parts.secretFiles,
       keyFile: SecretsKeyFile(in: "\(parts.directory)/pki"), log: log,
       changed: {

@@ -6,7 +6,7 @@ import Telemetry
 import Transport
 
 /// Keeps who called whom from this node in the last 15 minutes, by what the workers count anyway, and what happened in the cluster.
-public actor TrafficKeeper {
+public actor TrafficRecorder {
   private let proxy: ProxyRuntime
   private let clock: WallClock
   /// Tells this life's names from those of an earlier one.

@@ -6,7 +6,7 @@ import Transport
 
 /// Keeps this node's certificates and trust bundle: asks the holder of the certificate-authority role for what is missing,
 /// renews at half life, and hands changes on. Existing connections keep what they began with.
-public actor CertificateKeeper {
+public actor CertificateManager {
   /// Everything the node proves itself with at one moment.
   public struct Holdings: Sendable {
     /// Holdings overtake each other on their way to those who use them: earlier ones must not replace later ones.
@@ -58,11 +58,11 @@ public actor CertificateKeeper {
   }
 
   /// Failures younger than this are not spoken of: at the start, and while a role moves, they are to be expected.
-  private static let patience: Duration = .seconds(3)
+  private static let gracePeriod: Duration = .seconds(3)
 
   /// Why the last attempts to get certificates failed, for `status`; nil when none did or it has only just begun.
   public var trouble: String? {
-    let lasting = troubles.sorted { $0.key < $1.key }.map(\.value).filter { $0.since.duration(to: .now) > Self.patience }
+    let lasting = troubles.sorted { $0.key < $1.key }.map(\.value).filter { $0.since.duration(to: .now) > Self.gracePeriod }
     return lasting.isEmpty ? nil : lasting.map(\.text).joined(separator: "; ")
   }
 
@@ -104,7 +104,7 @@ public actor CertificateKeeper {
       await announce(authority.certificate)
       await removeReplacedAuthorities()
       await renewDue()
-      try? await Task.sleep(for: isHurried ? .milliseconds(50) : .milliseconds(250))
+      try? await Task.sleep(for: pollsFast ? .milliseconds(50) : .milliseconds(250))
     }
     _ = await (following, watching)
   }
@@ -140,8 +140,8 @@ public actor CertificateKeeper {
   }
 
   /// Something is lacking that has not been lacking for long.
-  private var isHurried: Bool {
-    (isSelfIssued || !uncertified.isEmpty) && troubles.values.allSatisfy { $0.since.duration(to: .now) < Self.patience }
+  private var pollsFast: Bool {
+    (isSelfIssued || !uncertified.isEmpty) && troubles.values.allSatisfy { $0.since.duration(to: .now) < Self.gracePeriod }
   }
 
   private var uncertified: Set<AccountKey> {
@@ -429,7 +429,7 @@ public actor CertificateKeeper {
   private func complain(_ name: String, _ text: String) {
     var trouble = troubles[name] ?? Trouble(text: text, since: .now)
     trouble.text = text
-    if trouble.reported != text, trouble.since.duration(to: .now) > Self.patience {
+    if trouble.reported != text, trouble.since.duration(to: .now) > Self.gracePeriod {
       trouble.reported = text
       report(text)
     }

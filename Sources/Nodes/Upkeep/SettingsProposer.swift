@@ -3,7 +3,7 @@ import Consensus
 import Primitives
 
 /// Puts the settings of this node's cluster file into the log, once after each start.
-struct SettingsKeeper {
+struct SettingsProposer {
   let cluster: ClusterRuntime
   let file: ClusterFile
   let storage: NodeStorage

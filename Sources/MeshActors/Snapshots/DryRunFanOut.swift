@@ -5,7 +5,7 @@ import Proxy
 import Transport
 
 /// Asks all nodes for what their dry-run policies would have decided.
-public struct DryRunSurvey: Sendable {
+public struct DryRunFanOut: Sendable {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
 
@@ -16,13 +16,13 @@ public struct DryRunSurvey: Sendable {
 
   /// By live node; nil of one that does not answer in time, or is too old to know.
   public func counts(
-    of namespace: String, _ name: String, action: String, within patience: Duration
+    of namespace: String, _ name: String, action: String, within timeout: Duration
   ) async -> [NodeName: DryRunCount?] {
     let members = cluster.view.members.filter(\.state.isLive).map(\.name)
     return await withTaskGroup(of: (NodeName, DryRunCount?).self) { group in
       for node in members {
         group.addTask { [system] in
-          let all = try? await RemoteCall.with(timeout: patience) {
+          let all = try? await RemoteCall.with(timeout: timeout) {
             try await ProxyActor.on(node, using: system).dryRunCounts()
           }
           let nothing = DryRunCount(namespace: namespace, name: name, action: action)
