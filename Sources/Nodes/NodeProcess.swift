@@ -72,6 +72,7 @@ public enum NodeProcess {
       try ProcessSettings.protectMemory()
     } catch { log.warning("\(error)") }
     if let predecessor { try file.checkBeforeReload(of: node, replacing: predecessor) }
+    if options.token == nil { try KnownMembers(of: node, in: file)?.checkBeforeStart() }
     DescriptorStore.shared.activate(inheriting: try await predecessor?.takeOver() ?? ServiceManager.passedDescriptors())
     var options = options
     options.isReload = predecessor != nil

@@ -54,7 +54,7 @@ public enum NodeRecovery {
   }
 
   /// Nothing is there, or nothing but what people put there.
-  private static func isEmpty(_ directory: String) -> Bool {
+  static func isEmpty(_ directory: String) -> Bool {
     !["raft.db", "raft.initialised", "local.db", "pki", "node.json"].contains { fileExists("\(directory)/\($0)") }
   }
 

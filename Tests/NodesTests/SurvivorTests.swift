@@ -19,6 +19,22 @@ extension ProcessTests {
       try cluster.waitUntilWritable(["n2", "n3"])
     }
 
+    @Test func theFirstHostWithoutItsDataBeginsNoSecondClusterWhileAMemberRuns() throws {
+      let cluster = try TestCluster.grown()
+      try eventually("n1 to know both members") {
+        text(of: "\(cluster.directory)/.mesh/join-secret.members").split(separator: "\n").count == 3
+      }
+      try cluster.end("n1")
+      try cluster.end("n2")
+      #expect(rename(cluster.dataDirectory("n1"), "\(cluster.directory)/lost") == 0)
+      #expect(try cluster.start("n1").ended() == 1)
+      #expect(cluster.log("n1").contains("runs at \(cluster.address("n3"))") && cluster.log("n1").contains("second cluster"))
+
+      try cluster.end("n3")
+      try cluster.start("n1")
+      try cluster.waitUntilWritable(["n1"])
+    }
+
     @Test func aNodeThatSleptWhileAllOthersWereReplacedComesBack() throws {
       let cluster = try TestCluster.grown()
       try cluster.end("n3", with: SIGTERM)

@@ -12,6 +12,7 @@ extension NodeRuntime {
   func startUpkeep() {
     tasks.append(Task { await self.settingsProposer.run() })
     tasks.append(Task { await self.reachability.run(self.log) })
+    tasks.append(Task { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) })
   }
 
   /// Whether the node was stopped because its host has another address.

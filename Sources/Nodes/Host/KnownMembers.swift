@@ -1,0 +1,71 @@
+import Cluster
+import Glibc
+import Membership
+import Primitives
+import Transport
+
+/// Keeps the host that began a cluster from beginning a second one when it has lost its data directory.
+///
+/// That host's cluster file lists no other node, so the addresses of some members are kept beside the join secret.
+struct KnownMembers {
+  private let file: ClusterFile
+  private let node: ClusterFile.Node
+  private var path: String { "\(file.joinSecretPath).members" }
+
+  /// More than a cluster has voters, and few enough to ask one after the other.
+  private static let addressesMax = 8
+  private static let bytesMax = 4_096
+  private static let connectMilliseconds: Int32 = 1_000
+
+  /// Nil for a node whose file names others, or that has joined: such a node begins no cluster by itself.
+  init?(of node: ClusterFile.Node, in file: ClusterFile) {
+    guard !file.hasJoined, file.nodes.count == 1 else { return nil }
+    (self.file, self.node) = (file, node)
+  }
+
+  /// Refuses an empty data directory while a member runs. Where none answers, all hosts may have been wiped on purpose.
+  func checkBeforeStart() throws(StartFailure) {
+    let directory = file.dataDirectory(of: node)
+    guard NodeRecovery.isEmpty(directory), let secret = try? JoinSecret(path: file.joinSecretPath),
+      let bytes = try? readFile(path, bytesMax: Self.bytesMax)
+    else { return }
+    let lines = bytes.split(separator: 0x0A).map { String(decoding: $0, as: UTF8.self) }
+    let addresses = lines.dropFirst().prefix(Self.addressesMax).compactMap { try? SocketAddress(parsing: $0) }
+    guard lines.first == heading(secret), let member = addresses.first(where: Self.listens) else { return }
+    throw StartFailure(
+      """
+      \(directory) is empty, and a member of cluster \(file.cluster) runs at \(member): this node would begin a second cluster.
+      To bring it back, on that member: mesh-node forget \(node.name), and mesh-node token create; here, move \(file.path) away \
+      and join with the token. To begin a new cluster instead, delete \(path)
+      """)
+  }
+
+  func follow(_ cluster: ClusterRuntime, _ log: NodeLog) async {
+    var kept = (try? readFile(path, bytesMax: Self.bytesMax)) ?? []
+    for await _ in cluster.changes(of: [.members, .trust]) {
+      let addresses = cluster.view.members.filter { $0.state == .alive && $0.name != node.name }.sorted { $0.name < $1.name }
+        .prefix(Self.addressesMax).compactMap { SocketAddress(endpoint: $0.address.host, port: $0.address.port) }
+      guard !addresses.isEmpty, let secret = cluster.joinSecrets.joinSecret else { continue }
+      let text = ([heading(secret)] + addresses.map(\.description)).flatMap { "\($0)\n".utf8 }
+      guard text != kept else { continue }
+      kept = text
+      do { try replaceFile(path, with: text, mode: 0o600) } catch {
+        log.warning("without its data directory this node would begin a second cluster: \(error)")
+      }
+    }
+  }
+
+  /// Another name or another secret is another cluster.
+  private func heading(_ secret: JoinSecret) -> String {
+    "\(file.cluster) \(hexString(HMACSHA256.authenticate(Array("known members".utf8), key: secret.bytes).prefix(8)))"
+  }
+
+  private static func listens(_ address: SocketAddress) -> Bool {
+    do {
+      let socket = try Socket.connect(to: address)
+      var wanted = pollfd(fd: socket.descriptor, events: Int16(POLLOUT), revents: 0)
+      let hasEnded = poll(&wanted, 1, connectMilliseconds) == 1
+      return hasEnded ? socket.pendingError == 0 : false
+    } catch { return false }
+  }
+}
