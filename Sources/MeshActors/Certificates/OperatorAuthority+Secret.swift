@@ -37,11 +37,13 @@ struct AuthoritySecret {
   }
 
   private var version: LogIndex?
+  private var wasUnusable = false
 
   mutating func news(in control: ControlState, secrets: SecretSeal, now: Int64) -> News {
     let stored = control.objects[OperatorAuthority.secret]
     // Without the key it is not known what is in it.
-    guard stored?.version != version, stored == nil || secrets.isShared else { return .same }
+    guard stored?.version != version || wasUnusable, stored == nil || secrets.isShared else { return .same }
+    wasUnusable = false
     guard let stored else {
       version = nil
       return .changed(nil)
@@ -53,6 +55,7 @@ struct AuthoritySecret {
       return .changed(authority)
     } catch {
       // Looked at again: a clock that is behind takes a new certificate for one of the future.
+      wasUnusable = true
       return .unusable("the authority in the Secret istio-system/cacerts cannot be used: \(error)")
     }
   }
