@@ -17,7 +17,7 @@ extension Exchange {
     guard identify() else { return }
     if head.method == .connect { return openTunnel() }
     let certificateField = isGateway ? sentCertificateField : nil
-    normalise()
+    guard normalise() else { return reply(ProxyReply(ForwardingLoop.reply)) }
     let ownID = addRequestID()
     if isGateway { forwardCertificate(sent: certificateField) }
     if state.traces { beginTrace(ownID: ownID) }
@@ -111,8 +111,8 @@ extension Exchange {
   // MARK: Normalise
 
   /// Takes away what the client may not say, then adds what the mesh says. Hop-by-hop fields go first, so that a client's
-  /// `Connection` field cannot take ours away (RFC 9112).
-  private func normalise() {
+  /// `Connection` field cannot take ours away (RFC 9112). False for a request that goes round in a loop.
+  private func normalise() -> Bool {
     head.headers.removeHopByHop(keepingUpgrade: head.wantsUpgrade)
     if head.wantsUpgrade { head.headers.add(Names.connection, Names.upgradeValue) }
     if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, draws: &worker.draws) }
@@ -122,7 +122,7 @@ extension Exchange {
       head.headers.removeAll { _, name in Bytes.hasPrefix(lowercase: name, Names.envoyPrefix) }
       head.headers.remove(.requestID)
       if !keepsClientCertificateField { head.headers.remove(.forwardedClientCert) }
-      appendForwardedFor()
+      guard appendForwardedFor() else { return false }
       tellExternalAddress()
       tellPort()
       if !trustsForwardedProtocol { head.headers.set(caller.isTLS ? Names.forwardedHTTPS : Names.forwardedHTTP) }
@@ -132,6 +132,7 @@ extension Exchange {
       head.headers.remove(.forwardedClientCert)
     }
     if !head.headers.contains(.forwardedProto) { head.headers.add(Names.forwardedHTTP) }
+    return true
   }
 
   /// Nil where the request has an id already, or is to have none.
@@ -142,12 +143,15 @@ extension Exchange {
     return id
   }
 
-  private func appendForwardedFor() {
-    guard let own = caller.forwardedFor else { return }
-    guard head.headers.contains(.forwardedFor) else { return head.headers.add(own) }
+  private func appendForwardedFor() -> Bool {
+    guard let own = caller.forwardedFor else { return true }
+    guard head.headers.contains(.forwardedFor) else {
+      head.headers.add(own)
+      return true
+    }
     let said = head.headers.joined(.forwardedFor)
-    if said.isEmpty { return head.headers.set(own) }
-    head.headers.set(Names.forwardedFor, said + Array(", ".utf8) + own.value)
+    if said.isEmpty { head.headers.set(own) } else { head.headers.set(Names.forwardedFor, said + Array(", ".utf8) + own.value) }
+    return !ForwardingLoop.isEvident(in: said, from: own.value)
   }
 
   // MARK: Route

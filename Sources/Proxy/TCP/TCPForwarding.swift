@@ -242,6 +242,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   func callEnd(_ target: EndpointAddress, to address: SocketAddress) {
     refusal = nil
+    // The same port would get the same bytes and choose the same route, until no descriptor is left.
+    if caller.port.isGateway, address == caller.localAddress { return connectFailed(.unreachable) }
     do throws(ProxyError.ConnectFailure) {
       let end = try worker.connectEnd(target, to: address, state, for: self)
       upstreamAddressText = end.addressText

@@ -1,0 +1,18 @@
+import Traffic
+
+/// Finds requests that a route has led back to a gateway: each round adds the same peer to `x-forwarded-for`.
+enum ForwardingLoop {
+  /// Gateways that are chained on one host repeat an address a few times. A mirror doubles the requests in each round.
+  static let roundsMax = 10
+
+  /// No 5xx, which a retry policy would multiply in each round.
+  static let reply = LocalReply(
+    status: 400, body: "the request has passed this gateway \(roundsMax) times: a route leads back to it", flags: [],
+    details: "forwarding_loop")
+
+  static func isEvident(in forwardedFor: [UInt8], from peer: [UInt8]) -> Bool {
+    guard forwardedFor.count >= peer.count * roundsMax else { return false }
+    return forwardedFor.split { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: " ") }.count { $0.elementsEqual(peer) }
+      >= roundsMax
+  }
+}
