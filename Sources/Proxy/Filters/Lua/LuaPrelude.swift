@@ -165,6 +165,14 @@ enum LuaPrelude {
       Handle["log" .. name] = function(_, text) host("log", level - 1, tostring(text)) end
     end
 
+    function Handle:importPublicKey(der, count) return { der = string.sub(der, 1, count), get = function(key) return key.der end } end
+    function Handle:verifySignature(digest, key, signature, signature_count, text, text_count)
+      signature, text = string.sub(signature, 1, signature_count), string.sub(text, 1, text_count)
+      local problem = host("verify", tostring(digest), tostring(key), signature, text)
+      if problem == "" then return true end
+      return false, problem or "the data is too long"
+    end
+
     function Handle:body(even_if_empty)
       while not current.ended do wait(self, "buffer") end
       local buffer = new(Buffer)
@@ -244,8 +252,7 @@ enum LuaPrelude {
       current, lane.waits = lane, false
       local ok, problem = coroutine.resume(lane.thread, ...)
       if ok and lane.waits then return end
-      -- As in Envoy, a request goes on after an error of its script.
-      if not ok then host("error", tostring(problem)) end
+      if not ok then host("abort", tostring(problem)) end
       host("finish")
     end
 

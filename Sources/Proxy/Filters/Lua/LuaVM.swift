@@ -1,3 +1,4 @@
+import JOSE
 import Primitives
 import SnapshotModel
 import Traffic
@@ -9,6 +10,7 @@ final class LuaVM: FilterVM {
   let queue: CallbackQueue
   /// A script that never names `setBytes` keeps the lengths of bodies.
   let writesBodies: Bool
+  private let isGuard: Bool
   /// nil once the script has exceeded a limit.
   private var state: LuaState?
   private var lastID = 0
@@ -18,6 +20,7 @@ final class LuaVM: FilterVM {
     self.instance = instance
     self.queue = queue
     writesBodies = source.contains("setBytes")
+    isGuard = MissingLuaAPI.isGuard(source)
     queue.allow(FilterLimits.luaCallback.time)
     let state = try LuaState(mayGoOn: queue.awaitSlice) { [unowned self] in host($0) }
     try state.call(["load", source].map { Array($0.utf8) })
@@ -50,11 +53,25 @@ final class LuaVM: FilterVM {
     switch arguments.text() {
     case "log": instance.log(FilterInstance.LogLevel(rawValue: arguments.number()) ?? .info, arguments.bytes())
     case "error": instance.report(failure: arguments.text())
+    case "abort":
+      let problem = arguments.text()
+      instance.report(failure: problem)
+      // As in Envoy, a request goes on after an error of its script; but not past a guard that Envoy would have run to its end.
+      if isGuard, MissingLuaAPI.isCause(of: problem) { running?.filter.fail(.close, with: .filterFailed) }
+    case "verify": return [Array((Self.signatureProblem(&arguments) ?? "").utf8)]
     case "microseconds": return [Array(String(wallClockNanoseconds() / 1_000).utf8)]
     case "base64": return [Array(Base64.encode(arguments.bytes()).utf8)]
     case let name: if let running { return running.filter.perform(name, &arguments, running.direction) }
     }
     return []
+  }
+
+  /// Nil for a valid signature.
+  private static func signatureProblem(_ arguments: inout LuaArguments) -> String? {
+    let name = arguments.text()
+    guard let digest = SignatureKey.Digest(rawValue: name.lowercased()) else { return "\(name) is not supported." }
+    guard let key = SignatureKey(arguments.bytes(), isPEM: false, isPrivate: false) else { return "invalid public key" }
+    return key.verify(arguments.bytes(), of: arguments.bytes(), digest) ? nil : "Failed to verify digest."
   }
 }
 
