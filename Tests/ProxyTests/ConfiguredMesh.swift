@@ -80,11 +80,12 @@ struct ConfiguredMesh: Sendable {
   /// Starts the nodes with this configuration, gives their ports to `body` on a blocking thread, and ends them.
   ///
   /// - Parameters:
+  ///   - edit: replaces each compiled snapshot.
   ///   - before: gets the nodes before that, by name.
   ///   - afterwards: gets them before they end.
   static func run<Result: Sendable>(
     _ text: String, _ applications: [Application], options: ProxyOptions = ProxyOptions(),
-    before: ([String: ProxyRuntime]) async -> Void = { _ in },
+    editing edit: (MeshSnapshot) -> MeshSnapshot = { $0 }, before: ([String: ProxyRuntime]) async -> Void = { _ in },
     _ body: @escaping @Sendable (ConfiguredMesh) -> Result,
     afterwards: ([String: ProxyRuntime]) async throws -> Void = { _ in }
   ) async throws -> Result {
@@ -109,7 +110,7 @@ struct ConfiguredMesh: Sendable {
         + Set(snapshot.gateways.map(\.port)).sorted().map { .gateway(port: $0) }
       let identities = try own.map { ("default/\($0.name)@\(node)", try authority.identity($0.name, bundle: bundle)) }
       return ProxyState(
-        snapshot: snapshot, listeners: kinds.map { ProxyListener($0, on: .ip(.loopback, port: 0)) },
+        snapshot: edit(snapshot), listeners: kinds.map { ProxyListener($0, on: .ip(.loopback, port: 0)) },
         identities: ProxyIdentities(Dictionary(uniqueKeysWithValues: identities)), options: options)
     }
     let names = ["n1", "n2"]
