@@ -45,7 +45,7 @@ test: libraries tools lint ## check the format, build, run all tests, the confor
 	$(call say,running the tour of three nodes)
 	scripts/run-tour $(DEBUG)/mesh-node
 	$(call say,counting the system calls of a request)
-	$(call python) Tests/Load/counts.py $(DEBUG)/mesh-node $(DEBUG)/mesh-load --debug-build
+	$(call python) Tests/Load/counts.py $(DEBUG)/mesh-node $(DEBUG)/mesh-load --socket-calls
 	$(call say,using kubectl and Helm and controllers)
 	$(call python,--or-without pip) Tests/RealProcesses/kubernetes.py $(DEBUG)/mesh-node
 	$(call say,reloading nodes under load and checking hosts)

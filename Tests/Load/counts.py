@@ -3,10 +3,10 @@
 Unlike times, these are the same on every run of one binary, so they are checked: more instructions than 3 % above the
 recorded number, or more system calls or allocations, fail.
 
-A debug build has other instructions and allocations, and is so slow that timers count. `--debug-build` checks what it shares with the
-release: the calls that move the bytes of a request.
+Instructions and allocations also depend on the versions of the system's libraries. `--socket-calls` checks only what is the same on
+every machine, and takes a minute: the calls that move the bytes of a request.
 
-usage: counts.py MESH_NODE MESH_LOAD [--write | --debug-build] [--keep FOLDER] [--only NAME]
+usage: counts.py MESH_NODE MESH_LOAD [--write | --socket-calls] [--keep FOLDER] [--only NAME]
 """
 
 import collections
@@ -33,6 +33,10 @@ SYSTEM_CALLS = SOCKET_CALLS | {"read", "write", "epoll_wait", "close"}
 # Done after so much time, not for a request: it is left out, or a slow machine would count more.
 TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTell8isTracedySb_tF", "$s5Proxy13HTTP1UpstreamC7isStaleSbyF"]
 ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
+
+
+class NothingCounted(Exception):
+    """A fault of the measurement, which says nothing about the node."""
 
 
 class Counted:
@@ -112,6 +116,11 @@ class CountedHandshakes(CountedOneHop):
 
     def clients(self):
         return HandshakingClient(self.address, TLS, self.host)
+
+    def prepare(self, clients, origin):
+        """The port for TLS opens by itself, once its certificate is read."""
+        eventually(lambda: is_served(lambda: clients), "the node answers over TLS", 120)
+        super().prepare(clients, origin)
 
 
 class CountedTwoHops(Counted, OursTwoHops):
@@ -232,30 +241,45 @@ def read_profile(path):
     return instructions, {name: counts[min(counts)] for name, counts in runs.items()}
 
 
-def calls_into_proxy(profile):
-    return sum(number for name, number in profile[1].items() if name.startswith("$s5Proxy"))
+def worker_profile(site, process):
+    """The profile of the thread that served the requests. Callgrind writes one file for each thread, one after the other."""
+    def paths():
+        return glob.glob(site.path(f"callgrind.{process.pid}*-*"))
+
+    def is_complete(path):
+        with open(path, "rb") as profile:
+            return b"\ntotals:" in profile.read()
+
+    def worker():
+        complete = map(read_profile, filter(is_complete, paths()))
+        served = [profile for profile in complete if any(name.startswith("$s5Proxy8Exchange") for name in profile[1])]
+        return max(served, key=lambda profile: sum(profile[1].get(name, 0) for name in SOCKET_CALLS), default=None)
+
+    deadline = time.monotonic() + 60
+    while not (found := worker()):
+        if time.monotonic() > deadline:
+            raise NothingCounted(f"none of callgrind's {len(paths())} profiles shows a request")
+        time.sleep(0.5)
+    return found
 
 
-def count(kind, mesh_node, mesh_load, keep, is_debug):
+def count(kind, mesh_node, mesh_load, keep, is_short):
     directory = tempfile.mkdtemp(prefix="mesh-counts-")
     site = Site(directory, f"127.{random.randint(16, 90)}.{random.randint(0, 254)}", random.randint(20000, 30000))
     origin = subprocess.Popen([mesh_load, "origin", "--listen", f"{site.origin}:{site.origin_port}"], stdout=subprocess.PIPE)
     peer = kind(site, 1, mesh_node)
-    if is_debug:
-        peer.warm_up, peer.rounds = min(10, peer.warm_up), DEBUG_ROUNDS[kind]
+    if is_short:
+        peer.warm_up, peer.rounds = min(10, peer.warm_up), SHORT_ROUNDS[kind]
     try:
         peer.start()
-        eventually(lambda: is_served(peer), "the node answers", 120)
+        eventually(lambda: is_served(lambda: Clients(*peer.entry(), 1, peer.host)), "the node answers", 120)
         clients = peer.clients()
         peer.prepare(clients, origin)
         peer.control("-i", "on")
         clients.ask(peer.rounds)
         peer.control("-i", "off")
         peer.control("-d")
-        eventually(lambda: len(glob.glob(site.path("callgrind.*-*"))) >= len(peer.processes), "the profile is written", 20)
-        time.sleep(1)
-        workers = [max(map(read_profile, glob.glob(site.path(f"callgrind.{process.pid}*-*"))), key=calls_into_proxy)
-                   for process in peer.processes]
+        workers = [worker_profile(site, process) for process in peer.processes]
         if keep:
             for path in glob.glob(site.path("callgrind.*-*")):
                 shutil.copy(path, keep)
@@ -276,9 +300,9 @@ def count(kind, mesh_node, mesh_load, keep, is_debug):
             "socketCalls": each(SOCKET_CALLS), "allocations": round(each(ALLOCATIONS) - each(peer.uncounted_allocators), 2)}
 
 
-def is_served(peer):
+def is_served(make_clients):
     try:
-        clients = Clients(*peer.entry(), 1, peer.host)
+        clients = make_clients()
         clients.ask(1)
         clients.close()
         return True
@@ -293,7 +317,7 @@ WORK = {"one plaintext HTTP/1.1 hop": CountedOneHop, "one hop with 1,000 authori
         "one hop, the whole URL as with http_proxy": CountedAbsolute}
 # How many system calls a batch shares depends a little on how the nodes' turns meet.
 TOLERANCE = {"instructions": (1.03, 0), "systemCalls": (1.05, 0.01), "socketCalls": (1.05, 0.3), "allocations": (1.01, 0.05)}
-DEBUG_ROUNDS = {CountedOneHop: 200, CountedCrowd: 1, CountedHTTP2: 200, CountedHandshakes: 50}
+SHORT_ROUNDS = {CountedOneHop: 200, CountedCrowd: 1, CountedHTTP2: 200, CountedHandshakes: 50}
 
 
 def main():
@@ -310,15 +334,20 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with open(RECORDED) as source:
         recorded = json.load(source)
-    failures, is_debug = [], "--debug-build" in arguments
+    failures, uncounted, is_short = [], [], "--socket-calls" in arguments
     for work, kind in WORK.items():
-        if option("--only") and option("--only") not in work or is_debug and kind not in DEBUG_ROUNDS:
+        if option("--only") and option("--only") not in work or is_short and kind not in SHORT_ROUNDS:
             continue
         if kind is CountedHTTP2 and not shutil.which("h2load"):
             print(f"{work}: skipped, h2load is not installed (apt-get install nghttp2-client)")
             continue
-        found = count(kind, os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), option("--keep"), is_debug)
-        found = {"socketCalls": found["socketCalls"]} if is_debug else found
+        try:
+            found = count(kind, os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), option("--keep"), is_short)
+        except NothingCounted as reason:
+            print(f"{work}: not counted, {reason}")
+            uncounted.append(work)
+            continue
+        found = {"socketCalls": found["socketCalls"]} if is_short else found
         before = recorded.get(work, {})
         print(work)
         for name, number in found.items():
@@ -333,6 +362,8 @@ def main():
             out.write("\n")
     elif failures:
         sys.exit("; ".join(failures))
+    if uncounted and (not is_short or len(uncounted) == len(SHORT_ROUNDS)):
+        sys.exit("not counted: " + "; ".join(uncounted))
 
 
 if __name__ == "__main__":
