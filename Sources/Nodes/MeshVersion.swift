@@ -3,9 +3,9 @@ import CSQLite
 import Primitives
 import Transport
 
-/// What this program is.
+/// The version of this program. It rises with each release; links and stored formats have numbers of their own.
 public enum MeshVersion {
-  public static let version = "0.1.0"
+  public static let version = "0.2.0"
 }
 
 extension VersionInfo {
