@@ -32,19 +32,10 @@ public distributed actor ReachabilityActor: MeshActor {
   /// Asks a few members to connect to this node, and tells the cluster of those that could not. Returns the answers that came.
   public static func survey(_ cluster: ClusterRuntime, using system: SocketActorSystem) async -> [NodeName: Bool] {
     let witnesses = cluster.view.aliveNodes.filter { $0 != cluster.local.name }.shuffled().prefix(MembershipLimits.witnessesMax)
-    let answers = await withTaskGroup(of: (NodeName, Bool?).self) { group in
-      for node in witnesses {
-        group.addTask {
-          let answer = try? await RemoteCall.with(timeout: connectTimeout * 2) {
-            try await on(node, using: system).connectBack()
-          }
-          return (node, answer)
-        }
-      }
-      var answers: [NodeName: Bool] = [:]
-      for await (node, answer) in group { answers[node] = answer }
-      return answers
+    let replies = await askAll(Array(witnesses)) { node in
+      try? await RemoteCall.with(timeout: connectTimeout * 2) { try await on(node, using: system).connectBack() }
     }
+    let answers: [NodeName: Bool] = replies.reduce(into: [:]) { $0[$1.key] = $1.value }
     if !answers.isEmpty { await cluster.report(unreachableFrom: answers.filter { !$0.value }.keys.sorted()) }
     return answers
   }

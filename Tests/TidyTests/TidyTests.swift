@@ -28,6 +28,8 @@ import Testing
           "the sleeper outlives the call that made it; its owner keeps and cancels it",
         "Sources/Transport/Actors/Mailbox.swift": "a call from the wire has no task of ours to inherit from",
       ]),
+    Ban(token: "TaskGroup(of: (", instead: "askAll or TaskResult: release builds miscompile task groups of tuples"),
+    Ban(token: "addTask { (", instead: "askAll or TaskResult: release builds miscompile task groups of tuples"),
     Ban(token: "try!", instead: "try, or a value that cannot fail"),
     Ban(token: "as!", instead: "as? with an error"),
     Ban(

@@ -16,12 +16,12 @@ public struct CallCollection: Sendable {
     public var calls: [RecordedCall] { RecordedCall.merged(reports.values.flatMap(\.calls)) }
   }
 
-  private let survey: ProxyFanOut
+  private let fanOut: ProxyFanOut
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem) { survey = ProxyFanOut(cluster: cluster, system: system) }
+  public init(cluster: ClusterRuntime, system: SocketActorSystem) { fanOut = ProxyFanOut(cluster: cluster, system: system) }
 
   public func collect(within timeout: Duration) async -> Outcome {
-    let outcome = await survey.ask(within: timeout, unless: "its version keeps no record of calls") {
+    let outcome = await fanOut.ask(within: timeout, unless: "its version keeps no record of calls") {
       try await $0.recordedCalls()
     }
     return Outcome(reports: outcome.answers, missing: outcome.missing)

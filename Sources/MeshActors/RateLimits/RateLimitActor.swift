@@ -44,8 +44,8 @@ public distributed actor RateLimitActor: MeshActor {
   private func lendHere(_ ask: RateLimitAsk, to node: NodeName, among nodes: [NodeName]) async -> RateLimitLoan {
     let first = ledgers.lend(ask, to: node, among: nodes.count, at: now)
     if case .recall(let holders) = first {
-      for (holder, count) in await recall(ask.budget, from: holders) {
-        ledgers.takeBack(count, of: ask.budget, from: holder, at: now)
+      for returned in await recall(ask.budget, from: holders) {
+        ledgers.takeBack(returned.value, of: ask.budget, from: returned.key, at: now)
       }
     }
     var again = ask
@@ -57,20 +57,13 @@ public distributed actor RateLimitActor: MeshActor {
     return loan
   }
 
-  private func recall(_ budget: [UInt8], from holders: [NodeName]) async -> [(NodeName, Int)] {
-    await withTaskGroup(of: (NodeName, Int).self) { group in
-      for holder in holders {
-        group.addTask { [cluster, givenBack, actorSystem] in
-          if holder == cluster.local.name { return (holder, givenBack(budget)) }
-          let count = try? await RemoteCall.with(timeout: RateLimitLimits.recallTime) {
-            try await RateLimitActor.on(holder, using: actorSystem).giveBack(budget)
-          }
-          return (holder, count ?? 0)
-        }
+  private func recall(_ budget: [UInt8], from holders: [NodeName]) async -> [TaskResult<NodeName, Int>] {
+    await askAll(holders) { [cluster, givenBack, actorSystem] holder in
+      if holder == cluster.local.name { return givenBack(budget) }
+      let count = try? await RemoteCall.with(timeout: RateLimitLimits.recallTime) {
+        try await RateLimitActor.on(holder, using: actorSystem).giveBack(budget)
       }
-      var returned: [(NodeName, Int)] = []
-      for await one in group { returned.append(one) }
-      return returned
+      return count ?? 0
     }
   }
 
@@ -81,7 +74,7 @@ public distributed actor RateLimitActor: MeshActor {
     Task { [actorSystem] in try? await RateLimitActor.on(next, using: actorSystem).note(note) }
   }
 
-  /// What this node has borrowed and not used: others need it.
+  /// Returns the unused part of this node's loan, which other nodes need.
   public distributed func giveBack(_ budget: [UInt8]) -> Int { givenBack(budget) }
 
   /// What the owner of a budget has lent in the present window.

@@ -4,7 +4,7 @@ import Primitives
 import Proxy
 import Transport
 
-/// Asks all nodes for what their dry-run policies would have decided.
+/// Collects the decisions of a dry-run policy from all nodes.
 public struct DryRunFanOut: Sendable {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -14,29 +14,17 @@ public struct DryRunFanOut: Sendable {
     self.system = system
   }
 
-  /// By live node; nil of one that does not answer in time, or is too old to know.
+  /// The counts of each live node; nil for a node that does not answer in time, or whose version keeps none.
   public func counts(
     of namespace: String, _ name: String, action: String, within timeout: Duration
   ) async -> [NodeName: DryRunCount?] {
     let members = cluster.view.members.filter(\.state.isLive).map(\.name)
-    return await withTaskGroup(of: (NodeName, DryRunCount?).self) { group in
-      for node in members {
-        group.addTask { [system] in
-          let all = try? await RemoteCall.with(timeout: timeout) {
-            try await ProxyActor.on(node, using: system).dryRunCounts()
-          }
-          let nothing = DryRunCount(namespace: namespace, name: name, action: action)
-          return (
-            node,
-            all.map { counts in
-              counts.first { ($0.namespace, $0.name, $0.action) == (namespace, name, action) } ?? nothing
-            }
-          )
-        }
-      }
-      var counts: [NodeName: DryRunCount?] = [:]
-      for await (node, count) in group { counts.updateValue(count, forKey: node) }
-      return counts
+    let replies = await askAll(members) { node -> DryRunCount? in
+      let counts = try? await RemoteCall.with(timeout: timeout) { try await ProxyActor.on(node, using: system).dryRunCounts() }
+      guard let counts else { return nil }
+      return counts.first { ($0.namespace, $0.name, $0.action) == (namespace, name, action) }
+        ?? DryRunCount(namespace: namespace, name: name, action: action)
     }
+    return replies.reduce(into: [:]) { $0.updateValue($1.value, forKey: $1.key) }
   }
 }

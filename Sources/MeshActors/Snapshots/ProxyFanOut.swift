@@ -3,7 +3,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Asks the proxies of all nodes the same, at the same time.
+/// Sends one question to the proxies of all nodes concurrently.
 public struct ProxyFanOut: Sendable {
   public struct Outcome<Answer: Sendable>: Sendable {
     public var answers: [NodeName: Answer] = [:]
@@ -19,9 +19,9 @@ public struct ProxyFanOut: Sendable {
     self.system = system
   }
 
-  /// - Parameter ignorance: what is said of a node whose version does not know the question.
+  /// - Parameter unsupported: the reason reported for a node whose version does not know the question.
   public func ask<Answer: Sendable>(
-    within timeout: Duration, unless ignorance: String,
+    within timeout: Duration, unless unsupported: String,
     _ question: @escaping @Sendable (ProxyActor) async throws -> Answer
   ) async -> Outcome<Answer> {
     var outcome = Outcome<Answer>()
@@ -31,32 +31,17 @@ public struct ProxyFanOut: Sendable {
     for (node, answer) in answers {
       switch answer {
       case .success(let report): outcome.answers[node] = report
-      case .failure(let error): outcome.missing[node] = error.code == .unknownTarget ? ignorance : error.message
+      case .failure(let error): outcome.missing[node] = error.code == .unknownTarget ? unsupported : error.message
       }
     }
     return outcome
   }
 
-  /// Not a tuple: as Swift 6.3 optimises a task group of those, the name is freed while it is in use.
-  private struct Reply<Answer: Sendable>: Sendable {
-    let node: NodeName
-    let result: Result<Answer, MeshError>
-  }
-
   func ask<Answer: Sendable>(
     _ nodes: [NodeName], within timeout: Duration, _ question: @escaping @Sendable (NodeName, ProxyActor) async throws -> Answer
   ) async -> [NodeName: Result<Answer, MeshError>] {
-    await withTaskGroup(of: Reply<Answer>.self) { group in
-      for node in nodes {
-        group.addTask {
-          let result = await answer(of: node, within: timeout) { try await question(node, $0) }
-          return Reply(node: node, result: result)
-        }
-      }
-      var answers: [NodeName: Result<Answer, MeshError>] = [:]
-      for await reply in group { answers[reply.node] = reply.result }
-      return answers
-    }
+    let replies = await askAll(nodes) { node in await answer(of: node, within: timeout) { try await question(node, $0) } }
+    return replies.reduce(into: [:]) { $0[$1.key] = $1.value }
   }
 
   private func answer<Answer: Sendable>(

@@ -5,10 +5,10 @@ import Transport
 
 /// Tells which nodes serve a revision of the configuration.
 public struct RevisionPropagation: Sendable {
-  /// What became of a revision by the deadline.
+  /// How far a revision has spread by the deadline.
   public struct Outcome: Sendable, Hashable {
     public var serving: [NodeName] = []
-    /// Live, and did not say in time that they serve it.
+    /// Live nodes that did not confirm the revision in time.
     public var lagging: [NodeName] = []
     /// Members that were not reached: they have stopped, or nobody hears of them. The latter may still serve an older revision.
     public var unreached: [Unreached] = []
@@ -24,7 +24,7 @@ public struct RevisionPropagation: Sendable {
   private enum Answer {
     case serves([UnopenedPort])
     case lags
-    case isGone
+    case gone(MemberState)
   }
 
   private let cluster: ClusterRuntime
@@ -37,29 +37,23 @@ public struct RevisionPropagation: Sendable {
 
   /// Waits until every live node serves the revision, at most until the deadline.
   public func wait(for revision: UInt64, deadline: ContinuousClock.Instant) async -> Outcome {
-    await withTaskGroup(of: (NodeName, Answer).self) { group in
-      var outcome = Outcome()
-      for member in cluster.view.members {
-        if member.state.isLive {
-          group.addTask { (member.name, await answer(of: member.name, about: revision, deadline)) }
-        } else if member.state == .dead {
-          outcome.unreached.append(Unreached(node: member.name, state: .dead))
-        }
+    let members = cluster.view.members
+    var outcome = Outcome()
+    outcome.unreached = members.filter { $0.state == .dead }.map { Unreached(node: $0.name, state: .dead) }
+    let replies = await askAll(members.filter(\.state.isLive).map(\.name)) { await answer(of: $0, about: revision, deadline) }
+    for reply in replies {
+      switch reply.value {
+      case .serves(let unopened):
+        outcome.serving.append(reply.key)
+        if !unopened.isEmpty { outcome.unopened[reply.key] = unopened }
+      case .lags: outcome.lagging.append(reply.key)
+      case .gone(let state): outcome.unreached.append(Unreached(node: reply.key, state: state))
       }
-      for await (node, answer) in group {
-        switch answer {
-        case .serves(let unopened):
-          outcome.serving.append(node)
-          if !unopened.isEmpty { outcome.unopened[node] = unopened }
-        case .lags: outcome.lagging.append(node)
-        case .isGone: outcome.unreached.append(Unreached(node: node, state: cluster.view.member(node)?.state ?? .left))
-        }
-      }
-      outcome.serving.sort()
-      outcome.lagging.sort()
-      outcome.unreached.sort { $0.node < $1.node }
-      return outcome
     }
+    outcome.serving.sort()
+    outcome.lagging.sort()
+    outcome.unreached.sort { $0.node < $1.node }
+    return outcome
   }
 
   private func answer(of node: NodeName, about revision: UInt64, _ deadline: ContinuousClock.Instant) async -> Answer {
@@ -68,7 +62,8 @@ public struct RevisionPropagation: Sendable {
         try await ProxyActor.on(node, using: system).awaitServing(revision: revision)
       }
       if let served, served >= revision { return .serves(await unopenedPorts(of: node, deadline)) }
-      if cluster.view.member(node)?.state.isLive != true { return .isGone }
+      let state = cluster.view.member(node)?.state ?? .left
+      if !state.isLive { return .gone(state) }
       try? await Task.sleep(for: .milliseconds(50))
     }
     return .lags

@@ -3,7 +3,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Tells when every live node routes by what this node's rows say of its workloads.
+/// Tells when every live node routes by the current rows of this node's workloads.
 public struct EndpointPropagation: Sendable {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -13,7 +13,7 @@ public struct EndpointPropagation: Sendable {
     self.system = system
   }
 
-  /// Waits for all live nodes, at most for `limit`; those that have not said so by then.
+  /// Waits for all live nodes, at most for `limit`. Returns the nodes that have not confirmed by then.
   public func wait(for workloads: [WorkloadKey], within limit: Duration) async -> [NodeName] {
     let deadline = ContinuousClock.now + limit
     var rows: [[UInt8]] = []
@@ -21,14 +21,8 @@ public struct EndpointPropagation: Sendable {
       if let row = await cluster.signedRow(namespace: key.namespace, name: key.name) { rows.append(row) }
     }
     let wanted = rows
-    return await withTaskGroup(of: NodeName?.self) { group in
-      for node in cluster.view.aliveNodes {
-        group.addTask { await agreesInTime(node, wanted, deadline) ? nil : node }
-      }
-      var lagging: [NodeName] = []
-      for await node in group { if let node { lagging.append(node) } }
-      return lagging.sorted()
-    }
+    let replies = await askAll(cluster.view.aliveNodes) { await agreesInTime($0, wanted, deadline) }
+    return replies.filter { !$0.value }.map(\.key).sorted()
   }
 
   /// A call on this node itself has no time limit of its own.

@@ -82,12 +82,7 @@ extension AdminRoutes {
     let parts = stride(from: 0, to: all.count, by: AdminLimits.exportedAtOnce).map {
       all[$0..<min($0 + AdminLimits.exportedAtOnce, all.count)]
     }
-    let texts = await withTaskGroup(of: (Int, [UInt8]).self, returning: [[UInt8]].self) { group in
-      for (index, part) in parts.enumerated() { group.addTask { (index, Self.yaml(part, hasSecrets: hasSecrets)) } }
-      var texts = [[UInt8]](repeating: [], count: parts.count)
-      for await (index, text) in group { texts[index] = text }
-      return texts
-    }
+    let texts = await askAll(parts) { Self.yaml($0, hasSecrets: hasSecrets) }.map(\.value)
     var body = Allocator.room(of: texts.reduce(0) { $0 + $1.count + "---\n".utf8.count })
     for text in texts where !text.isEmpty {
       if !body.isEmpty { body += "---\n".utf8 }

@@ -31,7 +31,7 @@ final class ApplicationMetricsReader: Sendable {
     let deadline = EventLoop.monotonicNow() + MetricsLimits.applicationsTime
     let loop = node.loop
     var results: [(page: MetricsPlace, result: Result<[ApplicationFamily], ReadingFailure>)] = []
-    await withTaskGroup(of: (Int, Result<[UInt8], ReadingFailure>).self) { group in
+    await withTaskGroup(of: TaskResult<Int, Result<[UInt8], ReadingFailure>>.self) { group in
       var next = 0
       var room = MetricsLimits.applicationsBytesMax
       func ask() {
@@ -40,10 +40,11 @@ final class ApplicationMetricsReader: Sendable {
         next += 1
         let page = pages[index]
         let limit = min(MetricsLimits.applicationBytesMax, room)
-        group.addTask { (index, await Self.fetch(page, bytesMax: limit, until: deadline, on: loop)) }
+        group.addTask { TaskResult(index, await Self.fetch(page, bytesMax: limit, until: deadline, on: loop)) }
       }
       for _ in 0..<MetricsLimits.applicationsAtOnce { ask() }
-      for await (index, answer) in group {
+      for await fetched in group {
+        let (index, answer) = (fetched.key, fetched.value)
         if case .success(let text) = answer { room -= text.count }
         results.append((pages[index], answer.flatMap { Self.parse($0, of: pages[index]) }))
         ask()
