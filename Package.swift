@@ -79,22 +79,29 @@ let package = Package(
     .target(
       name: "Traffic", dependencies: ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE"],
       swiftSettings: pure),
+    .target(
+      name: "Inspection", dependencies: ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
+      swiftSettings: pure + small),
 
     .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec", "CNGHTTP2"], swiftSettings: strict),
 
     // Input and output.
     .target(name: "WebAssembly", swiftSettings: strict),
-    .target(name: "Transport", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),
-    .target(name: "Capture", dependencies: ["Primitives", "Transport", "CLinux"], swiftSettings: strict + small),
+    .target(name: "Networking", dependencies: ["Primitives", "CLinux", "COpenSSL"], swiftSettings: strict),
+    .target(name: "Transport", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict),
     .target(
-      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Transport"], swiftSettings: strict + small),
+      name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
+      swiftSettings: strict + small),
+    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + small),
     .target(
-      name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Transport", "CSQLite"],
+      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + small),
+    .target(
+      name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
       swiftSettings: strict + small),
     .target(
       name: "Proxy",
       dependencies: [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Transport", "CLinux",
+        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Networking", "CLinux",
         "CAres", "CLua", "WebAssembly",
       ],
       swiftSettings: strict),
@@ -104,29 +111,28 @@ let package = Package(
       name: "MeshActors",
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "WebAssembly",
-        "JOSE", "Traffic", "Transport", "HTTPClient", "Capture", "Cluster", "Proxy", "CLinux",
+        "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
+        "Capture", "Cluster", "Proxy", "CLinux",
       ], swiftSettings: strict + small),
     .target(
       name: "EnvoyAPI",
       dependencies: [
-        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors",
+        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
+        "Cluster", "MeshActors",
       ], swiftSettings: strict + small),
     .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
     .target(
       name: "KubernetesAPI",
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "Transport", "Cluster", "MeshActors",
+        "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors",
       ], swiftSettings: strict + small),
     .target(
       name: "Nodes",
       dependencies: [
-        "KubernetesAPI",
-        "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-        "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL",
-        "CSQLite", "Capture",
-        "EnvoyAPI",
+        "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
+        "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Capture", "EnvoyAPI",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -134,7 +140,7 @@ let package = Package(
     .executableTarget(
       name: "mesh-node",
       dependencies: [
-        "Primitives", "MeshObjects", "Traffic", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux", "Capture",
+        "Primitives", "MeshObjects", "Traffic", "Networking", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux", "Capture",
         "SnapshotModel", "EnvoyAPI",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
@@ -153,10 +159,11 @@ let package = Package(
       path: "Tests/BenchCompile",
       swiftSettings: strict),
     .executableTarget(
-      name: "bench-actors", dependencies: ["Primitives", "Transport"], path: "Tests/BenchActors",
+      name: "bench-actors", dependencies: ["Primitives", "Networking", "Transport"], path: "Tests/BenchActors",
       exclude: ["Peers", "bench.py"], swiftSettings: strict),
     .executableTarget(
-      name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Transport", "CLinux"], path: "Tests/Load",
+      name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
+      path: "Tests/Load",
       exclude: ["bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "peers.py", "soak.py", "turns.py"],
       swiftSettings: strict),
     .executableTarget(
@@ -164,7 +171,8 @@ let package = Package(
     .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
     .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
     .testTarget(
-      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly"], swiftSettings: strict),
+      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection"],
+      swiftSettings: strict),
     .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
     .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
@@ -181,7 +189,7 @@ let package = Package(
     .testTarget(
       name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
       swiftSettings: strict),
-    .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Transport"], swiftSettings: strict),
+    .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(name: "MeshObjectsTests", dependencies: ["MeshObjects", "SnapshotModel", "Primitives"], swiftSettings: strict),
     .testTarget(
@@ -191,35 +199,38 @@ let package = Package(
       name: "TrafficTests",
       dependencies: [
         "Traffic", "Protobuf", "JOSE", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Telemetry",
-        "Simulation",
+        "Simulation", "Inspection",
       ],
       swiftSettings: strict),
     .testTarget(
-      name: "TransportTests", dependencies: ["Transport", "Primitives", "CLinux", "TestSupport"], swiftSettings: strict),
-    .testTarget(
-      name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Transport"],
+      name: "TransportTests", dependencies: ["Networking", "Transport", "Primitives", "CLinux", "TestSupport"],
       swiftSettings: strict),
     .testTarget(
-      name: "ClusterTests", dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Transport", "TestSupport"],
+      name: "HTTPClientTests", dependencies: ["HTTPClient", "HTTP2", "HTTPCodec", "Primitives", "Networking"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "ClusterTests",
+      dependencies: ["Cluster", "Consensus", "Membership", "Primitives", "Networking", "TestSupport", "Transport"],
       swiftSettings: strict),
     .testTarget(
       name: "ProxyTests",
       dependencies: [
         "Proxy", "Protobuf", "JOSE", "HTTPCodec", "HTTP2", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives",
-        "Telemetry", "Traffic", "Transport", "TestSupport",
+        "Telemetry", "Traffic", "Inspection", "Networking", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(
       name: "MeshActorsTests",
       dependencies: [
         "MeshActors", "Consensus", "Membership", "SnapshotModel", "MeshObjects", "MeshCompiler", "JOSE", "Primitives", "Proxy",
-        "Traffic", "Transport", "HTTPClient", "TestSupport",
+        "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(
       name: "NodesTests",
       dependencies: [
-        "Nodes", "MeshActors", "MeshObjects", "Cluster", "Consensus", "Membership", "Primitives", "Transport", "TestSupport",
+        "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives", "Networking",
+        "Transport", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -229,7 +240,7 @@ let package = Package(
     .testTarget(
       name: "ConformanceTests",
       dependencies: [
-        "Cluster", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Transport", "CLinux",
+        "Cluster", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking", "CLinux",
         "mesh-node", "BookinfoDemo", "TestSupport",
       ],
       swiftSettings: strict),
@@ -243,8 +254,8 @@ let package = Package(
 // `scripts/fuzz` builds libFuzzer's program with testing enabled.
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-  "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors", "EnvoyAPI",
-  "KubernetesAPI", "Nodes", "TestSupport",
+  "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
+  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Nodes", "TestSupport",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 /// Why traffic cannot be captured, with the remedy.
 public struct CaptureError: Error, Hashable, Sendable, CustomStringConvertible {

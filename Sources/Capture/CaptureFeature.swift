@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import Transport
+import Networking
 
 /// A feature of the kernel that capturing uses.
 public enum CaptureFeature: CaseIterable, Sendable {

@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// The processes of the host whose traffic is one workload's.
 public enum ProcessSelector: Hashable, Sendable, CustomStringConvertible {

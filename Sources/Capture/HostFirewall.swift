@@ -1,5 +1,5 @@
 import Glibc
-import Transport
+import Networking
 
 /// One node's tables and routes on its host.
 ///

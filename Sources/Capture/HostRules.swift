@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// A workload as the host's packet rules see it.
 public struct CapturedWorkload: Hashable, Sendable {

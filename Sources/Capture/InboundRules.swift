@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 /// Leads connections from other hosts to the node's transparent listeners.
 ///

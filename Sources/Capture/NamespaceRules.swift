@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 extension Ruleset {
   /// Captures all traffic of a network namespace: a private network, or a container's.

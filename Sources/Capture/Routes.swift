@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// The routes that capturing needs in the calling thread's network namespace. Adding and removing are idempotent.
 public enum Routes: CaseIterable, Sendable {

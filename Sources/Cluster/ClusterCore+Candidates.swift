@@ -1,7 +1,7 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// What the roles are told of the nodes that may hold them.
 extension ClusterCore {

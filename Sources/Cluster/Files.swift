@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// Why a file could not be read or written.
 public struct FileError: Error, CustomStringConvertible {

@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 /// Bounds of the drivers. What the cores and links bound themselves is not repeated here.
 public enum ClusterLimits {

@@ -1,6 +1,6 @@
 import Cluster
+import Networking
 import Primitives
-import Transport
 
 /// A workload's certificate chain, its key and the authorities of its trust domain, as PEM.
 public struct WorkloadCredentials: Codable, Sendable, Hashable {

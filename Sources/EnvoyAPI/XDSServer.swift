@@ -1,8 +1,9 @@
 import Glibc
+import HTTPServer
 import MeshActors
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// Serves Envoy's aggregated discovery service to the workloads of this node.
 ///

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// Which addresses may be connected to. It judges the very address that is connected to next, so that no name leads elsewhere.
 public struct AddressRule: Sendable {

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// One request to one server, on an event loop: its addresses in turn until one takes the connection, then TLS, request, answer.
 final class ClientCall: EventHandler {

@@ -1,6 +1,6 @@
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 extension HTTPClient {
   /// A request to a server.

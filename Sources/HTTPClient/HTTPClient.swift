@@ -1,6 +1,6 @@
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// Asks servers outside the mesh for what a node itself needs: health, SPIFFE bundles, key sets, and whatever else it calls.
 ///

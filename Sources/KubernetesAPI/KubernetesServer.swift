@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import HTTPCodec
 import MeshActors
+import Networking
 import Primitives
 import Transport
 

@@ -1,6 +1,7 @@
 import Cluster
 import Distributed
 import Membership
+import Networking
 import Primitives
 import Transport
 

@@ -1,10 +1,10 @@
 import Cluster
 import Consensus
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
-import Transport
 
 /// A certificate that this node shows to somebody, or trusts.
 struct HeldCertificate {

@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// The TCP ports on which programs of this host take connections, as the kernel lists them.
 struct ListeningSockets {

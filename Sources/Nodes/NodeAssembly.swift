@@ -6,6 +6,7 @@ import Membership
 import MeshActors
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel

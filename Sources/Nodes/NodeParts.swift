@@ -4,6 +4,7 @@ import FoundationEssentials
 import Glibc
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel

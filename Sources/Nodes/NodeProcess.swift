@@ -2,9 +2,9 @@ import Cluster
 import FoundationEssentials
 import Glibc
 import MeshActors
+import Networking
 import Primitives
 import Proxy
-import Transport
 
 /// How a node is started, beside what the cluster file says.
 public struct StartOptions: Sendable {

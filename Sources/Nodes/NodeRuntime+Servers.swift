@@ -1,9 +1,10 @@
 import Cluster
 import EnvoyAPI
 import HTTPCodec
+import HTTPServer
 import MeshActors
+import Networking
 import Primitives
-import Transport
 
 // The sockets on which the node itself answers: admin, Workload API, xDS, metrics, health and dashboard.
 extension NodeRuntime {

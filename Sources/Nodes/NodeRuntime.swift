@@ -2,10 +2,12 @@ import Cluster
 import Consensus
 import EnvoyAPI
 import HTTPClient
+import HTTPServer
 import Membership
 import MeshActors
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel

@@ -1,8 +1,8 @@
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
-import Transport
 
 /// A port that a PeerAuthentication guards, and that others reach past the node all the same.
 public struct ReachablePort: Codable, Sendable, Hashable {

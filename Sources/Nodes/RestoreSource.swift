@@ -1,9 +1,9 @@
 import Cluster
 import Consensus
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// Names of a cluster that its policies and hosts are written with; nil where a backup shows the default, or nothing.
 public struct RestoredDomains: Sendable {

@@ -1,8 +1,8 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 /// The bytes of one connection, with or without TLS. Closing is explicit; what is forgotten closes at the end of the value.
 struct ByteStream: ~Copyable {

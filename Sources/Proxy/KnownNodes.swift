@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 extension Worker {
   /// Ends what connects workloads of this node with those of nodes that the cluster has forgotten.

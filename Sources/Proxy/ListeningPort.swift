@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// One listener on one worker, with its socket where that worker accepts; connections on it keep it to know what they are for.
 final class ListeningPort: EventHandler, TimerHandler {

@@ -1,5 +1,5 @@
 import HTTPCodec
-import Transport
+import Networking
 
 /// Bytes to be sent, in order.
 struct OutputBuffer {

@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// The TLS material of the data plane: one pair of contexts for each local workload, by `WorkloadFacts.key`.
 public struct ProxyIdentities: Sendable {

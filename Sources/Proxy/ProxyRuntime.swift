@@ -1,11 +1,11 @@
 import CLinux
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
 import Telemetry
 import Traffic
-import Transport
 
 /// The data plane as the control side sees it: workers, and the state they serve.
 ///

@@ -1,5 +1,5 @@
 import Glibc
-import Transport
+import Networking
 
 /// Bytes received and not yet used: one block of memory, filled at its end and used from its start.
 ///

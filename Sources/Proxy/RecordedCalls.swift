@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Transport
 
 // Who called what, from which policies are made (`mesh-node policy`).
 

@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// Finds the addresses of names outside the mesh, on a loop of its own.
 ///

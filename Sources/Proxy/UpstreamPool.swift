@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// The key of a connection pool: requests of different source identities, endpoints or kinds of security never share connections.
 struct UpstreamKey: Hashable {

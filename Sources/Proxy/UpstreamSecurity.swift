@@ -1,8 +1,8 @@
 import CLinux
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// How the connection of one try is secured.
 enum UpstreamSecurity: Equatable {

@@ -1,11 +1,11 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// One thread of the data plane with everything it needs: listeners, connections, pools, balancers, counters.
 ///

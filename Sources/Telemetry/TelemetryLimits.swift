@@ -63,10 +63,6 @@ public enum TelemetryLimits {
   /// Calls in a node's answer, at 700 bytes at most: one remote call carries 4 MB.
   public static let reportedCallsMax = 4_096
 
-  /// Calls between services, by version, of which a node keeps the last 15 minutes; later ones are left out. A busy one takes 1.5 kB, so
-  /// all of them 12 MB, and a node that calls each of 1,000 services in several versions has room.
-  static let seriesCallsMax = 8_192
-
   // Of what is sent to receivers of spans and log records.
 
   /// Bytes of one text that a client may have sent, such as `user-agent`; the rest is cut off.

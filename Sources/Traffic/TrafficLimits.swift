@@ -56,7 +56,7 @@ public enum TrafficLimits {
   /// Rules that an explanation names as those that would nearly have let a request pass, and values of one condition: more than
   /// that nobody reads.
   static let nearestRulesMax = 3
-  static let conditionValuesMax = 3
+  public static let conditionValuesMax = 3
   /// Claims of a token that an explanation shows, and bytes of the text of one.
   static let explainedClaimsMax = 64
   static let explainedClaimBytesMax = 256

@@ -1,8 +1,8 @@
 import CLinux
 import Glibc
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 /// The command line: finds the command, parses its options, runs it, and turns errors into words and exit codes.
 @main

@@ -3,7 +3,6 @@ import FoundationEssentials
 import Glibc
 import Nodes
 import Primitives
-import Transport
 
 /// The node that systemd runs on a host with the package.
 struct SystemService {

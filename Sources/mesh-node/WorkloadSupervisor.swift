@@ -1,7 +1,7 @@
 import Glibc
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 /// Keeps one workload registered while its command runs; survives restarts of the node.
 final class WorkloadSupervisor {

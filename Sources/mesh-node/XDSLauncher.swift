@@ -1,10 +1,10 @@
 import Cluster
 import EnvoyAPI
 import Glibc
+import Networking
 import Nodes
 import Primitives
 import SnapshotModel
-import Transport
 
 /// The part of `run --xds` beside the application: the bootstrap file, gRPC's certificate files, and the Envoy process.
 final class XDSLauncher {

@@ -1,5 +1,6 @@
 import Distributed
 import Glibc
+import Networking
 import Primitives
 import Transport
 

@@ -1,5 +1,4 @@
 import Primitives
-import Transport
 
 /// Callers that each ask again as soon as they have their answer.
 struct CallLoad {

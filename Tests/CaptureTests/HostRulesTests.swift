@@ -1,9 +1,9 @@
 import CLinux
 import Primitives
 import Testing
-import Transport
 
 @testable import Capture
+@testable import Networking
 
 @Suite struct HostRulesTests {
   static let hasKernelSupport = CaptureFeature.allCases.allSatisfy { $0.probe() == .available }

@@ -1,7 +1,7 @@
 import Membership
+import Networking
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
 

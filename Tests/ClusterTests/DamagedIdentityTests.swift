@@ -2,9 +2,9 @@ import Consensus
 import Glibc
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
+@testable import Networking
 
 /// What becomes of a node whose keys, certificates or join secret are not as it left them.
 struct DamagedIdentityTests {

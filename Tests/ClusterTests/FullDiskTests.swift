@@ -1,12 +1,13 @@
 import Consensus
 import Dispatch
+import Networking
 import Primitives
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
 @testable import Cluster
+@testable import Transport
 
 /// A disk that is full, by the limit on its size that SQLite knows.
 struct FullDiskTests {

@@ -2,7 +2,6 @@ import Consensus
 import Membership
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
 

@@ -1,8 +1,8 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
 

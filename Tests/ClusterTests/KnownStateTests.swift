@@ -1,7 +1,7 @@
 import Consensus
+import Networking
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
 

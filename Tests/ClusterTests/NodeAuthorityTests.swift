@@ -1,7 +1,7 @@
 import FoundationEssentials
+import Networking
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
 

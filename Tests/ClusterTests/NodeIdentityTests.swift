@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Testing
-import Transport
 
 @testable import Cluster
 

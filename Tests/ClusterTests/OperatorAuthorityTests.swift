@@ -1,9 +1,9 @@
 import Cluster
 import Glibc
+import Networking
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 /// An operator's authority, in files as people save them.
 @Suite(.enabled(if: access(AuthorityFiles.program, X_OK) == 0)) struct OperatorAuthorityTests {

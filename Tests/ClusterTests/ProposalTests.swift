@@ -1,12 +1,13 @@
 import Consensus
 import Dispatch
+import Networking
 import Primitives
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
 @testable import Cluster
+@testable import Transport
 
 /// How a Raft driver gathers proposals: those of one turn share a write, and those that build on what did not come are told so.
 final class ProposalTests {

@@ -1,9 +1,9 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
 import Synchronization
 import Testing
-import Transport
 
 @testable import Cluster
 

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import MeshObjects
+import Networking
 import Testing
-import Transport
 
 /// Istio's own cases for `analyze`: each runs one analyzer over files and names the codes and objects it must report.
 @Suite struct AnalysisTests {

@@ -4,7 +4,7 @@ import Primitives
 import Testing
 
 @testable import HTTPClient
-@testable import Transport
+@testable import Networking
 
 /// Requests over HTTP/2, with prior knowledge and by agreement in TLS.
 @Suite struct HTTP2ClientTests {

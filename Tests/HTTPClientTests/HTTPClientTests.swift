@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 @testable import HTTPClient
-@testable import Transport
+@testable import Networking
 
 /// What comes of asking servers in this process.
 enum Asking {

@@ -2,7 +2,7 @@ import Primitives
 import Testing
 
 @testable import HTTPClient
-@testable import Transport
+@testable import Networking
 
 /// Servers that prove their names (SPIFFE Federation 5.2.1, profile `https_web`).
 @Suite struct SecureServerTests {

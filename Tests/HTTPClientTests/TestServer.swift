@@ -3,7 +3,7 @@ import Glibc
 import Primitives
 import Synchronization
 
-@testable import Transport
+@testable import Networking
 
 /// An authority for the certificates of test servers.
 struct TestSigner {

@@ -1,7 +1,7 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// One client connection that sends one request at a time and looks only for the end of the response.
 final class Client {

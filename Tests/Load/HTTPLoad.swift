@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// Requests over kept connections: closed loop (each connection asks again when it has its answer), or open loop.
 ///

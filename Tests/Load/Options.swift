@@ -1,5 +1,5 @@
 import HTTPCodec
-import Transport
+import Networking
 
 /// What the command line says.
 struct Options {

@@ -1,8 +1,8 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// The server behind the proxies: `/bytes/N` over HTTP/1.1 and HTTP/2, gRPC calls that are sent back, and a sink.
 final class Origin {

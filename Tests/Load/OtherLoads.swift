@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// A new connection for every request: how many a second, and at what latency from connect to answer.
 final class ConnectLoad {

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// Waits for sockets with a resolution of microseconds, which an open-loop load needs and `epoll_wait` does not give.
 final class Poller {

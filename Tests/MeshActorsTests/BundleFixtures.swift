@@ -3,7 +3,7 @@ import Primitives
 
 @testable import MeshActors
 @testable import MeshObjects
-@testable import Transport
+@testable import Networking
 
 /// An authority, and certificates that it has signed.
 struct TestSigner {

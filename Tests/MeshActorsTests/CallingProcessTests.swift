@@ -2,7 +2,7 @@ import Glibc
 import Testing
 
 @testable import MeshActors
-@testable import Transport
+@testable import Networking
 
 @Suite struct CallingProcessTests {
   private static let reviews = "0::/system.slice/reviews.service\n"

@@ -1,8 +1,8 @@
 import Glibc
+import Networking
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 @testable import MeshActors
 

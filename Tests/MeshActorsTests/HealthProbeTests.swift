@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @testable import MeshActors
-@testable import Transport
+@testable import Networking
 
 /// Health checks of applications that are servers in this process (Kubernetes, `tcpSocket`, `httpGet` and `grpc` probes).
 @Suite struct HealthProbeTests {

@@ -7,7 +7,7 @@ import Synchronization
 import Testing
 
 @testable import MeshActors
-@testable import Transport
+@testable import Networking
 
 /// Key sets from a server in this process.
 @Suite struct JWKSCacheTests {

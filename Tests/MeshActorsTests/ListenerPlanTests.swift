@@ -4,7 +4,6 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 @testable import MeshActors
 

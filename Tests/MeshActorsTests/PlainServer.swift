@@ -2,7 +2,7 @@ import Dispatch
 import Glibc
 import Synchronization
 
-@testable import Transport
+@testable import Networking
 
 /// A server in this process that answers the first bytes of each connection.
 final class PlainServer: Sendable {

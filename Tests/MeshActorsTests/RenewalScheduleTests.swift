@@ -1,7 +1,7 @@
 import Testing
 
 @testable import MeshActors
-@testable import Transport
+@testable import Networking
 
 /// When certificates are renewed.
 @Suite struct RenewalScheduleTests {

@@ -5,7 +5,6 @@ import Synchronization
 import Testing
 
 @testable import MeshActors
-@testable import Transport
 
 /// Servers of bundles, in the hands of a test.
 private final class Stage: Sendable {

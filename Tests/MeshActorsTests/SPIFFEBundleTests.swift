@@ -4,8 +4,8 @@ import Testing
 @testable import MeshActors
 @testable import MeshCompiler
 @testable import MeshObjects
+@testable import Networking
 @testable import SnapshotModel
-@testable import Transport
 
 /// SPIFFE Trust Domain and Bundle, section 4.
 @Suite struct SPIFFEBundleTests {

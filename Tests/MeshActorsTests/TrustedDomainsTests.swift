@@ -4,7 +4,7 @@ import SnapshotModel
 import Testing
 
 @testable import MeshActors
-@testable import Transport
+@testable import Networking
 
 /// Whom workloads trust in each trust domain, as their mesh's configuration has it.
 @Suite struct TrustedDomainsTests {

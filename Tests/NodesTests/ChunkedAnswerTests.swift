@@ -1,11 +1,11 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
-@testable import Nodes
+@testable import HTTPServer
 
 /// Long pages, which are written while they are sent.
 @Suite struct ChunkedAnswerTests {

@@ -2,7 +2,6 @@ import Cluster
 import Membership
 import Primitives
 import Testing
-import Transport
 
 @testable import Nodes
 

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Nodes
+@testable import HTTPServer
 
 /// Who gives way at a small server that is full.
 @Suite struct ConnectionSharesTests {

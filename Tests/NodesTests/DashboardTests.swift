@@ -6,8 +6,8 @@ import Primitives
 import TestSupport
 import Testing
 
+@testable import Networking
 @testable import Nodes
-@testable import Transport
 
 @Suite struct DashboardSessionTests {
   private var random = SystemRandomNumberGenerator()

@@ -1,10 +1,10 @@
 import FoundationEssentials
 import Glibc
+import Networking
 import Nodes
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 extension ProcessTests {
   /// Whom workloads trust because of a SPIFFE bundle (Istio, `caCertificates[].spiffeBundleUrl`); its server is OpenSSL's own.

@@ -1,10 +1,10 @@
 import Glibc
 import Membership
+import Networking
 import Nodes
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 @testable import Cluster
 

@@ -1,8 +1,8 @@
 import Glibc
+import Networking
 import Nodes
 import TestSupport
 import Testing
-import Transport
 
 extension ProcessTests {
   /// A node among the other programs and the users of its host.

@@ -2,10 +2,10 @@ import Cluster
 import Glibc
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 @testable import Nodes
 

@@ -1,9 +1,9 @@
 import Glibc
+import Networking
 import Nodes
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 extension ProcessTests {
   @Suite struct Joining {

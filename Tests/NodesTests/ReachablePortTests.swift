@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 @testable import Nodes
 

@@ -1,10 +1,10 @@
 import Cluster
 import Consensus
 import Glibc
+import Networking
 import Primitives
 import TestSupport
 import Testing
-import Transport
 
 @testable import Nodes
 

@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Who may call a workload, by every way that leads into it.
 @Suite("Access", .serialized) struct AccessTests {

@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// Applications of this node that somebody calls as if they were outside the mesh: their workloads' policies and limits hold.
 @Suite("Applications called by address", .serialized) struct AddressedApplicationTests {

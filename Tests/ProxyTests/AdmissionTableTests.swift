@@ -1,10 +1,10 @@
 import HTTPCodec
 import JOSE
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// Every enforcement point by every admission step, with real calls. A step that is missing at one point is a bypass.
 @Suite("Admission: every way in by every step", .serialized) struct AdmissionTableTests {

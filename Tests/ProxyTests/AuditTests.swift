@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import TestSupport
 import Testing
-import Transport
 
 /// What is written into the audit log, by every way into a workload.
 @Suite("Audit", .serialized) struct AuditTests {

@@ -1,12 +1,12 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
 /// Calls about which an authorizer outside the proxy is asked.
 @Suite("External authorizers", .serialized) struct AuthorizerTests {

@@ -1,11 +1,11 @@
 import Dispatch
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// One proxy with a door of every kind in front of two recording applications: `reviews` speaks HTTP/1, `ratings` HTTP/2.
 ///

@@ -1,12 +1,12 @@
 import Dispatch
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import TestSupport
 import Testing
-import Transport
 
 /// Every request ends once: one answer, one log line, and nothing of it left, in whatever order its ends come.
 @Suite("Checklist L: life cycle", .serialized) struct ChecklistLifeTests {

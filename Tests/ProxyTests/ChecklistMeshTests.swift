@@ -1,12 +1,12 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// The mesh door: who calls is what the certificate says, and nothing but a registered port of a workload of this node can be
 /// reached through it, whatever a caller names.

@@ -1,10 +1,10 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// One string for everybody: what routing evaluated is byte for byte what the application got and what the log says; and
 /// fields whose word counts are believed from nobody who may not say it.

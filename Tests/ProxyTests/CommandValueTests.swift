@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// What operators stand for, in headers and in logs, on both sides of a hop and at plain ports.
 @Suite("Values of operators", .serialized) struct CommandValueTests {

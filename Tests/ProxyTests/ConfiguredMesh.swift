@@ -1,11 +1,11 @@
 import HTTPCodec
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// Two nodes, n1 and n2, that are configured as users do it, with real applications behind them.
 struct ConfiguredMesh: Sendable {

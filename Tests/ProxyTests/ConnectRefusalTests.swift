@@ -5,7 +5,6 @@ import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// A CONNECT that comes to nothing: its client reads why, and the log says what was asked for.
 @Suite("Refused CONNECTs", .serialized) struct ConnectRefusalTests {

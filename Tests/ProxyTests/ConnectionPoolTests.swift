@@ -2,6 +2,7 @@ import Dispatch
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
@@ -9,7 +10,6 @@ import Synchronization
 import Telemetry
 import TestSupport
 import Testing
-import Transport
 
 /// `connectionPool` of a DestinationRule, each setting seen from the server (Istio, DestinationRule).
 @Suite("Connection pools", .serialized) struct ConnectionPoolTests {

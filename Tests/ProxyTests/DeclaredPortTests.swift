@@ -1,13 +1,13 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import TestSupport
 import Testing
-import Transport
 
 /// Opaque connections to ports that speak HTTP: by declaration, where nothing has to be guessed, and without one.
 @Suite("Declared ports", .serialized) struct DeclaredPortTests {

@@ -1,11 +1,11 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import TestSupport
 import Testing
-import Transport
 
 /// Policies that are only tried, by every way into a workload.
 @Suite("Dry run", .serialized) struct DryRunTests {

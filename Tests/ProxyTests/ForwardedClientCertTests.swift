@@ -4,7 +4,6 @@ import Proxy
 import SnapshotModel
 import TestSupport
 import Testing
-import Transport
 
 /// `x-forwarded-client-cert` on a hop that stays on one node (Istio: what the server's sidecar would say).
 @Suite("Hops on one node", .serialized) struct ForwardedClientCertTests {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Ports opened with `run --forward`, called by programs that send everything to their `http_proxy`.
 @Suite("Forwarded ports") struct ForwardedPortTests {

@@ -1,12 +1,12 @@
 import HTTPCodec
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import Testing
-import Transport
 
 @Suite("Routes that lead back to their gateway") struct ForwardingLoopTests {
   /// Serves a gateway whose only destination is its own port.

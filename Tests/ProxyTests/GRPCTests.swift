@@ -5,7 +5,6 @@ import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 @Suite("gRPC", .serialized) struct GRPCTests {
   static func message(_ text: String) -> [UInt8] {

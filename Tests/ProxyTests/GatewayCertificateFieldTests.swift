@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// `x-forwarded-client-cert` behind a gateway that verifies its clients (Envoy, `forward_client_cert_details`).
 @Suite("Client certificates behind gateways", .serialized) struct GatewayCertificateFieldTests {

@@ -1,12 +1,12 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Istio, Gateway: TLS modes, server names, PROXY protocol.
 @Suite("Gateway TLS", .serialized) struct GatewayTLSTests {

@@ -1,4 +1,5 @@
 import Glibc
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
@@ -6,7 +7,6 @@ import Synchronization
 import Telemetry
 import TestSupport
 import Testing
-import Transport
 
 /// Opaque connections between two nodes: CONNECT streams on one HTTP/2 connection with both identities.
 @Suite("HBONE", .serialized) struct HBONETests {

@@ -1,10 +1,10 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 @Suite("HTTP/2 clients", .serialized) struct HTTP2DownstreamTests {
   @Test func `prior knowledge is seen on a port without TLS`() async throws {

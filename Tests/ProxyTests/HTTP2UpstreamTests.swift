@@ -5,7 +5,6 @@ import Proxy
 import SnapshotModel
 import Synchronization
 import Testing
-import Transport
 
 @Suite("HTTP/2 endpoints", .serialized) struct HTTP2UpstreamTests {
   static func mesh(_ ports: UInt16..., protocol: PortProtocol = .http2) -> TestMesh {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// Istio's `preserveHttp1HeaderCase`, from a client on one node to an application on another and back.
 @Suite("Case of field names", .serialized) struct HeaderCaseTests {

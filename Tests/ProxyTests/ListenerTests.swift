@@ -1,12 +1,12 @@
 import Dispatch
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
 @Suite("Listeners and states", .serialized) struct ListenerTests {
   static let get = "GET / HTTP/1.1\r\nHost: reviews\r\n\r\n"

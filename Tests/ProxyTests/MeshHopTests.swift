@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Two nodes: a client's and a server's, with certificates of one authority or of two.
 @Suite("Mesh hops", .serialized) struct MeshHopTests {

@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// What Istio's MeshConfig, a Sidecar and operators in header values change on the way of a request.
 @Suite("Settings of the mesh", .serialized) struct MeshSettingsTests {

@@ -1,7 +1,7 @@
 import Glibc
+import Networking
 import Synchronization
 import Testing
-import Transport
 
 /// Just enough of a name server (RFC 1035) on a port of its own: A and AAAA over UDP.
 final class NameServer: Sendable {

@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Testing
-import Transport
 
 @testable import Proxy
 

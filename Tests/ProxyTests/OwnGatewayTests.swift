@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// A workload that calls its own mesh's gateway by address, as one that knows only the public name of a service does.
 @Suite("Own gateway") struct OwnGatewayTests {

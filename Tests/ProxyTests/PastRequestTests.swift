@@ -1,4 +1,5 @@
 import HTTPCodec
+import Inspection
 import Primitives
 import Proxy
 import Synchronization

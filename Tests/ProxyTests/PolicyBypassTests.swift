@@ -4,7 +4,6 @@ import Proxy
 import SnapshotModel
 import TestSupport
 import Testing
-import Transport
 
 /// Requests that mean what a policy denies, or does not allow, in other words. Each is sent as raw bytes by a workload of the same node, one
 /// of another node and a client of the gateway, in both versions of HTTP: all get one verdict, and the application hears of nothing that is

@@ -1,9 +1,9 @@
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import TestSupport
 import Testing
-import Transport
 
 /// Requests under way when policies change: an answer may last for days.
 @Suite("Policies that change", .serialized) struct PolicyChangeTests {

@@ -6,7 +6,6 @@ import SnapshotModel
 import Telemetry
 import TestSupport
 import Testing
-import Transport
 
 /// Ports without a declared protocol: what is inside is found while bytes pass (Istio, protocol selection).
 @Suite("Protocol detection", .serialized) struct ProtocolDetectionTests {

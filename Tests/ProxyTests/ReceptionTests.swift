@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Workloads of one node are to each other what those of other nodes are: they answer, refuse and count for themselves.
 @Suite("Calls between workloads of one node", .serialized) struct ReceptionTests {

@@ -4,7 +4,6 @@ import Proxy
 import SnapshotModel
 import Synchronization
 import Testing
-import Transport
 
 /// What callers ask for by Envoy's header fields: believed inside the mesh, taken away at its edge.
 @Suite("Request overrides", .serialized) struct RequestOverridesTests {

@@ -1,11 +1,11 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
 @testable import Proxy
 

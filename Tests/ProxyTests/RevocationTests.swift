@@ -6,7 +6,7 @@ import Proxy
 import SnapshotModel
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// Certificates that were taken back, and the other settings of a TLS server (Istio, Gateway `tls`, DestinationRule `tls`).
 @Suite("TLS settings", .serialized) struct RevocationTests {

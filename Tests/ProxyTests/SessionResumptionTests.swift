@@ -1,10 +1,10 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// TLS sessions that go on: at gateways, towards servers outside the mesh, and between nodes.
 @Suite("Session resumption", .serialized) struct SessionResumptionTests {

@@ -1,10 +1,10 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Several Services in front of one application.
 @Suite("Shared services") struct SharedServiceTests {

@@ -1,9 +1,9 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Testing
-import Transport
 
 @testable import Proxy
 

@@ -1,10 +1,10 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
-import Transport
 
 /// Peers that close without the goodbye of TLS, as Python's do: what they have said arrives whole, and then an orderly end.
 @Suite("Silent ends of TLS", .serialized) struct SilentEndTests {

@@ -1,11 +1,11 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import Testing
-import Transport
 
 /// Another node that is gone without a word: no reset, no answer, packets into the void.
 @Suite("Silent nodes", .serialized) struct SilentNodeTests {

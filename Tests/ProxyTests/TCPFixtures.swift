@@ -1,12 +1,12 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import TestSupport
 import Testing
-import Transport
 
 extension TestMesh {
   static let databasePort: UInt16 = 3306

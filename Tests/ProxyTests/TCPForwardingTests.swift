@@ -7,7 +7,6 @@ import Synchronization
 import Telemetry
 import TestSupport
 import Testing
-import Transport
 
 @Suite("Opaque connections", .serialized) struct TCPForwardingTests {
   private static let connect = "CONNECT mysqldb:3306 HTTP/1.1\r\nhost: mysqldb:3306\r\n\r\n"

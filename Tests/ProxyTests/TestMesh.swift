@@ -1,9 +1,9 @@
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// A small mesh on loopback: a client workload with an outbound port, and services as the test describes them.
 struct TestMesh {

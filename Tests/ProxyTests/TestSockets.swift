@@ -1,9 +1,9 @@
 import Dispatch
 import Glibc
 import HTTPCodec
+import Networking
 import Synchronization
 import TestSupport
-import Transport
 
 /// A blocking socket with a time limit on every call, for scripted peers.
 final class Wire: Sendable {

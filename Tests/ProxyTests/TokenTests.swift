@@ -1,11 +1,11 @@
 import HTTPCodec
 import JOSE
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Tokens of requests, on every way into a workload and at gateways.
 @Suite("Tokens", .serialized) struct TokenTests {

@@ -1,4 +1,5 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
@@ -7,7 +8,6 @@ import Telemetry
 import TestSupport
 import Testing
 import Traffic
-import Transport
 
 /// Requests that are traced, as users configure it, and what a receiver in the mesh gets of them.
 @Suite("Tracing", .serialized) struct TracingTests {

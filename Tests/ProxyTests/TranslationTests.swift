@@ -4,7 +4,6 @@ import Proxy
 import SnapshotModel
 import Synchronization
 import Testing
-import Transport
 
 /// HTTP/2 written byte by byte, for what no library would send.
 enum RawHTTP2 {

@@ -1,12 +1,12 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
 import Testing
-import Transport
 
 /// Peers that ask for no server name, as ztunnel does: the authority of CONNECT chooses the workload, and mTLS says who asks.
 @Suite("HBONE without a server name", .serialized) struct UnnamedPeerTests {

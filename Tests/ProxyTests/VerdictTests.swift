@@ -1,12 +1,13 @@
 import HTTPCodec
+import Inspection
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Testing
 import Traffic
-import Transport
 
 /// Small configurations, drawn, and requests to them: what `explain` says becomes of a request is what a real proxy does with it, and
 /// `apply` warned of every route that leads nowhere.

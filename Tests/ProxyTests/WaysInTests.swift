@@ -1,11 +1,11 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import Telemetry
 import Testing
-import Transport
 
 /// Every way by which a call comes to a workload, each with real calls: what the workload asks of calls holds for all of them.
 @Suite("Ways into a workload", .serialized) struct WaysInTests {

@@ -1,6 +1,7 @@
 import Primitives
 import Testing
 
+@testable import Inspection
 @testable import Telemetry
 
 /// What a node keeps of its calls, and what is made of it.
@@ -120,7 +121,7 @@ import Testing
 
   @Test func `more names than there is room for are left out`() {
     var series = CallSeries<Int>(step: 1)
-    for name in 0..<(TelemetryLimits.seriesCallsMax + 10) { series.add(Self.numbers(1), to: name) }
-    #expect(series.names.count == TelemetryLimits.seriesCallsMax)
+    for name in 0..<(InspectionLimits.seriesCallsMax + 10) { series.add(Self.numbers(1), to: name) }
+    #expect(series.names.count == InspectionLimits.seriesCallsMax)
   }
 }

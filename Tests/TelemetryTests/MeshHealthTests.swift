@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Telemetry
+@testable import Inspection
 
 /// What the page and the terminal say is wrong.
 @Suite struct MeshHealthTests {

@@ -16,8 +16,7 @@ import Testing
 
   static let pureTargets: Set<String> = [
     "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-    "Traffic",
-    "Simulation",
+    "Traffic", "Inspection", "Simulation",
   ]
 
   static let bans: [Ban] = [
@@ -114,32 +113,37 @@ import Testing
     ("MeshCompiler", ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"]),
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
+    ("Inspection", ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
     ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
-    ("Transport", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization", "Distributed", "Dispatch"]),
-    ("Capture", ["Primitives", "Transport", "CLinux", "Glibc"]),
-    ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "Synchronization"]),
-    ("Cluster", ["Primitives", "Membership", "Consensus", "Transport", "CSQLite", "Glibc", "Synchronization", "Dispatch"]),
+    ("Networking", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization"]),
+    ("Transport", ["Primitives", "Networking", "CLinux", "Glibc", "Synchronization", "Distributed"]),
+    ("HTTPServer", ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc", "Synchronization"]),
+    ("Capture", ["Primitives", "Networking", "CLinux", "Glibc"]),
+    ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "Synchronization"]),
+    (
+      "Cluster",
+      ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite", "Glibc", "Synchronization", "Dispatch"]
+    ),
     (
       "Proxy",
       [
-        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Transport", "CLinux",
-        "CAres", "CLua", "WebAssembly",
-        "Glibc", "Synchronization",
+        "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "SnapshotModel", "JOSE", "Traffic", "Networking", "CLinux",
+        "CAres", "CLua", "WebAssembly", "Glibc", "Synchronization",
       ]
     ),
     (
       "MeshActors",
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "JOSE", "Traffic", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Distributed", "Glibc",
-        "Synchronization", "Capture", "WebAssembly", "Dispatch",
+        "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
+        "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch",
       ]
     ),
     (
       "EnvoyAPI",
       [
-        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Transport", "Cluster", "MeshActors",
-        "Glibc",
+        "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
+        "Cluster", "MeshActors", "Glibc",
       ]
     ),
     ("Dashboard", []),
@@ -147,25 +151,23 @@ import Testing
       "KubernetesAPI",
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "Transport", "Cluster", "MeshActors", "Glibc",
+        "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors", "Glibc",
       ]
     ),
     (
       "Nodes",
       [
-        "KubernetesAPI",
-        "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-        "Traffic", "Transport", "HTTPClient", "Cluster", "EnvoyAPI",
-        "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization",
-        "FoundationEssentials", "Capture",
+        "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI",
+        "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials",
+        "Capture",
       ]
     ),
     (
       "mesh-node",
       [
-        "Primitives", "MeshObjects", "Transport", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel", "EnvoyAPI",
-        "CLinux", "Glibc", "Capture",
-        "Synchronization", "FoundationEssentials",
+        "Primitives", "MeshObjects", "Networking", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel", "EnvoyAPI",
+        "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials",
       ]
     ),
     (
@@ -178,13 +180,13 @@ import Testing
       "Fuzz",
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Transport", "HTTPClient", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Nodes", "FuzzTargets", "Glibc", "Synchronization", "FoundationEssentials",
-        "TestSupport", "Dispatch",
+        "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
+        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
+        "FoundationEssentials", "TestSupport", "Dispatch",
       ]
     ),
-    ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Transport", "CLinux", "Glibc"]),
-    ("BenchActors", ["Primitives", "Transport", "Distributed", "Glibc", "Synchronization"]),
+    ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),
+    ("BenchActors", ["Primitives", "Networking", "Transport", "Distributed", "Glibc", "Synchronization"]),
     ("BenchCompile", ["Primitives", "SnapshotModel", "MeshObjects", "MeshCompiler", "Proxy", "Glibc"]),
     ("TestSupport", ["Dispatch", "Glibc", "FoundationEssentials", "Synchronization"]),
     ("Rolling", ["TestSupport", "Glibc", "Synchronization"]),

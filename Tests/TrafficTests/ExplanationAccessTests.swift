@@ -3,6 +3,7 @@ import Primitives
 import SnapshotModel
 import Testing
 
+@testable import Inspection
 @testable import Traffic
 
 /// What `explain` says of policies and tokens.

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Inspection
 import MeshObjects
 import Primitives
 import SnapshotModel

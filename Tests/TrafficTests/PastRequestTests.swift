@@ -1,5 +1,6 @@
 import Testing
 
+@testable import Inspection
 @testable import Traffic
 
 /// A call of a request that took 100 ms, unless it says otherwise.

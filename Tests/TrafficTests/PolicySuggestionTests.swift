@@ -5,6 +5,7 @@ import SnapshotModel
 import Telemetry
 import Testing
 
+@testable import Inspection
 @testable import Traffic
 
 /// Policies that are made from calls, and calls that are held against policies.

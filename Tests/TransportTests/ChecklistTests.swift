@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// Names in certificates (RFC 5280 4.2.1.6 and 4.2.1.10, RFC 6125 6.4.3, X509-SVID 2): bytes, one identity, no wildcard in it.
 @Suite("Checklist F: names in certificates") struct ChecklistTests {

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
+import Networking
 import Testing
-import Transport
 
 /// Files and sockets that objects of the configuration name.
 @Suite struct ConfiguredFileTests: ~Copyable {

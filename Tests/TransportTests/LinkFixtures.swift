@@ -3,6 +3,7 @@ import Primitives
 import Synchronization
 import TestSupport
 
+@testable import Networking
 @testable import Transport
 
 /// What links told, kept for tests that wait for it.

@@ -1,6 +1,7 @@
 import Primitives
 import Testing
 
+@testable import Networking
 @testable import Transport
 
 /// Two sides of a handshake over one pretended TLS connection.

@@ -5,6 +5,7 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import Networking
 @testable import Transport
 
 @Suite("Links over TLS", .timeLimit(.minutes(5))) struct LinkNetworkTests {

@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// Echoes whatever TLS brings it, as edge-triggered readiness has to be handled: until nothing moves.
 private final class EchoConnection: EventHandler {

@@ -1,7 +1,7 @@
 import Glibc
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// Runs a loop for one test and ends it afterwards.
 func withLoop<Result>(_ body: (EventLoop) throws -> Result) throws -> Result {

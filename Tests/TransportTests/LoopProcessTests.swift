@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 @Suite struct LoopProcessTests {
   /// Starts `/bin/sh -c script` and returns what it wrote and its wait status.

@@ -3,7 +3,7 @@ import Primitives
 import Synchronization
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 @Suite struct LoopTests {
   @Test func `jobs run in the order they were posted, over several turns`() throws {

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// A certificate ends with the membership of the node that it was issued to, whoever has signed it.
 @Suite struct NodeMarkTests {

@@ -3,7 +3,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 @Suite struct SocketTests {
   @Test(arguments: [

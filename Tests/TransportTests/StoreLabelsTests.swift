@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// The names that systemd passes to the next process in one variable.
 @Suite struct StoreLabelsTests {

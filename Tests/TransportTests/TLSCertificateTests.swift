@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 @Suite struct TLSCertificateTests {
   private let workload = "spiffe://cluster.local/ns/default/sa/bookinfo-reviews"

@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// Where the certificates of Istio's samples are; nil when this checkout stands without them.
 private let samples: String? = {

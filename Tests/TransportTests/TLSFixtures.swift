@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// An authority, its bundle, and certificates of every kind, good and bad.
 struct TestAuthority {

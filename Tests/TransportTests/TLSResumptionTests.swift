@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 /// Sessions are continued with whom they began, and with nobody else (RFC 8446 2.2, 4.6.1; RFC 5077).
 @Suite struct TLSResumptionTests {

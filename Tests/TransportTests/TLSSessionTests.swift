@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Testing
 
-@testable import Transport
+@testable import Networking
 
 private let productpage = "spiffe://cluster.local/ns/default/sa/bookinfo-productpage"
 private let reviews = "spiffe://cluster.local/ns/default/sa/bookinfo-reviews"

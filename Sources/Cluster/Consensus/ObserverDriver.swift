@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 /// Keeps nodes outside of the consensus as new as the voters: the leader says how far the log is, those that follow pull, and
 /// everybody gives what they ask for. Confined to the control loop.

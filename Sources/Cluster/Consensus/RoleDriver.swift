@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 /// Runs both sides of the role leases: assignment where this node leads Raft, renewal where it holds a role. Confined to
 /// the control loop.

@@ -1,7 +1,7 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// On the node that leads: moves the voters towards what they should be, a step at a time. Confined to the control loop.
 final class VoterDriver {

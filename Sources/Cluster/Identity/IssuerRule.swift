@@ -1,7 +1,7 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// Who may hold the certificate-authority role: a new authority signs nothing before every live node has said that it
 /// trusts it, or some would refuse what it signs.

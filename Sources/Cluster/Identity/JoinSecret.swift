@@ -1,5 +1,6 @@
 import Consensus
 import Glibc
+import Networking
 import Primitives
 import Transport
 

@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// This node's own certificate authority: a key that never leaves the host, and the certificate that the others trust.
 ///

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// The node's key and certificate. The key stays the same over renewals, so the rows it signed stay good.
 ///

@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 /// A certificate authority that an operator brings, in the files that Istio reads (`cacerts`). All nodes have it, as any of them may hold
 /// the certificate-authority role.

@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 /// Seals the values of Secrets for the log and the disk with AES-256-GCM under a key derived from the join secret, so that a
 /// copied database holds no private key. What was sealed under join secrets before the present one is still opened.

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// Certificate chains on disk, leaf first. Only one that fits its key and identity is read or written.
 enum StoredChain {

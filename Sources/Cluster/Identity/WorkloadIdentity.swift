@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// The key and certificate of one service account on this node.
 public struct WorkloadIdentity: Sendable {

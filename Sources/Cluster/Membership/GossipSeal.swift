@@ -1,7 +1,7 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// Seals gossip datagrams with AES-256-GCM, so that nothing is parsed before its sender has shown that it belongs to the cluster,
 /// and nothing is taken twice.

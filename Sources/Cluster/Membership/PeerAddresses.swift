@@ -1,6 +1,6 @@
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// Translates between the first address of a member, by which SWIM knows it, and the one that this node reaches it at.
 struct PeerAddresses {

@@ -1,6 +1,6 @@
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// Runs the registry core over links: signs this node's rows, verifies everyone else's. Confined to the control loop.
 final class RegistryDriver: TimerHandler {

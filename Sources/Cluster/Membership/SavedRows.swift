@@ -1,6 +1,6 @@
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// The registry rows of other nodes as they are kept on the disk, with the time when they were good.
 public struct SavedRows: Sendable {

@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// Holds a data directory for this process: two processes writing one Raft log would lose votes and entries.
 ///

@@ -1,8 +1,8 @@
 import Consensus
 import Glibc
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// Everything a node keeps on disk, in one locked data directory, behind two threads: the log has one of its own.
 public final class NodeStorage: Sendable {

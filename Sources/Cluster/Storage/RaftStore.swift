@@ -1,7 +1,7 @@
 import Consensus
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// The durable half of a Raft server: term, vote, log and snapshot in one SQLite file, `raft.db`.
 ///

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// The kinds of xDS resources, in the order in which changes are sent: nothing is named before it is there.
 enum ResourceType: String, CaseIterable, Sendable {

@@ -1,3 +1,4 @@
+import Inspection
 import MeshActors
 import Primitives
 import SnapshotModel

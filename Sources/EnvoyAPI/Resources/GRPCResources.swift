@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// The resources of a workload that uses gRPC without a proxy. gRPC asks for each by name.
 final class GRPCResources: ResourceSource {

@@ -1,7 +1,7 @@
 import JOSE
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// RequestAuthentication as Envoy's `jwt_authn` filter, with the keys that the node has fetched.
 struct TokenFilter {

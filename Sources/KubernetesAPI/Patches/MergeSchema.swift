@@ -1,6 +1,6 @@
 import MeshObjects
+import Networking
 import Primitives
-import Transport
 
 enum PatchType: String {
   case json = "application/json-patch+json"

@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 /// An object as clients see it, encoded once for all lists and watchers.
 final class APIObject: Sendable {

@@ -3,9 +3,9 @@ import Consensus
 import Membership
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// Computes views, and keeps the decoded configuration that several of them read.
 struct ViewBuilder {

@@ -3,7 +3,6 @@ import Consensus
 import MeshActors
 import MeshObjects
 import Primitives
-import Transport
 
 /// Carries out one writing request: reads, plans, commits on condition that the objects are still as read, and else starts again.
 struct ObjectWriter {

@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import Distributed
 import Membership
+import Networking
 import Primitives
 import Transport
 

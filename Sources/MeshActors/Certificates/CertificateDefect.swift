@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 /// Why a certificate cannot be used now.
 public enum CertificateDefect: String, Sendable, CustomStringConvertible {

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import Networking
 import Primitives
 import Transport
 

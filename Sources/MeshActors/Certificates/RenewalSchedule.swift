@@ -1,6 +1,6 @@
 import Cluster
+import Networking
 import Primitives
-import Transport
 
 /// When a node's certificates are renewed: at half of their life, and at once when they are not valid now, or the cluster trusts their
 /// authority no more, or soon will not.

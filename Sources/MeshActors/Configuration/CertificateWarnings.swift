@@ -1,5 +1,5 @@
 import MeshObjects
-import Transport
+import Networking
 
 /// What a change does to the certificates that gateways show: clients refuse one that has expired.
 enum CertificateWarnings {

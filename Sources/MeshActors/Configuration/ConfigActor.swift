@@ -3,6 +3,7 @@ import Consensus
 import Distributed
 import Membership
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
 import Transport

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// Asks a command whether an application is healthy: exit code 0 says so (Kubernetes, `exec` probes).
 ///

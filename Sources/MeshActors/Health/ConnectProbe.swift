@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// Asks whether a port takes connections.
 final class ConnectProbe: EventHandler {

@@ -1,7 +1,7 @@
 import HTTPClient
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// Asks one application whether it is healthy.
 enum HealthProbe {

@@ -1,10 +1,10 @@
 import CLinux
 import Cluster
 import Consensus
+import Networking
 import Primitives
 import Proxy
 import Synchronization
-import Transport
 
 /// Knows how earlier processes of this node have ended, and leaves word for the next one where no signal handler can: when the
 /// compiler is stuck, or the kernel is about to kill for memory. It looks from the control loop, which no compilation holds up.

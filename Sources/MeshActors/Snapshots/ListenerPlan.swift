@@ -1,9 +1,9 @@
 import Capture
 import Membership
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
-import Transport
 
 /// The ports that a node opens for a snapshot.
 ///

@@ -5,13 +5,13 @@ import JOSE
 import Membership
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
 import Telemetry
 import Traffic
-import Transport
 
 /// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.
 public actor SnapshotPublisher {

@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// A process of this host as others find it in /proc.
 struct CallingProcess {

@@ -1,8 +1,9 @@
 import Cluster
+import HTTPServer
 import JOSE
+import Networking
 import Primitives
 import Protobuf
-import Transport
 
 /// Signs and verifies the tokens by which workloads say who they are where no certificate reaches (JWT-SVID).
 ///

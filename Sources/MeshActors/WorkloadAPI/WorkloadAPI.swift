@@ -1,10 +1,11 @@
 import Cluster
 import Glibc
 import HTTPCodec
+import HTTPServer
 import JOSE
+import Networking
 import Primitives
 import Protobuf
-import Transport
 
 /// SPIFFE's Workload API: gives each application of this host the certificate and tokens of its own workload. The caller is known by its
 /// process, which `mesh-node run` has started or shares a systemd service and a user with.

@@ -1,6 +1,7 @@
 import Capture
 import Cluster
 import Glibc
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel

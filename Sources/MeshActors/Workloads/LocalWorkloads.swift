@@ -1,6 +1,7 @@
 import Capture
 import Cluster
 import Membership
+import Networking
 import Primitives
 import Transport
 

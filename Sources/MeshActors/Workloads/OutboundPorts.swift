@@ -1,4 +1,5 @@
 import Membership
+import Networking
 import Primitives
 import Transport
 

@@ -14,14 +14,6 @@ public enum WorkloadLimits {
   public static let metricsPathBytesMax = 1024
   /// Bytes kept of what such a command writes: the last line tells why it is not content.
   static let commandOutputBytesMax = 1024
-  /// Connections to the Workload API: two of each workload and some to spare; and those of one user of the host, so that nobody takes
-  /// all.
-  static let apiConnectionsMax = 1_024
-  static let apiConnectionsPerUserMax = 512
-  /// Bytes of a request to it: those that it serves are empty, and tokens have a few KiB.
-  static let apiRequestBytesMax = 64 << 10
-  /// Bytes that wait for a client which does not read: the authorities of 1,000 nodes have 600 KiB.
-  static let apiOutputBytesMax = 8 << 20
   /// Seconds for which a token says who a workload is: who finds one in a log has little of it (SPIRE's own value).
   static let tokenSeconds: Int64 = 300
   /// Processes between an application and the command that registered it: shells and runtimes make a few.

@@ -1,7 +1,7 @@
 import Capture
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// What a workload asks of its node: to be fronted, watched and published.
 public struct WorkloadRegistration: Sendable, Hashable {

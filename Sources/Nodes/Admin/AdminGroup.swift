@@ -1,5 +1,5 @@
 import Glibc
-import Transport
+import Networking
 
 /// A group of the host whose members may use the admin socket, beside the node's own user and root (`adminGroup` of the cluster
 /// file). The system lets nobody else connect.

@@ -1,20 +1,7 @@
 /// Bounds of the admin socket, and of the small servers beside it.
 enum AdminLimits {
-  /// Open connections of a server at a TCP port.
-  static let connectionsMax = 1_024
-  /// Open connections of the admin socket: each of 1,000 workloads keeps one, and may open another to withdraw.
-  static let socketConnectionsMax = 2_048
-  /// Connections of one address, or one user of a Unix socket, that have sent no whole request yet: a controller that starts opens a
-  /// hundred at once.
-  static let waitingPerSourceMax = 256
   /// Bytes of a request body on the admin socket: what `apply` accepts in one change, as JSON.
   static let bodyBytesMax = 24 << 20
-  /// Bytes of a body that are read from a TLS client without a trusted certificate, so that it can be told why it is refused.
-  static let unverifiedBodyBytesMax = 64 << 10
-  /// A request that has not arrived whole by then is closed, and so is a client that takes as long for one part of a page.
-  static let requestTimeout: Duration = .seconds(30)
-  /// Bytes waiting to be read by a client; a slower one is closed.
-  static let outputBytesMax = 256 << 20
   /// A longer page of metrics, from some 130 series on, is written while it is sent.
   static let wholePageBytesMax = 8 << 20
   /// Of such a page: a part stays in the processor's cache until the kernel has it.

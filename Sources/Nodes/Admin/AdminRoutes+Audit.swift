@@ -3,9 +3,9 @@ import Glibc
 import HTTPCodec
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import Telemetry
-import Transport
 
 /// What clients of the admin socket change is written into the audit log of the node that they ask.
 extension AdminRoutes {

@@ -3,8 +3,8 @@ import Consensus
 import FoundationEssentials
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
-import Transport
 
 /// The authority that signs the certificates of nodes and workloads: the nodes' own, or one that an operator brings.
 extension AdminRoutes {

@@ -1,6 +1,6 @@
 import Cluster
+import Networking
 import Primitives
-import Transport
 
 extension AdminRoutes {
   func certificates() async -> [CertificateInfo] {

@@ -5,6 +5,7 @@ import FoundationEssentials
 import Membership
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel

@@ -5,6 +5,7 @@ import HTTPCodec
 import Membership
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
 import Transport

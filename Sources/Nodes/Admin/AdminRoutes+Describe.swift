@@ -1,7 +1,6 @@
 import MeshActors
 import Primitives
 import SnapshotModel
-import Transport
 
 /// `describe`: what applies to one service or workload, in words.
 extension AdminRoutes {

@@ -1,11 +1,11 @@
 import Cluster
 import HTTPCodec
+import Inspection
 import MeshActors
 import MeshObjects
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// `explain`: what would happen to a request.
 extension AdminRoutes {

@@ -2,9 +2,9 @@ import Cluster
 import Consensus
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// The history of the configuration, and the whole of it for analysis.
 extension AdminRoutes {

@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import Transport
 

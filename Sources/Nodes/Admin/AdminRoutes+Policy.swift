@@ -1,10 +1,10 @@
+import Inspection
 import MeshActors
 import MeshCompiler
 import MeshObjects
 import Primitives
 import SnapshotModel
 import Telemetry
-import Traffic
 
 /// `policy`: policies from the calls that the mesh has seen, and what policies would do with them.
 extension AdminRoutes {

@@ -1,9 +1,9 @@
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
-import Transport
 
 /// What the proxy works from.
 extension AdminRoutes {

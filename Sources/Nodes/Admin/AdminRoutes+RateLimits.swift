@@ -1,10 +1,10 @@
 import HTTPCodec
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Traffic
-import Transport
 
 /// Which rate limits of the whole mesh `explain` names.
 extension AdminRoutes {

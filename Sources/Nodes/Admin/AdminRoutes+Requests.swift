@@ -1,4 +1,6 @@
 import HTTPCodec
+import HTTPServer
+import Inspection
 import MeshActors
 import Primitives
 import Telemetry

@@ -1,6 +1,6 @@
+import Inspection
 import MeshActors
 import Primitives
-import Telemetry
 
 /// The dashboard's numbers for the terminal.
 extension AdminRoutes {

@@ -2,11 +2,10 @@ import Cluster
 import Consensus
 import FoundationEssentials
 import HTTPCodec
-import MeshActors
+import HTTPServer
 import MeshObjects
 import Primitives
 import SnapshotModel
-import Transport
 
 /// Objects as they come, change and go, told to whoever keeps the connection.
 extension AdminRoutes {

@@ -4,14 +4,15 @@ import Consensus
 import FoundationEssentials
 import Glibc
 import HTTPCodec
+import HTTPServer
 import Membership
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
 import Telemetry
-import Transport
 
 /// Registration of workloads and the list of services.
 extension AdminRoutes {

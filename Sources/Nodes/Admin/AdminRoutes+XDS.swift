@@ -1,5 +1,5 @@
 import EnvoyAPI
-import Transport
+import Networking
 
 extension AdminRoutes {
   /// Only the process that has registered a workload gets its key.

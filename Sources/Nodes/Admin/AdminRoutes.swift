@@ -1,6 +1,7 @@
 import FoundationEssentials
 import HTTPCodec
-import MeshActors
+import HTTPServer
+import Networking
 import Primitives
 import Transport
 

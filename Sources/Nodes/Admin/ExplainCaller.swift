@@ -1,6 +1,5 @@
 import Primitives
 import SnapshotModel
-import Transport
 
 /// Who sends the request that `explain` is asked about.
 struct ExplainCaller {

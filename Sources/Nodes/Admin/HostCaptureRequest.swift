@@ -2,7 +2,7 @@ import Capture
 import Glibc
 import Membership
 import MeshActors
-import Transport
+import Networking
 
 /// Asks the node to capture a workload's traffic in the host's network.
 public struct HostCaptureRequest: Codable, Sendable, Hashable {

@@ -1,6 +1,5 @@
+import Inspection
 import MeshObjects
-import Telemetry
-import Traffic
 
 /// A node that was asked for its record of calls.
 public struct RecordingNode: Codable, Sendable, Hashable {

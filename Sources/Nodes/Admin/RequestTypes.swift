@@ -1,4 +1,4 @@
-import Traffic
+import Inspection
 
 /// A node whose answer is missing, and why.
 public struct MissingNode: Codable, Sendable, Hashable {

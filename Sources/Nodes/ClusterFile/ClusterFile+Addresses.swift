@@ -1,6 +1,6 @@
 import Membership
+import Networking
 import Primitives
-import Transport
 
 extension ClusterFile.Node {
   public var hosts: NodeHosts { NodeHosts(address, second: secondAddress) }

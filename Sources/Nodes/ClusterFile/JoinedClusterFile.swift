@@ -2,7 +2,6 @@ import Cluster
 import Consensus
 import Membership
 import Primitives
-import Transport
 
 extension ClusterFile {
   /// The cluster file of a node that joins with a token: the node itself, its first contacts, and the cluster settings of the token.

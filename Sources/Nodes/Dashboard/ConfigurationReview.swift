@@ -2,7 +2,7 @@ import Cluster
 import Consensus
 import MeshActors
 import MeshObjects
-import Transport
+import Networking
 
 /// What `analyze` finds in the configuration in force, worked out once a revision and only for who looks.
 actor ConfigurationReview {

@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// What one node keeps for its dashboard: who may look, and where the page is.
 final class Dashboard: Sendable {

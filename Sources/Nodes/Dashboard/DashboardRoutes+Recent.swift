@@ -1,6 +1,6 @@
 import Cluster
+import Inspection
 import MeshActors
-import Telemetry
 
 /// Some numbers of the last 15 minutes, in steps.
 struct RecentSeries: Encodable {

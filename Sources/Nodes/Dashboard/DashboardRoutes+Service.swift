@@ -1,11 +1,11 @@
 import Cluster
 import Consensus
+import Inspection
 import MeshActors
 import MeshObjects
 import Primitives
 import Proxy
 import SnapshotModel
-import Telemetry
 
 struct ServiceView: Encodable {
   struct Version: Encodable {

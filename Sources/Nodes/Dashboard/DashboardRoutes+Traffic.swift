@@ -1,9 +1,9 @@
 import Cluster
 import Consensus
 import HTTPCodec
+import Inspection
 import Membership
 import Primitives
-import Telemetry
 
 /// What is wrong in the mesh: the line on top of each view.
 struct MeshNow: Encodable {

@@ -1,8 +1,8 @@
 import Dashboard
 import FoundationEssentials
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// The dashboard's server: the files of the page for everybody who reaches it, and data for sessions.
 struct DashboardServer {

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// A user of the admin socket who looks at the dashboard.
 struct DashboardViewer: Sendable {

@@ -1,12 +1,12 @@
 import Cluster
 import Consensus
+import Inspection
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
-import Telemetry
-import Transport
 
 /// The whole mesh at a moment, as the dashboard and the terminal show it.
 struct MeshOverview: Sendable {

@@ -1,8 +1,8 @@
 import Cluster
+import Inspection
 import Membership
 import Primitives
 import SnapshotModel
-import Telemetry
 
 /// What stands behind the services of the mesh, from the snapshot that the proxy works from.
 struct ServiceEndpoints {

@@ -1,7 +1,7 @@
 import Cluster
+import Networking
 import Primitives
 import Proxy
-import Transport
 
 /// Keeps on the disk which wanted ports are other programs', so that the node does not win them by starting first.
 enum ForeignPortRecord {

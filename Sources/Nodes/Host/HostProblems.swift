@@ -1,8 +1,8 @@
 import Cluster
+import Inspection
 import Membership
 import MeshActors
 import Primitives
-import Telemetry
 
 /// What is wrong with the hosts of the mesh themselves, for `top` and the dashboard of any node.
 enum HostProblems {

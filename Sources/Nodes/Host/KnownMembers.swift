@@ -1,8 +1,8 @@
 import Cluster
 import Glibc
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// Keeps the host that began a cluster from beginning a second one when it has lost its data directory.
 ///

@@ -1,9 +1,9 @@
 import Cluster
 import Glibc
 import KubernetesAPI
+import Networking
 import Primitives
 import Telemetry
-import Transport
 
 /// Asks for a user's client certificate.
 public struct KubernetesAccessRequest: Codable, Sendable {

@@ -2,10 +2,11 @@ import Cluster
 import Consensus
 import Glibc
 import HTTPCodec
+import HTTPServer
 import KubernetesAPI
+import Networking
 import Primitives
 import Telemetry
-import Transport
 
 /// The port of a node's Kubernetes API. Until it is opened there is no socket, thread or task.
 actor KubernetesEndpoint {

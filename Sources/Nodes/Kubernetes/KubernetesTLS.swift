@@ -1,7 +1,8 @@
 import Cluster
 import Consensus
+import HTTPServer
+import Networking
 import Primitives
-import Transport
 
 /// The certificate of the Kubernetes API and the authorities of its users, renewed when a connection finds them outdated. Confined to
 /// the server's loop.

@@ -1,4 +1,5 @@
 import Consensus
+import Networking
 import Primitives
 import Transport
 

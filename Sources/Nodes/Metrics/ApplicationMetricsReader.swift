@@ -2,11 +2,11 @@ import HTTPClient
 import HTTPCodec
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
 import Telemetry
-import Transport
 
 /// Asks the applications of this node for their metrics, which its own page includes (Istio, `enablePrometheusMerge`).
 final class ApplicationMetricsReader: Sendable {

@@ -1,10 +1,11 @@
 import Cluster
 import HTTPCodec
+import HTTPServer
 import Membership
+import Networking
 import Primitives
 import Proxy
 import Telemetry
-import Transport
 
 /// The pages of the metrics port: `/metrics`, its other name `/stats/prometheus`, and `/targets`.
 struct MetricsPage {

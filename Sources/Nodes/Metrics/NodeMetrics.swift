@@ -3,11 +3,11 @@ import Consensus
 import HTTPCodec
 import Membership
 import MeshActors
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
-import Transport
 
 /// All that a node measures: its own numbers, and Istio's of the traffic.
 struct NodeMetrics {

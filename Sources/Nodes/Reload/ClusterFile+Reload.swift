@@ -1,8 +1,8 @@
 import Cluster
 import Glibc
 import Membership
+import Networking
 import Primitives
-import Transport
 
 extension ClusterFile {
   /// The settings that a reload cannot change. Different versions compare this text.

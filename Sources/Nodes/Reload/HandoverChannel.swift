@@ -1,6 +1,5 @@
 import CLinux
 import Glibc
-import Transport
 
 /// The socket between a node's process and its successor. Different versions speak over it: unknown messages are skipped.
 final class HandoverChannel: Sendable {

@@ -1,10 +1,11 @@
 import Cluster
 import Glibc
 import HTTPCodec
+import HTTPServer
 import MeshActors
+import Networking
 import Primitives
 import Proxy
-import Transport
 
 /// How far a reload of this process has come.
 enum ReloadState {

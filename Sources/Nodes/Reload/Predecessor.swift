@@ -1,5 +1,5 @@
 import Glibc
-import Transport
+import Networking
 
 /// The process that this one replaces at a reload.
 public struct Predecessor: Sendable {

@@ -1,7 +1,7 @@
 import CLinux
 import FoundationEssentials
 import Glibc
-import Transport
+import Networking
 
 /// The process that replaces this one at a reload.
 struct Successor: Sendable {

@@ -1,8 +1,8 @@
 import Cluster
 import Glibc
 import Membership
+import Networking
 import Primitives
-import Transport
 
 /// The address that takes the place of one which a host no longer has.
 enum AddressChoice {

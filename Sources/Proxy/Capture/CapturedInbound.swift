@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // Connections to a workload's own port that TPROXY has delivered. Nodes come by the mesh port, so these callers have no identity.
 extension Worker {

@@ -1,8 +1,8 @@
 import CLinux
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // Connections of a workload that the kernel has redirected to its port.
 extension Worker {

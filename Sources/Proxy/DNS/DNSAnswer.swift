@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 /// The outcome of a lookup.
 struct DNSAnswer: Sendable {

@@ -1,7 +1,7 @@
 import CAres
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// c-ares on an event loop: A and AAAA together, the hosts file first, servers as resolv.conf named them when it was made. On
 /// its loop only.

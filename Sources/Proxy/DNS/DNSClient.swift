@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// Where name servers are known from.
 enum DNSServers: Sendable {

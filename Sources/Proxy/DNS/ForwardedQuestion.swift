@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 /// A question that the host's name servers have to answer, asked as the application has asked it: in order, until one does.
 final class ForwardedQuestion: EventHandler, TimerHandler {

@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// The sockets at which the DNS queries of one captured workload arrive. Confined to its worker.
 final class NameServer: EventHandler, TimerHandler {

@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// Keeps the addresses of names known that endpoints are made of: asks again when the life of an answer is over, and tells when a name
 /// has others, or none (Envoy's STRICT_DNS). While no server answers, the last answer holds.

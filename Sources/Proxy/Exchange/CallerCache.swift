@@ -1,8 +1,8 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// Values that are worked out once for many requests of a client. Apart from the `Caller`, so that an idle connection has none.
 final class CallerCache {

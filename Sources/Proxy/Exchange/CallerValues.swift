@@ -1,8 +1,8 @@
 import Glibc
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Transport
 
 // The values of operators for a client's connection: the same for HTTP and for opaque connections.
 extension Caller {

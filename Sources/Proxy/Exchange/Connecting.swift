@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // How a try gets its connection: one that is there, or a new one.
 extension Exchange {

@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// Where an endpoint is reached from here, and how.
 struct EndpointAddress {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // The state of an exchange for one request, by subject. Each value begins anew with every request, as a whole.
 extension Exchange {

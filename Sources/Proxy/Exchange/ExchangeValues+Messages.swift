@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Transport
 
 // The values of operators for the request, its response and its upstream.
 extension ExchangeValues {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// The values of operators in one exchange, for header values and its log.
 struct ExchangeValues: CommandValues {

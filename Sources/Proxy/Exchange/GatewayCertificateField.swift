@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 // `x-forwarded-client-cert` at gateways (Istio, `gatewayTopology.forwardClientCertDetails`; Envoy, `forward_client_cert_details`).
 extension Exchange {

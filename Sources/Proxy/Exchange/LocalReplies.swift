@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 // What the proxy answers itself. Once a request has a route, its answer carries what that route says of responses, whoever
 // gives it: a browser shows a page of another origin no error without CORS fields.

@@ -1,6 +1,6 @@
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// Values for access logs that are gone by a request's end. Kept only where a log asks for them.
 final class LogNotes {

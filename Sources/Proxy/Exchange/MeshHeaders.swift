@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // What a MeshConfig says of the fields that a proxy writes and believes (Istio, `gatewayTopology` and `proxyHeaders`).
 extension Exchange {

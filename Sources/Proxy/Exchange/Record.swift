@@ -1,10 +1,10 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // The last phase of a request: counted on each side that is ours, and logged, exactly once.
 extension Exchange {

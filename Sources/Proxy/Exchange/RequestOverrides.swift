@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// Settings of a caller inside the mesh for one request, which override its route (Envoy, "Router", HTTP headers): gateways
 /// take such fields away unread.

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // The life of a request, in order: identify, normalise, route, pick, enter the workload where it is one of this node, connect or
 // reuse, send. Its answer comes back in ResponsePath.swift.

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// Sends the request to the upstream: the head, then the body as it comes from the client.
 extension Exchange {

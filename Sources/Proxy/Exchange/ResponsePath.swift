@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // How an exchange ends: the upstream's answer, another try, the proxy's own answer, or a client that went away.
 extension Exchange: UpstreamObserver {

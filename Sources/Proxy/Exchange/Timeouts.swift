@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 // How long an answer is waited for (Envoy, "Router"): both clocks start when the request has ended. An upload may take its time,
 // and a stream goes on for as long as its client sends.

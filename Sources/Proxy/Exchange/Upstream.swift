@@ -1,6 +1,6 @@
 import HTTPCodec
+import Networking
 import Traffic
-import Transport
 
 /// The endpoint's side of one try: an HTTP/1 connection that carries one request at a time, or a stream of an HTTP/2
 /// connection that carries many. It tells an `UpstreamObserver` what comes back.

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// What one worker tells one receiver in the name of one workload: gathered for some seconds, then sent as one message.
 final class Export: TimerHandler {

@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// The jobs that enter one VM, one after another. A job that takes long runs in slices, and only this queue waits for it.
 final class CallbackQueue: TurnHandler {

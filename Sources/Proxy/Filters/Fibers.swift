@@ -1,6 +1,6 @@
 import CLinux
+import Networking
 import Primitives
-import Transport
 
 /// Runs the VMs of one worker on stacks of their own, so that the worker can leave one that takes long and come back to it.
 final class Fibers: TimerHandler {

@@ -1,6 +1,6 @@
+import Networking
 import Telemetry
 import Traffic
-import Transport
 
 /// The request or connection that a chain works for.
 protocol FilterChainOwner: AnyObject {

@@ -1,8 +1,8 @@
 import Glibc
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Transport
 
 /// A client's connection that passes network filters before it is read as HTTP. The HTTP server gets one of a pair of sockets, so
 /// that it needs to know nothing of them.

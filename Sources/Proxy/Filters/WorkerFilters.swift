@@ -1,7 +1,7 @@
+import Networking
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 import WebAssembly
 
 /// The modules that are compiled, or have failed. Those that are missing are still being loaded.

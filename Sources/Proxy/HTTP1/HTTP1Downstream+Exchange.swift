@@ -1,6 +1,6 @@
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 // The connection as its exchange uses it.
 extension HTTP1Downstream: Downstream {

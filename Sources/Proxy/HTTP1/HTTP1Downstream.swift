@@ -1,7 +1,7 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// One HTTP/1 connection from a client: reads requests in order, hands each to its exchange, writes what the exchange answers.
 ///

@@ -1,8 +1,8 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 /// One HTTP/1.1 connection to an endpoint: connects, carries one request at a time, and goes back to its pool when clean.
 final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {

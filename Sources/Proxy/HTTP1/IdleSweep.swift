@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 /// Takes from idle HTTP/1 connections the memory that only a request needs, three quarters of all they hold.
 ///

@@ -1,6 +1,6 @@
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// What HTTP/1 asks of a WebSocket handshake (RFC 6455 4) and HTTP/2 does not (RFC 8441 5): a key, and the proof that the
 /// server has read it. Added where a request or its answer crosses from one to the other.

@@ -1,7 +1,7 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// Moves the bytes of one HTTP/2 session over one connection: what comes goes in at once, what the session has to say goes
 /// out once a turn, so that frames of many streams share a write and a TLS record.

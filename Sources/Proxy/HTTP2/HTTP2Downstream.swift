@@ -1,7 +1,7 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// One request of an HTTP/2 client: a stream, with the exchange that serves it. Used for stream after stream.
 final class HTTP2Downstream: Downstream {

@@ -1,7 +1,7 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// One HTTP/2 connection from a client, or from another node: every stream is a request with an exchange of its own.
 final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {

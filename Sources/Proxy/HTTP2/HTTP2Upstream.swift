@@ -1,7 +1,7 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
-import Transport
 
 /// One try as a stream of an HTTP/2 connection to an endpoint. Used for stream after stream of its connection.
 final class HTTP2Upstream: Upstream, TurnHandler {

@@ -1,9 +1,9 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// One HTTP/2 connection to an endpoint, shared by the requests of all clients with one source identity.
 ///

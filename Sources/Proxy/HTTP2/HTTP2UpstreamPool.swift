@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// The HTTP/2 connections of one worker that take requests. Few of them: another is made only when the peer allows no more
 /// streams on those there are.

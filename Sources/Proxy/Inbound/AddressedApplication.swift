@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// An application of this node whose address somebody names as one outside the mesh: a client, a ServiceEntry or a name server. A call to
 /// it enters its workload like every other.

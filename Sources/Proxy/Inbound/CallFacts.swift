@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // What policies ask of a call beside its request. Asked for only where there are policies.
 extension Worker {

@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // Requests under way when policies change. An answer may last for days: a stream, a WebSocket, a poll. Those that the new policies refuse
 // end; the others notice nothing, and nobody looks at any while policies stay as they are.

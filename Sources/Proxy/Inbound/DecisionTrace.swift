@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// What is kept of a decision besides the answer: where policies ask for it, and of what they refuse.
 final class DecisionTrace {

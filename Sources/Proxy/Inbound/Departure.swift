@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// A call that leaves the mesh for a service which policies are written for. The node of its client decides about it: no workload behind
 /// the service would ask them.

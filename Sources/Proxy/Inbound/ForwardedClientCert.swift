@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// `x-forwarded-client-cert`, by which a workload's side names the caller to its application (Istio, `forwardClientCertDetails`).
 /// What gateways tell of clients outside the mesh is in `GatewayCertificateField`.

@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// The question to an authorizer outside the proxy whether a call may go on, from the moment it comes up to the answer.
 final class Inquiry {

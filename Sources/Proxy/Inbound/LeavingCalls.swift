@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // The way of a call that leaves the mesh for a service which policies are written for. Those to other nodes are asked about there.
 

@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// One call at a workload of this node, from its admission to its end. The address of the application is known only by it, so no
 /// call gets there that was not received.

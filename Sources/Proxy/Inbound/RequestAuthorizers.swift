@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // A request about which somebody outside the proxy is asked: by the workload that it is for, or by the gateway that it passes.
 // It waits for the answer, and goes on with what that changes in it.

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // A request at the workload that it is for, when that is one of this node. Where it was sent from here, the workload is to it what
 // another node would be: what that says instead of its application is one more answer, and may be tried elsewhere.

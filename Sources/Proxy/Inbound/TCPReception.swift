@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // An opaque connection at the workload that it is for, when that is one of this node.
 extension TCPForwarding {

@@ -1,7 +1,7 @@
 import Glibc
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// Keeps listeners of the configuration away from ports that another program has, or had a moment ago: that one may be restarting.
 public final class ForeignPorts: Sendable {

@@ -1,4 +1,4 @@
-import Transport
+import Networking
 
 extension ProxyListener {
   /// Sockets of a workload's port. With one for each worker, 1,000 workloads on 64 cores would need more descriptors than a process or

@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Transport
 
 /// A request, as expressions ask about it at its end.
 struct ExchangeAttributes: CallAttributes {

@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import Synchronization
-import Transport
 
 /// Keeps the node alive when there is more to do than it can hold: says from what point on new connections and new requests
 /// are turned away. One for all workers; a request looks at one number.

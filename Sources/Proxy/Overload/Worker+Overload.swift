@@ -1,5 +1,5 @@
+import Networking
 import Primitives
-import Transport
 
 extension ClientConnection {
   /// Connections that do not tell are not closed to make room.

@@ -1,10 +1,10 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// Tries of a request that came to nothing, apart from the exchange: few requests have any.
 final class FailedTries {

@@ -1,8 +1,8 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
 import Traffic
-import Transport
 
 /// Borrows from the nodes that keep the mesh's budgets.
 public protocol RateLimitLender: Sendable {

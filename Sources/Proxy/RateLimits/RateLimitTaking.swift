@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// What one worker has looked up of the node's budgets, and which of its requests wait for one.
 struct WorkerRateLimits {

@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // Which limits a request meets: at the gateway that it passes, on the route that it takes; at a workload, as a request for its port.
 extension Exchange {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// What comes of a `ClusterCall`. All calls come on the worker's thread, and none before `begin` has returned.
 protocol ClusterCallObserver: AnyObject {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Protobuf
 import SnapshotModel
 import Traffic
-import Transport
 
 /// A call to a service that decides something about requests, in the name of a workload of this node.
 final class ServiceCall: ClusterCallObserver {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Protobuf
 import SnapshotModel
 import Traffic
-import Transport
 
 /// A call to a service that only listens: messages go to it for as long as both live (gRPC, client streaming).
 final class ServiceStream: ClusterCallObserver {

@@ -1,10 +1,10 @@
 import CLinux
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// A connection that is accepted and whose protocol is not known yet: reads a PROXY header where one has to stand, looks
 /// at the ClientHello where TLS may not end here, shakes hands, and gives the connection to the code of its protocol.

@@ -1,9 +1,9 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // CONNECT host:port (RFC 9110 9.3.6): what follows is not HTTP. On a workload's outbound port it opens a connection by the
 // mesh's rules; on the mesh port it is how another node hands over an opaque connection (HBONE).

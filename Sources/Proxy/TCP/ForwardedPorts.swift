@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 // A port that `run --forward` has opened is called by its address. Programs that heed `http_proxy` ask the mesh for that address, like
 // for any other: they mean what stands behind the port.

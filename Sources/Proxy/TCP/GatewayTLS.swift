@@ -1,6 +1,6 @@
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 
 /// The servers that share one port of this node's gateway.
 struct GatewayPort: Sendable {

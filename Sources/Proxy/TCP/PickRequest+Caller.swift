@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 extension PickRequest {
   init(pinnedTo endpoint: UInt64) {

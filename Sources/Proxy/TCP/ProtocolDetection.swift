@@ -1,9 +1,9 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 // The protocol inside an opaque connection (Istio, protocol selection).
 //

@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import Transport
+import Networking
 
 /// A pipe through which the kernel moves bytes from one socket to another without copying them up here (splice(2)).
 final class SplicePipe {

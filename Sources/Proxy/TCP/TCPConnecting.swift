@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 extension Worker {
   /// Begins to connect an opaque connection's other end; the observer hears how it ended.

@@ -1,9 +1,9 @@
 import CLinux
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 /// One side of a forwarded connection: a socket with or without TLS, or a stream of a multiplexed connection.
 ///

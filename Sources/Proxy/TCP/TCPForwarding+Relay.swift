@@ -1,7 +1,7 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// From the moment both ends are there.
 extension TCPForwarding {

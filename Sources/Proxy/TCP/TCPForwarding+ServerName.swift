@@ -1,7 +1,7 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 // Where rules go by the server name of TLS, the client's first bytes are looked at before the connection has a route.
 extension TCPForwarding {

@@ -1,9 +1,9 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// One accepted opaque connection and the one made for it, in order: identify, authorise, route, pick, connect, relay, record.
 ///

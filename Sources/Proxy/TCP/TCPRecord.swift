@@ -1,8 +1,8 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // The last phase of an opaque connection: counted on each side that is ours, and logged once.
 extension TCPForwarding {

@@ -1,6 +1,6 @@
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// A relay's events, for its owner.
 protocol TCPRelayObserver: AnyObject {

@@ -1,8 +1,8 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// The values of operators in the log of one opaque connection.
 struct TCPValues: CommandValues {

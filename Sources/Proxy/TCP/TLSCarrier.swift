@@ -1,6 +1,6 @@
+import Networking
 import SnapshotModel
 import Traffic
-import Transport
 
 /// Carries TLS that ends in an application of another node: from one of a pair of sockets, whose other one has the client's side of TLS,
 /// to a stream of the mesh connection to that node. What is inside is opaque to both nodes' relays.

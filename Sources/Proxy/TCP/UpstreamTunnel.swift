@@ -1,8 +1,8 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
-import Transport
 
 /// An opaque connection to another node: a CONNECT stream on a mesh connection that requests share (HBONE, as ztunnel
 /// speaks it), as an end of a relay.

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 // The trace of a request that a workload of this node sends, or that passes its gateway. What a workload gets has its span in the
 // `Reception`.

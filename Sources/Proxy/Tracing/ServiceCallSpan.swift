@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 extension Worker {
   /// Begins the span of a call to a service that decides about a sampled request, and tells that service. Other calls of the mesh

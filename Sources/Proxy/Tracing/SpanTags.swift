@@ -1,8 +1,8 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
-import Transport
 
 /// A request as the tags of its span tell it, in the names that Envoy has for them.
 struct SpanSubject {

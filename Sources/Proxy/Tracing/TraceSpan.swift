@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// A span that is under way. There are some only of requests that are sampled.
 final class TraceSpan {

@@ -1,9 +1,9 @@
 import HTTPCodec
+import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
 import Traffic
-import Transport
 
 /// How one side of a local workload's calls is traced, with all that is the same in each of its spans.
 final class Tracer: Sendable {

@@ -13,7 +13,7 @@ public struct RequestMetrics: Sendable {
   /// Observed in bytes. The first bound, half a byte, holds empty messages only.
   public static let bytesScale = HistogramScale(shownBounds: shownBounds)
 
-  static let buckets = shownBounds.count + 1
+  public static let buckets = shownBounds.count + 1
   static let histogramCells = buckets + 1
   /// Cells of an HTTP series: count, three histograms, two message counts.
   static let messagesAt = 1 + 3 * histogramCells

@@ -12,7 +12,7 @@ extension NearestRule {
 
 extension AuthorizationRule.Origin {
   /// As analysis names a field of an object.
-  var place: String { "rules[\(rule)] of \(namespace)/\(policy)" }
+  public var place: String { "rules[\(rule)] of \(namespace)/\(policy)" }
 }
 
 extension AttributeTest {
@@ -29,7 +29,7 @@ extension AttributeTest {
 }
 
 extension CallAttribute {
-  var words: String {
+  public var words: String {
     switch self {
     case .principal: "the caller"
     case .trustDomain: "the caller's trust domain"

@@ -4,7 +4,7 @@ import SnapshotModel
 
 extension ValueMatch {
   /// - Parameter ignoringCase: the value's letters count as lower case; what is compared with is in lower case.
-  func matches(_ value: Span<UInt8>, ignoringCase: Bool = false) -> Bool {
+  public func matches(_ value: Span<UInt8>, ignoringCase: Bool = false) -> Bool {
     switch self {
     case .exact(let text): value.count == text.count && Self.stands(text, in: value, at: 0, ignoringCase)
     case .prefix(let text): Self.stands(text, in: value, at: 0, ignoringCase)

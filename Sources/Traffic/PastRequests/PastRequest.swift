@@ -132,7 +132,7 @@ extension PastRequest {
   }
 
   /// One of these response flags stands for how it ended.
-  func has(_ wanted: String...) -> Bool { flags.split(separator: ",").contains { wanted.contains(String($0)) } }
+  public func has(_ wanted: String...) -> Bool { flags.split(separator: ",").contains { wanted.contains(String($0)) } }
 
   /// The application behind the proxy has answered.
   public var isAnsweredBehind: Bool { details == "via_upstream" }

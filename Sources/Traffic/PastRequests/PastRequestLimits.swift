@@ -33,8 +33,6 @@ public enum PastRequestLimits {
   public static let textBytesMax = 256
   /// Sights of one request that a node tells: retries and fan-out take some ten.
   public static let toldOfOneMax = 200
-  /// Sights that are put in order: each is compared with each.
-  static let storyMax = 500
   /// Requests in a list, and how many of the latest are looked at for it.
   public static let listedMax = 100
   static let searchedMax = 2_000

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
 
 /// The events of a link, for its network. All on the loop.

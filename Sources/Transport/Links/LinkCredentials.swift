@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 
 /// The credentials of links. Given anew when a certificate, the bundle or the secret changes.

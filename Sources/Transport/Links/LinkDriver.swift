@@ -1,4 +1,5 @@
 import Glibc
+import Networking
 import Primitives
 import Synchronization
 

@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 
 /// The handshake of one link after TLS: two Hellos, judged by each side, and a Welcome from each.

@@ -1,4 +1,5 @@
 import Glibc
+import Networking
 import Primitives
 import Synchronization
 
@@ -44,7 +45,7 @@ public final class LinkNetwork: FrameCarrier {
   @discardableResult
   public func listen() throws(SystemError) -> SocketAddress {
     let socket = Acceptor.Box(try Listener(on: local.address))
-    let address = socket.listener.address
+    let address = socket.address
     loop.post { [driver] in driver.value.accept(on: socket) }
     if let second = local.secondAddress {
       let socket = Acceptor.Box(try Listener(on: second))

@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 
 /// The keys by which a node shows that it is a member to a peer that cannot verify its certificate.

@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 
 /// A member whose certificate is not valid by this node's clock. It gets no link, but it has proved its key: so its word on its

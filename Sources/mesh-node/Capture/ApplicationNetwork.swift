@@ -1,8 +1,8 @@
 import CLinux
 import Capture
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// A network namespace in which every connection of an application, and every DNS query, gets to the node: a container's, or a new
 /// one with nothing but a loopback interface, for which no privilege is needed.

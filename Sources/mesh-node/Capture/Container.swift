@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import Networking
 import Nodes
-import Transport
 
 /// A container, or any other process with a network namespace of its own.
 final class Container {

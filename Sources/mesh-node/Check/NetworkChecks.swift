@@ -1,7 +1,7 @@
 import Glibc
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 /// Checks of this host's ports, and of the way to other nodes.
 enum NetworkChecks {

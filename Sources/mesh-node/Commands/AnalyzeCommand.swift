@@ -1,8 +1,8 @@
 import Glibc
 import MeshObjects
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 extension Command {
   static let analyze = Command(

@@ -2,7 +2,6 @@ import Capture
 import Glibc
 import Nodes
 import Primitives
-import Transport
 
 extension Command {
   static let attach = Command(

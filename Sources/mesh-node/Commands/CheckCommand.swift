@@ -1,7 +1,7 @@
 import Cluster
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 extension Command {
   static let check = Command(

@@ -2,7 +2,6 @@ import CLinux
 import Cluster
 import Nodes
 import Primitives
-import Transport
 
 extension Command {
   static let explain = Command(

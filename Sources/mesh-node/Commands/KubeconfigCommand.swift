@@ -1,9 +1,9 @@
 import Cluster
 import Glibc
 import MeshObjects
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 extension Command {
   static let kubeconfig = Command(

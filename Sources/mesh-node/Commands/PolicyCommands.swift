@@ -1,6 +1,5 @@
 import Nodes
 import Primitives
-import Transport
 
 extension Command {
   static let policy = Command(

@@ -1,9 +1,9 @@
 import Capture
 import Glibc
+import Networking
 import Nodes
 import Primitives
 import SnapshotModel
-import Transport
 
 extension Command {
   static let run = Command(

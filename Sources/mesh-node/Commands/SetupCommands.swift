@@ -1,8 +1,8 @@
 import Cluster
 import Glibc
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 /// Making a host with the Debian package a node.
 extension Command {

@@ -1,7 +1,7 @@
+import Networking
 import Nodes
 import Primitives
 import SnapshotModel
-import Transport
 
 extension XDSLauncher.Options {
   /// nil without `--xds`.

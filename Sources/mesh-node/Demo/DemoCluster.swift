@@ -1,9 +1,9 @@
 import CLinux
 import Cluster
 import Glibc
+import Networking
 import Nodes
 import Primitives
-import Transport
 
 /// The demo's processes: starts them, notices their deaths, starts them again, ends them all.
 final class DemoCluster {

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// An answer of the product page, or of anything else that speaks HTTP.
 struct PageAnswer: Sendable {

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
+import Networking
 import Primitives
-import Transport
 
 /// Standard output and error as a person sees them: colour only on a terminal, and never when NO_COLOR is set.
 enum Terminal {

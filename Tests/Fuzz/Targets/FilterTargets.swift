@@ -1,8 +1,8 @@
 import Primitives
 import SnapshotModel
-import Transport
 
 @testable import MeshActors
+@testable import Networking
 @testable import Proxy
 
 // What plug-ins, processors, registries and other trust domains send.

@@ -1,9 +1,9 @@
 import Cluster
 import Glibc
+import Inspection
+import Networking
 import Primitives
 import SnapshotModel
-import Telemetry
-import Transport
 
 @testable import EnvoyAPI
 @testable import MeshActors

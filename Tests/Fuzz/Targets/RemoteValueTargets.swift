@@ -1,3 +1,4 @@
+import Inspection
 import MeshObjects
 import Primitives
 import Telemetry

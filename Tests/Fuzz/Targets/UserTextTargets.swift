@@ -1,6 +1,6 @@
 import Consensus
+import Networking
 import Primitives
-import Transport
 
 @testable import Cluster
 @testable import MeshObjects

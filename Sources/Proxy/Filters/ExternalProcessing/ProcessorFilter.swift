@@ -1,6 +1,6 @@
+import Networking
 import SnapshotModel
 import Traffic
-import Transport
 
 /// Shows one request and its response to an external processor, on one gRPC stream. Each direction has one message under way.
 final class ProcessorFilter: StreamFilter {

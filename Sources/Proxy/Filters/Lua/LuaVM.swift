@@ -1,8 +1,8 @@
 import JOSE
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// One script in one interpreter. Each direction of a stream is a coroutine there. Only jobs of `queue` call it.
 final class LuaVM: FilterVM {

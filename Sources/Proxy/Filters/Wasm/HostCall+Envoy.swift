@@ -1,6 +1,6 @@
+import Networking
 import SnapshotModel
 import Telemetry
-import Transport
 
 // What Envoy adds to proxy-wasm: its foreign functions, and `envoy_resolve_dns`.
 extension HostCall {

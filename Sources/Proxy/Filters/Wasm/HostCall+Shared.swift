@@ -1,5 +1,5 @@
+import Networking
 import Synchronization
-import Transport
 
 // Shared data, queues and metrics.
 extension HostCall {

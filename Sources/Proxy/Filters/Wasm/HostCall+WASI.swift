@@ -1,7 +1,7 @@
 import Glibc
+import Networking
 import Primitives
 import SnapshotModel
-import Transport
 import WebAssembly
 
 enum WASIError: UInt32, Error {

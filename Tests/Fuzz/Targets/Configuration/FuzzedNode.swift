@@ -1,11 +1,11 @@
 import Dispatch
 import Glibc
 import MeshCompiler
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
 import Synchronization
-import Transport
 
 @testable import MeshObjects
 

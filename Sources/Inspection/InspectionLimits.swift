@@ -1,0 +1,8 @@
+/// Bounds of the data that a node keeps and joins to show the mesh.
+enum InspectionLimits {
+  /// Calls between services, by version, of which a node keeps the last 15 minutes; later ones are left out. A busy one takes 1.5 kB, so
+  /// all of them 12 MB, and a node that calls each of 1,000 services in several versions has room.
+  static let seriesCallsMax = 8_192
+  /// Observations of one request id that are put in order: each is compared with each.
+  static let storyMax = 500
+}

@@ -1,0 +1,168 @@
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+/// Asks policies about calls of the record, by the same rules as about real ones.
+///
+/// The record does not hold all that rules may ask for: headers, tokens and addresses are missing, and values in paths. Rules are asked
+/// twice, once as if those were as the rule wants them, and once as if not. Where both answers agree, they are certain.
+public struct PolicyCheck {
+  public enum Answer: Hashable, Sendable {
+    case allowed
+    /// With the policy, or the nearest rule.
+    case refused(by: String)
+    /// It depends on what the record does not hold.
+    case open(because: String)
+  }
+
+  private let access: AccessPolicies
+
+  public init(_ access: AccessPolicies) { self.access = access }
+
+  /// Of a call that may meet one of several.
+  public static func answer(to call: RecordedCall, by all: [AccessPolicies]) -> Answer {
+    let answers = all.map { PolicyCheck($0).answer(to: call) }
+    guard let first = answers.first else { return .allowed }
+    return answers.allSatisfy { $0 == first } ? first : .open(because: "it depends on the Gateway whose route it takes")
+  }
+
+  public func answer(to call: RecordedCall) -> Answer {
+    let isRequest = call.isRequest
+    let peer = (try? SPIFFEID(parsing: call.caller)).map { PeerIdentity($0) }
+    if peer == nil, !call.isGateway, access.mutualTLS.holds(forPort: call.port) {
+      return .refused(by: "PeerAuthentication: the caller has no identity of the mesh")
+    }
+    if isRequest, access.tokens.contains(where: \.isRequired) {
+      return .open(because: "a RequestAuthentication demands a token")
+    }
+    let policies = isRequest ? access.requests : access.connections
+    if policies.isEmpty { return .allowed }
+    let facts = CallFacts(
+      peer: peer, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: call.port)
+    let request = isRequest ? RecordedRequest(call) : nil
+    let unknown = UnknownAttributes(of: call)
+    let wide = Authorizer(policies.known(but: unknown, isWide: true))
+    let decision = wide.decide(facts, request)
+    if !decision.isAllowed {
+      if let rule = decision.rule { return .refused(by: "\(rule.place) denies it") }
+      return .refused(by: wide.nearestRules(facts, request).first?.sentence ?? "its ALLOW policies have no rule")
+    }
+    if case .ask(_, let rule) = Authorizer(policies).external(facts, request) {
+      return .open(because: "\(rule.place) has an external authorizer asked")
+    }
+    let narrow = Authorizer(policies.known(but: unknown, isWide: false)).decide(facts, request)
+    if narrow.isAllowed { return .allowed }
+    let names = unknown.asked(by: policies).map(\.words)
+    return .open(because: "it depends on \(names.prefix(TrafficLimits.conditionValuesMax).joined(separator: ", "))")
+  }
+}
+
+/// What the record does not say of a call.
+private struct UnknownAttributes {
+  let call: RecordedCall
+  init(of call: RecordedCall) { self.call = call }
+
+  func contains(_ test: AttributeTest) -> Bool {
+    switch test.attribute {
+    case .principal, .trustDomain, .namespace, .serviceAccount, .destinationPort: false
+    case .path: call.path.isEmpty || isOpen(test.any) || isOpen(test.none)
+    case .method: call.method.isEmpty
+    case .host: call.host.isEmpty
+    case .sourceAddress, .remoteAddress, .destinationAddress, .serverName, .target, .header, .requestPrincipal, .audiences,
+      .presenter, .claim:
+      true
+    }
+  }
+
+  /// Whether it takes the values in the call's path to know if one of these matches.
+  private func isOpen(_ values: [ValueMatch]) -> Bool {
+    let path = Array(call.path.utf8)
+    return !values.contains { $0.matches(path.span) } && values.contains { $0.dependsOnValue(in: path) }
+  }
+
+  func asked(by policies: AuthorizationPolicies) -> [CallAttribute] {
+    let lists = [policies.deny, policies.allow].compactMap { $0 } + policies.allowAtServices
+    let rules = lists.flatMap(\.rules)
+    let tests = rules.flatMap { $0.sources.flatMap(\.self) + $0.operations.flatMap(\.self) + $0.conditions }
+    var names: [CallAttribute] = []
+    for test in tests where contains(test) && !names.contains(test.attribute) { names.append(test.attribute) }
+    return names
+  }
+}
+
+extension ValueMatch {
+  /// Whether it may match some of the paths that a recorded one with a value in it stands for, where it does not match all.
+  fileprivate func dependsOnValue(in path: [UInt8]) -> Bool {
+    guard let mark = path.firstIndex(of: 0x7B) else { return false }
+    func reaches(_ text: [UInt8]) -> Bool { text.count > mark && text.starts(with: path[..<mark]) }
+    return switch self {
+    case .exact(let text), .prefix(let text): reaches(text)
+    case .suffix(let text): path.last == 0x7D && !text.contains(0x2F)
+    case .template(let template): if case .text(let text)? = template.parts.first { reaches(text) } else { false }
+    case .present, .parts, .block, .port: false
+    }
+  }
+}
+
+extension AuthorizationPolicies {
+  /// The same without tests that cannot be made.
+  ///
+  /// - Parameter isWide: they are taken to let the call pass, not to keep it out.
+  fileprivate func known(but unknown: UnknownAttributes, isWide: Bool) -> AuthorizationPolicies {
+    func known(_ rules: AuthorizationRules, isMet: Bool) -> AuthorizationRules {
+      AuthorizationRules(rules.rules.compactMap { $0.known(but: unknown, isMet: isMet) })
+    }
+    var policies = AuthorizationPolicies()
+    policies.deny = deny.map { known($0, isMet: !isWide) }
+    policies.allow = allow.map { known($0, isMet: isWide) }
+    policies.allowAtServices = allowAtServices.map { known($0, isMet: isWide) }
+    return policies
+  }
+}
+
+extension AuthorizationRule {
+  /// Nil where the rule cannot match.
+  fileprivate func known(but unknown: UnknownAttributes, isMet: Bool) -> AuthorizationRule? {
+    func known(_ tests: [AttributeTest]) -> [AttributeTest]? {
+      let left = tests.filter { !unknown.contains($0) }
+      return isMet || left.count == tests.count ? left : nil
+    }
+    let (from, to) = (sources.compactMap(known), operations.compactMap(known))
+    guard let conditions = known(conditions), from.isEmpty == sources.isEmpty, to.isEmpty == operations.isEmpty else {
+      return nil
+    }
+    return AuthorizationRule(sources: from, operations: to, conditions: conditions, origin: origin)
+  }
+}
+
+/// A request as the record has it.
+private struct RecordedRequest: RequestView {
+  private var bytes: [UInt8] = []
+  private(set) var methodName = 0..<0
+  private(set) var path = 0..<0
+  private(set) var authority = 0..<0
+  private(set) var host = 0..<0
+  let port: UInt16? = nil
+  let query: Range<Int>? = nil
+  var target: Range<Int> { path }
+
+  init(_ call: RecordedCall) {
+    methodName = append(call.method)
+    // What follows is more than one segment.
+    path = append(call.path.hasSuffix("{**}") ? "\(call.path)/-" : call.path)
+    authority = append(call.host)
+    let colon = bytes[authority].lastIndex(of: 0x3A)
+    let isPort = colon.map { !bytes[$0..<authority.upperBound].contains(0x5D) } ?? false
+    host = authority.lowerBound..<(isPort ? colon ?? authority.upperBound : authority.upperBound)
+  }
+
+  private mutating func append(_ text: String) -> Range<Int> {
+    let start = bytes.count
+    bytes += text.utf8
+    return start..<bytes.count
+  }
+
+  func withBytes<Result>(_ body: (Span<UInt8>) -> Result) -> Result { body(bytes.span) }
+  func nextHeader(named name: [UInt8], from cursor: inout Int) -> Range<Int>? { nil }
+}

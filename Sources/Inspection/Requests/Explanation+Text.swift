@@ -1,0 +1,57 @@
+import Primitives
+import SnapshotModel
+import Traffic
+
+extension Explanation {
+  /// Lines for a terminal: the request, each rule with its verdict, the split, the policies and the endpoints.
+  public var text: String {
+    var lines = ["\(method) \(target) for \(authority), port \(port)"]
+    lines.append(virtualHost.map { "virtual host  \($0)" } ?? "virtual host  none")
+    for rule in rules {
+      let origin = rule.origin.map { " (\($0))" } ?? ""
+      lines.append("  \(rule.isDeciding ? "✓" : "✗") route \(rule.name)\(origin)")
+      for reason in rule.reasons { lines.append("      \(reason)") }
+    }
+    if rulesNotReached > 0 { lines.append("    \(rulesNotReached) more not reached") }
+    var verdictLine = "verdict       \(verdict.sentence)"
+    if let status = verdict.status { verdictLine += ", status \(status), flags \(verdict.flags)" }
+    lines.append(verdictLine)
+    for share in split {
+      lines.append("  \(Self.rounded(share.percent)) % → \(share.cluster)\(share.exists ? "" : " (does not exist)")")
+    }
+    for policy in policies { lines.append("\(Self.padded(policy.name, to: 13)) \(policy.value)") }
+    for cluster in clusters { lines += Self.lines(cluster) }
+    return lines.map(Self.oneLine).joined(separator: "\n") + "\n"
+  }
+
+  /// Users' text stays within its line: a line end in a match value would begin a line that looks like one of these.
+  static func oneLine(_ text: String) -> String {
+    guard text.unicodeScalars.contains(where: \.steersTerminals) else { return text }
+    return text.unicodeScalars.map { $0.steersTerminals ? $0.escaped(asASCII: true) : String($0) }.joined()
+  }
+
+  private static func lines(_ cluster: ClusterView) -> [String] {
+    let rule = cluster.destinationRule.map { ", DestinationRule \($0)" } ?? ""
+    var lines = ["cluster       \(cluster.name): \(cluster.loadBalancer), TLS \(cluster.tls)\(rule)"]
+    for endpoint in cluster.endpoints {
+      let place = [endpoint.workload, endpoint.node.map { "on \($0)" }].compactMap(\.self).joined(separator: " ")
+      let mark = endpoint.isEligible ? "✓" : "✗"
+      lines.append(
+        "  \(mark) \(padded(endpoint.address, to: 21)) \(padded(endpoint.health.rawValue, to: 11)) "
+          + "priority \(endpoint.priority) weight \(endpoint.weight) \(endpoint.locality)"
+          + (place.isEmpty ? "" : " \(place)"))
+    }
+    if cluster.endpointsNotShown > 0 { lines.append("    \(cluster.endpointsNotShown) more") }
+    if cluster.endpoints.isEmpty { lines.append("    no endpoints") }
+    return lines
+  }
+
+  private static func padded(_ text: String, to width: Int) -> String {
+    text + String(repeating: " ", count: max(0, width - text.count))
+  }
+
+  private static func rounded(_ percent: Double) -> String {
+    let tenths = (percent * 10).rounded() / 10
+    return tenths == tenths.rounded() ? String(Int(tenths)) : String(tenths)
+  }
+}

@@ -1,0 +1,308 @@
+import Traffic
+
+/// Why a request failed, or was slow, in words for people who know nothing of flags, and what to do next.
+public struct RequestCause: Hashable, Sendable, Codable {
+  public enum Kind: String, Hashable, Sendable, Codable {
+    case noRoute, missingSubset, noEndpoint, deadEndpoint, timeout, denied, circuitOpen, tlsMismatch, rateLimit, slowUpstream
+    case clientGone, fault, cutOff, application, badRequest, overloaded, unknownName, other
+  }
+
+  public var kind: Kind
+  public var sentence: String
+  public var next: String
+  /// Of the call that decided, its place in the story.
+  public var hop: Int
+
+  /// nil where nothing went wrong.
+  public init?(of story: RequestStory) {
+    guard let index = story.failure ?? story.delay else { return nil }
+    let hop = story.hops[index]
+    let telling = hop.failing
+    let words = CauseWords(hop, telling)
+    let (kind, sentence, next) = telling.hasFailed ? words.failure : words.delay
+    (self.kind, self.sentence, self.next, self.hop) = (kind, sentence, next, index)
+  }
+}
+
+extension RequestStory {
+  /// The call at which a failure began. One that an application has answered itself may come of a call below it.
+  fileprivate var failure: Int? {
+    guard var index = hops.indices.first(where: { hops[$0].request.hasFailed }) else { return nil }
+    while hops[index].failing.isAnsweredBehind,
+      let below = children(of: index).last(where: { hops[$0].request.hasFailed && !hops[$0].failing.has("DC") })
+    {
+      index = below
+    }
+    return index
+  }
+
+  /// The lowest call on which most of a slow request's time was spent.
+  fileprivate var delay: Int? {
+    guard var index = hops.indices.first(where: { hops[$0].request.interest == .slow }) else { return nil }
+    while let below = children(of: index).max(by: { hops[$0].request.duration < hops[$1].request.duration }),
+      hops[below].request.duration > hops[index].request.duration / 2
+    {
+      index = below
+    }
+    return index
+  }
+
+  private func children(of index: Int) -> [Int] {
+    let rest = hops.indices.dropFirst(index + 1).prefix { hops[$0].depth > hops[index].depth }
+    return rest.filter { hops[$0].depth == hops[index].depth + 1 }
+  }
+}
+
+extension RequestStory.Hop {
+  /// The side that knows why it failed: the workload's where it refused the call, or could not reach its application.
+  var failing: PastRequest {
+    if let caller, caller.request.has("UT", "DC", "UO", "NR", "NC", "UH", "FI") { return caller.request }
+    let own = workload.last { $0.request.hasFailed && !$0.request.isAnsweredBehind && !$0.request.has("DC") }
+    return own?.request ?? request
+  }
+}
+
+/// The words for one call.
+private struct CauseWords {
+  typealias Words = (RequestCause.Kind, String, String)
+
+  let hop: RequestStory.Hop
+  let request: PastRequest
+  /// Short names, as people call them.
+  let caller: String
+  let service: String
+  let workload: String
+  let took: String
+
+  init(_ hop: RequestStory.Hop, _ request: PastRequest) {
+    self.hop = hop
+    self.request = request
+    func short(_ name: String) -> String { String(name.split(separator: "/").last ?? "") }
+    let known = request.service.isEmpty ? hop.request.service : request.service
+    service = known.isEmpty ? request.host : short(known)
+    workload = hop.target.isEmpty ? service : short(hop.target) + (hop.targetNode.isEmpty ? "" : " on \(hop.targetNode)")
+    caller = request.source.isEmpty ? "the caller" : short(request.source)
+    took = MicrosecondText.text(hop.request.duration)
+  }
+
+  private var routing: PastRequest.Routing? { request.routing ?? hop.request.routing }
+  private var rule: String { routing?.rules.last { $0.isDeciding }.map { $0.origin ?? "the default route" } ?? "its route" }
+  private var endpoint: String { routing?.endpoint ?? service }
+  private var destinationRule: String { routing?.destinationRule.map { "DestinationRule \($0)" } ?? "a DestinationRule for it" }
+
+  var failure: Words {
+    if request.has("DC") { return clientGone }
+    if request.has("FI") {
+      return (
+        .fault, "\(rule) has answered it with an injected fault (status \(request.status)).",
+        "Remove `fault` from \(rule) when the test is over."
+      )
+    }
+    return denial ?? limit ?? route ?? connection ?? answer
+  }
+
+  private var clientGone: Words {
+    let client = request.source.isEmpty || request.side == .gateway ? "the client" : caller
+    return (
+      .clientGone, "The client gave up after \(took), before \(service) had answered.",
+      "Look at the time limit of \(client), and at why \(service) takes so long."
+    )
+  }
+
+  // MARK: Policies and limits
+
+  private var denial: Words? {
+    let details = request.details
+    if details.hasPrefix("rbac_access_denied") {
+      let who = request.source.isEmpty ? "a caller without an identity" : caller
+      let reason = request.access?.reason ?? "an AuthorizationPolicy refuses it"
+      let nearest = request.access?.nearest.first.map { "\($0.sentence). " } ?? ""
+      return (
+        .denied, "\(workload) does not admit \(request.method) \(request.path) from \(who): \(reason).",
+        "\(nearest)If the call is meant to be, allow it in an AuthorizationPolicy: mesh-node get authorizationpolicy -A"
+      )
+    }
+    if details.hasPrefix("jwt_authn") {
+      return (
+        .denied, "The request's token was refused: \(Self.inner(details)).",
+        "Ask with the token: mesh-node explain --token @FILE says which of its claims is wrong."
+      )
+    }
+    if details.hasPrefix("ext_authz") {
+      return (
+        .denied, "A service that decides about requests has refused it, or could not be asked.",
+        "Look at the log of that service: the AuthorizationPolicy with action CUSTOM names its provider."
+      )
+    }
+    if details == "mutual_tls_required" {
+      return (
+        .tlsMismatch, "\(workload) takes only callers with mutual TLS (PeerAuthentication), and this one came in plain text.",
+        "Run the caller in the mesh (mesh-node run), or set the mode PERMISSIVE for this port."
+      )
+    }
+    return nil
+  }
+
+  private var limit: Words? {
+    if request.has("RL") {
+      return (
+        .rateLimit, "\(workload.isEmpty ? service : workload) had more requests than its rate limit lets in.",
+        "Ask less often, or raise the limit: mesh-node get envoyfilter -A"
+      )
+    }
+    if request.has("UO") {
+      return (
+        .circuitOpen,
+        "The circuit breaker of \(service) is open: as many requests or connections are under way as connectionPool allows.",
+        "Raise the limits in \(destinationRule), or see why \(service) answers more slowly than it is asked."
+      )
+    }
+    if request.has("OM") {
+      return (
+        .overloaded, "The node had no memory or connections left for it.",
+        "mesh-node status names the limit that was reached."
+      )
+    }
+    return nil
+  }
+
+  // MARK: The way
+
+  private var route: Words? {
+    if request.has("NR") {
+      let asked = "\(request.method) \(request.path)"
+      guard let host = routing?.virtualHost else {
+        return (
+          .noRoute, "Nothing in the mesh answers for the host \(request.host).",
+          "Is the name right? mesh-node services lists services; a gateway also needs a VirtualService or HTTPRoute for the host."
+        )
+      }
+      return (
+        .noRoute, "No rule for \(host) matches \(asked).",
+        "The rules are listed below, each with what did not fit. Correct the request or a rule, or add one without conditions."
+      )
+    }
+    if request.has("NC") {
+      let parts = (routing?.cluster ?? "").split(separator: "|", omittingEmptySubsequences: false)
+      if parts.count == 4, !parts[2].isEmpty {
+        return (
+          .missingSubset, "\(rule) sends it to subset \(parts[2]) of \(parts[3]), which no DestinationRule defines.",
+          "Define subset \(parts[2]) in a DestinationRule for \(parts[3]), or correct the rule."
+        )
+      }
+      let target = parts.count == 4 ? "\(parts[3]), port \(parts[1])" : "a destination"
+      return (
+        .missingSubset, "\(rule) sends it to \(target), which the mesh does not know.",
+        "Correct the destination in the rule: mesh-node services lists what there is."
+      )
+    }
+    if request.has("UH") {
+      let obstacles = routing?.obstacles ?? []
+      let which = subset.map { "subset \($0) of \(service)" } ?? service
+      return obstacles.isEmpty
+        ? (
+          .noEndpoint, "No workload stands behind \(which).",
+          "Start one (mesh-node run), or compare the labels of the workloads with those that the Service and the subset select."
+        )
+        : (
+          .noEndpoint, "No endpoint of \(which) can take it: \(obstacles.joined(separator: "; ")).",
+          "The output of mesh-node run says why a workload is unhealthy; one that was ejected comes back by itself."
+        )
+    }
+    return nil
+  }
+
+  private var subset: Substring? {
+    let parts = (routing?.cluster ?? "").split(separator: "|", omittingEmptySubsequences: false)
+    return parts.count == 4 && !parts[2].isEmpty ? parts[2] : nil
+  }
+
+  // MARK: The other end
+
+  private var connection: Words? {
+    let failure = request.transportFailure.replacing("_", with: " ")
+    if request.has("UT") {
+      let limit = routing?.timeout.map { " of \(MicrosecondText.text($0 * 1000))" } ?? ""
+      return (
+        .timeout, "\(workload) did not answer within the time limit\(limit) (\(rule)).",
+        "See why \(service) takes so long, or raise `timeout` in the rule."
+      )
+    }
+    if request.has("UF"), failure.contains("TLS") { return tls(failure) }
+    if request.has("DF") {
+      return (
+        .unknownName, "The name \(request.host) has no address.",
+        "Correct the host, or the name servers of this machine (/etc/resolv.conf)."
+      )
+    }
+    if request.has("UF") {
+      let why = failure.isEmpty ? "no connection came about" : failure.replacing("delayed connect error: ", with: "")
+      return (
+        .deadEndpoint, "\(workload) could not be reached at \(request.application ?? endpoint): \(why).",
+        "Does the application run, and listen there? mesh-node services shows its state."
+      )
+    }
+    if request.has("UPE") {
+      return (
+        .tlsMismatch, "What \(workload) answered is no HTTP.",
+        "Does the port speak TLS, or another protocol? Say so: `tls` in \(destinationRule), or the name of the Service's port."
+      )
+    }
+    if request.has("UC", "UR") {
+      return (
+        .cutOff, "\(workload) closed the connection before its answer was whole.",
+        "Look at the log of the application: it may have crashed, or ended idle connections too early."
+      )
+    }
+    if request.has("LR") {
+      return (
+        .deadEndpoint, "\(workload) had left its node.", "mesh-node services shows which workloads there are now."
+      )
+    }
+    return nil
+  }
+
+  private func tls(_ failure: String) -> Words {
+    let lower = failure.lowercased()
+    let why =
+      lower.contains("wrong version") || lower.contains("record") || lower.contains("packet length")
+      ? "it does not speak TLS there"
+      : lower.contains("verify") || lower.contains("certificate") ? "its certificate is not trusted" : "they did not agree"
+    return (
+      .tlsMismatch, "The TLS handshake with \(workload) at \(endpoint) failed: \(why) (\(failure)).",
+      "Set `tls.mode` in \(destinationRule) to what the server speaks, and its `caCertificates` to who signs its certificate."
+    )
+  }
+
+  private var answer: Words {
+    if request.has("DPE", "IH") {
+      return (
+        .badRequest, "The request is not valid HTTP (\(request.details)).", "Correct the client."
+      )
+    }
+    if request.isAnsweredBehind {
+      let status = (request.grpcStatus ?? 0) != 0 ? "gRPC status \(request.grpcStatus ?? 0)" : "\(request.status)"
+      return (
+        .application, "\(workload) has answered \(status) itself.",
+        "The mesh has passed on what the application said: look at its log for \(request.method) \(request.path)."
+      )
+    }
+    return (
+      .other, "The mesh has ended it with \(request.status) (\(request.details), flags \(request.flags)).",
+      "mesh-node status of \(hop.told.node) may say more."
+    )
+  }
+
+  var delay: Words {
+    (
+      .slowUpstream, "\(workload) took \(took) to answer.",
+      "Look at what the application does in that time. `timeout` in its route would bound the wait."
+    )
+  }
+
+  /// What stands in braces.
+  private static func inner(_ details: String) -> String {
+    let text = details.drop { $0 != "{" }.dropFirst().prefix { $0 != "}" }
+    return text.isEmpty ? details : String(text).replacing("_", with: " ")
+  }
+}

@@ -1,0 +1,94 @@
+import Primitives
+import Telemetry
+
+/// How long requests took, by the buckets of `istio_request_duration_milliseconds`. What workers, nodes and steps have counted can be
+/// added up; percentiles cannot.
+public struct DurationCounts: Hashable, Sendable {
+  /// Inline: a mesh has thousands of these, and each look at it adds them up anew.
+  var buckets = InlineArray<20, UInt32>(repeating: 0)
+
+  public init() {}
+
+  public init(_ counts: [UInt64]) {
+    for (index, count) in zip(buckets.indices, counts) { buckets[index] = UInt32(clamping: count) }
+  }
+
+  public static func == (a: Self, b: Self) -> Bool { a.buckets.indices.allSatisfy { a.buckets[$0] == b.buckets[$0] } }
+  public func hash(into hasher: inout Hasher) { for index in buckets.indices { hasher.combine(buckets[index]) } }
+
+  var total: UInt64 { buckets.indices.reduce(0) { $0 &+ UInt64(buckets[$1]) } }
+
+  public mutating func add(_ other: DurationCounts) {
+    for index in buckets.indices { buckets[index] &+= other.buckets[index] }
+  }
+
+  /// The time within which this share of requests was answered, in milliseconds; nil without any. Within a bucket times are taken
+  /// for evenly spread, as Prometheus' `histogram_quantile` does.
+  public func percentile(_ share: Double) -> Double? {
+    let total = total
+    guard total > 0 else { return nil }
+    let bounds = RequestMetrics.durationScale.shownBounds
+    let wanted = share * Double(total)
+    var below = 0.0
+    for index in bounds.indices where buckets[index] > 0 {
+      let count = buckets[index]
+      let reached = below + Double(count)
+      if reached >= wanted {
+        let low = index == 0 ? 0 : bounds[index - 1]
+        return low + (bounds[index] - low) * max(0, wanted - below) / Double(count)
+      }
+      below = reached
+    }
+    return bounds.last
+  }
+}
+
+/// What was counted of some requests. Of opaque connections: those that were opened, and those that came to nothing.
+public struct CallNumbers: Hashable, Sendable {
+  public var requests: UInt64
+  public var failures: UInt64
+  /// All their durations together.
+  public var microseconds: UInt64
+  public var durations: DurationCounts
+
+  public init(
+    requests: UInt64 = 0, failures: UInt64 = 0, microseconds: UInt64 = 0, durations: DurationCounts = DurationCounts()
+  ) {
+    self.requests = requests
+    self.failures = failures
+    self.microseconds = microseconds
+    self.durations = durations
+  }
+
+  public mutating func add(_ other: CallNumbers) {
+    requests &+= other.requests
+    failures &+= other.failures
+    microseconds &+= other.microseconds
+    durations.add(other.durations)
+  }
+
+  /// Of all, how many failed: 0 to 1.
+  public var failedShare: Double { requests == 0 ? 0 : min(1, Double(failures) / Double(requests)) }
+
+  // MARK: Packed
+
+  // Some 12 bytes for a step of a call, in memory and between nodes.
+
+  public func encode(to writer: inout ByteWriter) {
+    writer.varint(requests)
+    writer.varint(failures)
+    writer.varint(microseconds)
+    let first = durations.buckets.indices.first { durations.buckets[$0] > 0 } ?? 0
+    let last = durations.buckets.indices.last { durations.buckets[$0] > 0 } ?? -1
+    writer.count(first)
+    writer.count(last + 1 - first)
+    for index in first..<(last + 1) { writer.varint(UInt64(durations.buckets[index])) }
+  }
+
+  public init(from reader: inout ByteReader) throws(ByteError) {
+    self.init(requests: try reader.varint(), failures: try reader.varint(), microseconds: try reader.varint())
+    let first = try reader.count(max: durations.buckets.count)
+    let count = try reader.count(max: durations.buckets.count - first)
+    for index in first..<(first + count) { durations.buckets[index] = UInt32(clamping: try reader.varint()) }
+  }
+}

@@ -1,0 +1,200 @@
+import Primitives
+
+/// What was counted by name in the last 15 minutes, in steps of 10 s.
+///
+/// Steps are numbered by wall time, so that those of several nodes are the same. A closed step is packed, and names that were not
+/// counted for 15 minutes leave their place to others.
+public struct CallSeries<Name: Hashable & Sendable>: Sendable {
+  private struct Slot: Sendable {
+    var name: Name
+    /// The step in which it was last counted.
+    var last: UInt64
+    var fault: CallFault?
+    /// Of the step under way.
+    var current: CallNumbers?
+  }
+  private struct Step: Sendable {
+    let number: UInt64
+    let packed: [UInt8]
+  }
+
+  private var slots: [Slot?] = []
+  private var places: [Name: Int] = [:]
+  private var free: [Int] = []
+  /// Another one whenever a place has another name.
+  public private(set) var version: UInt64 = 0
+  /// Those in which anything was counted, oldest first.
+  private var closed: [Step] = []
+  /// The step under way.
+  public private(set) var step: UInt64
+  /// What the closed steps say of each place, until there is another one.
+  private var past: [Past]?
+
+  public init(step: UInt64) { self.step = step }
+
+  // MARK: Counting
+
+  public mutating func add(_ numbers: CallNumbers, to name: Name, fault: CallFault? = nil) {
+    guard let place = place(of: name) else { return }
+    slots[place]?.last = step
+    if let fault { slots[place]?.fault = fault }
+    var sum = slots[place]?.current ?? CallNumbers()
+    sum.add(numbers)
+    slots[place]?.current = sum
+  }
+
+  private mutating func place(of name: Name) -> Int? {
+    if let known = places[name] { return known }
+    guard places.count < InspectionLimits.seriesCallsMax else { return nil }
+    version &+= 1
+    let slot = Slot(name: name, last: step)
+    let place = free.popLast() ?? slots.count
+    if place == slots.count { slots.append(slot) } else { slots[place] = slot }
+    places[name] = place
+    return place
+  }
+
+  /// Closes the step under way when it is over. A clock that was set back goes on in the same step, unless it was set back by more
+  /// than is kept.
+  public mutating func advance(to number: UInt64) {
+    guard number != step, number > step || step - number > UInt64(CallSeriesSteps.count) else { return }
+    if number < step {
+      let version = version
+      self = CallSeries(step: number)
+      self.version = version &+ 1
+    }
+    var writer = ByteWriter()
+    for place in slots.indices {
+      guard let numbers = slots[place]?.current.take() else { continue }
+      writer.count(place)
+      numbers.encode(to: &writer)
+    }
+    if !writer.bytes.isEmpty { closed.append(Step(number: step, packed: writer.bytes)) }
+    step = number
+    past = nil
+    let oldest = number - min(number, UInt64(CallSeriesSteps.count))
+    closed.removeAll { $0.number < oldest }
+    for (place, slot) in slots.enumerated() {
+      guard let slot, slot.last < oldest else { continue }
+      places[slot.name] = nil
+      slots[place] = nil
+      free.append(place)
+      version &+= 1
+    }
+  }
+
+  private static func read(_ step: Step, _ body: (Int, CallNumbers) -> Void) {
+    var reader = ByteReader(step.packed)
+    // It was packed here.
+    while !reader.isAtEnd, let place = try? reader.count(max: .max), let numbers = try? CallNumbers(from: &reader) {
+      body(place, numbers)
+    }
+  }
+
+  // MARK: Looking
+
+  /// Names by place; nil where there is none now.
+  public var names: [Name?] { slots.map { $0?.name } }
+
+  /// - Parameter elapsed: seconds of the step under way.
+  public mutating func recent(elapsed: Double) -> RecentCalls {
+    let isLong = elapsed >= CallSeriesSteps.seconds / 2
+    let known = past ?? summary()
+    past = known
+    var recent = RecentCalls(seconds: isLong ? elapsed : elapsed + CallSeriesSteps.seconds)
+    recent.calls.reserveCapacity(places.count)
+    for place in slots.indices where slots[place] != nil {
+      let now = slots[place]?.current ?? CallNumbers()
+      let before = place < known.count ? known[place] : Past()
+      var call = RecentCalls.Call(place: place)
+      call.latest = now
+      if !isLong { call.latest.add(before.last) }
+      call.minute = before.minute
+      call.minute.add(now)
+      call.requests = before.requests + now.requests
+      call.failures = before.failures + now.failures
+      call.usual = before.usual
+      if let since = before.failingSince {
+        call.stepsFailing = step - since
+      } else if now.failures > 0 {
+        call.stepsFailing = 0
+      }
+      if call.stepsFailing != nil { call.fault = slots[place]?.fault }
+      recent.calls.append(call)
+    }
+    return recent
+  }
+
+  private struct Past: Sendable {
+    var last = CallNumbers()
+    var minute = CallNumbers()
+    var requests: UInt64 = 0
+    var failures: UInt64 = 0
+    var usual = DurationCounts()
+    var failingSince: UInt64?
+    var lastFailing: UInt64 = 0
+  }
+
+  private func summary() -> [Past] {
+    var all = [Past](repeating: Past(), count: slots.count)
+    for one in closed {
+      let age = step - one.number
+      Self.read(one) { place, numbers in
+        var past = all[place]
+        if age == 1 { past.last = numbers }
+        if age <= CallSeriesSteps.minute { past.minute.add(numbers) }
+        if age > CallSeriesSteps.count / 2 { past.usual.add(numbers.durations) }
+        past.requests &+= numbers.requests
+        past.failures &+= numbers.failures
+        if numbers.failures > 0 {
+          // What is a minute apart has not begun together.
+          if past.failingSince == nil || one.number - past.lastFailing > UInt64(CallSeriesSteps.minute) {
+            past.failingSince = one.number
+          }
+          past.lastFailing = one.number
+        }
+        all[place] = past
+      }
+    }
+    for place in all.indices where step - all[place].lastFailing > UInt64(CallSeriesSteps.minute) {
+      all[place].failingSince = nil
+    }
+    return all
+  }
+
+  /// The closed steps of all names that are wanted together, oldest first.
+  public func history(of isWanted: (Name) -> Bool) -> [CallNumbers] {
+    let wanted = slots.map { $0.map { isWanted($0.name) } ?? false }
+    var history = [CallNumbers](repeating: CallNumbers(), count: CallSeriesSteps.count)
+    for one in closed {
+      let index = CallSeriesSteps.count - Int(clamping: step - one.number)
+      guard history.indices.contains(index) else { continue }
+      Self.read(one) { place, numbers in if wanted[place] { history[index].add(numbers) } }
+    }
+    return history
+  }
+}
+
+/// How finely the last minutes are told apart.
+public enum CallSeriesSteps {
+  public static let seconds = 10.0
+  /// 15 minutes.
+  public static let count = 90
+  static let minute = 5
+
+  /// The step of a moment, and its seconds until then.
+  public static func step(at milliseconds: UInt64) -> (number: UInt64, elapsed: Double) {
+    (milliseconds / 10_000, Double(milliseconds % 10_000) / 1000)
+  }
+}
+
+/// What the latest failure of a call looked like.
+public struct CallFault: Hashable, Sendable {
+  public var flags: ResponseFlags
+  public var status: UInt16
+
+  public init(flags: ResponseFlags, status: UInt16) {
+    self.flags = flags
+    self.status = status
+  }
+}

@@ -1,0 +1,64 @@
+import Primitives
+import Telemetry
+
+/// Tells what a worker has counted since the last look. It reads copies, so it costs requests nothing.
+public struct MetricsReader: Sendable {
+  /// What one series grew by.
+  public struct Change: Sendable {
+    public var flow: Int
+    public var outcome: RequestOutcome
+    public var numbers: CallNumbers
+  }
+
+  /// What the last look saw of a series. Counts wrap around.
+  struct Seen: Sendable {
+    var total: UInt64 = 0
+    var nanoseconds: UInt64 = 0
+    /// Requests by bucket; of TCP connections opened and closed.
+    var counts = DurationCounts()
+  }
+
+  /// By the numbers of the series.
+  private var seen: [Seen] = []
+
+  public init() {}
+
+  public mutating func changes(in reading: MetricsReading) -> [Change] {
+    var changes: [Change] = []
+    reading.visitSeries { series, flow, outcome, cells in
+      let isTCP = outcome.requestProtocol == .tcp
+      let total = isTCP ? cells[0] &+ cells[1] &+ cells[2] &+ cells[3] : cells[0]
+      while seen.count <= series { seen.append(Seen()) }
+      guard total != seen[series].total else { return }
+      seen[series].total = total
+      let numbers = isTCP ? seen[series].connections(outcome, cells) : seen[series].requests(outcome, cells)
+      changes.append(Change(flow: Int(flow), outcome: outcome, numbers: numbers))
+    }
+    return changes
+  }
+}
+
+extension MetricsReader.Seen {
+  fileprivate mutating func growth(_ index: Int, to count: UInt64) -> UInt32 {
+    let now = UInt32(truncatingIfNeeded: count)
+    defer { counts.buckets[index] = now }
+    return now &- counts.buckets[index]
+  }
+
+  fileprivate mutating func requests(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
+    var durations = DurationCounts()
+    for index in durations.buckets.indices { durations.buckets[index] = growth(index, to: cells[1 + index]) }
+    let requests = durations.total
+    let time = cells[1 + RequestMetrics.buckets] &- nanoseconds
+    nanoseconds = cells[1 + RequestMetrics.buckets]
+    return CallNumbers(
+      requests: requests, failures: outcome.isFailure ? requests : 0, microseconds: time / 1000,
+      durations: durations)
+  }
+
+  /// A connection that failed is counted where it ends: what became of it is not known before.
+  fileprivate mutating func connections(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
+    let (opened, closed) = (UInt64(growth(0, to: cells[0])), UInt64(growth(1, to: cells[1])))
+    return CallNumbers(requests: opened, failures: outcome.isFailure ? closed : 0)
+  }
+}

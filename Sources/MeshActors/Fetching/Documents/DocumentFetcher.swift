@@ -1,0 +1,123 @@
+import Cluster
+import HTTPClient
+import Networking
+import Primitives
+
+/// Carries out what a `DocumentCache` decides: asks servers, keeps documents on the disk, and hands on what has changed.
+actor DocumentFetcher<Content: Equatable & Sendable> {
+  /// Fetches a document within a time.
+  typealias Fetch = @Sendable (HTTPURL, Duration) async throws(HTTPClientError) -> [UInt8]
+  typealias Contents = [DocumentSource: Content]
+
+  private var cache: DocumentCache<Content>
+  private let files: DocumentFiles
+  private let fetch: Fetch
+  private let unixSeconds: @Sendable () -> Int64
+  private let tell: @Sendable (DocumentNews) -> Void
+  private let changed: @Sendable (_ contents: Contents, _ version: UInt64) async -> Void
+  private var version: UInt64 = 0
+  private var questions: [UInt64: Task<Void, Never>] = [:]
+  private var alarm: Task<Void, Never>?
+  private var hasBegun = false
+  private var isClosed = false
+
+  /// - Parameters:
+  ///   - files: where documents are kept for the next start.
+  ///   - changed: is told all contents whenever some are others than before; calls may overtake each other, later ones having higher
+  ///     versions.
+  init(
+    _ kind: DocumentKind<Content>, files: DocumentFiles, seed: UInt64, fetch: @escaping Fetch,
+    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (DocumentNews) -> Void,
+    changed: @escaping @Sendable (_ contents: Contents, _ version: UInt64) async -> Void
+  ) {
+    cache = DocumentCache(kind, seed: seed)
+    self.files = files
+    self.fetch = fetch
+    self.unixSeconds = unixSeconds
+    self.tell = tell
+    self.changed = changed
+  }
+
+  var contents: Contents { cache.contents }
+  var statuses: [DocumentStatus<Content>] { cache.statuses }
+
+  /// Makes these all the documents that are kept, each with the time that an attempt may take. Returns when what the disk remembers of
+  /// new ones is handed on.
+  func want(_ sources: [DocumentSource: Duration]) async {
+    guard !isClosed, !hasBegun || sources != cache.wanted else { return }
+    hasBegun = true
+    var kept: [DocumentSource: (document: [UInt8], unixSeconds: Int64)] = [:]
+    for source in sources.keys where cache.wanted[source] == nil {
+      do { kept[source] = try files.load(source) } catch { tell(cache.unusable(source, error)) }
+    }
+    files.keepOnly(sources.keys)
+    await carryOut(cache.want(sources, kept: kept, at: moment))
+  }
+
+  /// Somebody has seen that there is a newer document.
+  func refreshNow(_ source: DocumentSource) async { await carryOut(cache.refreshNow(source, at: moment)) }
+
+  func close() {
+    isClosed = true
+    alarm?.cancel()
+    for question in questions.values { question.cancel() }
+  }
+
+  private var moment: DocumentCache<Content>.Moment {
+    DocumentCache<Content>.Moment(now: EventLoop.monotonicNow(), unixSeconds: unixSeconds())
+  }
+
+  private func carryOut(_ actions: [DocumentCache<Content>.Action]) async {
+    guard !isClosed else { return }
+    for (number, question) in questions where !cache.awaits(number) {
+      question.cancel()
+      questions[number] = nil
+    }
+    for action in actions {
+      switch action {
+      case .fetch(let attempt): questions[attempt.number] = Task { await self.ask(attempt) }
+      case .keep(let document, let source, let isNew): keep(document, of: source, isNew: isNew)
+      case .tell(let news): tell(news)
+      case .handOn: break
+      }
+    }
+    setAlarm()
+    guard actions.contains(.handOn) else { return }
+    version += 1
+    await changed(cache.contents, version)
+  }
+
+  private func ask(_ attempt: DocumentCache<Content>.Attempt) async {
+    let answer: Result<[UInt8], HTTPClientError>
+    do throws(HTTPClientError) { answer = .success(try await fetch(attempt.url, attempt.limit)) } catch {
+      answer = .failure(error)
+    }
+    guard !Task.isCancelled else { return }
+    questions[attempt.number] = nil
+    await carryOut(cache.take(answer, of: attempt, at: moment))
+  }
+
+  private func keep(_ document: [UInt8], of source: DocumentSource, isNew: Bool) {
+    if !isNew, files.renew(source) { return }
+    do throws(FileError) { try files.keep(document, of: source) } catch {
+      tell(.bad("what was fetched of \(source) cannot be kept for the next start: \(error)"))
+    }
+  }
+
+  private func setAlarm() {
+    alarm?.cancel()
+    alarm = cache.pause(at: moment).map { pause in
+      Task {
+        do { try await Task.sleep(for: pause) } catch { return }
+        await self.wake()
+      }
+    }
+  }
+
+  private func wake() async {
+    guard !Task.isCancelled else { return }
+    // This very task, which goes on to tell others.
+    alarm = nil
+    await carryOut(cache.advance(to: moment))
+  }
+}

@@ -1,0 +1,49 @@
+import Cluster
+import Glibc
+import Networking
+import Primitives
+
+/// The documents that were fetched last, on the disk: a file for each, as its server wrote it. A node that starts while a server is down
+/// knows what it knew before.
+struct DocumentFiles: Sendable {
+  private let directory: String
+  private let bytesMax: Int
+
+  /// - Parameter directory: is made when there is something to keep.
+  init(in directory: String, bytesMax: Int) {
+    self.directory = directory
+    self.bytesMax = bytesMax
+  }
+
+  /// What there is of a document, and when it was fetched; nil when there is none.
+  func load(_ source: DocumentSource) throws(FileError) -> (document: [UInt8], unixSeconds: Int64)? {
+    let path = path(of: source)
+    var status = stat()
+    guard stat(path, &status) == 0 else { return nil }
+    return (try readFile(path, bytesMax: bytesMax), Int64(status.st_mtim.tv_sec))
+  }
+
+  func keep(_ document: [UInt8], of source: DocumentSource) throws(FileError) {
+    try createDirectories(directory)
+    try replaceFile(path(of: source), with: document, mode: 0o600)
+  }
+
+  /// Notes that what is kept was fetched again just now; false where nothing is kept.
+  func renew(_ source: DocumentSource) -> Bool { utimes(path(of: source), nil) == 0 }
+
+  /// Removes what is there of others.
+  func keepOnly(_ sources: some Collection<DocumentSource>) {
+    guard let listing = opendir(directory) else { return }
+    defer { closedir(listing) }
+    let wanted = Set(sources.map(name))
+    while let entry = readdir(listing) {
+      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+      if name != ".", name != "..", !wanted.contains(name) { unlink("\(directory)/\(name)") }
+    }
+  }
+
+  private func path(of source: DocumentSource) -> String { "\(directory)/\(name(of: source))" }
+
+  /// A URL may be longer than a file's name.
+  private func name(of source: DocumentSource) -> String { "\(hexString(SHA256.hash(Array(source.name.utf8)))).json" }
+}

@@ -1,0 +1,79 @@
+import HTTPClient
+import Networking
+import Primitives
+import SnapshotModel
+
+/// Keeps the SPIFFE bundles that the mesh's configuration names (Istio, `caCertificates[].spiffeBundleUrl`): asks for each as often
+/// as it wants to be asked, keeps the last good one, in memory and on the disk, and hands on what has changed.
+public struct SPIFFEBundleCache: Sendable {
+  /// Authorities by the URL that they were fetched from.
+  public typealias Authorities = [HTTPURL: [Certificate]]
+
+  /// What is known at one moment.
+  public struct Holdings: Hashable, Sendable {
+    /// Later ones have higher numbers.
+    public var version: UInt64 = 0
+    public var authorities: Authorities = [:]
+    /// Keys that tokens of the domain are signed with, as its bundle has them.
+    public var tokenKeys: [HTTPURL: [JSONValue]] = [:]
+
+    public init() {}
+  }
+
+  private let documents: DocumentFetcher<SPIFFEBundle>
+
+  /// - Parameters:
+  ///   - directory: where bundles are kept for the next start.
+  ///   - changed: is told all authorities whenever some are others than before; calls may overtake each other.
+  public init(
+    client: HTTPClient, directory: String, seed: UInt64, unixSeconds: @escaping @Sendable () -> Int64,
+    tell: @escaping @Sendable (DocumentNews) -> Void, changed: @escaping @Sendable (Holdings) async -> Void
+  ) {
+    let rules = Self.rules
+    self.init(
+      fetch: { url, limit throws(HTTPClientError) in try await client.document(at: url, rules, within: limit) },
+      directory: directory, seed: seed, unixSeconds: unixSeconds, tell: tell, changed: changed)
+  }
+
+  init(
+    fetch: @escaping DocumentFetcher<SPIFFEBundle>.Fetch, directory: String, seed: UInt64,
+    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (DocumentNews) -> Void,
+    changed: @escaping @Sendable (Holdings) async -> Void
+  ) {
+    documents = DocumentFetcher(
+      Self.kind, files: DocumentFiles(in: directory, bytesMax: FetchLimits.bundleBytesMax), seed: seed, fetch: fetch,
+      unixSeconds: unixSeconds, tell: tell
+    ) { contents, version in
+      var holdings = Holdings()
+      holdings.version = version
+      for (source, bundle) in contents {
+        holdings.authorities[source.url] = bundle.authorities
+        holdings.tokenKeys[source.url] = bundle.tokenKeys
+      }
+      await changed(holdings)
+    }
+  }
+
+  static let kind = DocumentKind<SPIFFEBundle>(
+    name: "SPIFFE bundle", consequence: "nobody is trusted for it", parse: { try SPIFFEBundle(parsing: $0) },
+    summary: { bundle in
+      let number = bundle.sequence.map { ", sequence \($0)" } ?? ""
+      return (bundle.authorities.count == 1 ? "1 authority" : "\(bundle.authorities.count) authorities") + number
+    }, interval: FetchLimits.bundleInterval, hint: \.refreshHint,
+    differs: { ($0.authorities, $0.tokenKeys) != ($1.authorities, $1.tokenKeys) })
+
+  private static let rules = {
+    var rules = HTTPClient.Rules(bodyBytesMax: FetchLimits.bundleBytesMax)
+    rules.redirectsMax = FetchLimits.bundleRedirectsMax
+    return rules
+  }()
+
+  public var statuses: [DocumentStatus<SPIFFEBundle>] { get async { await documents.statuses } }
+
+  /// Makes these all the bundles that are kept. Returns when what the disk remembers of new ones is handed on.
+  public func want(_ urls: [HTTPURL]) async {
+    await documents.want(Dictionary(urls.map { (DocumentSource(at: $0), ClientLimits.time) }) { first, _ in first })
+  }
+
+  public func close() async { await documents.close() }
+}

@@ -1,0 +1,92 @@
+import JOSE
+import Networking
+import Primitives
+import SnapshotModel
+
+/// Who may name members of each trust domain that workloads know: in certificates, and in tokens.
+public struct TrustedDomains: Sendable {
+  public struct Domain: Sendable {
+    public var authorities: [Certificate]
+    /// nil where nobody signs tokens.
+    public var tokenKeys: JSONWebKeySet?
+  }
+
+  /// The mesh's own.
+  public let own: String
+  private let trust: TrustBundle
+  private let written: SnapshotSettings.WorkloadTLS
+  private let bundles: UInt64
+  public private(set) var domains: [String: Domain] = [:]
+
+  /// - Parameters:
+  ///   - trust: what workloads verify certificates with.
+  ///   - signers: authorities of the nodes, which sign the mesh's tokens.
+  ///   - written: what the mesh's configuration adds.
+  ///   - old: of the state before. A set that stays is the same object, by which requests know tokens that were verified with it.
+  init(
+    _ trust: TrustBundle, signers: [Certificate], _ written: SnapshotSettings.WorkloadTLS,
+    _ bundles: SPIFFEBundleCache.Holdings,
+    after old: TrustedDomains?
+  ) {
+    (own, self.trust, self.written, self.bundles) = (trust.trustDomain, trust, written, bundles.version)
+    if let old, old.trust == trust, old.written == written, old.bundles == bundles.version {
+      domains = old.domains
+      return
+    }
+    let members = trust.aliases.union([own])
+    let names = trust.bound.reduce(members) { $0.union($1.trustDomains) }
+      .union(written.authorities.flatMap(\.trustDomains))
+    for name in names {
+      let all = members.contains(name) ? trust.authorities : []
+      let bound = trust.bound.filter { $0.trustDomains.contains(name) }.map(\.certificate)
+      let foreign = written.authorities.flatMap { authority -> [JSONValue] in
+        guard case .bundle(let url) = authority.source else { return [] }
+        let isOf = authority.trustDomains.isEmpty ? members.contains(name) : authority.trustDomains.contains(name)
+        return isOf ? bundles.tokenKeys[url] ?? [] : []
+      }
+      let signers = name == own ? signers.compactMap { try? $0.publicKey.der } : []
+      let keys = JSONWebKeySet(of: signers, and: foreign)
+      let known = old?.domains[name]?.tokenKeys
+      domains[name] = Domain(authorities: all + bound, tokenKeys: keys == known ? known : keys)
+    }
+  }
+
+  /// By the issuers that RequestAuthentications name: `spiffe://` and the trust domain.
+  var keySets: [TokenRule.KeySource: JSONWebKeySet] {
+    var sets: [TokenRule.KeySource: JSONWebKeySet] = [:]
+    for (name, domain) in domains { sets[.discovery(issuer: Self.issuer(of: name))] = domain.tokenKeys }
+    return sets
+  }
+
+  static func issuer(of domain: String) -> String { "spiffe://\(domain)" }
+}
+
+extension TrustBundle {
+  /// What workloads trust: this, and what the mesh's configuration adds. What cannot be added is left out: trust is never
+  /// wider than it was written.
+  func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: SPIFFEBundleCache.Authorities) -> TrustBundle {
+    var all = authorities
+    var bound: [BoundAuthority] = []
+    for authority in written.authorities {
+      for certificate in Self.authorities(of: authority.source, bundles) where !all.contains(certificate) {
+        if authority.trustDomains.isEmpty {
+          all.append(certificate)
+        } else {
+          bound.append(BoundAuthority(certificate, trustDomains: Set(authority.trustDomains)))
+        }
+      }
+    }
+    let wider = try? TrustBundle(
+      trustDomain: trustDomain, aliases: written.aliases, authorities: all, bound: bound, version: version, nodes: nodes)
+    return wider ?? self
+  }
+
+  private static func authorities(
+    of source: TrustedAuthority.Source, _ bundles: SPIFFEBundleCache.Authorities
+  ) -> [Certificate] {
+    switch source {
+    case .pem(let pem): ((try? Certificate.parse(pem: Array(pem.utf8))) ?? []).filter(\.isAuthority)
+    case .bundle(let url): bundles[url] ?? []
+    }
+  }
+}

@@ -1,0 +1,182 @@
+import Cluster
+import Dispatch
+import HTTPClient
+import Membership
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Transport
+import WebAssembly
+
+/// Gets the modules of the mesh's plug-ins, compiles them, and gives them to the workers.
+///
+/// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to the
+/// origin; when it fails, the next one does.
+public actor WasmModuleLoader {
+  private let cluster: ClusterRuntime
+  private let system: SocketActorSystem
+  private let proxy: ProxyRuntime
+  private let fetcher: ModuleFetcher
+  private let files: ModuleFiles
+  private let tell: @Sendable (DocumentNews) -> Void
+  private var tasks: [ModuleSource: Task<Void, Never>] = [:]
+  private var loaded = LoadedModules()
+  private var publication: Task<Void, Never>?
+  /// Compiling takes seconds, which Swift's few threads do not have.
+  private let queue = DispatchQueue(label: "modules")
+
+  /// - Parameter library: Wasmtime's file; nil: the usual places.
+  public init(
+    cluster: ClusterRuntime, system: SocketActorSystem, proxy: ProxyRuntime, fetcher: ModuleFetcher, directory: String,
+    library: String?, tell: @escaping @Sendable (DocumentNews) -> Void
+  ) {
+    self.cluster = cluster
+    self.system = system
+    self.proxy = proxy
+    self.fetcher = fetcher
+    self.tell = tell
+    files = ModuleFiles(directory: directory)
+    Wasmtime.use(library: library)
+  }
+
+  /// Makes these all the modules that are kept.
+  public func want(_ sources: Set<ModuleSource>) {
+    guard sources != Set(tasks.keys) else { return }
+    files.removeUnused(keeping: sources.union(tasks.keys).map(\.key))
+    for source in tasks.keys where !sources.contains(source) {
+      tasks.removeValue(forKey: source)?.cancel()
+      publish(nil, of: source)
+    }
+    for source in sources where tasks[source] == nil { tasks[source] = Task { await keep(source) } }
+  }
+
+  public func close() { for task in tasks.values { task.cancel() } }
+
+  public var isLoading: Bool { tasks.keys.contains { loaded[$0] == nil } }
+
+  /// A sentence for each module that is not ready.
+  public var problems: [String] {
+    tasks.keys.compactMap { source -> String? in
+      switch loaded[source] {
+      case nil: "the module \(source.shownURL) is being loaded"
+      case .failure(let error)?: "the module \(source.shownURL) is not loaded: \(error)"
+      case .success?: nil
+      }
+    }.sorted()
+  }
+
+  func part(_ key: String, at offset: Int) -> ModulePart {
+    guard let source = tasks.keys.first(where: { $0.key == key }) else { return ModulePart() }
+    return files.part(key, at: offset) ?? ModulePart(hasFailed: loaded[source] != nil)
+  }
+
+  private func keep(_ source: ModuleSource) async {
+    var backoff = ModuleLimits.backoff
+    var lastReason = ""
+    while !Task.isCancelled {
+      do {
+        let module = try await load(source)
+        if !Task.isCancelled { publish(.success(module), of: source) }
+        return
+      } catch {
+        let reason = String(String.UnicodeScalarView("\(error)".unicodeScalars.filter { !$0.steersTerminals }))
+        if !Task.isCancelled, exchange(&lastReason, with: reason) != reason {
+          tell(.bad("the module \(source.shownURL) is not loaded: \(reason)"))
+          publish(.failure(WasmError(reason)), of: source)
+        }
+      }
+      try? await Task.sleep(for: backoff.next())
+    }
+  }
+
+  private func publish(_ result: Result<WasmModule, WasmError>?, of source: ModuleSource) {
+    publication = Task { [publication] in
+      await publication?.value
+      var next = loaded
+      next[source] = result
+      // A module counts as loaded only when the workers have it.
+      await proxy.use(next)
+      loaded = next
+    }
+  }
+
+  private func load(_ source: ModuleSource) async throws -> WasmModule {
+    _ = try Wasmtime.load()
+    let key = source.key
+    if let module = try? await onQueue({ [files] in try files.load(key) }) { return module }
+    let passed = try await fromPeers(key)
+    let packed = if let passed { passed } else { try await fetcher.fetch(source) }
+    let module = try await onQueue { [files] in
+      let bytes = try ModuleArchive.unpack(packed)
+      if source.scheme != "oci", let expected = source.sha256 { try bytes.check(digest: expected, of: "the module") }
+      return try files.compileAndKeep(bytes, as: key)
+    }
+    tell(.good("loaded the module \(source.shownURL) from \(passed == nil ? "its origin" : "another node")"))
+    return module
+  }
+
+  private func onQueue(_ work: @escaping @Sendable () throws -> WasmModule) async throws -> WasmModule {
+    try await withCheckedThrowingContinuation { continuation in
+      queue.async { continuation.resume(with: Result(catching: work)) }
+    }
+  }
+
+  /// nil when it is this node's turn to go to the origin.
+  private func fromPeers(_ key: String) async throws -> [UInt8]? {
+    let (own, deadline) = (cluster.local.name, ContinuousClock.now + ModuleLimits.peerWait)
+    waiting: while ContinuousClock.now < deadline {
+      for node in cluster.view.members.filter(\.state.isLive).map(\.name).sorted() where node != own {
+        guard let whole = try? await download(key, from: node) else { continue }
+        if whole.digest != nil { return whole.bytes }
+        if node < own, !whole.hasFailed {
+          try await Task.sleep(for: ModuleLimits.peerPause)
+          continue waiting
+        }
+      }
+      break
+    }
+    return nil
+  }
+
+  private func download(_ key: String, from node: NodeName) async throws -> ModulePart {
+    var bytes: [UInt8] = []
+    while bytes.count <= ModuleLimits.bytes {
+      let part = try await Self.ask(node, key, at: bytes.count, system)
+      guard let digest = part.digest else { return part }
+      if part.bytes.isEmpty {
+        try bytes.check(digest: digest, of: "the copy of \(node)")
+        return ModulePart(digest: digest, bytes: bytes)
+      }
+      bytes += part.bytes
+    }
+    return ModulePart(hasFailed: true)
+  }
+
+  private static func ask(_ node: NodeName, _ key: String, at offset: Int, _ system: SocketActorSystem) async throws
+    -> ModulePart
+  {
+    try await RemoteCall.with(timeout: ModuleLimits.peerTime) {
+      try await ModuleActor.on(node, using: system).part(key, offset)
+    }
+  }
+}
+
+extension ModuleSource {
+  /// Names it on disks and between nodes. With the credentials in it, knowing a private image's name does not get its copy.
+  fileprivate var key: String {
+    [Array(url.utf8), Array((sha256 ?? "").utf8), credentials, version].flatMap { SHA256.hash($0) }.hexDigest
+  }
+
+  /// Without the query, which may hold a signature.
+  fileprivate var shownURL: Substring { url.prefix { $0 != "?" } }
+}
+
+extension [UInt8] {
+  var hexDigest: String { hexString(SHA256.hash(self)) }
+
+  func check(digest expected: String, of subject: String) throws {
+    let found = hexDigest
+    if found != expected { throw WasmError("\(subject) has the sha256 \(found), not \(expected)") }
+  }
+}

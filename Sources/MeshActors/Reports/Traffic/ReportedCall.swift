@@ -1,0 +1,25 @@
+import Inspection
+import Primitives
+import Telemetry
+
+/// A request that an Envoy of this node has served.
+public struct ReportedCall: Sendable {
+  public enum Side: Sendable {
+    case sent(ServiceCall)
+    /// By a workload, as `namespace/name`.
+    case received(String)
+  }
+
+  let side: Side
+  let status: UInt16
+  let flags: ResponseFlags
+  let numbers: CallNumbers
+
+  public init(_ side: Side, status: UInt16, flags: ResponseFlags, duration: Duration) {
+    (self.side, self.status, self.flags) = (side, status, flags)
+    let bucket = RequestMetrics.durationScale.shownBounds.count { $0 < duration.inSeconds * 1000 }
+    numbers = CallNumbers(
+      requests: 1, failures: status >= 500 ? 1 : 0, microseconds: UInt64(clamping: duration.nanosecondsClamped / 1000),
+      durations: DurationCounts([UInt64](repeating: 0, count: bucket) + [1]))
+  }
+}

@@ -1,0 +1,70 @@
+import Inspection
+import Primitives
+import SnapshotModel
+import Telemetry
+
+/// The parties of a call, from the labels of its metrics.
+struct TrafficNames {
+  enum Flow {
+    case sent(ServiceCall)
+    /// By a workload of this node, as `namespace/name`.
+    case received(String)
+    case unknown
+  }
+
+  let snapshot: MeshSnapshot?
+
+  func flow(_ labels: FlowLabels) -> Flow {
+    let target = labels.destination
+    if labels.reporter == .destination {
+      return target.workload.isEmpty ? .unknown : .received("\(target.namespace)/\(target.workload)")
+    }
+    let protection: ServiceCall.Protection =
+      target.workload.isEmpty ? .unknown : target.principal.isEmpty ? .none : .mutualTLS
+    return .sent(
+      ServiceCall(caller(labels.source), to: called(labels.service), version: target.version, protection: protection))
+  }
+
+  /// The service that a workload of this node stands behind, or a gateway.
+  private func caller(_ labels: WorkloadLabels) -> CallParty {
+    let local = snapshot?.localWorkloads.first { local in
+      guard let facts = snapshot?.workloads[local.workload] else { return false }
+      return facts.name == labels.workload && facts.namespace == labels.namespace
+    }
+    if local?.isGateway == true { return CallParty(.gateway, namespace: labels.namespace, name: labels.workload) }
+    if let index = local?.services.lazy.compactMap({ $0 }).first, let service = snapshot?.services[index] {
+      return CallParty(.service, namespace: service.namespace, name: service.name)
+    }
+    let name = labels.canonicalService.isEmpty ? labels.workload : labels.canonicalService
+    return CallParty(.service, namespace: labels.namespace, name: name)
+  }
+
+  private func called(_ labels: ServiceLabels) -> CallParty {
+    if labels.host.isEmpty { return .nowhere }
+    guard labels.isRegistered else { return CallParty(.outside, namespace: "outside", name: labels.host) }
+    let isExternal = snapshot?.firstService { $0.host == labels.host }.flatMap { snapshot?.services[$0].isExternal } ?? false
+    return CallParty(isExternal ? .outside : .service, namespace: labels.namespace, name: labels.name)
+  }
+}
+
+extension MeshSnapshot {
+  /// Destinations of this node's routes that do not exist. Compiles every route for a look, so it is asked only when requests fail so.
+  var missingDestinations: [MeshHealth.Facts.MissingDestination] {
+    let tables = outbound + gateways.map(\.table)
+    var found: Set<MeshHealth.Facts.MissingDestination> = []
+    for route in tables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
+      guard let origin = route.origin, case .forward(let destinations) = route.action else { continue }
+      for destination in destinations where destination.cluster == nil {
+        let (subset, host) = destination.target
+        let service = services.first { $0.host == host }
+        found.insert(
+          MeshHealth.Facts.MissingDestination(
+            service: service.map { "\($0.namespace)/\($0.name)" } ?? host,
+            destination: subset.isEmpty || service == nil ? host : "subset \(subset)",
+            object: "\(origin.kind) \(origin.namespace)/\(origin.name)",
+            percent: destination.percent(of: destinations)))
+      }
+    }
+    return found.sorted { ($0.service, $0.destination, $0.object) < ($1.service, $1.destination, $1.object) }
+  }
+}

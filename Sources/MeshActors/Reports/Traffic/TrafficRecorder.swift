@@ -1,0 +1,186 @@
+import Cluster
+import Inspection
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Telemetry
+
+/// Keeps who called whom from this node in the last 15 minutes, by what the workers count anyway, and what happened in the cluster.
+public actor TrafficRecorder {
+  private let proxy: ProxyRuntime
+  private let clock: WallClock
+  /// Tells this life's names from those of an earlier one.
+  private let began: UInt64
+  private var calls: CallSeries<ServiceCall>
+  private var received: CallSeries<String>
+  /// By worker, the flows by their numbers.
+  private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
+  private var record = ClusterRecord()
+  private var readAt: Instant?
+  private var reading: Task<Void, Never>?
+  /// Of a revision and a state of the registry.
+  private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
+  private var certificateNotes: [CertificateNote] = []
+  private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
+  private var crashWatch: CrashWatch?
+  private var storageTrouble: @Sendable () -> String? = { nil }
+
+  public init(proxy: ProxyRuntime, clock: WallClock) {
+    self.proxy = proxy
+    self.clock = clock
+    began = clock.milliseconds()
+    let step = CallSeriesSteps.step(at: began).number
+    calls = CallSeries(step: step)
+    received = CallSeries(step: step)
+  }
+
+  /// Reads the workers' counts at the end of each step.
+  public func run() async {
+    while !Task.isCancelled {
+      let (_, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
+      try? await Task.sleep(for: .seconds(max(0.01, CallSeriesSteps.seconds - elapsed)))
+      await read()
+    }
+  }
+
+  // MARK: Told by the node
+
+  public func note(_ events: [ClusterEvent]) { record.add(events) }
+  public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
+  public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
+  public func use(_ crashWatch: CrashWatch?) { self.crashWatch = crashWatch }
+  public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
+
+  /// Counts calls that did not pass this node's workers.
+  public func count(_ reported: [ReportedCall]) {
+    for call in reported {
+      switch call.side {
+      case .sent(let sent):
+        let fault = call.numbers.failures > 0 ? CallFault(flags: call.flags, status: call.status) : nil
+        calls.add(call.numbers, to: sent, fault: fault)
+      case .received(let workload): received.add(call.numbers, to: workload)
+      }
+    }
+  }
+
+  // MARK: Reading
+
+  /// What several ask at once is read once.
+  private func read() async {
+    if let reading { return await reading.value }
+    let now = EventLoop.monotonicNow()
+    if let readAt, now - readAt < Self.pause, CallSeriesSteps.step(at: clock.milliseconds()).number == calls.step { return }
+    readAt = now
+    let task = Task { await readWorkers() }
+    reading = task
+    await task.value
+    reading = nil
+  }
+  private static let pause: Duration = .milliseconds(500)
+
+  private func readWorkers() async {
+    let readings = await proxy.metricsReadings()
+    // What is read at the end of a step was counted in it.
+    let (step, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
+    let isLate = elapsed > Self.lateness
+    if isLate { advance(to: step) }
+    let names = TrafficNames(snapshot: proxy.snapshot)
+    for (worker, reading) in readings.enumerated() {
+      if worker == workers.count { workers.append((MetricsReader(), [])) }
+      let changes = workers[worker].reader.changes(in: reading)
+      let known = workers[worker].flows.count
+      if changes.contains(where: { $0.flow >= known }) {
+        workers[worker].flows += reading.flowLabels.dropFirst(known).map(names.flow)
+      }
+      for change in changes { add(change, workers[worker].flows[change.flow]) }
+    }
+    if !isLate { advance(to: step) }
+  }
+  /// Seconds into a step after which a reading is of this one.
+  private static let lateness = 0.5
+
+  private func add(_ change: MetricsReader.Change, _ flow: TrafficNames.Flow) {
+    switch flow {
+    case .sent(let call):
+      let fault = CallFault(flags: change.outcome.flags, status: change.outcome.responseCode)
+      calls.add(change.numbers, to: call, fault: change.numbers.failures > 0 ? fault : nil)
+    case .received(let workload): received.add(change.numbers, to: workload)
+    case .unknown: break
+    }
+  }
+
+  private func advance(to step: UInt64) {
+    calls.advance(to: step)
+    received.advance(to: step)
+  }
+
+  // MARK: Telling
+
+  /// One script may fail at every workload, with another error on each worker; `status` has them all.
+  private static let problemsMax = 5
+
+  func report(_ question: TrafficQuestion) async -> TrafficReport {
+    var report = TrafficReport()
+    let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
+    if question.recent || question.history != nil || wantsReceived { await read() }
+    if question.recent {
+      let problems = await (crashWatch?.reasonsNotReady ?? []) + proxy.filterProblems()
+      report.problems = Array(problems.prefix(Self.problemsMax))
+      addRecent(to: &report, question)
+    }
+    if wantsReceived { report.received = receivedRequests(of: question.workloads.map(Set.init)) }
+    if let id = question.history { report.history = history(of: id) }
+    if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }
+    if question.certificates { report.certificates = await certificates() }
+    return report
+  }
+
+  private func addRecent(to report: inout TrafficReport, _ question: TrafficQuestion) {
+    let elapsed = CallSeriesSteps.step(at: clock.milliseconds()).elapsed
+    let recent = calls.recent(elapsed: elapsed)
+    let version = began << 20 &+ calls.version
+    report.namesVersion = version
+    if question.knownNames != version { report.names = calls.names }
+    report.recent = recent.encode()
+    report.ejected = proxy.ejectedEndpoints().map { service, endpoint in
+      MeshHealth.Facts.EjectedEndpoint(
+        service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port))
+    }
+    report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
+    report.certificateNotes = certificateNotes
+    report.storageTrouble = storageTrouble()
+    report.time = clock.milliseconds()
+    let known = question.knownEvents ?? 0
+    report.events = record.events(after: known >> 20 == began ? known & 0xF_FFFF : 0)
+    report.eventsVersion = began << 20 &+ record.count
+  }
+
+  private func missingDestinations() -> [MeshHealth.Facts.MissingDestination] {
+    guard let snapshot = proxy.snapshot else { return [] }
+    let state = SIMD2(snapshot.revision, snapshot.registryVersion)
+    if let missing, missing.state == state { return missing.found }
+    let found = snapshot.missingDestinations
+    missing = (state, found)
+    return found
+  }
+
+  /// - Parameter wanted: nil for all workloads.
+  private func receivedRequests(of wanted: Set<String>?) -> [ReceivedRequests] {
+    let names = received.names
+    let recent = received.recent(elapsed: CallSeriesSteps.step(at: clock.milliseconds()).elapsed)
+    return recent.calls.compactMap { call in
+      guard let workload = names[call.place], wanted?.contains(workload) ?? true else { return nil }
+      let flow = CallFlow(call, over: recent.seconds, at: 0)
+      return ReceivedRequests(
+        workload: workload, rate: flow.rate, failedShare: flow.numbers.failedShare, p99: flow.p99)
+    }
+  }
+
+  private func history(of id: String) -> [[UInt8]] {
+    if id.isEmpty {
+      return [calls.history { $0.caller.kind == .gateway }, calls.history { _ in true }].map(CallNumbers.encode)
+    }
+    return [calls.history { $0.called.id == id }, calls.history { $0.caller.id == id }].map(CallNumbers.encode)
+  }
+}

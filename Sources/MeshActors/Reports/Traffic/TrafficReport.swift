@@ -1,0 +1,87 @@
+import Inspection
+
+/// What a node is asked of its traffic. Parts that are not wanted cost nothing.
+public struct TrafficQuestion: Sendable, Codable {
+  /// The names that the asker has of this node already.
+  public var knownNames: UInt64?
+  /// The calls of the last seconds and minutes.
+  public var recent = false
+  /// Workloads whose received requests are wanted, as `namespace/name`. Earlier versions leave it out, and get all with `recent`.
+  public var workloads: [String]? = []
+  /// The last 15 minutes of a service, by its id; empty: of the whole mesh.
+  public var history: String?
+  /// The rules for calls to a service, by its id.
+  public var rules: String?
+  /// What the asker has of the node's events already.
+  public var knownEvents: UInt64?
+  public var certificates = false
+
+  public init() {}
+}
+
+public struct TrafficReport: Sendable, Codable {
+  /// Another one whenever `names` are others.
+  public var namesVersion: UInt64?
+  /// By place, as `recent` has it; nil where the asker knows them.
+  public var names: [ServiceCall?]?
+  /// `RecentCalls`, packed.
+  public var recent: [UInt8]?
+  /// Requests that reached workloads of this node.
+  public var received: [ReceivedRequests]?
+  public var ejected: [MeshHealth.Facts.EjectedEndpoint]?
+  public var missing: [MeshHealth.Facts.MissingDestination]?
+  /// Certificates that end soon.
+  public var certificateNotes: [CertificateNote]?
+  /// What keeps the node from storing changes.
+  public var storageTrouble: String?
+  /// Filters that fail there, a safe start, a compiler that is stuck.
+  public var problems: [String]?
+  /// Its wall clock, in milliseconds since 1970.
+  public var time: UInt64?
+  /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.
+  public var history: [[UInt8]]?
+  /// To be known next time.
+  public var eventsVersion: UInt64?
+  /// Those that the asker does not have.
+  public var events: [ClusterEvent]?
+  public var certificates: [CertificateSpan]?
+  /// nil where nobody calls the service.
+  public var rules: [ServiceRule]?
+
+  public init() {}
+}
+
+/// Requests that reached a workload in the last seconds.
+public struct ReceivedRequests: Sendable, Codable {
+  /// `namespace/name`
+  public var workload: String
+  public var rate: Double
+  public var failedShare: Double
+  /// In milliseconds; nil without requests.
+  public var p99: Double?
+}
+
+public struct CertificateNote: Hashable, Sendable, Codable {
+  public var text: String
+  public var hasEnded: Bool
+
+  public init(text: String, hasEnded: Bool) {
+    self.text = text
+    self.hasEnded = hasEnded
+  }
+}
+
+/// From when to when a certificate holds, in seconds since 1970.
+public struct CertificateSpan: Hashable, Sendable, Codable {
+  public var name: String
+  public var kind: String
+  public var from: Int64
+  public var to: Int64
+
+  public init(name: String, kind: String, from: Int64, to: Int64) {
+    self.name = name
+    self.kind = kind
+    self.from = from
+    self.to = to
+  }
+}
