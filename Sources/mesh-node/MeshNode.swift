@@ -14,13 +14,17 @@ struct MeshNode {
     .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy, .kubeconfig,
     .token, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority,
     .backup, .restore, .recoverQuorum, .reload, .check,
-    .leave, .diagnose, .version,
+    .leave, .diagnose, .version, .completion,
   ]
 
   static func main() {
     ProcessSettings.ignoreBrokenPipe()
     DispatchLog.silence()
     var words = Array(ProgramArguments.all.dropFirst())
+    if words.first == Shell.requestWord {
+      for line in Shell.reply(to: Array(words.dropFirst()), commands: commands) { Terminal.line(line) }
+      exit(ExitStatus.done.rawValue)
+    }
     // Options may stand before the command, as in `mesh-node -n shop get services`.
     let leading = takeLeadingOptions(&words)
     if words.first == "--version" { words[0] = Command.version.name }
@@ -77,7 +81,7 @@ struct MeshNode {
     while let word = words.first, word.hasPrefix("-"), !["--help", "-h", "--version"].contains(word) {
       leading.append(words.removeFirst())
       let takesValue = (commonOptions + commands.flatMap(\.options)).contains {
-        $0.placeholder != nil && (word == "--\($0.name)" || word == $0.short.map { "-\($0)" })
+        $0.placeholder != nil && $0.isSpelled(word)
       }
       if takesValue, !words.isEmpty { leading.append(words.removeFirst()) }
     }

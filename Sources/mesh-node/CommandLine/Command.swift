@@ -4,20 +4,28 @@ struct CommandOption: Sendable {
   let short: Character?
   let placeholder: String?
   let help: String
+  /// The values that a shell offers.
+  var values = Candidates()
 
   static func flag(_ name: String, short: Character? = nil, _ help: String) -> CommandOption {
     CommandOption(name: name, short: short, placeholder: nil, help: help)
   }
-  static func value(_ name: String, short: Character? = nil, _ placeholder: String, _ help: String) -> CommandOption {
-    CommandOption(name: name, short: short, placeholder: placeholder, help: help)
+  static func value(_ name: String, short: Character? = nil, _ placeholder: String, _ help: String, values: Candidates? = nil)
+    -> CommandOption
+  {
+    let values = values ?? (placeholder == "FILE" ? .files : Candidates())
+    return CommandOption(name: name, short: short, placeholder: placeholder, help: help, values: values)
   }
+
+  /// Whether `word` is this option without a value attached.
+  func isSpelled(_ word: String) -> Bool { word == "--\(name)" || word == short.map { "-\($0)" } }
 }
 
-/// A subcommand: everything `--help`, parsing and dispatch need.
+/// A subcommand: everything that `--help`, completion, parsing and dispatch need.
 struct Command: Sendable {
   let name: String
   let group: Group
-  /// Words without an option that mean something to it, for the usage line; empty: none do. It counts them itself.
+  /// The operands as the usage line shows them; `Completer` reads this, too. Empty: it takes none. The command counts them itself.
   let operands: String
   /// Options that the usage line names, as nothing goes without them.
   let mainOptions: String
@@ -27,10 +35,12 @@ struct Command: Sendable {
   /// Paragraphs and examples for `mesh-node NAME --help`.
   let discussion: String
   let options: [CommandOption]
+  /// The values of `-o`.
+  let formats: [String]
   let run: @Sendable (Arguments) async throws -> ExitStatus
   var takesOperands: Bool { !operands.isEmpty }
   var startsProgram: Bool { !program.isEmpty }
-  /// What is written after the name.
+  /// The usage line after the name.
   var usage: String { ["[OPTIONS]", mainOptions, operands, program].filter { !$0.isEmpty }.joined(separator: " ") }
 
   enum Group: String, CaseIterable, Sendable {
@@ -43,7 +53,8 @@ struct Command: Sendable {
 
   init(
     _ name: String, _ group: Group, mainOptions: String = "", operands: String = "", program: String = "", summary: String,
-    discussion: String = "", options: [CommandOption] = [], run: @escaping @Sendable (Arguments) async throws -> ExitStatus
+    discussion: String = "", options: [CommandOption] = [], formats: [String] = OutputFormat.names,
+    run: @escaping @Sendable (Arguments) async throws -> ExitStatus
   ) {
     self.name = name
     self.group = group
@@ -53,6 +64,7 @@ struct Command: Sendable {
     self.summary = summary
     self.discussion = discussion
     self.options = options
+    self.formats = formats
     self.run = run
   }
 }
@@ -61,7 +73,7 @@ struct Command: Sendable {
 let commonOptions: [CommandOption] = [
   .value("config", "FILE", "the cluster file (default: $MESH_CONFIG, cluster.json, /etc/mesh/cluster.json)"),
   .value("node", "NAME", "the node to run or to talk to (default: the one of this host, or $MESH_NODE)"),
-  .value("output", short: "o", "FORMAT", "table, json or yaml (default: table)"),
+  .value("output", short: "o", "FORMAT", "table, json or yaml (default: table)", values: .oneOf(OutputFormat.names)),
   .flag("help", short: "h", "show this help"),
 ]
 

@@ -19,12 +19,16 @@ extension Command {
       Objects that ask for it with the annotation galley.istio.io/analyze-suppress are left in peace.
       """,
     options: [
-      .value("filename", short: "f", "PATH", "a file, a folder, or - for standard input; repeatable"),
+      .value("filename", short: "f", "PATH", "a file, a folder, or - for standard input; repeatable", values: .files),
       .value("namespace", short: "n", "NAME", "only objects of this namespace; objects of files that name none are of it"),
       .flag("all-namespaces", short: "A", "objects of all namespaces, as without -n"),
       .flag("live", "look at the live configuration, too (without files: in any case)"),
-      .value("failure-threshold", "LEVEL", "info, warning or error: what makes the exit code 79 (default: error)"),
-      .value("output-threshold", "LEVEL", "the least level that is shown (default: info)"),
+      .value(
+        "failure-threshold", "LEVEL", "info, warning or error: what makes the exit code 79 (default: error)",
+        values: .oneOf(["info", "warning", "error"])),
+      .value(
+        "output-threshold", "LEVEL", "the least level that is shown (default: info)",
+        values: .oneOf(["info", "warning", "error"])),
       .value("suppress", short: "S", "CODE=RESOURCE", "leave out a code for objects such as 'VirtualService ns.*'; repeatable"),
       .value("analyzer", "NAME", "run only this one; repeatable. --list names them"),
       .flag("list", "name all analyzers and what they look for"),

@@ -21,7 +21,7 @@ extension Command {
     options: [
       .value(
         "filename", short: "f", "PATH",
-        "a file, a folder of *.yaml, *.yml and *.json files, or - for standard input; repeatable"),
+        "a file, a folder of *.yaml, *.yml and *.json files, or - for standard input; repeatable", values: .files),
       recursiveOption,
       .flag("wait", "return when every live node serves the change, and name those that do not"),
       .flag("dry-run", "validate and show what would change, without changing it"),
@@ -50,7 +50,7 @@ extension Command {
       """,
     options: [
       .value("selector", short: "l", "LABELS", "delete objects of a kind with these labels: a=b,c!=d,e in (f,g)"),
-      .value("filename", short: "f", "PATH", "delete every object that these files name; repeatable"),
+      .value("filename", short: "f", "PATH", "delete every object that these files name; repeatable", values: .files),
       recursiveOption,
       .flag("all", "delete every object of a kind in the namespace"),
       .flag("dry-run", "show what would be deleted, and what would miss it, without deleting it"),

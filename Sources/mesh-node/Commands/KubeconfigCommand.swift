@@ -17,7 +17,9 @@ extension Command {
       """,
     options: [
       .value("file", short: "f", "FILE", "the file to write, or - for standard output (default: mesh.kubeconfig)"),
-      .value("role", "ROLE", "admin, viewer, or canary for Services, routes and custom resources (default: admin)"),
+      .value(
+        "role", "ROLE", "admin, viewer, or canary for Services, routes and custom resources (default: admin)",
+        values: .oneOf(["admin", "viewer", "canary"])),
       .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
       .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
       .flag("embed", "put a certificate and its key into the file"),

@@ -21,7 +21,8 @@ extension Command {
       .flag("show-labels", "show each object's labels, too"),
       .flag("watch", short: "w", "go on and show each object that is added, modified or deleted"),
       .flag("consistent", "everything that was decided before, wherever: asks the leader and a majority of the voters first"),
-    ]
+    ],
+    formats: ObjectQuery.Format.allCases.map(\.rawValue)
   ) { arguments in
     let query = try ObjectQuery(arguments)
     let client = try AdminClient(arguments)

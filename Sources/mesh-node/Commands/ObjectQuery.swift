@@ -2,18 +2,18 @@ import MeshObjects
 import Nodes
 import Primitives
 
-/// What `get` asks for, and how it shows it.
+/// The objects that `get` asks for, and their output format.
 struct ObjectQuery {
-  /// Those asked for, each perhaps with a kind of its own; empty: all.
+  /// The names asked for, each perhaps with a kind of its own; empty: all.
   let names: [Name]
-  /// Where is looked, in words.
+  /// The namespaces that are searched, in words.
   let place: String
   private let parameters: String
   private let selector: LabelQuery?
   private let format: Format
   private let showsLabels: Bool
 
-  private enum Format: String { case table, wide, name, yaml, json }
+  enum Format: String, CaseIterable { case table, wide, name, yaml, json }
 
   /// A name, and the kind that stands before it.
   struct Name {
@@ -202,9 +202,7 @@ extension StoredObjectInfo {
   }
 
   private static func insert(_ text: String, after mark: String, in whole: String) -> String {
-    let bytes = Array(whole.utf8)
-    guard let start = firstRange(of: Array(mark.utf8), in: bytes) else { return whole }
-    let end = start + mark.utf8.count
-    return String(decoding: bytes[..<end] + text.utf8 + bytes[end...], as: UTF8.self)
+    guard let end = whole.utf8.firstRange(of: mark.utf8)?.upperBound else { return whole }
+    return String(decoding: Array(whole.utf8[..<end]) + text.utf8 + whole.utf8[end...], as: UTF8.self)
   }
 }

@@ -13,10 +13,12 @@ extension Command {
         mesh-node policy check -f policies.yaml
       """,
     options: [
-      .value("filename", short: "f", "PATH", "check: a file, a folder, or - for standard input; repeatable"),
+      .value("filename", short: "f", "PATH", "check: a file, a folder, or - for standard input; repeatable", values: .files),
       .value("namespace", short: "n", "NAME", "suggest: only for workloads of it; check: of objects that name none"),
       .flag("dry-run", "suggest: policies that are only tried"),
-      .value("detail", "LEVEL", "suggest: path, method or caller: how finely calls are told apart (default: path)"),
+      .value(
+        "detail", "LEVEL", "suggest: path, method or caller: how finely calls are told apart (default: path)",
+        values: .oneOf(["path", "method", "caller"])),
     ]
   ) { arguments in
     guard arguments.operands.count <= 1 else { throw UsageError("'policy' has no use for '\(arguments.operands[1])'") }

@@ -25,7 +25,9 @@ extension Command {
       .value("port", "[NAME=]PORT", "where the application listens; repeatable, and then --service-port is for the first"),
       .value("service-port", "PORT", "the port clients use, when it is another one"),
       .value("port-name", "NAME", "name of the port (default: the protocol)"),
-      .value("protocol", "NAME", "http, http2, grpc, tcp, or auto to go by the first bytes (default: http)"),
+      .value(
+        "protocol", "NAME", "http, http2, grpc, tcp, or auto to go by the first bytes (default: http)",
+        values: .oneOf(["http", "http2", "grpc", "tcp", "auto"])),
       .value("address", "IP", "where the application listens (default: the node's address)"),
       .value("namespace", short: "n", "NAME", "its namespace (default: default)"),
       .value("service-account", "NAME", "the account its identity names (default: default)"),
@@ -38,10 +40,13 @@ extension Command {
       .value("health-grpc", "SERVICE", "ask by the gRPC health protocol for this service; '' asks for the server"),
       .value("health-exec", "ARGUMENT", "run this command and take exit code 0 for healthy; repeat for each argument"),
       .value(
-        "capture", "MODE", "capture its connections, so that it needs no http_proxy: host, or private for a network of its own"),
+        "capture", "MODE", "capture its connections, so that it needs no http_proxy: host, or private for a network of its own",
+        values: .oneOf(["host", "private"])),
       .value("cgroup", "PATH", "with --capture host and no COMMAND: capture this control group (or name a --user)"),
       .value("metrics", "PORT/PATH", "where the application shows Prometheus metrics, which the node's page includes"),
-      .value("xds", "CLIENT", "configure its own data plane by xDS: grpc, grpc-server, envoy (a sidecar) or envoy-gateway"),
+      .value(
+        "xds", "CLIENT", "configure its own data plane by xDS: grpc, grpc-server, envoy (a sidecar) or envoy-gateway",
+        values: .oneOf(["grpc", "grpc-server", "envoy", "envoy-gateway"])),
       .value("envoy", "ARGUMENT", "the Envoy program (default: envoy); repeat for each further argument"),
       .value("mesh-port", "PORT", "where the Envoy sidecar takes calls of the mesh (default: a free port)"),
       .flag("xds-sotw", "send Envoy the state of the world instead of deltas"),

@@ -2,7 +2,11 @@ import FoundationEssentials
 import MeshObjects
 import Primitives
 
-enum OutputFormat: String, Sendable { case table, json, yaml }
+enum OutputFormat: String, Sendable, CaseIterable {
+  case table, json, yaml
+
+  static let names: [String] = allCases.map(\.rawValue)
+}
 
 /// Prints one value as a table, as JSON or as YAML.
 func show<Value: Encodable>(_ value: Value, as format: OutputFormat, table: (Value) -> [String]) throws {
