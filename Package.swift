@@ -140,8 +140,9 @@ let package = Package(
     .executableTarget(
       name: "mesh-node",
       dependencies: [
-        "Primitives", "MeshObjects", "Traffic", "Networking", "Cluster", "Nodes", "BookinfoConfiguration", "CLinux", "Capture",
-        "SnapshotModel", "EnvoyAPI",
+        "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Nodes", "BookinfoConfiguration",
+        "CLinux",
+        "Capture", "SnapshotModel", "EnvoyAPI",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(

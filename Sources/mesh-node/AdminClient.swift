@@ -1,6 +1,7 @@
 import CLinux
 import FoundationEssentials
 import Glibc
+import HTTPCodec
 import Nodes
 import Primitives
 
@@ -9,7 +10,7 @@ struct AdminClient: Sendable {
   let node: String
   let socketPath: String
 
-  /// Where the admin socket of the node that the arguments name should be.
+  /// A client of the node that the arguments name.
   init(_ arguments: Arguments) throws {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
@@ -27,7 +28,7 @@ struct AdminClient: Sendable {
     try decode(exchange("GET", path, body: [], timeout: timeout))
   }
 
-  /// The body of an answer that is no JSON.
+  /// The body of a response that is not JSON.
   func bytes(_ path: String, timeout: Duration = .seconds(60)) throws -> [UInt8] {
     let answer = try exchange("GET", path, body: [], timeout: timeout)
     if answer.status / 100 == 2 { return answer.body }
@@ -49,34 +50,18 @@ struct AdminClient: Sendable {
     try decode(exchange("POST", path, body: Array(JSONEncoder().encode(body)), timeout: timeout))
   }
 
-  /// Sends a request whose answer is a stream of JSON lines, and keeps the connection for `lines`.
+  /// Sends a request whose response is a stream of JSON lines.
   func open(_ path: String, _ body: some Encodable) throws -> AdminStream {
-    let descriptor = try connected(timeout: .seconds(5))
-    do {
-      try send(descriptor, "POST", path, Array(JSONEncoder().encode(body)))
-      return AdminStream(descriptor: descriptor)
-    } catch {
-      close(descriptor)
-      throw error
-    }
+    AdminStream(try send("POST", path, body: Array(JSONEncoder().encode(body)), timeout: .seconds(5)))
   }
 
   /// Asks for a stream of JSON lines.
-  func open(_ path: String) throws -> AdminStream {
-    let descriptor = try connected(timeout: .seconds(5))
-    do {
-      try send(descriptor, "GET", path, [])
-      return AdminStream(descriptor: descriptor)
-    } catch {
-      close(descriptor)
-      throw error
-    }
-  }
+  func open(_ path: String) throws -> AdminStream { AdminStream(try send("GET", path, body: [], timeout: .seconds(5))) }
 
   /// Whether some process has the socket, answering or not.
-  var isListening: Bool { (try? connected(timeout: .seconds(1))).map { close($0) } != nil }
+  var isListening: Bool { (try? connected(timeout: .seconds(1))) != nil }
 
-  private func decode<Answer: Decodable>(_ answer: (status: Int, body: [UInt8])) throws -> Answer {
+  private func decode<Answer: Decodable>(_ answer: HTTPResponse) throws -> Answer {
     let data = Data(answer.body)
     if answer.status / 100 == 2 {
       do { return try JSONDecoder().decode(Answer.self, from: data) } catch {
@@ -88,75 +73,49 @@ struct AdminClient: Sendable {
       "node \(node) answered with status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
   }
 
-  private func exchange(_ method: String, _ path: String, body: [UInt8], timeout: Duration) throws -> (
-    status: Int, body: [UInt8]
-  ) {
-    let descriptor = try connected(timeout: timeout)
-    defer { close(descriptor) }
-    try send(descriptor, method, path, body)
-    var bytes: [UInt8] = []
-    var chunk = [UInt8](repeating: 0, count: 64 * 1024)
-    while true {
-      let count = recv(descriptor, &chunk, chunk.count, 0)
-      if count < 0 && errno == EINTR { continue }
-      if count < 0 {
-        throw CommandFailure(
-          errno == EAGAIN
-            ? "node \(node) did not answer within \(Int(timeout.inSeconds)) s"
-            : "reading from node \(node): \(errorText(errno))")
-      }
-      if count == 0 { break }
-      bytes += chunk[..<count]
-      guard bytes.count <= CommandLineLimits.answerBytesMax else {
+  private func exchange(_ method: String, _ path: String, body: [UInt8], timeout: Duration) throws -> HTTPResponse {
+    let connection = try send(method, path, body: body, timeout: timeout)
+    do {
+      let response = try connection.readResponse(bodyBytesMax: CommandLineLimits.answerBytesMax)
+      Self.printWarnings(of: response)
+      return response
+    } catch {
+      switch error {
+      case .system(errno: EAGAIN): throw CommandFailure("node \(node) did not answer within \(Int(timeout.inSeconds)) s")
+      case .closed:
+        throw CommandFailure("node \(node) closed the admin connection without an answer; is it shutting down?")
+      case .invalid(let problem) where problem.reason == .bodyTooLarge:
         throw CommandFailure("the answer of node \(node) is too large")
+      case .system, .invalid: throw CommandFailure("reading from node \(node): \(error)")
       }
     }
-    return try Self.parse(bytes, node: node)
   }
 
-  static func parse(_ bytes: [UInt8], node: String) throws -> (status: Int, body: [UInt8]) {
-    guard let end = firstRange(of: Array("\r\n\r\n".utf8), in: bytes),
-      bytes.starts(with: "HTTP/1.1 ".utf8), bytes.count > 12,
-      let status = parseDecimal(bytes[9..<12])
-    else {
-      throw CommandFailure("node \(node) closed the admin connection without an answer; is it shutting down?")
-    }
-    warn(of: bytes[..<end])
-    return (Int(status), Array(bytes[(end + 4)...]))
-  }
-
-  /// Says what the node warns of, as kubectl does (RFC 7234 5.5, code 299).
-  private static func warn(of head: ArraySlice<UInt8>) {
-    for line in String(decoding: head, as: UTF8.self).split(separator: "\r\n") where line.hasPrefix("warning: 299 ") {
-      guard let text = line.split(separator: "\"").dropFirst().first else { continue }
+  /// As kubectl does (RFC 7234 5.5, code 299).
+  private static func printWarnings(of response: HTTPResponse) {
+    for field in response.headers where field.name == "warning" && field.value.hasPrefix("299 ") {
+      guard let text = field.value.split(separator: "\"").dropFirst().first else { continue }
       Terminal.errorLine("warning: " + Terminal.clean(String(text)))
     }
   }
 
-  private func send(_ descriptor: Int32, _ method: String, _ path: String, _ body: [UInt8]) throws {
+  private func send(_ method: String, _ path: String, body: [UInt8], timeout: Duration) throws -> BlockingConnection {
+    let connection = try connected(timeout: timeout)
     let head = """
       \(method) \(path) HTTP/1.1\r\nhost: \(node)\r\ncontent-type: application/json\r\n\
       content-length: \(body.count)\r\nconnection: close\r\n\r\n
       """
-    var rest = (Array(head.utf8) + body)[...]
-    while !rest.isEmpty {
-      let count = rest.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
-      if count < 0 && errno == EINTR { continue }
-      guard count > 0 else { throw CommandFailure("writing to node \(node): \(errorText(errno))") }
-      rest = rest.dropFirst(count)
-    }
+    do { try connection.send(Array(head.utf8) + body) } catch { throw CommandFailure("writing to node \(node): \(error)") }
+    return connection
   }
 
-  private func connected(timeout: Duration) throws -> Int32 {
-    let descriptor = blockingSocket(AF_UNIX)
-    guard descriptor >= 0 else { throw CommandFailure("socket: \(errorText(errno))") }
-    var limit = timeval(tv_sec: Int(timeout.inSeconds), tv_usec: 0)
-    setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-    do { try connect(descriptor) } catch {
-      close(descriptor)
-      throw error
+  private func connected(timeout: Duration) throws -> BlockingConnection {
+    let connection: BlockingConnection
+    do { connection = try BlockingConnection(family: AF_UNIX, timeout: timeout) } catch {
+      throw CommandFailure("socket: \(error)")
     }
-    return descriptor
+    try connect(connection.descriptor)
+    return connection
   }
 
   private func connect(_ descriptor: Int32) throws {
@@ -196,76 +155,6 @@ struct AdminClient: Sendable {
     default: CommandFailure("connecting to \(socketPath): \(errorText(code))")
     }
   }
-}
-
-/// The open answer of a streaming request: one JSON value a line.
-final class AdminStream {
-  let descriptor: Int32
-  private var pending: [UInt8] = []
-  private var isPastHead = false
-  /// The node closed the stream, or the connection broke.
-  private(set) var hasEnded = false
-
-  init(descriptor: Int32) { self.descriptor = descriptor }
-  deinit { close(descriptor) }
-
-  /// The lines that have arrived, without waiting for more. Throws what the node answered instead of a stream.
-  func readAvailable<Line: Decodable>(_ type: Line.Type) throws -> [Line] {
-    var chunk = [UInt8](repeating: 0, count: 16 * 1024)
-    while !hasEnded {
-      let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
-      if count < 0 && errno == EINTR { continue }
-      if count < 0 && errno == EAGAIN { break }
-      if count <= 0 { hasEnded = true } else { pending += chunk[..<count] }
-    }
-    try skipHead()
-    var lines: [Line] = []
-    while isPastHead, let newline = pending.firstIndex(of: 0x0A) {
-      lines.append(try JSONDecoder().decode(Line.self, from: Data(pending[..<newline])))
-      pending.removeFirst(newline + 1)
-    }
-    return lines
-  }
-
-  /// Waits for lines; none when the stream has ended.
-  func next<Line: Decodable>(_ type: Line.Type) throws -> [Line] {
-    while true {
-      let lines = try readAvailable(type)
-      if !lines.isEmpty || hasEnded { return lines }
-      var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-      poll(&entry, 1, -1)
-    }
-  }
-
-  private func skipHead() throws {
-    guard !isPastHead, let end = firstRange(of: Array("\r\n\r\n".utf8), in: pending) else { return }
-    guard parseDecimal(pending.dropFirst(9).prefix(3)) == 200 else {
-      guard hasEnded else { return }
-      let body = Data(pending[(end + 4)...])
-      throw (try? JSONDecoder().decode(AdminFailure.self, from: body))
-        ?? AdminFailure(code: .internal, message: "refused by the node")
-    }
-    isPastHead = true
-    pending.removeFirst(end + 4)
-  }
-}
-
-/// A stream socket whose calls wait, or a negative number.
-func blockingSocket(_ family: Int32) -> Int32 {
-  let descriptor = cl_socket_stream(family)
-  if descriptor >= 0 { _ = fcntl(descriptor, F_SETFL, 0) }
-  return descriptor
-}
-
-func errorText(_ code: Int32) -> String { String(cString: strerror(code)) }
-
-/// Index where `needle` first starts in `bytes`.
-func firstRange(of needle: [UInt8], in bytes: [UInt8]) -> Int? {
-  guard bytes.count >= needle.count else { return nil }
-  for start in 0...(bytes.count - needle.count) where bytes[start..<(start + needle.count)].elementsEqual(needle) {
-    return start
-  }
-  return nil
 }
 
 extension AdminClient {

@@ -1,9 +1,11 @@
 import Primitives
 
-/// Bounds of what commands read and keep.
+/// Limits on the input of commands.
 enum CommandLineLimits {
   /// Bytes of a node's answer: enough for every object of a full configuration.
   static let answerBytesMax = 256 << 20
+  /// Bytes of a page that the demo's client reads: Bookinfo's have a few KiB.
+  static let pageBytesMax = 16 << 20
   /// Bytes of a file with a join token or a JWT, and the blanks around it.
   static let tokenFileBytesMax = 65_536
   /// Bytes of one file of an authority: chains have a few KiB, with text around them perhaps ten times that.

@@ -166,7 +166,8 @@ import Testing
     (
       "mesh-node",
       [
-        "Primitives", "MeshObjects", "Networking", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel", "EnvoyAPI",
+        "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel",
+        "EnvoyAPI",
         "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials",
       ]
     ),
