@@ -209,7 +209,7 @@ load: build
 	swift build -c release --static-swift-stdlib --product mesh-load
 
 tools:
-	@scripts/install-tools openssl ip nft promtool faketime
+	@scripts/install-tools openssl ip nft promtool faketime zsh fish
 
 clean: ## remove what was built; data and logs of the demo stay in .mesh
 	rm -rf .build

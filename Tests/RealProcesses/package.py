@@ -71,6 +71,9 @@ def install(hosts):
     hosts[0].run("mesh-node check; systemd-analyze verify --man=no mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
     manual = hosts[0].run("zcat /usr/share/man/man1/mesh-node.1.gz").stdout
     assert ".SS join" in manual and r"\-\-second\-address" in manual
+    for shell, path in [("bash", "bash-completion/completions/mesh-node"), ("zsh", "zsh/vendor-completions/_mesh-node"),
+                        ("fish", "fish/vendor_completions.d/mesh-node.fish")]:
+        assert hosts[0].run(f"cat /usr/share/{path}").stdout == hosts[0].run(f"mesh-node completion {shell}").stdout
 
 
 def needrestart_leaves_the_mesh_alone(hosts):
