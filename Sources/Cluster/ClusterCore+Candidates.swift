@@ -3,9 +3,9 @@ import Membership
 import Networking
 import Primitives
 
-/// What the roles are told of the nodes that may hold them.
+/// Tells the roles which nodes may hold them.
 extension ClusterCore {
-  /// Whoever leads decides by this who may hold which role.
+  /// The leader assigns roles by these candidates.
   func candidatesChanged() {
     let members = membership.members
     let issuers = IssuerRule.issuers(anchors: raft.state.trust.anchors, bundleVersions: bundleVersions(of: members))

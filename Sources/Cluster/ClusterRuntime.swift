@@ -59,12 +59,12 @@ public actor ClusterRuntime {
 
   public nonisolated var view: ClusterView { publication.view }
 
-  /// What changed, coalesced: a slow reader sees one change that names everything since its last. Of what is not wanted nobody is told.
+  /// Changes, coalesced: a slow reader sees one change that names everything since its last. Unwanted kinds are not reported.
   public nonisolated func changes(of wanted: ClusterChange = .all) -> AsyncStream<ClusterChange> {
     publication.changes(of: wanted)
   }
 
-  /// What was applied after a place in the history, with the place that this leads to; nil when that is too long ago.
+  /// The entries applied after a position in the history, and the position that they lead to; nil when it is too old.
   public func applied(after head: CatchUpMessage.Head) -> (entries: [LogEntry], head: CatchUpMessage.Head)? {
     let recent = core.raft.recent
     return recent.entries(after: head).map { ($0, recent.last) }
@@ -84,14 +84,14 @@ public actor ClusterRuntime {
       || control.trust.anchors.contains { $0.node == node }
   }
 
-  /// What this node says to a join token that a stranger came with.
+  /// This node's response to the join token of an unknown node.
   public nonisolated func answer(
     to token: UInt64, of node: NodeName, offering authorities: [[UInt8]], at milliseconds: UInt64
   ) -> LinkTokenAnswer {
     let control = view.control
     guard let known = control.token(JoinTokenID(token)) else { return .refused(Outcome.Reason.tokenUnknown.words) }
     let anchors = control.trust.anchors.filter { $0.node == node }
-    // It was let in before, and may not have heard of it yet.
+    // The node was admitted before, and may not know that yet.
     if anchors.contains(where: { authorities.contains($0.certificate) }) { return .key(known.verifier) }
     guard anchors.isEmpty else { return .refused(Outcome.Reason.nameInUse.words) }
     if let reason = known.refusal(at: milliseconds) { return .refused(reason.words) }
@@ -193,22 +193,22 @@ public actor ClusterRuntime {
   public func leave() async { await core.leave() }
 }
 
-/// What a node is told at its start and says of itself.
+/// The settings that a node starts with and announces.
 public struct ClusterLocal: Sendable {
   public var name: NodeName
   public var cluster: DNSLabel
   public var trustDomain: String
   public var address: NodeAddress
-  /// Of the other family, on a dual-stack host.
+  /// The address of the other family, on a dual-stack host.
   public var secondHost: String?
   public var hosts: NodeHosts { NodeHosts(address.host, second: secondHost) }
   public var locality: String
   public var incarnation: UInt64
   public var meshPort: UInt16
   public var seeds: [Seed]
-  /// Who takes part in consensus while the log says nothing else.
+  /// The members of consensus until the log names others.
   public var configuration: ClusterConfiguration
-  /// It came with a token, so it has no say in how the cluster began, and its `seeds` are only whom it asked first.
+  /// The node came with a token, so it takes no part in founding the cluster, and its `seeds` are only its first contacts.
   public var hasJoined: Bool { configuration.voters.isEmpty }
   /// The other nodes that the cluster file makes members.
   public var listed: [Seed] { hasJoined ? [] : seeds }
@@ -292,7 +292,7 @@ final class ClusterPublication: Sendable {
       state.watchers[state.nextWatcher] = (wanted, continuation)
       return state.nextWatcher
     }
-    // What happened before somebody asked is news to them.
+    // A new reader has missed all earlier changes.
     continuation.yield(.all)
     continuation.onTermination = { [weak self] _ in
       self?.state.withLock { $0.watchers[id] = nil }

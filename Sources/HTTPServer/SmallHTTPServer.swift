@@ -1,8 +1,8 @@
 import CLinux
 import Glibc
 import HTTPCodec
-import Primitives
 import Networking
+import Primitives
 
 /// TLS with client certificates for a `SmallHTTPServer`.
 public protocol ServerSecurity {
@@ -105,7 +105,7 @@ public final class SmallHTTPServer {
 public final class HTTPExchange: Sendable {
   private let connection: LoopBound<SmallHTTPConnection>
   private let wantsBody: Bool
-  /// Who asks over a Unix socket.
+  /// The client's credentials, on a Unix socket.
   public let peer: PeerCredentials?
   /// The verified certificate of a client over TLS.
   public let client: Certificate?

@@ -23,7 +23,8 @@ public enum KubernetesLimits {
   static let pathBytesMax = 128 << 20
   /// Bytes of the key of a list's item that stand in such a path; a longer one is told by its digest.
   static let listKeyBytesMax = 1_024
-  /// What the defaults of a schema may add to an object that is written (`JSONValue.footprint`), many times what can be stored.
+  /// The size that a schema's defaults may add to a written object (`JSONValue.footprint`): many times the size that can be
+  /// stored.
   static let defaultsMax = 16 << 20
   /// The same when an object is read whose definition has changed since: every object of a list pays it.
   static func defaultsMax(reading footprint: Int) -> Int { 4_096 + 4 * footprint }

@@ -15,7 +15,7 @@ final class CachedVirtualHost: Sendable {
   let dependencies: DestinationDependencies
   let findings: [Finding]
 
-  /// What another virtual host is, under other domains.
+  /// A copy of another virtual host, under other domains.
   init(_ other: CachedVirtualHost, domains: [String]) {
     host = other.host
     port = other.port
@@ -36,7 +36,7 @@ final class CachedVirtualHost: Sendable {
     self.content = content
     self.rules = rules
     self.dependencies = dependencies
-    // What leads nowhere is told whether it is called or not.
+    // Unresolved destinations are reported even if the host is never called.
     findings = dependencies.haveUnresolved ? Self.unresolved(content.peek.routes, dependencies) : []
   }
 

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// What the addresses stand for that endpoints of a service are written with.
+/// Resolves the addresses that the endpoints of a service are written with.
 struct EndpointAddresses: Sendable {
   /// Addresses of names outside the mesh, as far as they are known.
   var names: [String: [String]] = [:]
@@ -92,7 +92,7 @@ struct EndpointCompiler {
 
   // MARK: Endpoints that are written
 
-  /// Of each ServiceEntry that has the port.
+  /// The endpoints of each ServiceEntry that has the port.
   private func externalEndpoints(_ entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
     let number = entry.service.ports[index].number
     return (entry.parts.isEmpty ? [entry] : entry.parts).flatMap { part -> [Labelled] in
@@ -127,7 +127,7 @@ struct EndpointCompiler {
     return entry.service.ports[index].number
   }
 
-  /// What stands at a written address: a workload of the mesh with the identity that is written, a Unix socket of the
+  /// The endpoints at a written address: a workload of the mesh with the identity that is written, a Unix socket of the
   /// caller's host, each address of a name, or the address itself.
   func endpoints(
     at address: String, _ port: UInt16, of entry: ServiceCatalog.Entry, labels: [String: String], locality: Locality,

@@ -14,7 +14,7 @@ final class MeshRouteCompiler {
   let catalog: ServiceCatalog
   let settings: MeshSettings
   let client: ClientScope
-  /// What a Sidecar lets the client see; nil: everything that is exported.
+  /// The scope of the client's Sidecar; nil: everything that is exported.
   let scope: SidecarIndex.Scope?
   /// Rules of the mesh that this client sees.
   let virtualServices: VisibleVirtualServices

@@ -10,11 +10,11 @@ struct TCPServiceCache {
   }
   private(set) var known: [Key: CachedTCPService] = [:]
   private(set) var dependents = DependentHosts()
-  /// Of the compilation before, while one goes on.
+  /// The entries of the previous compilation, during the current one.
   private var last: [Key: CachedTCPService] = [:]
   private(set) var tables: [UInt16: CachedTCPTable] = [:]
   private var lastTables: [UInt16: CachedTCPTable] = [:]
-  /// Of another client: what is alike is kept once.
+  /// The entries of another client, so that equal ones are stored once.
   var peers: [Key: CachedTCPService] = [:]
   var peerTables: [UInt16: CachedTCPTable] = [:]
   /// Hosts and wildcards that rules by server name are written for or lead to.

@@ -14,11 +14,11 @@ struct VirtualHostCache {
     let port: UInt16
   }
   private var known: [Key: CachedVirtualHost] = [:]
-  /// Of the compilation before, while one goes on.
+  /// The entries of the previous compilation, during the current one.
   private var last: [Key: CachedVirtualHost] = [:]
   private var tables: [TableKey: CachedPortTable] = [:]
   private var lastTables: [TableKey: CachedPortTable] = [:]
-  /// Of another client: what is alike is kept once.
+  /// The entries of another client, so that equal ones are stored once.
   private var peers: [Key: CachedVirtualHost] = [:]
   private var peerTables: [TableKey: CachedPortTable] = [:]
   /// Virtual hosts made since the beginning, and those of them that were compiled at once.
@@ -91,7 +91,7 @@ struct VirtualHostCache {
     return made
   }
 
-  /// Of the virtual hosts in tables, by port.
+  /// The findings of the virtual hosts in tables, by port.
   var findings: [Finding] {
     tables.keys.sorted { ($0.port, $0.scope) < ($1.port, $1.scope) }.flatMap { tables[$0]?.findings ?? [] }
   }
@@ -157,7 +157,7 @@ struct VirtualHostCache {
     let dependencies = DestinationDependencies(queries(), for: client, &pool)
     let content = Lazy { HostRoutes(compile(dependencies)) }
     if earlier?.content.isMade == true {
-      // Who has been called stays ready to be called.
+      // A host that has been called stays compiled.
       warmed += 1
       _ = content.value
     }

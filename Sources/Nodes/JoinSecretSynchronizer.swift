@@ -4,7 +4,7 @@ import MeshActors
 import Primitives
 import Transport
 
-/// Has this node know the cluster's present join secret: after a join by token, after a change, or when it was away during one.
+/// Obtains the cluster's present join secret: after a join by token, after a rotation, or when the node was away during one.
 ///
 /// Members of earlier versions give a node that joined with a token only the key of the Secrets.
 struct JoinSecretSynchronizer: Sendable {
@@ -57,7 +57,7 @@ struct JoinSecretSynchronizer: Sendable {
         if await !learn() { try? await Task.sleep(for: Self.backoff.initial) }
       }
       if cluster.local.hasJoined { keepKey() }
-      // What the log does not know may still turn out to be wrong.
+      // A secret that the log does not know may still turn out to be wrong.
       guard let secret = cluster.joinSecrets.joinSecret, cluster.view.control.identity != nil else { continue }
       let isNew = known?.bytes != secret.bytes
       let problem = files.keep(secret, isNew: isNew)

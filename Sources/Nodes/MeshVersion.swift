@@ -9,7 +9,7 @@ public enum MeshVersion {
 }
 
 extension VersionInfo {
-  /// Of this process.
+  /// The versions of this process.
   public static var current: VersionInfo {
     VersionInfo(
       version: MeshVersion.version, protocolMinimum: UInt32(ProtocolRange.links.min),

@@ -27,7 +27,7 @@ extension NodeParts {
 
   func actorSystem(over links: LinkNetwork) -> SocketActorSystem {
     let system = SocketActorSystem(carrier: links)
-    // What was served is told by what it changed (`ClusterEventLog`).
+    // Served calls are logged by their effects (`ClusterEventLog`).
     system.onTracedCall { [log] call in
       guard call.failed else { return }
       log.info(
@@ -56,7 +56,7 @@ extension NodeParts {
       rememberedRows: rememberedRows, clock: clock, seed: seed)
   }
 
-  /// What the proxy works by whatever the configuration says.
+  /// The proxy's settings that do not depend on the configuration.
   func proxyLayout() throws -> SnapshotPublisher.Layout {
     var settings = MeshSettings(
       cluster: file.cluster.string, trustDomain: file.trustDomain, localNode: node.name, localAddress: node.address,
@@ -212,7 +212,7 @@ extension ClusterFile {
 }
 
 extension StartFailure {
-  /// What kept a node from starting, with the likeliest cause.
+  /// Explains why a node could not start, with the likeliest cause.
   init(_ error: any Error, of node: ClusterFile.Node) {
     let hint =
       switch (error as? SystemError)?.code {

@@ -284,7 +284,7 @@ actor NodeRuntime {
     }
   }
 
-  /// What a change, a handshake storm or a burst of traffic has left free goes back to the system.
+  /// Returns to the system the memory that a change, a handshake storm or a burst of traffic has left free.
   private static func returnMemory() async {
     var stall = Duration.zero
     while !Task.isCancelled {

@@ -14,7 +14,7 @@ struct StartupBarrier {
   let node: NodeRuntime
 
   func wait(for workload: WorkloadKey) async {
-    // Its outbound port is closed until then.
+    // The workload's outbound port is closed until then.
     await wait { await !node.isResuming }
     let deadline = node.startedAt + Self.peersTimeout
     if ContinuousClock.now < deadline {

@@ -7,7 +7,7 @@ actor StartupCatchUp {
   private enum State {
     case going
     case done
-    /// Those who ask are no longer kept waiting.
+    /// Requests no longer wait for the catch-up.
     case late
   }
 

@@ -1,7 +1,7 @@
 /// The 64-bit FNV-1a hash. It does not resist chosen collisions.
 ///
-/// Its bits must never change: nodes of different releases compare them in registry digests, hash rings and the choice of a rate
-/// limit's owner.
+/// The bits must never change: nodes of different releases compare them in registry digests, hash rings and the choice of a
+/// rate limit's owner.
 public struct FNV1a: Sendable {
   public var value: UInt64
 

@@ -4,7 +4,7 @@ import Primitives
 public struct RouteTable: Sendable {
   /// Sorted by port.
   public var ports: [PortTable]
-  /// What happens to a host that no virtual host claims.
+  /// The treatment of a host that no virtual host claims.
   public var fallback: Fallback
 
   public enum Fallback: Sendable, Hashable {
@@ -54,7 +54,7 @@ public struct VirtualHost: Sendable {
   /// `reviews.default.svc.cluster.local:9080`, Istio's naming.
   public var name: String
   public var domains: [String]
-  /// Its routes, compiled when a request first needs them: most hosts of a large mesh are never called from a node.
+  /// The routes, compiled when a request first needs them: most hosts of a large mesh are never called from a node.
   public var content: Lazy<HostRoutes>
 
   public init(name: String, domains: [String], routes: [Route]) {
@@ -67,7 +67,7 @@ public struct VirtualHost: Sendable {
     self.content = content
   }
 
-  /// What requests are routed by.
+  /// The routes in the form that requests use.
   @inlinable public var compiled: HostRoutes { content.value }
   /// For people: routes that no request has needed are compiled for this look only.
   public var routes: [Route] { content.peek.routes }

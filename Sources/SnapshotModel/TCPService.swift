@@ -8,7 +8,7 @@ public struct TCPService: Sendable {
   public var address: [UInt8]
   /// All of its addresses as written, where it has several.
   public var allAddresses: [String] = []
-  /// Its routes, made when a connection first needs them.
+  /// The routes, compiled when a connection first needs them.
   public var content: Lazy<TCPRoutes>
   /// Rules of this service by the server name of a TLS client, most specific first.
   public var serverNames: [ServerNameRoute]

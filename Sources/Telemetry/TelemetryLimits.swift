@@ -44,8 +44,8 @@ public enum TelemetryLimits {
   static let expressionTermsMax = 256
   static let expressionDepthMax = 32
 
-  // Of the record of calls. All in all it takes some 2 MB of a worker that sees calls of all kinds, and next to nothing of others. What
-  // is beyond a limit is counted less finely, so that policies made of the record are wider, never too narrow.
+  // Limits of the record of calls. In all it takes some 2 MB of a worker that sees calls of all kinds, and next to nothing of
+  // others. Calls beyond a limit are counted less finely, so that policies made of the record are wider, never too narrow.
 
   /// Calls that one worker tells apart: more than the whole interface of all applications of a host.
   static let callsMax = 4_096
@@ -63,7 +63,7 @@ public enum TelemetryLimits {
   /// Calls in a node's answer, at 700 bytes at most: one remote call carries 4 MB.
   public static let reportedCallsMax = 4_096
 
-  // Of what is sent to receivers of spans and log records.
+  // Limits of exports to receivers of spans and log records.
 
   /// Bytes of one text that a client may have sent, such as `user-agent`; the rest is cut off.
   static let exportedTextBytesMax = 4_096

@@ -15,7 +15,7 @@ final class WorkloadSupervisor {
   private var stream: AdminStream?
   private var child: ChildProcess?
   private var registration: WorkloadEventLine?
-  /// What the application was told to call through.
+  /// The proxy address that the application was given.
   private var outboundProxy: String?
   private var stopping = false
   /// The command is told to end so that it can start with another outbound proxy.
@@ -90,7 +90,7 @@ final class WorkloadSupervisor {
       stream = try client.open("/v1/workloads", request)
       saidNodeIsAway = false
     } catch let error as CommandFailure {
-      // It would be refused for ever. An application that runs is not ended for that.
+      // The registration would be refused for ever. A running application is not ended for that.
       if child == nil, client.isForbidden {
         throw CommandFailure(
           """
@@ -150,7 +150,7 @@ final class WorkloadSupervisor {
     }
   }
 
-  /// What it was told leads nowhere now, or would give it the identity of another workload.
+  /// The application's proxy address leads nowhere now, or would give it the identity of another workload.
   private func tellOfNewProxy(_ old: String, _ remedy: String) {
     Terminal.errorLine("the outbound proxy of \(request.service) is no longer \(old): \(remedy)")
   }

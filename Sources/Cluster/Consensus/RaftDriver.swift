@@ -17,13 +17,13 @@ final class RaftDriver: TimerHandler, TurnHandler {
     var restored: () -> Void
     var leadershipChanged: () -> Void
     var failed: (String) -> Void
-    /// What was said to have failed is over.
+    /// Called when a reported failure is over.
     var recovered: () -> Void
   }
 
   /// The state after the last applied entry: of this node's log, or pulled from others while it takes no part in the log.
   private(set) var state: ControlState
-  /// What this node can give to those that follow.
+  /// The entries that this node can send to observers.
   private(set) var recent: RecentEntries
   private var raft: Raft
   /// Makes a server of what the disk holds.
@@ -71,7 +71,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     state =
       try storage.recovered.snapshot.map { (snapshot) throws(ControlStateError) in try ControlState(restoring: snapshot.state) }
       ?? ControlState()
-    // What was applied was committed: a later state than the log's snapshot is as good, and may be all there is.
+    // Applied entries are committed: a later state than the log's snapshot is as good, and may be all there is.
     if let known = try? storage.controlState(), known.applied.index > state.applied.index { state = known }
     recent = RecentEntries(after: state.head)
     snapshotIndex = storage.recovered.snapshot?.position.index ?? .zero
@@ -86,7 +86,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     noteHistory()
   }
 
-  /// What this node has from others says that there is a history: without a log of its own it begins none.
+  /// State from other nodes proves that a history exists: a node without a log of its own then starts none.
   private func noteHistory() {
     if state.applied.index > .zero { raft.handle(.historyKnown, at: EventLoop.monotonicNow(), into: &effects) }
   }
@@ -124,7 +124,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   }
 
   func turnEnded() {
-    // What comes while the disk writes is written next, together.
+    // Proposals that arrive during a disk write go into the next one, together.
     if !isPersisting { proposeGathered() }
   }
 
@@ -246,7 +246,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     case .becameLeader, .steppedDown, .leaderChanged: outputs.leadershipChanged()
     case .accepted(let token, let position): accept(token, at: position)
     case .rejected(let token, let reason): reject(token, reason)
-    // Whatever was decided up to the index of the read has been applied by an effect before this one.
+    // An earlier effect has applied all entries up to the index of the read.
     case .readReady(let token, _): reads.removeValue(forKey: token)?(.success(state.revision))
     case .configurationChanged: outputs.leadershipChanged()
     case .failed(let failure):
@@ -267,7 +267,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     isPersisting = false
     if case .full(_, let detail)? = error as? StorageError { return loseRoom(detail) }
     if let error {
-      // What was promised may be lost: nothing later may happen (RaftEffect's contract).
+      // A promise may be lost, so no later effect may run (RaftEffect's contract).
       effects.removeAll()
       nextEffect = 0
       hasFailed = true
@@ -325,7 +325,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   }
 
   private func apply(_ entries: [LogEntry]) {
-    // What was pulled from others before this node's log had it is not applied twice.
+    // Entries that were pulled from other nodes before this node's log had them are not applied twice.
     for entry in entries where entry.index > state.applied.index { take(entry) }
     tellProposers()
     compactIfDue()
@@ -365,7 +365,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     for item in list { item.completion(item.result) }
   }
 
-  /// Has the state written out beside the loop: with many objects that takes longer than a leader may be silent.
+  /// Serializes the state off the loop: with many objects that takes longer than a leader may be silent.
   private func compactIfDue() {
     let applied = state.applied.index
     guard applied <= raft.commitIndex, applied.number >= snapshotIndex.number &+ UInt64(ClusterLimits.entriesBetweenSnapshots)

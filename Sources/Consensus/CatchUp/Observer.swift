@@ -106,7 +106,7 @@ public struct Observer: Sendable, Equatable {
   /// replaced while this node slept. A sole voter is its own leader.
   public func believesUnknownLeader(voters: [NodeName]) -> Bool { voters != [local] && !voters.contains(where: peers.contains) }
 
-  /// Nobody whose word counts says anything, or somebody else says that there is more: those whose word counts are asked.
+  /// Asks the trusted nodes: none of them has reported, or another node claims that there are more entries.
   private mutating func ask(_ others: [NodeName], at now: Instant, into effects: inout [Effect]) {
     guard now >= nextQuestion else { return }
     nextQuestion = now + Self.timeout / 2

@@ -6,7 +6,7 @@ public struct VoterCandidate: Hashable, Sendable {
   public var isAlive: Bool
   /// How long it has been dead or gone, on the leader's clock; zero while it is alive or suspect.
   public var absence: Duration
-  /// It drains, leaves or was forgotten: it keeps no vote.
+  /// The node drains, leaves or was forgotten, so it keeps no vote.
   public var isGoing: Bool
   /// The failure domain: voters are spread over as many as there are.
   public var zone: String
@@ -57,7 +57,7 @@ public struct VoterSelection: Hashable, Sendable {
     let spare = replacements(configuration, candidates, beside: good)
     let ready = spare.first { caughtUp.contains($0) && configuration.learners.contains($0) }
     if good.count + lost.count > desired || (good.count >= desired && !(departing + lost).isEmpty) {
-      // Those that go first, then the dead, then the last by name; of each kind the leader itself at the very end.
+      // Departing voters first, then dead ones, then the last by name; in each group the leader itself at the very end.
       let group = [departing, lost, good.reversed()].first { !$0.isEmpty } ?? []
       if let out = group.first(where: { $0 != local }) ?? group.first { return .remove(out) }
     }

@@ -63,7 +63,7 @@ struct OwnerRows: Hashable, Sendable {
   /// An owner that makes its own rows collide only hides its own updates.
   static func hash(_ bytes: [UInt8]) -> UInt64 { FNV1a.hash(bytes) }
 
-  /// What the owner adds to the digest of the whole registry.
+  /// The owner's share of the digest of the whole registry.
   func digest(of owner: NodeName) -> UInt64 {
     var writer = ByteWriter(reserving: 80)
     writer.string(owner.string)

@@ -34,7 +34,7 @@ public actor CertificateManager {
   private var wantedVersion: UInt64 = 0
   /// `uncertified` when it was last looked at.
   private var lastUncertified: Set<AccountKey> = []
-  /// What a certificate is being asked for now: `run` and `want` never ask twice for one.
+  /// Certificates with a request in flight: `run` and `want` never ask twice for one.
   private var underWay: Set<String> = []
   /// Whether the authority has put its name under this node's certificate since the start.
   private var isSelfIssued: Bool
@@ -211,7 +211,7 @@ public actor CertificateManager {
 
   /// The bundle of the control state, with this node's own authority, which it trusts in any case.
   private func followTrust() async {
-    // What an earlier life trusted stays until the log has caught up with it.
+    // The trust bundle of an earlier run stays until the log has caught up with it.
     if cluster.view.control.trust.version.number > trust.version { await renewTrust() }
   }
 
@@ -295,7 +295,7 @@ public actor CertificateManager {
     return !formerRoots.isEmpty && isOfOperator(leaf)
   }
 
-  /// Has this node's authority renewed in time, so that everybody knows the next certificate before the present one ends.
+  /// Renews this node's CA in time, so that all nodes know the next certificate before the present one expires.
   private func keepAuthority() async {
     do {
       if authorityJudgedUnder != trust.version {
@@ -392,7 +392,7 @@ public actor CertificateManager {
       let request = try CertificateSigningRequest.make(key: identity.key, identity: identity.id).der
       try identity.renew(
         try await issued { authority in try await authority.issueWorkloadCertificate(request: request, row: row) })
-      // It may have been withdrawn meanwhile.
+      // The account may have been withdrawn meanwhile.
       guard wanted[key] != nil else { return }
       workloads[key] = identity
       settled("\(key)")

@@ -18,16 +18,16 @@ public distributed actor ConfigActor: MeshActor {
   public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let cluster: ClusterRuntime
-  /// What the names of services end in.
+  /// The suffix of service names.
   private let domain: String
   /// Whether objects may direct what other namespaces send to hosts that are not their own namespace's.
   private let isolatesTenants: Bool
   private let nodePorts: NodePorts?
   private let wallSeconds: @Sendable () -> Int64
-  /// Has decoded the same objects: sharing them saves the time and the memory.
+  /// The publisher has decoded the same objects: sharing them saves the time and the memory.
   private let snapshots: SnapshotPublisher?
   private var decoded = DecodedObjects()
-  /// What `decoded` holds, as validation looks it up.
+  /// The index of `decoded` that validation uses.
   private var configuration: ConfigurationIndex
   private var registered: (mark: UInt64, settings: ReferenceRules.Settings)?
   private var order = SubmissionQueue()
@@ -82,7 +82,7 @@ public distributed actor ConfigActor: MeshActor {
     let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots?.decoded : nil
     let role = cluster.view.control.roles[.configuration]
     guard role.holder == cluster.local.name else { throw notHolder() }
-    // What it sealed nobody could open, and what others sealed it could not judge.
+    // No other node could open this node's sealed Secrets, and this node could not validate theirs.
     guard cluster.secrets.isShared else {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
@@ -90,7 +90,8 @@ public distributed actor ConfigActor: MeshActor {
       decide(change, on: pending.base(cluster.view.control), reusing: served)
     }
     guard !change.isDryRun, decision.reply.isAccepted else { return .answered(decision.reply) }
-    // That nothing changes is decided by the log as well: only so is it known that no other holder has changed it meanwhile.
+    // A change without effect goes through the log as well: only that shows that no other holder has changed the objects
+    // meanwhile.
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
       id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
@@ -193,7 +194,7 @@ public distributed actor ConfigActor: MeshActor {
     for await _ in cluster.changes(of: .objects) where cluster.view.control.revision >= revision { return }
   }
 
-  /// What the registry says, looked at again when it has changed, not for each change of the configuration.
+  /// The settings from the registry, read again when it changes, not for each change of the configuration.
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
@@ -237,7 +238,7 @@ public distributed actor ConfigActor: MeshActor {
 
   private func isMember(_ node: NodeName) -> Bool { cluster.view.isTrusted(node) }
 
-  /// What a node may put into the log is decided by its certificate's name.
+  /// The name in a node's certificate decides which commands it may put into the log.
   private func authorize(_ command: ControlCommand, by caller: NodeName?) throws(MeshError) {
     guard let caller else { return }
     let isAllowed =
@@ -253,7 +254,7 @@ public distributed actor ConfigActor: MeshActor {
       // Or a member vouches for a node of its cluster file, which has proved the join secret to it.
       case .admitNode(let node): isMember(caller) && cluster.view.control.posture(of: node.name) != .gone
       case .changeSettings: isMember(caller)
-      // What operators ask for, on whichever node they are.
+      // Operators issue these commands from any node.
       case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret: isMember(caller)
       case .assignRole, .identify: false
       case .noop: true

@@ -23,7 +23,7 @@ public struct OpenGuard: Codable, Sendable, Hashable {
 }
 
 extension SnapshotPublisher {
-  /// Of the configuration that is served, and of the custom resources beside it.
+  /// The open guards of the served configuration and of the custom resources beside it.
   public nonisolated func openGuards(beside auxiliary: AuxiliaryStore) async -> [OpenGuard] {
     await (serving?.openGuards ?? []) + OpenGuard.all(in: auxiliary)
   }

@@ -4,7 +4,7 @@ import Membership
 import Primitives
 import Transport
 
-/// What the holder of the discovery role does: gives services their addresses and watches that all registries agree.
+/// The work of the discovery role: gives services their addresses and watches that all registries agree.
 public actor DiscoveryController {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem

@@ -77,7 +77,7 @@ public distributed actor RateLimitActor: MeshActor {
   /// Returns the unused part of this node's loan, which other nodes need.
   public distributed func giveBack(_ budget: [UInt8]) -> Int { givenBack(budget) }
 
-  /// What the owner of a budget has lent in the present window.
+  /// Records how much the owner of a budget has lent in the present window.
   public distributed func note(_ note: RateLimitNote) { ledgers.note(note, at: now) }
 
   private var now: Int { Int(clamping: wallMilliseconds()) }

@@ -40,13 +40,13 @@ public distributed actor ProxyActor: MeshActor {
   /// Ports of the configuration that this node could not open.
   public distributed func unopenedPorts() async -> [UnopenedPort] { await publisher.serving?.unopened ?? [] }
 
-  /// Who called this node's workloads and gateways, and for what.
+  /// The calls to this node's workloads and gateways, by caller and operation.
   public distributed func recordedCalls() async -> CallReport { await publisher.recordedCalls() }
 
   /// How this node's dry-run policies would have decided.
   public distributed func dryRunCounts() async -> [DryRunCount] { await publisher.dryRunCounts() }
 
-  /// Who calls whom from this node, and what it has seen of the cluster.
+  /// The traffic from this node, and the cluster events that it has seen.
   public distributed func traffic(_ question: TrafficQuestion) async -> TrafficReport { await traffic.report(question) }
 
   /// Requests that have passed here, as far as they are kept.

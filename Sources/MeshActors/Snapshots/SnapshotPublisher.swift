@@ -15,13 +15,13 @@ import Traffic
 
 /// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.
 public actor SnapshotPublisher {
-  /// What the workers serve, and what came of it.
+  /// The snapshot that the workers serve, and the outcome of publishing it.
   public struct Serving: Sendable {
     public var snapshot: MeshSnapshot
     public var listeners: [ListenerStatus]
     /// All of the mesh: their keys are fetched ahead of time.
     public var tokenRules: [TokenRule]
-    /// What in the configuration has no effect on this node.
+    /// The parts of the configuration that have no effect on this node.
     public var findings: [Finding]
     /// Objects of the log that are not in force, each with the reason.
     public var notEnforced: [String]
@@ -69,12 +69,12 @@ public actor SnapshotPublisher {
   /// TLS contexts by identity, made anew when a certificate or the trust bundle changes.
   private var material: [SPIFFEID: ProxyIdentities.Workload] = [:]
   private var holdings: CertificateManager.Holdings?
-  /// What the mesh's configuration said of TLS when those were made.
+  /// The mesh's TLS settings at the time those were made.
   private var workloadTLS = SnapshotSettings.WorkloadTLS()
-  /// What the SPIFFE bundles hold that it names.
+  /// The content of the SPIFFE bundles that those settings name.
   private var bundles = SPIFFEBundleCache.Holdings()
   private var keySets = JWKSCache.Holdings()
-  /// Whom workloads trust, by trust domain; nil before the first certificates.
+  /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public private(set) var trustedDomains: TrustedDomains?
   private var outboundPorts: [WorkloadKey: UInt16] = [:]
   private var outboundPortsVersion: UInt64 = 0
@@ -82,7 +82,7 @@ public actor SnapshotPublisher {
   private var captures: [WorkloadKey: WorkloadRegistration.Capture] = [:]
   private var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
   public nonisolated let hostCapture: HostCapture
-  /// What is served while the cluster's own word is not to be had: the last state of an earlier life.
+  /// The last state of an earlier run, served until the cluster's current state is known.
   private var remembered: ControlState?
   /// Does not wait for this actor: status and readiness have to answer while the compiler is stuck.
   public nonisolated var serving: Serving? { get async { published.withLock { $0 } } }
@@ -90,7 +90,7 @@ public actor SnapshotPublisher {
   private var served: Serving? { didSet { published.withLock { [served] in $0 = served } } }
   public nonisolated let crashWatch: CrashWatch?
   private var safeFeed: SafeFeed
-  /// Has an element after each new `serving`, for one reader.
+  /// Yields after each new `serving`, for one reader.
   public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The registry that `serving` was compiled from.
   private var servedRegistry: Registry?
@@ -234,12 +234,12 @@ public actor SnapshotPublisher {
     if isPublishing { return await nextRound() }
     isPublishing = true
     while isStale {
-      // Who comes meanwhile shares this round.
+      // Callers that arrive meanwhile share this round.
       let pause = pace.pause(at: EventLoop.monotonicNow())
       if pause > .zero { try? await Task.sleep(for: pause) }
       isStale = false
       pace.began(at: EventLoop.monotonicNow())
-      // Who comes during this round waits for the next: this one may have begun before their news.
+      // Callers that arrive during this round wait for the next: this one may have begun before their change.
       let waiting = roundWaiters
       roundWaiters = []
       await publish()
@@ -259,7 +259,7 @@ public actor SnapshotPublisher {
     await withCheckedContinuation { roundWaiters.append($0) }
   }
 
-  /// Who may call a workload of any node.
+  /// The access policies of a workload of any node.
   ///
   /// - Parameter service: that is called, an index into the snapshot's services.
   public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
@@ -275,12 +275,12 @@ public actor SnapshotPublisher {
   /// The key sets that this node verifies tokens with, as far as it has them.
   public func tokenKeys(for rules: [TokenRule]) -> TokenKeys { TokenKeys(for: rules, fetched: allKeySets) }
 
-  /// Those that were fetched, and those of trust domains.
+  /// The fetched key sets, and those of trust domains.
   public var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
     keySets.sets.merging(trustedDomains?.keySets ?? [:]) { fetched, _ in fetched }
   }
 
-  /// Who may call whom once these objects are there as well.
+  /// The access policies as they would be with these objects added.
   public func accessPreview(with objects: [StoredObject]) -> AccessPreview { compiler.accessPreview(with: objects) }
 
   public func recordedCalls() async -> CallReport { await runtime.recordedCalls() }
@@ -313,7 +313,7 @@ public actor SnapshotPublisher {
     await nextRound()
   }
 
-  /// Whoever has a port that the configuration wants may leave it: it is tried again.
+  /// Retries the ports that could not be opened: the process that holds one may release it.
   private func reopenLater() {
     guard reopening == nil, !isDraining, !isClosed else { return }
     reopening = Task {

@@ -29,7 +29,7 @@ public struct WorkloadAPI: Sendable {
   /// How often a stream looks whether there is something newer to send.
   private static let interval: Duration = .seconds(1)
 
-  /// What a caller may have.
+  /// The identity and the trust bundles that a caller may obtain.
   struct Caller: Sendable {
     let identity: WorkloadIdentity
     let trusted: TrustedDomains
@@ -105,7 +105,7 @@ public struct WorkloadAPI: Sendable {
       svid.write(3, identity.key.pkcs8)
       svid.write(4, trusted.domains[trusted.own]?.authorities.flatMap(\.der) ?? [])
     }
-    // Of the trust domains that the mesh's configuration adds.
+    // The bundles of the trust domains that the mesh's configuration adds.
     write(3, trusted, to: &response) { $0 == trusted.own ? [] : $1.authorities.flatMap(\.der) }
     return response.bytes
   }

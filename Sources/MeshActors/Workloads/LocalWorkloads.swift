@@ -80,7 +80,7 @@ public actor LocalWorkloads {
     self.prepare = prepare
   }
 
-  /// What the workloads of this node need of it, at one moment.
+  /// The needs of this node's workloads at one moment.
   public struct Needs: Sendable {
     /// Grows with every change, so that an older answer never replaces a newer one.
     public var version: UInt64
@@ -106,7 +106,7 @@ public actor LocalWorkloads {
       hostCaptures: entries.compactMapValues(\.registration.hostCapture), accounts: accounts)
   }
 
-  /// Of the workloads that show metrics, in order.
+  /// The pages of the workloads that expose metrics, in order.
   public var metricsPages: [MetricsPlace] {
     entries.sorted { $0.key < $1.key }.compactMap { MetricsPlace($0.value.registration) }
   }
@@ -196,7 +196,7 @@ public actor LocalWorkloads {
   /// calls go on until whoever runs it ends the registration.
   public func withdraw(_ key: WorkloadKey) async throws {
     guard let entry = entries[key] else { throw MeshError(.notFound, "this node has no workload \(key)") }
-    // Nobody has its token yet, so that nobody could end it later; and it has never been healthy: no node chooses it.
+    // No client has its token yet, so none could end it later; and it has never been healthy, so no node routes to it.
     if entry.watch == nil { return await remove(key, token: entry.token) }
     await leave([key], within: timing.propagation + timing.leaveGrace + timing.finishing)
     entry.sink(.withdrawn)
@@ -221,7 +221,7 @@ public actor LocalWorkloads {
     }
   }
 
-  /// Whoever ran the workload is gone: it is taken out at once.
+  /// Removes a workload at once, because its supervisor is gone.
   public func ended(_ key: WorkloadKey, token: UInt64) async { await remove(key, token: token) }
 
   /// Tells the others that the workloads leave with their node, and lets those finish what they were sent, at most for `limit`.

@@ -8,7 +8,7 @@ struct AuthorizationCompiler {
     var key: ObjectKey
     var spec: AuthorizationPolicy
     var isDryRun = false
-    /// Its rules for requests and for connections, compiled when they first apply to somebody here.
+    /// The rules for requests and for connections, compiled when they first apply to a workload of this node.
     fileprivate(set) var rules: Lazy<Rules>?
 
     init(key: ObjectKey, spec: AuthorizationPolicy, isDryRun: Bool = false) {
@@ -27,7 +27,7 @@ struct AuthorizationCompiler {
     }
   }
 
-  /// Of the mesh, by their names.
+  /// The mesh's external authorizers, by name.
   let authorizers: [String: ExternalAuthorizer]
   let trustDomains: TrustDomainNames
 
@@ -96,7 +96,7 @@ struct AuthorizationCompiler {
       let sources = rule.from.map { tests.tests($0) }
       let operations = rule.to.map { tests.tests($0) }
       let conditions = rule.when.map { tests.test($0) }
-      // What cannot be asked here must not let anybody in: such a rule never allows, and without that test it denies more.
+      // A test that cannot be evaluated here must admit nobody: such a rule never allows, and without that test it denies more.
       let isAskable: (RuleTests.Test) -> Bool = { test in
         guard case .test(let test) = test else { return false }
         return traffic == .requests || !test.attribute.isOfRequests

@@ -249,7 +249,7 @@ extension GatewayAPI {
     }
   }
 
-  /// What HTTPRoutes and GRPCRoutes of the mesh make of a service for one client.
+  /// Compiles the mesh's HTTPRoutes and GRPCRoutes of a service for one client.
   struct MeshRouteCompiler {
     let topology: Topology
     let settings: MeshSettings

@@ -11,9 +11,9 @@ public final class PrivateNetwork: Sendable {
   public enum Port {
     public static let calls: [UInt16] = [15_001, 15_002]
     public static let names: [UInt16] = [15_053, 15_054]
-    /// Of questions that come over TCP.
+    /// The ports of DNS queries over TCP.
     public static let longNames: [UInt16] = [15_055, 15_056]
-    /// Of connections that come from outside, where the network is a container's.
+    /// The ports of connections from outside, where the network is a container's.
     public static let inbound: [UInt16] = [15_006, 15_007]
   }
 

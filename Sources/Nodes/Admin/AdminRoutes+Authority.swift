@@ -21,7 +21,7 @@ extension AdminRoutes {
       roots: operators?.roots.map(\.subject) ?? [], changing: behind.map(\.string), tooOld: old.map(\.string))
   }
 
-  /// Has an operator's authority sign from now on, or the nodes' own; returns when every live node has its certificates.
+  /// Switches to an operator's CA, or back to the built-in one; returns when every live node has its certificates.
   func useAuthority(_ request: AuthorityRequest) async throws -> [String: String] {
     guard let files = request.files else { return try await useBuiltIn() }
     let new: OperatorAuthority

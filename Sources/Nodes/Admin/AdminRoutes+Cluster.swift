@@ -21,7 +21,7 @@ extension AdminRoutes {
     let now = EventLoop.monotonicNow()
     let served = Dictionary(view.registry.nodes.map { ($0.owner, $0.row.revisionServed) }) { first, _ in first }
     let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
-    // Who left for good is no member any more; who only stopped is shown as left.
+    // A node that left for good is no longer a member; one that only stopped is shown as left.
     let staying = view.members.filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
     return staying.map { member in
       MemberInfo(
@@ -82,7 +82,7 @@ extension AdminRoutes {
     )
   }
 
-  /// What is wrong without keeping the node from carrying traffic.
+  /// Problems that do not keep the node from carrying traffic.
   private func notes(_ view: ClusterView, _ serving: SnapshotPublisher.Serving?) async -> [String] {
     var notes: [String] = []
     if !view.quorum.isReachable { notes.append(view.noQuorum.message) }

@@ -115,12 +115,12 @@ extension AdminRoutes {
     return asked.compactMap { StoredObjectInfo($0.key, $0.object, status, form: form) }
   }
 
-  /// What the mesh says of objects besides what was written.
+  /// The status that the mesh adds to written objects.
   func objectStatus() async -> ObjectStatus {
     ObjectStatus(gateways: await gatewayStatus(), addresses: node.cluster.view.control.addresses)
   }
 
-  /// What the mesh says of Gateway API objects; nil where there are none.
+  /// The status of Gateway API objects; nil where there are none.
   private func gatewayStatus() async -> GatewayAPI.Status? {
     let control = node.cluster.view.control
     guard control.objects.keys.contains(where: { $0.group == GatewayAPI.group }) else { return nil }

@@ -6,7 +6,7 @@ import Networking
 import Primitives
 import Transport
 
-/// What operators do to nodes, tokens, roles and keys.
+/// Operations on nodes, tokens, roles and keys.
 extension AdminRoutes {
   private static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
@@ -27,7 +27,7 @@ extension AdminRoutes {
     let others = live.filter { $0.name != node.node.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
     let contacts = (local + others).map { Seed(name: $0.name, address: $0.address, secondHost: $0.hosts.second) }
     let token = node.file.newToken(contacts: contacts, decided: view.control.settings)
-    // Whoever comes with a token has no join secret, from which the first gossip key is made.
+    // A node that joins with a token has no join secret, from which the first gossip key is derived.
     if view.control.gossipKeys.isEmpty { try await rotateGossipKey() }
     let now = node.parts.clock.milliseconds()
     try await commit(
@@ -77,7 +77,7 @@ extension AdminRoutes {
         !Self.isBusy(name, view) || view.raft.configuration.voters == [name]
       }
     } catch let failure as AdminFailure {
-      // It is written down, and goes on when the cluster can.
+      // The drain is stored, and goes on when the cluster can.
       throw AdminFailure(
         code: failure.code,
         message: "\(failure.message)\n\(name) drains all the same, and gives them up when others can take them; "
@@ -96,7 +96,7 @@ extension AdminRoutes {
     do { try await cluster.depart(within: Self.timeout) } catch {
       words += "\nits vote and roles could not be moved first: \((error as? MeshError)?.message ?? "\(error)")"
     }
-    // Whatever keeps the process running would bring it back at once.
+    // A supervisor of the process would restart it at once.
     node.parts.storage.set(StoredFact.departure, [1])
     await node.askToLeave()
     return ["message": words + "\nit stays out until: mesh-node start --rejoin --node \(node.node.name)"]
@@ -193,7 +193,7 @@ extension AdminRoutes {
     while ContinuousClock.now < deadline, !cluster.view.nodesToRenew.isEmpty { try? await Task.sleep(for: .milliseconds(25)) }
   }
 
-  /// Whoever was forgotten knows the present key, and the one before the newest is still accepted.
+  /// A forgotten node knows the present key, and the one before the newest is still accepted.
   private func changeGossipKeys() async throws {
     for _ in 0..<ControlLimits.gossipKeysMax { try await rotateGossipKey() }
   }

@@ -84,7 +84,7 @@ extension ClusterFile {
 }
 
 extension MeshPorts {
-  /// Of the cluster that has made the token.
+  /// The ports of the cluster that has made the token.
   public init(of token: JoinTokenText) {
     self.init()
     let fields: [WritableKeyPath<MeshPorts, UInt16>] = [\.link, \.mesh, \.metrics, \.health, \.outboundFirst]

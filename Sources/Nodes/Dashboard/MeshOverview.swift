@@ -24,7 +24,7 @@ actor OverviewCache {
     var traffic: UInt64
     var known: Known
   }
-  /// What endpoints are known by.
+  /// The inputs that endpoints are derived from.
   private struct Known: Equatable {
     var revision: UInt64
     var registry: UInt64

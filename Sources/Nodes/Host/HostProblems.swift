@@ -4,7 +4,7 @@ import Membership
 import MeshActors
 import Primitives
 
-/// What is wrong with the hosts of the mesh themselves, for `top` and the dashboard of any node.
+/// Problems of the mesh's hosts themselves, for `top` and the dashboard of any node.
 enum HostProblems {
   /// A reload or restart is over by then.
   private static let stopGracePeriod: Duration = .seconds(5)
@@ -37,7 +37,7 @@ enum HostProblems {
   static func clocks(_ leads: [NodeName: Int64]) -> [MeshHealth.Facts.HostProblem] {
     let sorted = leads.sorted { ($0.value, $0.key) < ($1.value, $1.key) }
     guard !sorted.isEmpty else { return [] }
-    // Of two in the middle, the one nearer to this node's own.
+    // With two medians, the one nearer to this node's own counts.
     let middle =
       sorted[((sorted.count - 1) / 2)...(sorted.count / 2)].min { $0.value.magnitude < $1.value.magnitude }?.value ?? 0
     return sorted.filter { ($0.value - middle).magnitude > clockToleranceSeconds }.map { node, lead in

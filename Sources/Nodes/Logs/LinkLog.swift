@@ -15,7 +15,7 @@ actor LinkLog {
   private let log: NodeLog
   /// By node, or by address where no node is known.
   private var troubles: [String: Trouble] = [:]
-  /// What was last said of each node's clock, which every attempt to link compares anew.
+  /// The last logged lead of each node's clock, which every attempt to link measures anew.
   private var clockLeads: [NodeName: Int64] = [:]
 
   /// Nodes that start together fail to reach each other for a moment; that is no news.

@@ -16,7 +16,7 @@ public enum ReloadLimits {
   static let roomBytesMin = 1 << 20
   /// How long the replaced process serves its open connections by default: Envoy's parent shutdown time.
   public static let drain: Duration = .seconds(15 * 60)
-  /// Its connections follow no change of policies, so they must end some time.
+  /// The old process's connections follow no change of policies, so they must end some time.
   static let drainMax: Duration = .seconds(24 * 3600)
   /// For incoming requests to finish at a restart, and again for all others. Other nodes wait three seconds for a connection.
   static let restartDrain: Duration = .seconds(1)
@@ -33,6 +33,6 @@ public enum ReloadLimits {
   static let modulesAtRestart: Duration = .seconds(5)
   /// Until the sockets and rows of workloads that have not returned are dropped. By then the links to other nodes are up.
   static let cleanupDelay: Duration = .seconds(5)
-  /// Of one message between the two processes: a descriptor's name or an error.
+  /// Bytes of one message between the two processes: a descriptor's name or an error.
   static let messageBytesMax = 4_096
 }

@@ -1,7 +1,7 @@
 import Cluster
 import Primitives
 
-/// What a node does so that the cluster depends on no single host, and what `status` says of it.
+/// Background work that keeps the cluster independent of any single host, and its notes in `status`.
 extension NodeRuntime {
   nonisolated var reachability: Reachability { Reachability(cluster: cluster, system: system) }
 

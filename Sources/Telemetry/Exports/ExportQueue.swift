@@ -34,7 +34,7 @@ public struct ExportQueue: Sendable {
   private var underWay = 0
   private var backoff = TelemetryLimits.exportBackoff
   private var pausedUntil = Instant.zero
-  /// Of `waiting`.
+  /// The bytes in `waiting`.
   public private(set) var byteCount = 0
   public private(set) var counts = ExportCounts()
   /// The receiver took nothing the last time.
@@ -43,7 +43,7 @@ public struct ExportQueue: Sendable {
   public init() {}
 
   public var isEmpty: Bool { waiting.isEmpty && underWay == 0 }
-  /// What waits does so for a receiver that takes nothing.
+  /// The queue waits for a receiver that accepts nothing.
   public var isStuck: Bool { isFailing && underWay == 0 }
   public var hasWaiting: Bool { !waiting.isEmpty }
 

@@ -14,7 +14,7 @@ final class WatchTable: Sendable {
   /// An actor that is watched from here.
   private struct Watched {
     var watchers: [Watcher: Told] = [:]
-    /// Its number on the wire, another one each time it is sent; zero for local actors.
+    /// The watch's number on the wire, a new one each time it is sent; zero for local actors.
     var number: UInt64 = 0
     /// Where it was sent; nil while it has to be sent again.
     var link: LinkID?

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What follows when a link has ended, and what is said of it.
+/// Handles and reports the end of a link.
 extension LinkDriver {
   func ended(_ link: Link, _ end: Link.End) {
     handshaking[ObjectIdentifier(link)] = nil
@@ -16,7 +16,7 @@ extension LinkDriver {
       with(node) { $0.dial = nil }
       let refusal = Self.refusal(end)
       if let present = peers[node]?.link {
-        // It was made before both sides knew where they belong.
+        // The link was made before both sides knew their cluster.
         if refusal == .wrongCluster { return present.close(.goodbye(reason)) }
         if link.isReplacement { scheduleReplacement(node, within: LinkLimits.redial.limit...(LinkLimits.redial.limit * 2)) }
         return

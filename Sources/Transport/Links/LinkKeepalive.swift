@@ -26,7 +26,7 @@ struct LinkKeepalive: Sendable, Equatable {
     wrote(at: now)
   }
 
-  /// What arrived was looked through: whether a message was completed, and whether another one is open.
+  /// Called after received bytes were decoded: tells whether a message was completed, and whether another one is open.
   mutating func decoded(completed: Bool, isOpen: Bool, at now: Instant) {
     if !isOpen { openSince = nil } else if completed || openSince == nil { openSince = now }
   }

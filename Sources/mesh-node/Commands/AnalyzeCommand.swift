@@ -109,7 +109,7 @@ private struct Analysis {
     var input = AnalysisInput { Certificate.problem(ofChain: $0, now: Int64(time(nil))) }
     var found: [Finding] = []
     let namespace = arguments.value("namespace")
-    // What admission would say of the files, and said of what is live and stays.
+    // The findings that admission would report for the files, and has reported for the live objects that stay.
     let changes = ChangeSet(files, defaultNamespace: namespace ?? "default")
     if isLive {
       let live = try AdminClient(arguments).get("/v1/live", as: LiveConfiguration.self)
@@ -128,7 +128,7 @@ private struct Analysis {
       }
       found += (live.sharedAccounts ?? []).map(\.finding)
       if live.isolatesTenants == true {
-        // What stood before isolation was asked for stays until somebody looks.
+        // Objects from before isolation was enabled stay until an operator reviews them.
         let objects = ChangeSet([ConfigSource(name: "live", text: live.objects)]).objects
         found += ReferenceRules.foreignHosts(in: objects, settings: ReferenceRules.Settings())
       }

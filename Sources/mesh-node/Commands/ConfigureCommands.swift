@@ -177,7 +177,7 @@ private func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [
     lines.append(line)
     if let detail = change.detail { lines += detail.split(separator: "\n").map { "    " + Terminal.clean(String($0)) } }
   }
-  // What was skipped has been said above.
+  // Skipped objects were reported above.
   lines += findingLines(report.findings.filter { !$0.isOfSkipped })
   if report.changes.isEmpty { lines.append("nothing to do") }
   if dryRun { return lines }

@@ -134,7 +134,7 @@ struct ObjectQuery {
     return short + (format == .wide ? ["CREATED", "API VERSION", "ADDRESSES"] : [])
       + (format == .wide || showsLabels ? ["LABELS"] : [])
   }
-  /// Nobody knows what is still to come: columns of a watch have these widths at least.
+  /// Later rows are unknown, so the columns of a watch have at least these widths.
   private static let widths = [10, 22, 16, 28, 9, 10, 9, 34, 16]
 
   private func cells(_ object: StoredObjectInfo) -> [String] {
@@ -155,7 +155,7 @@ struct ObjectQuery {
   }
 }
 
-/// What a watch has shown: by labels an object can come and go without being written or deleted.
+/// The objects that a watch has shown: by labels an object can come and go without being written or deleted.
 struct ShownObjects {
   private let query: ObjectQuery
   private var shown: Set<String> = []

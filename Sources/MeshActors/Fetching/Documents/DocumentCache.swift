@@ -1,8 +1,8 @@
 import HTTPClient
 import Primitives
 
-/// What is known of the documents that a node fetches itself, and when each is asked for again: events and time go in, actions come
-/// out. The last good one holds while its server fails.
+/// The state and refresh schedule of the documents that a node fetches itself: events and time go in, actions come out. The
+/// last good document holds while its server fails.
 struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   /// One moment on two clocks: pauses go by the first, and a document's age, which outlives the node, by the second.
   struct Moment: Sendable {
@@ -26,7 +26,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     let source: DocumentSource
     let url: HTTPURL
     let limit: Duration
-    /// It is asked where the document is.
+    /// The attempt fetches the discovery document, which tells where the document is.
     let isDiscovery: Bool
   }
 
@@ -62,7 +62,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     }
   }
 
-  /// What is wanted, with the time that one attempt may take.
+  /// The wanted sources, each with the timeout of one attempt.
   var wanted: [DocumentSource: Duration] { entries.mapValues(\.limit) }
 
   func awaits(_ attempt: UInt64) -> Bool { entries.values.contains { $0.attempt == attempt } }
@@ -97,7 +97,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     return actions + next
   }
 
-  /// What was kept of a document cannot be read.
+  /// Reports that the stored copy of a document cannot be read.
   func unusable(_ source: DocumentSource, _ error: any Error) -> DocumentNews {
     .bad("the \(kind.name) that was kept of \(source) is not used: \(error)")
   }
@@ -122,7 +122,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   /// Notes what came of an attempt.
   mutating func take(_ answer: Result<[UInt8], HTTPClientError>, of attempt: Attempt, at moment: Moment) -> [Action] {
     let source = attempt.source
-    // Whoever came after this source left, or came back, has an attempt of its own.
+    // A source that was removed and added again has an attempt of its own.
     guard var entry = entries[source], entry.attempt == attempt.number else { return [] }
     var actions: [Action] = []
     do {
@@ -154,7 +154,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     return actions + advance(to: moment)
   }
 
-  /// Somebody has seen that there is a newer document: it is asked for now, but so often only, whoever says so.
+  /// Fetches a document that is known to be outdated, but at most once in `forcedRefreshInterval`.
   mutating func refreshNow(_ source: DocumentSource, at moment: Moment) -> [Action] {
     guard let entry = entries[source], entry.attempt == nil else { return [] }
     entries[source]?.due = min(entry.due, max(moment.now, entry.askedAt + FetchLimits.forcedRefreshInterval))

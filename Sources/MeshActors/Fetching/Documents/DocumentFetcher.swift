@@ -54,7 +54,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
     await carryOut(cache.want(sources, kept: kept, at: moment))
   }
 
-  /// Somebody has seen that there is a newer document.
+  /// Called when a document is known to be outdated.
   func refreshNow(_ source: DocumentSource) async { await carryOut(cache.refreshNow(source, at: moment)) }
 
   func close() {

@@ -15,7 +15,7 @@ public enum FetchLimits {
   /// How often a bundle is asked for that says nothing of it (SPIFFE Federation 4.1).
   static let bundleInterval: Duration = .seconds(300)
 
-  /// Of a provider's description of itself: they have 2 to 10 KiB, in two levels.
+  /// Limits of a provider's discovery document: these have 2 to 10 KiB, in two levels.
   static let discovery = JSONValue.Limits(bytes: 128 * 1024, depth: 16, values: 8_192)
   /// How often a key set is asked for (Istio, `PILOT_JWT_PUB_KEY_REFRESH_INTERVAL`), and how long one attempt may take that nothing is
   /// said of (`timeout`).

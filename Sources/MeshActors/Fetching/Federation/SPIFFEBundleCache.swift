@@ -9,7 +9,7 @@ public struct SPIFFEBundleCache: Sendable {
   /// Authorities by the URL that they were fetched from.
   public typealias Authorities = [HTTPURL: [Certificate]]
 
-  /// What is known at one moment.
+  /// The cache's content at one moment.
   public struct Holdings: Hashable, Sendable {
     /// Later ones have higher numbers.
     public var version: UInt64 = 0

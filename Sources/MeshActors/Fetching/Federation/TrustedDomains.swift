@@ -3,7 +3,7 @@ import Networking
 import Primitives
 import SnapshotModel
 
-/// Who may name members of each trust domain that workloads know: in certificates, and in tokens.
+/// The issuers of each trust domain that workloads know, for certificates and for tokens.
 public struct TrustedDomains: Sendable {
   public struct Domain: Sendable {
     public var authorities: [Certificate]
@@ -62,8 +62,8 @@ public struct TrustedDomains: Sendable {
 }
 
 extension TrustBundle {
-  /// What workloads trust: this, and what the mesh's configuration adds. What cannot be added is left out: trust is never
-  /// wider than it was written.
+  /// These domains and those that the mesh's configuration adds. An addition that fails is left out: trust is never wider than
+  /// it was written.
   func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: SPIFFEBundleCache.Authorities) -> TrustBundle {
     var all = authorities
     var bound: [BoundAuthority] = []

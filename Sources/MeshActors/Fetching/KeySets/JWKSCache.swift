@@ -6,10 +6,10 @@ import SnapshotModel
 /// Keeps the key sets that tokens are verified with (Istio, RequestAuthentication `jwksUri`, or the issuer's own discovery): fetched ahead
 /// of time, the last good one kept, in memory and on the disk. Where none was ever fetched there is none, and tokens are refused.
 ///
-/// What configuration of many people names is asked from the inside of the network: it leads to no address of this host, of its link or of
-/// a metadata service, and follows no redirect.
+/// Many people can configure these URLs, and they are fetched from inside the network: so a fetch reaches no address of this
+/// host, of its link or of a metadata service, and follows no redirect.
 public struct JWKSCache: Sendable {
-  /// What is known at one moment.
+  /// The cache's content at one moment.
   public struct Holdings: Sendable {
     /// Later ones have higher numbers.
     public var version: UInt64 = 0

@@ -20,7 +20,7 @@ public distributed actor ModuleActor: MeshActor {
 
 /// A node's answer about a module.
 public struct ModulePart: Codable, Sendable {
-  /// Of the whole module; nil when the node does not have it.
+  /// The digest of the whole module; nil when the node does not have it.
   var digest: String?
   /// Empty at the end.
   var bytes: [UInt8] = []

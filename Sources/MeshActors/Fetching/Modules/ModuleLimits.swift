@@ -2,7 +2,7 @@ import Primitives
 
 /// Bounds of fetching WebAssembly modules.
 enum ModuleLimits {
-  /// Of a module, packed and unpacked (as in Istio). The largest in use have some 20 MB.
+  /// Bytes of a module, packed and unpacked (as in Istio). The largest in use have some 20 MB.
   static let bytes = 256 << 20
   /// Manifests, tokens and pull Secrets; registries take manifests of 4 MiB.
   static let document = JSONValue.Limits(bytes: 4 << 20, depth: 32, values: 50_000)

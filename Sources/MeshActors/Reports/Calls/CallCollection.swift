@@ -6,7 +6,7 @@ import Transport
 
 /// Asks all nodes who has called what.
 public struct CallCollection: Sendable {
-  /// What the mesh has seen, and who could not be asked.
+  /// The recorded calls, and the nodes that could not be asked.
   public struct Outcome: Sendable {
     public var reports: [NodeName: CallReport] = [:]
     /// Members that have not answered, each with the reason.

@@ -5,7 +5,7 @@ import Networking
 import Primitives
 import Transport
 
-/// What all nodes know of the traffic at a moment.
+/// The traffic of all nodes at one moment.
 public struct MeshTraffic: Sendable {
   /// Counts collections on this node.
   public var number: UInt64 = 0
@@ -23,7 +23,7 @@ public struct MeshTraffic: Sendable {
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
   public var silent: [NodeName: String] = [:]
-  /// What happened in the cluster, each thing once; oldest first.
+  /// The events of the cluster, without duplicates; oldest first.
   public var events: [ClusterEvent] = []
 
   mutating func add(_ report: TrafficReport, of node: NodeName, _ names: [ServiceCall?]) {

@@ -19,7 +19,7 @@ public actor TrafficRecorder {
   private var record = ClusterRecord()
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
-  /// Of a revision and a state of the registry.
+  /// Cached for one revision and one state of the registry.
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
   private var certificateNotes: [CertificateNote] = []
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
@@ -66,7 +66,7 @@ public actor TrafficRecorder {
 
   // MARK: Reading
 
-  /// What several ask at once is read once.
+  /// Concurrent callers share one reading.
   private func read() async {
     if let reading { return await reading.value }
     let now = EventLoop.monotonicNow()
@@ -81,7 +81,7 @@ public actor TrafficRecorder {
 
   private func readWorkers() async {
     let readings = await proxy.metricsReadings()
-    // What is read at the end of a step was counted in it.
+    // A reading at the end of a step belongs to that step.
     let (step, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
     let isLate = elapsed > Self.lateness
     if isLate { advance(to: step) }
