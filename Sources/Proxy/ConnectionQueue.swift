@@ -45,7 +45,7 @@ extension Exchange {
   /// Tries to get the connection that the request has waited for.
   func endWaiting() {
     let request = serial
-    beginTry()
+    beginAttempt()
     // Still woken: it did not have to wait again.
     guard serial == request, attempt.isWoken, let queue = attempt.queue else { return }
     attempt.isWoken = false

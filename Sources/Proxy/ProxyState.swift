@@ -111,7 +111,7 @@ final class ServingState: Sendable {
   /// Of what passes each listener of a gateway that has some, parallel to `snapshot.gateways`.
   let gatewayPolicies: [InboundPolicies?]
   /// Of services, for calls that leave the mesh from here.
-  let leavingPolicies: InboundPolicies?
+  let egressPolicies: InboundPolicies?
   let filters: FilterTable?
   private let tokenKeys: TokenKeys
   /// Parallel to `snapshot.localWorkloads`.
@@ -167,7 +167,7 @@ final class ServingState: Sendable {
     gatewayPolicies = state.snapshot.gateways.map { gateway in
       InboundPolicies(gateway, keys, of: own.indices.contains(gateway.localWorkload) ? own[gateway.localWorkload] : nil)
     }
-    leavingPolicies = InboundPolicies(leaving: state.snapshot.leaving, keys)
+    egressPolicies = InboundPolicies(leaving: state.snapshot.leaving, keys)
     filters = FilterTable(state.snapshot)
     localPeers = state.snapshot.localWorkloads.map(LocalPeer.init)
     tracers = LocalTracers.of(state.snapshot)

@@ -28,7 +28,7 @@ extension Worker {
 
   /// A client of a gateway, who has no identity.
   func entrance(
-    at gateway: Int, from caller: Caller, _ requestProtocol: RequestProtocol, _ state: ServingState
+    at gateway: Int, from caller: DownstreamConnectionInfo, _ requestProtocol: RequestProtocol, _ state: ServingState
   ) -> CallRecord.Entrance {
     var hop = Hop(reporter: .destination, isSecure: false)
     hop.destination = state.snapshot.localWorkloads[state.snapshot.gateways[gateway].localWorkload].workload

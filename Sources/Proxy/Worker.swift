@@ -237,7 +237,7 @@ final class Worker: TurnHandler {
     }
     counters.connectionsAccepted += 1
     if port.isPlainHTTP {
-      let caller = Caller(peer, connectedTo: local, isTLS: false, on: port)
+      let caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
       serveHTTP(ByteStream(socket), from: caller)
     } else if port.isCapturedOutbound {
       serveCapturedOutbound(socket, from: peer, on: port)
@@ -253,7 +253,9 @@ final class Worker: TurnHandler {
   /// Takes a connection on which HTTP is spoken from now on: which version, TLS has agreed on, or the first bytes tell.
   ///
   /// - Parameter received: bytes that were read from it already, at most a read buffer's.
-  func serveHTTP(_ stream: consuming ByteStream, from caller: Caller, received: [UInt8] = [], isFiltered: Bool = false) {
+  func serveHTTP(
+    _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, received: [UInt8] = [], isFiltered: Bool = false
+  ) {
     if state.filters != nil, !isFiltered, let filters = SelectedFilters(forHTTPOf: caller, in: state) {
       return FilteredHTTPConnection(stream, from: caller, received: received, filters, self).open()
     }

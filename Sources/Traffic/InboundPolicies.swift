@@ -7,9 +7,9 @@ import SnapshotModel
 public struct InboundCall<Request: RequestView> {
   /// Canonical, after all rewrites: what the application gets. Nil of an opaque connection.
   public var request: Request?
-  public var facts: CallFacts
+  public var facts: PolicyAttributes
 
-  public init(_ request: Request?, _ facts: CallFacts) {
+  public init(_ request: Request?, _ facts: PolicyAttributes) {
     self.request = request
     self.facts = facts
   }
@@ -99,7 +99,7 @@ public final class InboundPolicies: Sendable {
   /// Of requests, for the whole mesh.
   public let limits: RateLimitPolicy?
   /// Whether others outside the proxy decide about some calls.
-  public let asksOthers: Bool
+  public let hasExternalAuthorization: Bool
   /// Whether there is anything to ask before a call is admitted.
   private let asksAccess: Bool
   /// Whether rules look at header fields of requests.
@@ -146,7 +146,8 @@ public final class InboundPolicies: Sendable {
     self.variants = variants
     leavesTrace = access.leavesTrace
     asksAccess = access.mutualTLS != MutualTLSDemand() || !access.requests.isEmpty || !access.connections.isEmpty
-    asksOthers = access.asksOthers || variants.values.contains { $0?.asksOthers ?? false }
+    hasExternalAuthorization =
+      access.hasExternalAuthorization || variants.values.contains { $0?.hasExternalAuthorization ?? false }
     looksAtHeaders = access.requests.looksAtHeaders || variants.values.contains { $0?.looksAtHeaders ?? false }
     verifiesSomeTokens = tokens != nil || variants.values.contains { $0?.verifiesTokens ?? false }
   }
@@ -300,7 +301,7 @@ public final class InboundPolicies: Sendable {
 }
 
 extension AccessPolicies {
-  fileprivate var asksOthers: Bool { !requests.external.isEmpty || !connections.external.isEmpty }
+  fileprivate var hasExternalAuthorization: Bool { !requests.external.isEmpty || !connections.external.isEmpty }
 }
 
 extension InboundPolicies {

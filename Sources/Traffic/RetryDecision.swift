@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 
 /// How one try ended.
-public enum TryOutcome: Hashable, Sendable {
+public enum AttemptOutcome: Hashable, Sendable {
   /// No connection came about: nothing was sent.
   case connectFailed
   /// The peer said that it did not process the request: refused stream, stream above GOAWAY's last, or a node without the workload.
@@ -13,11 +13,11 @@ public enum TryOutcome: Hashable, Sendable {
   case perTryTimeout
   /// The circuit breaker refused the try.
   case overflow
-  case response(TryResponse)
+  case response(AttemptResponse)
 }
 
 /// The parts of a response head that retry conditions read.
-public struct TryResponse: Hashable, Sendable {
+public struct AttemptResponse: Hashable, Sendable {
   public var status: UInt16
   /// In headers of a response without body (trailers-only); nil otherwise.
   public var grpcStatus: UInt8?
@@ -39,7 +39,7 @@ public struct TryResponse: Hashable, Sendable {
 public struct RetryInput: Hashable, Sendable {
   /// nil = no retries.
   public var policy: RetryPolicy?
-  public var outcome: TryOutcome
+  public var outcome: AttemptOutcome
   public var method: HTTPMethod
   /// Tries before this one that the policy allowed.
   public var retriesDone: Int
@@ -59,7 +59,7 @@ public struct RetryInput: Hashable, Sendable {
   public var waitsAtLeastBackoff = false
 
   public init(
-    policy: RetryPolicy?, outcome: TryOutcome, method: HTTPMethod, retriesDone: Int = 0, repicksDone: Int = 0,
+    policy: RetryPolicy?, outcome: AttemptOutcome, method: HTTPMethod, retriesDone: Int = 0, repicksDone: Int = 0,
     canReplayBody: Bool = true, hasResponseBegun: Bool = false, load: ClusterLoad = ClusterLoad(), maxRetries: Int? = nil
   ) {
     self.policy = policy
@@ -134,7 +134,7 @@ public enum RetryDecision: Hashable, Sendable {
   }
 }
 
-extension TryOutcome {
+extension AttemptOutcome {
   /// Class one: the application cannot have seen the request.
   var isUnsent: Bool {
     switch self {
@@ -149,7 +149,7 @@ extension RetryPolicy {
   var isIstioDefault: Bool { conditions == RetryPolicy.istioDefault.conditions && statusCodes.isEmpty }
 
   /// Whether `retryOn` names this outcome (Envoy's meaning of each word).
-  func lists(_ outcome: TryOutcome) -> Bool {
+  func lists(_ outcome: AttemptOutcome) -> Bool {
     let anyReset: RetryConditions = [.reset, .serverError, .gatewayError]
     switch outcome {
     case .connectFailed: return !conditions.isDisjoint(with: anyReset.union([.connectFailure, .resetBeforeRequest]))
@@ -162,7 +162,7 @@ extension RetryPolicy {
     }
   }
 
-  private func lists(_ response: TryResponse) -> Bool {
+  private func lists(_ response: AttemptResponse) -> Bool {
     let status = response.status
     if conditions.contains(.serverError), (500...599).contains(status) { return true }
     if conditions.contains(.gatewayError), (502...504).contains(status) { return true }

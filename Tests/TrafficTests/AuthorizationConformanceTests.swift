@@ -142,10 +142,10 @@ enum AuthorizationCases {
     return head
   }
 
-  private static func facts(_ item: JSONValue) -> CallFacts {
+  private static func facts(_ item: JSONValue) -> PolicyAttributes {
     func address(_ name: String) -> [UInt8] { AddressBlock(item.text(name))?.address ?? [] }
     let peer = item["sourcePrincipal"]?.string.flatMap { try? SPIFFEID(parsing: "spiffe://\($0)") }
-    return CallFacts(
+    return PolicyAttributes(
       peer: peer.map(PeerIdentity.init), sourceAddress: address("directIP"), remoteAddress: address("remoteIP"),
       destinationAddress: address("destinationIP"), destinationPort: UInt16(item["port"]?.unsigned ?? 0),
       serverName: item["sni"]?.string.map { Array($0.utf8) }, claims: item["claims"].map { VerifiedClaims($0) })

@@ -29,7 +29,7 @@ import Testing
   }
 
   @Test func `the index alone never allows a request that the rules deny`() throws {
-    let facts = CallFacts(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
+    let facts = PolicyAttributes(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
     var draws = SeededGenerator(seed: 5)
     var shortcuts = 0
     for _ in 0..<500 {

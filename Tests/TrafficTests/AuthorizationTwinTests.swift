@@ -215,10 +215,10 @@ extension JSONValue {
 }
 
 extension NaivePolicies.Call {
-  fileprivate var facts: CallFacts {
+  fileprivate var facts: PolicyAttributes {
     func address(_ text: String) -> [UInt8] { AddressBlock(text)?.address ?? [] }
     let peer = principal.flatMap { try? SPIFFEID(parsing: "spiffe://\($0)") }
-    return CallFacts(
+    return PolicyAttributes(
       peer: peer.map(PeerIdentity.init), sourceAddress: address(source), remoteAddress: address(remote),
       destinationAddress: address(destination), destinationPort: port, serverName: serverName.map { Array($0.utf8) },
       claims: request?.claims.map { VerifiedClaims(.object($0)) })

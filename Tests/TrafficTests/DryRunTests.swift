@@ -21,7 +21,7 @@ import Testing
 
   /// What was decided and what would have been, for one path.
   private static func ask(_ path: String, _ policies: AuthorizationPolicies) -> (isAllowed: Bool, DryRunResult) {
-    let facts = CallFacts(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
+    let facts = PolicyAttributes(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
     let request = TestRequest("GET", path)
     let decision = Authorizer(policies).decide(facts, request)
     return (decision.isAllowed, Authorizer(policies).dryRun(facts, request, after: decision))
@@ -61,7 +61,7 @@ import Testing
     var policies = AuthorizationPolicies()
     policies.audit = Self.rules("watch", ["/a", "/b"])
     policies.deny = Self.rules("in force", ["/b"])
-    let facts = CallFacts(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
+    let facts = PolicyAttributes(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
     let found = ["/a", "/b", "/c"].map { path in
       let request = TestRequest("GET", path)
       let rule = Authorizer(policies).audit(facts, request)?.description ?? "-"

@@ -26,7 +26,7 @@ import Testing
   ) throws -> [String] {
     var policies = AuthorizationPolicies()
     policies.allow = AuthorizationRules(rules)
-    let facts = CallFacts(
+    let facts = PolicyAttributes(
       peer: PeerIdentity(try SPIFFEID(parsing: "spiffe://\(caller)")), sourceAddress: [10, 0, 0, 1], remoteAddress: [],
       destinationAddress: [], destinationPort: 9080)
     #expect(!Authorizer(policies).decide(facts, request).isAllowed)
@@ -130,7 +130,7 @@ import Testing
     access.tokens = [Self.accepting("me")]
     access.requests.allow = AuthorizationRules([Self.rule("viewer", Self.get)])
     let head = try Token.request("POST /x HTTP/1.1\r\nHost: reviews\r\nContent-Length: 0\r\n\(Self.bearer(#""iss": "me""#))")
-    let facts = CallFacts(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
+    let facts = PolicyAttributes(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80)
     let place = Explanation.Place(
       "default/reviews-v1", access, TokenKeys(for: access.tokens), InboundCall(head, facts), at: Token.now)
     let snapshot = MeshSnapshot(

@@ -45,7 +45,7 @@ import Testing
     ) {
       InboundCall(
         request,
-        CallFacts(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 9080))
+        PolicyAttributes(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 9080))
     }
   }
 

@@ -130,9 +130,9 @@ import Testing
     return compiler
   }
 
-  private static func facts(_ caller: Int) -> CallFacts {
+  private static func facts(_ caller: Int) -> PolicyAttributes {
     let id = callers[caller].isEmpty ? nil : try? SPIFFEID(parsing: principal(callers[caller]))
-    return CallFacts(
+    return PolicyAttributes(
       peer: id.map { PeerIdentity($0) }, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 9080)
   }
 

@@ -7,7 +7,8 @@ import Traffic
 // Istio, VirtualService: retries.
 
 private func decide(
-  _ policy: RetryPolicy?, _ outcome: TryOutcome, _ method: HTTPMethod = .get, _ change: (inout RetryInput) -> Void = { _ in }
+  _ policy: RetryPolicy?, _ outcome: AttemptOutcome, _ method: HTTPMethod = .get,
+  _ change: (inout RetryInput) -> Void = { _ in }
 ) -> RetryDecision {
   var input = RetryInput(policy: policy, outcome: outcome, method: method)
   change(&input)
@@ -21,10 +22,10 @@ private func policy(_ conditions: RetryConditions, _ codes: [UInt16] = [], attem
   RetryPolicy(attempts: attempts, conditions: conditions, statusCodes: codes)
 }
 
-private let reset = TryOutcome.reset(isRequestSent: true)
+private let reset = AttemptOutcome.reset(isRequestSent: true)
 
-private func response(_ status: UInt16, grpc: UInt8? = nil) -> TryOutcome {
-  .response(TryResponse(status: status, grpcStatus: grpc))
+private func response(_ status: UInt16, grpc: UInt8? = nil) -> AttemptOutcome {
+  .response(AttemptResponse(status: status, grpcStatus: grpc))
 }
 
 @Test(arguments: [HTTPMethod.get, .post, .patch, .delete, .connect, .other])
@@ -63,8 +64,8 @@ func `an application that executed and then reset is not asked twice by default`
     (.grpcDeadlineExceeded, response(200, grpc: 4), true), (.grpcInternal, response(200, grpc: 13), true),
     (.grpcResourceExhausted, response(200, grpc: 8), true), (.grpcUnavailable, response(200, grpc: 13), false),
     (.grpcUnavailable, response(503), false),
-  ] as [(RetryConditions, TryOutcome, Bool)])
-func `each word of retryOn names its own outcomes`(conditions: RetryConditions, outcome: TryOutcome, expected: Bool) {
+  ] as [(RetryConditions, AttemptOutcome, Bool)])
+func `each word of retryOn names its own outcomes`(conditions: RetryConditions, outcome: AttemptOutcome, expected: Bool) {
   #expect(isRetry(decide(policy(conditions), outcome)) == expected)
 }
 
@@ -78,8 +79,8 @@ func `each word of retryOn names its own outcomes`(conditions: RetryConditions, 
 @Test func `overflow is never retried, nor what is marked overloaded or rate limited`() {
   let all = policy(RetryConditions(rawValue: .max), [429, 503])
   #expect(decide(all, .overflow) == .giveUp(.overflow))
-  #expect(decide(all, .response(TryResponse(status: 503, isOverloaded: true))) == .giveUp(.markedByUpstream))
-  let limited = TryOutcome.response(TryResponse(status: 429, isRateLimited: true))
+  #expect(decide(all, .response(AttemptResponse(status: 503, isOverloaded: true))) == .giveUp(.markedByUpstream))
+  let limited = AttemptOutcome.response(AttemptResponse(status: 429, isRateLimited: true))
   #expect(decide(policy(.retriableStatusCodes, [429]), limited) == .giveUp(.markedByUpstream))
   #expect(isRetry(decide(policy(.rateLimited), limited)))
 }
@@ -206,11 +207,11 @@ func `under the default policy what may have been executed is never sent again`(
     var executions = 0
     var input = RetryInput(policy: .istioDefault, outcome: .connectFailed, method: method)
     tries: for _ in 0..<20 {
-      let outcomes: [(TryOutcome, mayHaveRun: Bool)] = [
+      let outcomes: [(AttemptOutcome, mayHaveRun: Bool)] = [
         (.connectFailed, false), (.notProcessed, false), (.reset(isRequestSent: false), false),
         (.reset(isRequestSent: true), true), (.perTryTimeout, true),
-        (.response(TryResponse(status: UInt16(400 + generator.index(below: 200)))), true),
-        (.response(TryResponse(status: 200, grpcStatus: UInt8(generator.index(below: 17)))), true),
+        (.response(AttemptResponse(status: UInt16(400 + generator.index(below: 200)))), true),
+        (.response(AttemptResponse(status: 200, grpcStatus: UInt8(generator.index(below: 17)))), true),
       ]
       let (outcome, mayHaveRun) = outcomes[generator.index(below: outcomes.count)]
       if mayHaveRun { executions += 1 }

@@ -53,7 +53,7 @@ enum Token {
     }
     if alsoAuthorizes, answer.refusal == nil {
       var draws = SeededGenerator(seed: 1)
-      let facts = CallFacts(
+      let facts = PolicyAttributes(
         peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80, claims: answer.claims)
       let admission = Admission(ofRequest: true, by: policies, within: nil, at: .zero, draws: &draws) {
         InboundCall(head, facts)

@@ -256,7 +256,7 @@ import Traffic
     let snapshot = try mesh("")
     let policy = try route(snapshot, plan(snapshot)).retry
     #expect(policy?.attempts == 2)
-    #expect(decision(policy, .response(TryResponse(status: 503))) == .giveUp(.conditionNotListed))
+    #expect(decision(policy, .response(AttemptResponse(status: 503))) == .giveUp(.conditionNotListed))
     guard case .retry = decision(policy, .connectFailed) else { throw Problem("a failed connection is not tried again") }
   }
 
@@ -265,7 +265,7 @@ import Traffic
     #expect(decision(try route(snapshot, plan(snapshot)).retry, .overflow) == .giveUp(.overflow))
   }
 
-  private func decision(_ policy: RetryPolicy?, _ outcome: TryOutcome) -> RetryDecision {
+  private func decision(_ policy: RetryPolicy?, _ outcome: AttemptOutcome) -> RetryDecision {
     var draws = SeededGenerator(seed: 1)
     return RetryDecision(RetryInput(policy: policy, outcome: outcome, method: .get), draws: &draws)
   }
@@ -284,7 +284,8 @@ import Traffic
     ) {
       InboundCall(
         request,
-        CallFacts(peer: peer, sourceAddress: [10, 0, 0, 1], remoteAddress: [], destinationAddress: [], destinationPort: port))
+        PolicyAttributes(
+          peer: peer, sourceAddress: [10, 0, 0, 1], remoteAddress: [], destinationAddress: [], destinationPort: port))
     }
     return admission == .admitted
   }

@@ -38,7 +38,7 @@ public struct PolicyCheck {
     }
     let policies = isRequest ? access.requests : access.connections
     if policies.isEmpty { return .allowed }
-    let facts = CallFacts(
+    let facts = PolicyAttributes(
       peer: peer, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: call.port)
     let request = isRequest ? RecordedRequest(call) : nil
     let unknown = UnknownAttributes(of: call)

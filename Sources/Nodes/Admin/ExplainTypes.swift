@@ -97,7 +97,7 @@ struct ExplainTarget {
     let source = caller?.address ?? []
     return InboundCall(
       head,
-      CallFacts(
+      PolicyAttributes(
         peer: caller.map { PeerIdentity($0.identity) }, sourceAddress: source, remoteAddress: source,
         destinationAddress: AddressBlock(address)?.address ?? [], destinationPort: port))
   }

@@ -7,7 +7,7 @@ import Traffic
 extension Worker {
   func serveCapturedInbound(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
     guard let original = socket.localAddress else { return }
-    let caller = Caller(peer, connectedTo: original, isTLS: false, on: port)
+    let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
     guard let target = state.capturedTarget(of: caller),
       state.policies[target.localWorkload]?.demandsMutualTLS(onPort: target.port) != true
     else {
@@ -21,7 +21,7 @@ extension Worker {
 }
 
 extension ServingState {
-  func capturedTarget(of caller: Caller) -> InboundTarget? {
+  func capturedTarget(of caller: DownstreamConnectionInfo) -> InboundTarget? {
     guard let port = caller.localAddress.port, let listening = caller.port.address.ip else { return nil }
     if caller.port.isInContainer { return inboundTargets.at(.ip(listening, port: port)) }
     return inboundTargets.at(caller.localAddress) ?? inboundTargets.byPort[port]
@@ -41,8 +41,8 @@ extension Exchange {
 extension EndpointAddress {
   /// To an application of this node. A captured connection keeps both of its addresses: the application sees its real client, and
   /// is reached at no address that it does not listen on.
-  init(_ reception: Reception, for caller: Caller, in state: ServingState) {
-    self.init(reception, in: state)
+  init(_ inboundAdmission: InboundAdmission, for caller: DownstreamConnectionInfo, in state: ServingState) {
+    self.init(inboundAdmission, in: state)
     guard caller.port.isCapturedInbound, !caller.port.isInContainer, let client = caller.address.ip,
       let original = caller.localAddress.ip
     else { return }

@@ -15,7 +15,7 @@ extension Worker {
     let original = socket.originalDestination(of: peer) ?? port.address
     guard let address = original.ip?.unmapped, let number = original.port else { return }
     if number == Self.dnsPort { return NameConnection(socket, for: workload, self).open() }
-    let caller = Caller(peer, connectedTo: original, isTLS: false, on: port)
+    let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return serveHTTP(ByteStream(socket), from: caller) }
 
@@ -26,7 +26,7 @@ extension Worker {
     }
     let declared = TCPRouter.declaration(request, in: names.routes)
     if let declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
-      caller.destination = Caller.Destination(host: request.host, port: request.port)
+      caller.destination = DownstreamConnectionInfo.Destination(host: request.host, port: request.port)
       // Filters of connections have to know the protocol before they see a byte.
       if state.filters == nil || SelectedFilters(forHTTPOf: caller, in: state) == nil {
         caller.mayBeOpaque = true
@@ -47,14 +47,14 @@ extension Worker {
   private func hasSentBytes(_ descriptor: Int32) -> Bool { cl_peek(descriptor, relayScratch.baseAddress, 1) > 0 }
 
   /// Takes back a connection that was expected to speak HTTP, and whose first bytes are no request line, or not yet one.
-  func detectProtocol(of stream: consuming ByteStream, from caller: Caller, received: [UInt8]) {
+  func detectProtocol(of stream: consuming ByteStream, from caller: DownstreamConnectionInfo, received: [UInt8]) {
     guard let destination = caller.destination.take(), let address = caller.localAddress.ip?.unmapped else { return }
     let request = TCPRequest(host: destination.host, port: destination.port, address: address.bytes)
     forwardCaptured(stream, from: caller, to: request, received: received)
   }
 
   private func forwardCaptured(
-    _ stream: consuming ByteStream, from caller: Caller, to request: TCPRequest, received: [UInt8] = []
+    _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, to request: TCPRequest, received: [UInt8] = []
   ) {
     let local = caller.port.localWorkload
     guard state.snapshot.localWorkloads.indices.contains(local) else { return }

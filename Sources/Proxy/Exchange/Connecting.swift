@@ -13,7 +13,7 @@ extension Exchange {
     if snapshot.clusters[cluster].connectionPool.http2 == .likeClient, caller.isHTTP2 { reach.speaksHTTP2 = true }
     // gRPC is HTTP/2, where the port says nothing.
     if isGRPC, snapshot.clusters[cluster].protocol == .auto { reach.speaksHTTP2 = true }
-    if let key = reception?.sharedKey { reach.key.endpoint = key }
+    if let key = inboundAdmission?.sharedKey { reach.key.endpoint = key }
     attempt.preface = []
     if let version = snapshot.clusters[cluster].proxyProtocol, reach.key.security != .mesh {
       attempt.preface = caller.proxyHeader(version)
@@ -21,7 +21,7 @@ extension Exchange {
     }
     if reuse(&reach.key, http2: reach.speaksHTTP2) { return }
     let target = snapshot.clusters[cluster]
-    let address = EndpointAddress(endpoint, in: target, source: peers.sourceLocal, reception, state)
+    let address = EndpointAddress(endpoint, in: target, source: peers.sourceLocal, inboundAdmission, state)
     connectAnew(reach.key, address.host, address.port, target, address.security, http2: reach.speaksHTTP2)
   }
 
@@ -35,21 +35,21 @@ extension Exchange {
 
   /// To the application of the workload that has received the request, in the protocol of its port.
   func connectToApplication() {
-    guard let target = reception?.target else { return }
-    if let call = reception?.addressed, !call.isUsual { return connect(as: call) }
+    guard let target = inboundAdmission?.target else { return }
+    if let call = inboundAdmission?.addressed, !call.isUsual { return connect(as: call) }
     if caller.port.isCapturedInbound { return connectTransparently() }
     var key = UpstreamKey(source: -1, endpoint: target.endpoint, security: .plain)
     if !attempt.preface.isEmpty { keepForClient(&key) }
     let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
-    guard !reuse(&key, http2: http2), let place = reception?.application(in: state) else { return }
+    guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
     connectAnew(key, place.host, place.port, nil, .plain, http2: http2)
   }
 
   /// The same from the address of a client outside the mesh.
   private func connectTransparently() {
-    guard let reception else { return }
-    var place = EndpointAddress(reception, for: caller, in: state)
-    let http2 = place.speaksHTTP2 || reception.target.declared == .auto && isGRPC
+    guard let inboundAdmission else { return }
+    var place = EndpointAddress(inboundAdmission, for: caller, in: state)
+    let http2 = place.speaksHTTP2 || inboundAdmission.target.declared == .auto && isGRPC
     if !reuse(&place.key, http2: http2) { connectAnew(place.key, place.host, place.port, nil, place.security, http2: http2) }
   }
 
@@ -99,7 +99,7 @@ extension Exchange {
     if let address = SocketAddress(endpoint: host, port: port) { return open(key, address, cluster, security, http2: http2) }
     resolve(host, cluster?.discovery) { exchange, address in
       guard let address else {
-        return exchange.tryFailed(UpstreamFailure(.connect(.dns), isSent: false))
+        return exchange.attemptFailed(UpstreamFailure(.connect(.dns), isSent: false))
       }
       exchange.open(key, .ip(address, port: port), cluster, security, http2: http2)
     }
@@ -128,7 +128,7 @@ extension Exchange {
     if cluster?.discovery == .originalDestination {
       // A request for the proxy's own port, passed through, would come back for ever.
       guard !worker.leadsBack(to: address, from: caller.port) else {
-        return tryFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
+        return attemptFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
       }
     }
     if cluster != nil, attempt.endpoint?.isLocal != true {
@@ -137,9 +137,9 @@ extension Exchange {
         let call = AddressedCall(application, attempt.endpoint?.key, place, to: address)
         return enter(application.target, by: call) ? connectToApplication() : ()
       }
-      if reception != nil { leaveWorkload() }
+      if inboundAdmission != nil { leaveWorkload() }
     }
-    let (policy, load, limits) = (cluster?.connectionPool, routing.clusterState?.load, reception?.limits)
+    let (policy, load, limits) = (cluster?.connectionPool, routing.clusterState?.load, inboundAdmission?.limits)
     var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout
     // A caller on this node has a limit of its own, and the application may have a shorter one.
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
@@ -158,7 +158,7 @@ extension Exchange {
     } catch {
       attempt.upstream?.cancel()
       attempt.upstream = nil
-      tryFailed(UpstreamFailure(.connect(error), isSent: false))
+      attemptFailed(UpstreamFailure(.connect(error), isSent: false))
     }
   }
 }

@@ -51,7 +51,7 @@ enum BodyEvent {
 }
 
 /// The client's end of a downstream connection, shared by all of its requests.
-final class Caller {
+final class DownstreamConnectionInfo {
   let port: ListeningPort
   let address: SocketAddress
   /// Where it connected to.
@@ -98,11 +98,11 @@ final class Caller {
   /// Tells its connection from others of this process, once a log has asked (`%CONNECTION_ID%`).
   var connectionNumber: UInt64?
 
-  private var madeCache: CallerCache?
+  private var madeCache: DownstreamCache?
 
-  var cache: CallerCache {
+  var cache: DownstreamCache {
     if let madeCache { return madeCache }
-    let made = CallerCache(self)
+    let made = DownstreamCache(self)
     madeCache = made
     return made
   }
@@ -131,7 +131,7 @@ final class Caller {
   }
 }
 
-extension Caller {
+extension DownstreamConnectionInfo {
   /// Its address and the one that it connected to, as a PROXY header.
   func proxyHeader(_ version: ProxyProtocolVersion) -> [UInt8] {
     var header = ProxyProtocol.unknown
@@ -182,7 +182,7 @@ extension Caller {
 
 /// A client's connection as its worker and its port see it.
 protocol ClientConnection: AnyObject {
-  var caller: Caller { get }
+  var caller: DownstreamConnectionInfo { get }
   /// Does what there is to do; for connections that gave way to others in an earlier turn.
   func process()
   /// Lets go of an old state: a connection that waits must not keep it alive.

@@ -13,11 +13,11 @@ struct EndpointAddress {
   var speaksHTTP2: Bool
 
   /// To an application of this node, in the protocol of its port.
-  init(_ reception: Reception, in state: ServingState) {
-    key = UpstreamKey(source: -1, endpoint: reception.target.endpoint, security: .plain)
-    (host, port) = reception.application(in: state)
+  init(_ inboundAdmission: InboundAdmission, in state: ServingState) {
+    key = UpstreamKey(source: -1, endpoint: inboundAdmission.target.endpoint, security: .plain)
+    (host, port) = inboundAdmission.application(in: state)
     security = .plain
-    speaksHTTP2 = reception.target.protocol.isHTTP2
+    speaksHTTP2 = inboundAdmission.target.protocol.isHTTP2
   }
 
   /// To an application of this node at an address, and with the TLS, that are written for something else.
@@ -41,12 +41,12 @@ struct EndpointAddress {
 
   /// - Parameters:
   ///   - source: the calling workload, an index into the snapshot's local workloads.
-  ///   - reception: of an endpoint of this node.
-  init(_ endpoint: Endpoint, in cluster: Cluster, source: Int?, _ reception: Reception?, _ state: ServingState) {
+  ///   - inboundAdmission: of an endpoint of this node.
+  init(_ endpoint: Endpoint, in cluster: Cluster, source: Int?, _ inboundAdmission: InboundAdmission?, _ state: ServingState) {
     let reach = EndpointReach(
       endpoint, of: cluster.host, cluster.tls, cluster.protocol, cluster.connectionPool.http2, source: source, state)
     key = reach.key
-    if let own = reception?.sharedKey { key.endpoint = own }
+    if let own = inboundAdmission?.sharedKey { key.endpoint = own }
     speaksHTTP2 = reach.speaksHTTP2
     if key.security == .mesh, let mesh = endpoint.mesh {
       host = mesh.address
@@ -58,8 +58,8 @@ struct EndpointAddress {
       let way = TLSCarrier.Way(endpoint: endpoint, source: source, service: cluster.service)
       security = .carried(way, serverName: serverName, tls: tls)
     } else {
-      // Without a `Reception` there is no address of an application of this node.
-      let application = reception?.addressed?.isUsual ?? true ? reception?.application(in: state) : nil
+      // Without a `InboundAdmission` there is no address of an application of this node.
+      let application = inboundAdmission?.addressed?.isUsual ?? true ? inboundAdmission?.application(in: state) : nil
       (host, port) = application ?? (endpoint.isLocal ? "" : endpoint.address, endpoint.port)
       security = endpoint.isLocal && !cluster.tls.originates ? .plain : UpstreamSecurity(cluster.tls, host: cluster.host)
     }

@@ -23,7 +23,7 @@ final class Exchange {
   }
 
   let worker: Worker
-  let caller: Caller
+  let caller: DownstreamConnectionInfo
   /// Held while the client's side lives; it clears it at its end, so the two do not keep each other.
   var client: (any Downstream)?
   var phase = Phase.idle
@@ -47,9 +47,9 @@ final class Exchange {
 
   /// What a workload of this node has of the request: for as long as the try that goes there, or as the request where it came
   /// for that workload.
-  var reception: Reception?
+  var inboundAdmission: InboundAdmission?
   /// Set while somebody outside the proxy is asked whether the request may go on.
-  var inquiry: Inquiry?
+  var inquiry: PendingCheck?
   /// Only where plug-ins, scripts or external processors apply, until the request has ended.
   var filters: ExchangeFilters?
   /// Only where the request is sampled, until it has been recorded.
@@ -62,7 +62,7 @@ final class Exchange {
   var isPumping = false
   var mustPumpAgain = false
 
-  init(for caller: Caller, worker: Worker) {
+  init(for caller: DownstreamConnectionInfo, worker: Worker) {
     self.worker = worker
     self.caller = caller
     state = worker.state
@@ -85,7 +85,7 @@ final class Exchange {
   }
 
   func adoptIfIdle(_ new: ServingState) {
-    guard phase == .idle else { return heed(new) }
+    guard phase == .idle else { return reauthorize(new) }
     state = new
     routing = Routing()
     attempt = Attempt()
@@ -152,14 +152,14 @@ extension Exchange: TimerHandler {
       switch then {
       case .none: break
       case .fault: afterDelay()
-      case .retry: beginTry()
+      case .retry: beginAttempt()
       }
     case timers.total:
       timers.total = .none
       timedOut(.requestTimeout)
     case timers.perTry:
       timers.perTry = .none
-      tryTimedOut()
+      attemptTimedOut()
     default: break
     }
     client?.flush()

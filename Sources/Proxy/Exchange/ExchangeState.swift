@@ -49,7 +49,7 @@ extension Exchange {
     var isCounted = false
     var isRetryCounted = false
     /// Set where it leaves the mesh for a service that has policies.
-    var departure: Departure?
+    var departure: EgressAdmission?
     /// Where it waits for a connection.
     var queue: ConnectionQueue?
     /// It waits no longer: it tries at the end of this turn.
@@ -65,7 +65,7 @@ extension Exchange {
     /// The endpoints of those tries.
     var tried: [UInt64] = []
     /// What became of tries before this one; nil where none has failed.
-    var failures: FailedTries?
+    var failures: FailedAttempts?
     /// A kept connection failed this request; the next one is new.
     var mustOpenNew = false
 

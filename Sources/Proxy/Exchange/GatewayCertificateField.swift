@@ -35,7 +35,7 @@ extension Exchange {
   }
 }
 
-extension Caller {
+extension DownstreamConnectionInfo {
   /// `Hash`, `Cert`, `Chain`, `Subject`, `URI` and `DNS`, as Istio's gateways say them.
   fileprivate func provenElement(_ details: ProxyDefaults.CertificateDetails) -> [UInt8]? {
     guard let certificate else { return nil }

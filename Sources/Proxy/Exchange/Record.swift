@@ -17,9 +17,9 @@ extension Exchange {
     uncount()
     if let filters = filters.take() { filters.close() }
     record()
-    if reception != nil {
-      reception?.end()
-      reception = nil
+    if inboundAdmission != nil {
+      inboundAdmission?.end()
+      inboundAdmission = nil
     }
     // Its connection may lie idle for long.
     if body.place != nil { (body.replay, body.place) = ([], nil) }
@@ -33,7 +33,7 @@ extension Exchange {
       requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0, traceID: traceID)
     if peers.sourceLocal != nil { worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) } }
     // The workload's side, where no other node counts it.
-    if let target = reception?.target ?? peers.inbound {
+    if let target = inboundAdmission?.target ?? peers.inbound {
       countAtWorkload(target, finished)
     }
     if let trace { endTrace(trace, finished) }
@@ -67,7 +67,7 @@ extension Exchange {
       durationMilliseconds: milliseconds(now - info.began),
       upstreamServiceMilliseconds: info.serviceMilliseconds)
     if let logs = state.scopedLogs {
-      let server = reception?.target ?? peers.inbound
+      let server = inboundAdmission?.target ?? peers.inbound
       let ends = LoggedEnds(client: peers.sourceLocal, server: server.flatMap { $0.isNew ? nil : $0.localWorkload })
       worker.log(record, self, ExchangeAttributes(self), by: logs, of: ends, in: state)
     } else {

@@ -66,7 +66,7 @@ extension Exchange {
   }
 }
 
-extension Caller {
+extension DownstreamConnectionInfo {
   /// Whether it is the first and only one to have sent the request, and within the site: what others say for somebody from
   /// outside is not believed (Envoy, "internal requests").
   func isInside(forwardedFor headers: HeaderBlock) -> Bool {

@@ -160,13 +160,15 @@ extension Exchange {
     readOverrides()
     if peers.inbound != nil {
       beginWeb(peers.inbound?.protocol ?? .auto)
-      return beginTry()
+      return beginAttempt()
     }
     if state.filters != nil { selectClientFilters() }
     if isGateway {
       guard let gateway = caller.gateway(in: state) else { return reply(.noRoute) }
       if !caller.server.isEmpty, caller.isMisdirected(head, gateway, in: state) { return reply(ProxyReply.misdirected) }
-      if filters != nil || state.gatewayPolicies[gateway]?.asksOthers ?? false { return askAuthorizers(of: gateway) }
+      if filters != nil || state.gatewayPolicies[gateway]?.hasExternalAuthorization ?? false {
+        return askAuthorizers(of: gateway)
+      }
       guard passesAuthentication(at: gateway) else { return }
       route(at: gateway)
       guard passesGateway(gateway) else { return }
@@ -212,7 +214,7 @@ extension Exchange {
     case .passthrough(let cluster):
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
       routing.cluster = cluster
-      beginTry()
+      beginAttempt()
     case .noCluster(_, let isGatewayAPI): reply(.noCluster(isGatewayAPI: isGatewayAPI))
     case .notFound, .blackHole:
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
@@ -227,17 +229,17 @@ extension Exchange {
     if let abort = routing.plan.fault.abort { return reply(.faultAbort(abort)) }
     limitTime()
     applyRequestChanges()
-    beginTry()
+    beginAttempt()
   }
 
   // MARK: Pick
 
   /// Chooses where this try goes and gets a connection there.
-  func beginTry() {
+  func beginAttempt() {
     phase = .connecting
     attempt.isReady = false
     attempt.began = now
-    if let trace { beginAttempt(of: trace) }
+    if let trace { beginAttemptSpan(of: trace) }
     retries.attempts += 1
     if let inbound = peers.inbound { return enter(inbound) ? connectToApplication() : () }
     guard let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else {
@@ -245,17 +247,17 @@ extension Exchange {
     }
     // Single fields are read throughout: copying a cluster would count references to all of its parts.
     if snapshot.clusters[cluster].discovery == .originalDestination {
-      armTryTimer()
+      armPerTryTimer()
       return connectOriginal(snapshot.clusters[cluster])
     }
     guard let clusterState = routing.clusterState else { return reply(.noCluster(isGatewayAPI: false)) }
     guard let chosen = pickEndpoint(cluster, clusterState) else { return reply(.noHealthyUpstream) }
-    guard countTry(clusterState, snapshot.clusters[cluster].connectionPool) else { return reply(.overflow) }
+    guard countAttempt(clusterState, snapshot.clusters[cluster].connectionPool) else { return reply(.overflow) }
     attempt.endpoint = chosen
     peers.destination = chosen.workload
     retries.tried.append(chosen.key)
     guard enter(chosen, of: cluster) else { return }
-    armTryTimer()
+    armPerTryTimer()
     connect(to: chosen, in: cluster)
   }
 
@@ -269,7 +271,7 @@ extension Exchange {
     timers.perTry = .none
     var policy = policy ?? ConnectionPoolPolicy()
     var load = routing.clusterState?.load
-    if let limits = reception?.limits {
+    if let limits = inboundAdmission?.limits {
       // Every call that the application has answered frees a connection to it, whatever way it came.
       load = limits.load
       policy.maxPendingRequests = [policy.maxPendingRequests, limits.pool.maxPendingRequests].compactMap { $0 }.min()
@@ -282,7 +284,7 @@ extension Exchange {
     let token = routing.facts.hasSession ? sessionToken : nil
     request.preferred = token?.endpoint
     // It has waited for the application of a workload that has admitted it, and is not to be admitted twice.
-    if attempt.isWoken, reception?.limits != nil { request.preferred = attempt.endpoint?.key }
+    if attempt.isWoken, inboundAdmission?.limits != nil { request.preferred = attempt.endpoint?.key }
     if retries.attempts > 1 {
       let policy = route?.retry
       if policy?.avoidPreviousHosts ?? true { request.tried = retries.tried }
@@ -314,7 +316,7 @@ extension Exchange {
   }
 
   /// False when the circuit breaker is open.
-  func countTry(_ clusterState: ClusterState, _ policy: ConnectionPoolPolicy) -> Bool {
+  func countAttempt(_ clusterState: ClusterState, _ policy: ConnectionPoolPolicy) -> Bool {
     guard clusterState.load.beginRequest(policy) else { return false }
     attempt.isCounted = true
     if policy.retryBudget != nil { clusterState.load.note(policy.retryBudget, at: now) }

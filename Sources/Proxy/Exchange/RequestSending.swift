@@ -24,7 +24,7 @@ extension Exchange {
     } else if retries.attempts > 1 {
       head.headers.remove(Names.betweenNodes)
     }
-    if let trace, reception == nil { tell(of: trace, isMesh: attempt.isMesh) }
+    if let trace, inboundAdmission == nil { tell(of: trace, isMesh: attempt.isMesh) }
     if keepsCase { spellRequest() }
     info.notes?.sends(on: upstream, at: now, isWhole: body.hasEnded)
     upstream.begin(head, for: self)

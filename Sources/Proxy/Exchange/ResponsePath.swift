@@ -33,14 +33,14 @@ extension Exchange: UpstreamObserver {
     if response.status == 101 { return switchProtocols(&response) }
     let isNotProcessed = attempt.isMesh && response.headers.contains(.notProcessed)
     if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
-      if tryAgain(after: isNotProcessed ? .notProcessed : .response(tryResponse(response))) { return }
+      if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response))) { return }
     }
     passOn(&response)
   }
 
-  private func tryResponse(_ head: borrowing ResponseHead) -> TryResponse {
+  private func attemptResponse(_ head: borrowing ResponseHead) -> AttemptResponse {
     let grpc = head.headers.value(.grpcStatus).flatMap { parseDecimal(head.headers.copy($0), max: 255) }
-    var response = TryResponse(
+    var response = AttemptResponse(
       status: UInt16(clamping: head.status), grpcStatus: grpc.map { UInt8(clamping: $0) },
       isOverloaded: head.headers.contains(.overloaded), isRateLimited: head.headers.contains(.ratelimited))
     if let overrides = routing.overrides {
@@ -74,9 +74,9 @@ extension Exchange: UpstreamObserver {
 
   /// Tells the balancer how the endpoint did. A gRPC answer says so in its trailers.
   private func judge(_ response: borrowing ResponseHead) {
-    guard isGRPC, response.status == 200 else { return settleTry(status: response.status) }
+    guard isGRPC, response.status == 200 else { return settleAttempt(status: response.status) }
     if let status = GRPCStatus.read(response.headers) {
-      settleTry(status: GRPCStatus.http(status))
+      settleAttempt(status: GRPCStatus.http(status))
     } else {
       grpc?.isJudgedLater = true
     }
@@ -134,7 +134,7 @@ extension Exchange: UpstreamObserver {
   func endResponse(trailers: HeaderBlock?) {
     guard phase == .responding || phase == .tunnel, let client else { return }
     if let trailers, grpc?.status == nil { grpc?.status = GRPCStatus.read(trailers) }
-    if grpc?.isJudgedLater == true { settleTry(status: grpc?.status.map(GRPCStatus.http) ?? 200) }
+    if grpc?.isJudgedLater == true { settleAttempt(status: grpc?.status.map(GRPCStatus.http) ?? 200) }
     info.notes?.ends(with: trailers, at: now)
     if let web = grpc?.web, let trailers {
       web.frame(trailers).withUnsafeBufferPointer { client.write($0) }
@@ -155,7 +155,7 @@ extension Exchange: UpstreamObserver {
   private func switchProtocols(_ response: inout ResponseHead) {
     guard head.wantsUpgrade, head.headers.asksForUpgrade(of: response.headers), let client else {
       dropUpstream()
-      return tryFailed(UpstreamFailure(.malformed(MessageError(.malformedStatusLine, status: 502))))
+      return attemptFailed(UpstreamFailure(.malformed(MessageError(.malformedStatusLine, status: 502))))
     }
     cancelTimers(keepingTotal: false)
     phase = .tunnel
@@ -186,16 +186,16 @@ extension Exchange: UpstreamObserver {
     switch phase {
     case .connecting:
       worker.counters.upstreamConnectFailures += 1
-      tryFailed(failure)
+      attemptFailed(failure)
     case .sending:
       if mayReconnect(failure) { return reconnect() }
-      tryFailed(failure)
+      attemptFailed(failure)
     case .responding where filters?.holdsResponse == true:
       phase = .deciding
       reply(failure.error)
     case .responding:
       // Part of the answer is out: it must be seen as cut.
-      if grpc?.isJudgedLater == true { settleTry(status: 0) }
+      if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
       let isReset = failure.reason == .reset
       info.flags.insert(isReset ? .upstreamRemoteReset : .upstreamConnectionTermination)
       info.details =
@@ -222,13 +222,13 @@ extension Exchange: UpstreamObserver {
     retries.tried.removeLast(min(1, retries.tried.count))
     retries.mustOpenNew = true
     retries.attempts -= 1
-    beginTry()
+    beginAttempt()
   }
 
   /// The current try came to nothing before a response.
-  func tryFailed(_ failure: UpstreamFailure) {
+  func attemptFailed(_ failure: UpstreamFailure) {
     attempt.isReady = false
-    let outcome: TryOutcome
+    let outcome: AttemptOutcome
     switch failure.reason {
     case .connect(let why):
       if attempt.isCounted, let ticket = attempt.ticket {
@@ -238,14 +238,14 @@ extension Exchange: UpstreamObserver {
       outcome = .connectFailed
     case .notProcessed: outcome = .notProcessed
     case .closed, .reset: outcome = .reset(isRequestSent: failure.isSent)
-    case .malformed: outcome = .response(TryResponse(status: 502))
+    case .malformed: outcome = .response(AttemptResponse(status: 502))
     }
     switch failure.reason {
     case .connect, .notProcessed: break
     case .malformed:
-      settleTry(status: 0)
+      settleAttempt(status: 0)
       return reply(failure.error)
-    case .closed, .reset: settleTry(status: 0)
+    case .closed, .reset: settleAttempt(status: 0)
     }
     if !isHopeless(failure), tryAgain(after: outcome) { return }
     // Only another node may be told to go elsewhere; a client hears of a reset.
@@ -268,16 +268,16 @@ extension Exchange: UpstreamObserver {
     }
   }
 
-  func tryTimedOut() {
+  func attemptTimedOut() {
     guard phase == .connecting || phase == .sending else { return }
     dropUpstream()
-    settleTry(status: 0)
+    settleAttempt(status: 0)
     if tryAgain(after: .perTryTimeout) { return }
     reply(.perTryTimeout)
   }
 
   /// Asks whether the request goes elsewhere, and begins that; false when this try was the last.
-  func tryAgain(after outcome: TryOutcome) -> Bool {
+  func tryAgain(after outcome: AttemptOutcome) -> Bool {
     var input = RetryInput(
       policy: retryPolicy, outcome: outcome, method: head.method, retriesDone: retries.count, repicksDone: retries.repicks,
       canReplayBody: body.isReplayable, hasResponseBegun: phase == .responding)
@@ -293,14 +293,14 @@ extension Exchange: UpstreamObserver {
       return false
     case .repick:
       retries.repicks += 1
-      leaveTry(after: outcome)
-      beginTry()
+      leaveAttempt(after: outcome)
+      beginAttempt()
       return true
     case .retry(let wait):
       retries.count += 1
       worker.counters.retries += 1
-      leaveTry(after: outcome)
-      if wait <= .milliseconds(1) { beginTry() } else { pause(wait, then: .retry) }
+      leaveAttempt(after: outcome)
+      if wait <= .milliseconds(1) { beginAttempt() } else { pause(wait, then: .retry) }
       return true
     }
   }
@@ -327,10 +327,10 @@ extension Exchange: UpstreamObserver {
     return isGRPC ? nil : snapshot.settings.inboundRetry
   }
 
-  private func leaveTry(after outcome: TryOutcome) {
-    note(failedTry: outcome)
+  private func leaveAttempt(after outcome: AttemptOutcome) {
+    note(failedAttempt: outcome)
     dropUpstream()
-    if trace != nil { endAttempt(after: outcome) }
+    if trace != nil { endAttemptSpan(after: outcome) }
     uncount()
     if peers.inbound == nil { leaveWorkload(after: outcome) }
     worker.loop.cancel(timers.perTry)
@@ -348,15 +348,15 @@ extension Exchange: UpstreamObserver {
   }
 
   /// Tells the balancer how the endpoint did.
-  func settleTry(status: Int) {
+  func settleAttempt(status: Int) {
     guard let clusterState = routing.clusterState, let ticket = attempt.ticket, attempt.isCounted else { return }
     clusterState.balancer.report(
       status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: now)
   }
 
   func uncount(wakingOthers: Bool = true) {
-    if let limits = reception?.limits {
-      reception?.releaseShare()
+    if let limits = inboundAdmission?.limits {
+      inboundAdmission?.releaseShare()
       if wakingOthers { worker.wakeNext(of: limits.load) }
     }
     guard attempt.isCounted, let clusterState = routing.clusterState else { return }
@@ -376,7 +376,7 @@ extension Exchange: UpstreamObserver {
   func timedOut(_ error: ProxyError) {
     guard phase != .responding else { return responseTimedOut() }
     dropUpstream()
-    settleTry(status: 0)
+    settleAttempt(status: 0)
     var answer = LocalReply(error)
     if grpc?.isCallersDeadline == true { answer.grpcStatus = GRPCStatus.deadlineExceeded }
     reply(ProxyReply(answer))

@@ -25,8 +25,8 @@ extension Exchange {
     guard phase != .tunnel else { return }
     armTotalTimer()
     // A caller's limit on tries does not cut short the workload's own decision.
-    if peers.inbound != nil, reception?.hasPassed != true { return }
-    if phase == .connecting || phase == .sending, attempt.queue == nil || attempt.isWoken { armTryTimer() }
+    if peers.inbound != nil, inboundAdmission?.hasPassed != true { return }
+    if phase == .connecting || phase == .sending, attempt.queue == nil || attempt.isWoken { armPerTryTimer() }
   }
 
   private func armTotalTimer() {
@@ -36,7 +36,7 @@ extension Exchange {
   }
 
   /// Of a try that begins after the request's end, at once; otherwise `awaitAnswer` does it.
-  func armTryTimer() {
+  func armPerTryTimer() {
     guard requestHasEnded, timers.perTry == .none, let limit = perTryTimeout else { return }
     timers.perTry = worker.loop.schedule(after: limit, self)
   }

@@ -85,11 +85,11 @@ extension Exchange {
   }
 
   /// Runs one phase of the receiving workload's filters.
-  func runInboundFilters(_ phase: FilterPhase, at place: Inquiry.Place) {
+  func runInboundFilters(_ phase: FilterPhase, at place: PendingCheck.Place) {
     let filters = filters ?? ExchangeFilters(self)
     self.filters = filters
-    let due = reception?.filters?.selected.start(through: phase, on: worker) ?? []
-    filters.run(due, isForOneTry: peers.inbound == nil) { [self] in
+    let due = inboundAdmission?.filters?.selected.start(through: phase, on: worker) ?? []
+    filters.run(due, isForOneAttempt: peers.inbound == nil) { [self] in
       decided(.goesOn(CheckResponse.Changes()), on: .filters(phase), at: place)
     }
   }

@@ -47,7 +47,7 @@ final class ExchangeFilters: FilterChainOwner {
 
   var attributes: (any CallAttributes)? { ExchangeAttributes(exchange) }
 
-  func claims(isInbound: Bool) -> VerifiedClaims? { isInbound ? exchange.reception?.claims : exchange.routing.claims }
+  func claims(isInbound: Bool) -> VerifiedClaims? { isInbound ? exchange.inboundAdmission?.claims : exchange.routing.claims }
 
   func chainAdvanced() {
     if !chain.isRequestStopped { advanceRequest() }
@@ -76,8 +76,8 @@ final class ExchangeFilters: FilterChainOwner {
 
   /// Sends the request through further filters. Nothing of it has gone upstream in this try.
   ///
-  /// - Parameter isForOneTry: they are those of an endpoint on this node, and a retry may choose another.
-  func run(_ filters: [StreamFilter], isForOneTry: Bool = false, then next: @escaping () -> Void) {
+  /// - Parameter isForOneAttempt: they are those of an endpoint on this node, and a retry may choose another.
+  func run(_ filters: [StreamFilter], isForOneAttempt: Bool = false, then next: @escaping () -> Void) {
     guard continuation == nil else { return chain.interrupt(.reply(.filterFailed)) }
     continuation = next
     var parts = takeBackBody()
@@ -85,7 +85,7 @@ final class ExchangeFilters: FilterChainOwner {
     parts.append(chain.request.output)
     chain.request.output = parts
     chain.request.headers = HeaderMap(exchange.head)
-    if isForOneTry { chain.setMark() }
+    if isForOneAttempt { chain.setMark() }
     chain.append(filters)
   }
 

@@ -9,7 +9,7 @@ import Telemetry
 final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEndObserver, TCPRelayObserver, TimerHandler {
   private static let tunnelPrefix = Array("CONNECT ".utf8)
 
-  let caller: Caller
+  let caller: DownstreamConnectionInfo
   private let worker: Worker
   private let client: SocketEnd
   private var selected: SelectedFilters
@@ -22,7 +22,10 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   private var isAnswered = false
   private var isClosed = false
 
-  init(_ stream: consuming ByteStream, from caller: Caller, received: [UInt8], _ selected: SelectedFilters, _ worker: Worker) {
+  init(
+    _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, received: [UInt8], _ selected: SelectedFilters,
+    _ worker: Worker
+  ) {
     client = SocketEnd(stream, address: caller.address, loop: worker.loop)
     self.caller = caller
     self.worker = worker
@@ -129,7 +132,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
 
 extension SelectedFilters {
   /// The network filters of a connection that is about to be read as HTTP; nil where there are none.
-  init?(forHTTPOf caller: Caller, in state: ServingState) {
+  init?(forHTTPOf caller: DownstreamConnectionInfo, in state: ServingState) {
     let port = caller.port
     if let target = caller.ownTarget(in: state) {
       self.init(at: target, in: state, isNetwork: true)
@@ -145,7 +148,7 @@ extension SelectedFilters {
   }
 }
 
-extension Caller {
+extension DownstreamConnectionInfo {
   /// The port of a workload that one client's own connection leads to. A connection between nodes is no such: it carries the
   /// requests and tunnels of many.
   func ownTarget(in state: ServingState) -> InboundTarget? {

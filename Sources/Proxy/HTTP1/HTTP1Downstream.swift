@@ -23,7 +23,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   let worker: Worker
-  let caller: Caller
+  let caller: DownstreamConnectionInfo
   private(set) var stream: ByteStream
   var phase: Phase
   private var registration: Registration?
@@ -59,7 +59,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   private var timerAt = Instant.distantFuture
   private var headBegan = Instant.zero
 
-  init(_ stream: consuming ByteStream, from caller: Caller, worker: Worker) {
+  init(_ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, worker: Worker) {
     self.worker = worker
     self.caller = caller
     phase = stream.isHandshaking ? .handshake : .head

@@ -6,7 +6,7 @@ import Primitives
 /// One HTTP/2 connection from a client, or from another node: every stream is a request with an exchange of its own.
 final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   let worker: Worker
-  let caller: Caller
+  let caller: DownstreamConnectionInfo
   let session: HTTP2Session
   private var carrier: HTTP2Carrier?
   /// Requests whose streams are open.
@@ -16,7 +16,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private var timer = TimerToken.none
   private var idleSince: Instant
 
-  init(from caller: Caller, worker: Worker) {
+  init(from caller: DownstreamConnectionInfo, worker: Worker) {
     self.worker = worker
     self.caller = caller
     caller.isHTTP2 = true

@@ -57,7 +57,7 @@ extension Worker {
 
   /// Writes down what an authorizer outside the proxy refuses.
   func audit(
-    _ verdict: AuthorizerVerdict, ofAuthorizer number: Int, about subject: Inquiry.Subject, at place: Inquiry.Place
+    _ verdict: AuthorizerVerdict, ofAuthorizer number: Int, about subject: PendingCheck.Subject, at place: PendingCheck.Place
   ) {
     guard state.options.auditLog != nil, case .refused = verdict else { return }
     let request = subject.head.map { InboundRequest($0) }
@@ -119,7 +119,7 @@ extension AuditLine {
     add(name == "policy" ? "rule" : "audit_rule", rule.rule)
   }
 
-  fileprivate mutating func add(_ facts: CallFacts) {
+  fileprivate mutating func add(_ facts: PolicyAttributes) {
     add("source_principal", facts.peer?.principal ?? [])
     add("source_address", IPAddress(bytes: facts.sourceAddress)?.description ?? "")
     if facts.remoteAddress != facts.sourceAddress {

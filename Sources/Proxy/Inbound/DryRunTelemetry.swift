@@ -29,7 +29,7 @@ struct DryRunTelemetry {
     generation = state.generation
     known = [:]
     guard !rules.isEmpty else { return }
-    for policies in (state.policies + state.gatewayPolicies + [state.leavingPolicies]).flatMap({ $0?.all ?? [] })
+    for policies in (state.policies + state.gatewayPolicies + [state.egressPolicies]).flatMap({ $0?.all ?? [] })
     where policies.leavesTrace {
       for policy in policies.dryRunPolicies(ofRequests: true) {
         let name = DryRunMetrics.Policy(policy)

@@ -10,7 +10,8 @@ enum ForwardedClientCert {
   ///   - caller: from another node; nil where a workload of this node itself calls; or
   ///   - source: of this one, an index into the state's local workloads. Other callers are unknown.
   static func tell(
-    of caller: Caller?, _ source: Int?, to target: InboundTarget, in head: inout RequestHead, _ worker: Worker,
+    of caller: DownstreamConnectionInfo?, _ source: Int?, to target: InboundTarget, in head: inout RequestHead,
+    _ worker: Worker,
     _ state: ServingState
   ) {
     guard caller?.peer != nil || source != nil else { return }
@@ -33,7 +34,7 @@ enum ForwardedClientCert {
 
   /// The same for all requests of a client to one workload, so it is made once in a state.
   private static func element(
-    of caller: Caller?, _ source: Int?, for target: InboundTarget, _ worker: Worker, _ state: ServingState
+    of caller: DownstreamConnectionInfo?, _ source: Int?, for target: InboundTarget, _ worker: Worker, _ state: ServingState
   ) -> [UInt8] {
     if let known = caller?.cache.forwardedCertificate, known.generation == state.generation,
       known.localWorkload == target.localWorkload, !target.isNew
@@ -62,7 +63,7 @@ extension ServingState {
   /// The caller's identity, proven by a certificate, or by a port that only one workload of this node uses.
   ///
   /// - Parameter source: an index into the snapshot's local workloads.
-  func identity(of caller: Caller?, _ source: Int?) -> SPIFFEID? {
+  func identity(of caller: DownstreamConnectionInfo?, _ source: Int?) -> SPIFFEID? {
     caller?.peer?.identity ?? source.map { snapshot.localWorkloads[$0].identity }
   }
 }

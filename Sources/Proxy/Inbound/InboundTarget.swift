@@ -30,7 +30,7 @@ struct InboundTarget: Sendable, Hashable {
   /// - Parameters:
   ///   - source: as the call's own state knows it.
   ///   - state: the same.
-  func hop(from source: WorkloadIndex?, _ caller: Caller?, in state: ServingState) -> Hop {
+  func hop(from source: WorkloadIndex?, _ caller: DownstreamConnectionInfo?, in state: ServingState) -> Hop {
     Hop(
       reporter: .destination, localWorkload: isNew ? nil : localWorkload, isSecure: caller?.peer != nil || source != nil,
       source: source,

@@ -14,11 +14,11 @@ extension Exchange {
   }
 
   func mayLeave(to host: String, _ port: UInt16, of cluster: ClusterIndex?) -> Bool {
-    guard state.leavingPolicies != nil, let cluster else { return true }
+    guard state.egressPolicies != nil, let cluster else { return true }
     // It has waited for a connection, or for an authorizer.
     if let known = attempt.departure, known.isAdmitted, attempt.isWoken || known.leads(to: host, port) { return true }
     let service = snapshot.clusters[cluster].service
-    attempt.departure = Departure(of: peers.sourceLocal, to: service, at: host, port, in: state)
+    attempt.departure = EgressAdmission(of: peers.sourceLocal, to: service, at: host, port, in: state)
     guard let departure = attempt.departure else { return true }
     if departure.changesRequest {
       // Another try begins with what the client has sent.
@@ -28,20 +28,20 @@ extension Exchange {
     return mayLeave(on: departure)
   }
 
-  private func mayLeave(on departure: Departure) -> Bool {
+  private func mayLeave(on departure: EgressAdmission) -> Bool {
     switch worker.admit(&head, from: caller, on: departure) {
     case .admitted: return true
     case .refused(let refusal): reply(ProxyReply(refusal))
     case .undecided(let question):
       // The time that this takes counts.
-      armTryTimer()
+      armPerTryTimer()
       ask(question, at: .leaving(departure))
     }
     return false
   }
 
   /// Goes on after an authorizer's answer.
-  func leave(on departure: Departure) {
+  func leave(on departure: EgressAdmission) {
     guard mayLeave(on: departure), let cluster = routing.cluster else { return }
     if let endpoint = attempt.endpoint {
       connect(to: endpoint, in: cluster)
@@ -71,13 +71,13 @@ extension TCPForwarding {
   }
 
   func mayLeave(to host: String, _ port: UInt16) -> Bool {
-    guard state.leavingPolicies != nil else { return true }
+    guard state.egressPolicies != nil else { return true }
     if let departure, departure.isAdmitted, departure.leads(to: host, port) { return true }
-    departure = Departure(of: routeInput.sourceLocal, to: cluster?.service, at: host, port, in: state)
+    departure = EgressAdmission(of: routeInput.sourceLocal, to: cluster?.service, at: host, port, in: state)
     return departure.map(mayLeave(on:)) ?? true
   }
 
-  private func mayLeave(on departure: Departure) -> Bool {
+  private func mayLeave(on departure: EgressAdmission) -> Bool {
     switch worker.admit(connectionFrom: caller, on: departure) {
     case .admitted: return true
     case .refused(let refusal):
@@ -94,7 +94,7 @@ extension TCPForwarding {
 
   /// Why the connection may not stay outside the mesh by later policies; nil when it may.
   func leavingRefusal(in new: ServingState) -> Admission.Refusal? {
-    guard new.leavingPolicies != nil, reception == nil, endpoint?.mesh == nil else { return nil }
+    guard new.egressPolicies != nil, inboundAdmission == nil, endpoint?.mesh == nil else { return nil }
     let (host, port) =
       endpoint.map { ($0.address, $0.port) }
       ?? (String(decoding: routeInput.request.host, as: UTF8.self), routeInput.request.port)
@@ -105,18 +105,18 @@ extension TCPForwarding {
 extension ServingState {
   /// Why a call that an earlier state has let out of the mesh may not stay there; nil when it may.
   func refusal(
-    ofLeavingFor service: Int?, at host: String, _ port: UInt16, from caller: Caller, _ source: Int?,
+    ofLeavingFor service: Int?, at host: String, _ port: UInt16, from caller: DownstreamConnectionInfo, _ source: Int?,
     with request: InboundRequest? = nil, _ claims: VerifiedClaims? = nil, in old: ServingState, _ worker: Worker,
     concerning isConcerned: (Admission.Refusal) -> Bool = { _ in true }
   ) -> Admission.Refusal? {
     guard let service, let same = snapshot.index(ofService: service, in: old.snapshot),
-      let policies = leavingPolicies?.policies(forService: same)
+      let policies = egressPolicies?.policies(forService: same)
     else { return nil }
     let call = {
       worker.call(
         request, from: caller, source, to: (IPAddress(host)?.unmapped.bytes ?? [], port), in: old, policies.trusted(claims))
     }
-    let before = old.leavingPolicies?.policies(forService: service)
+    let before = old.egressPolicies?.policies(forService: service)
     guard let refusal = policies.refusal(ofAdmittedBy: before, call), isConcerned(refusal) else { return nil }
     var place = DecisionTrace.Place(localWorkload: source ?? -1, port: port, isGateway: false, state: self)
     place.service = same

@@ -15,7 +15,7 @@ extension Exchange {
     // Filters were selected by the route.
     if agreed == 0, filters == nil { route(at: gateway) }
     let policies = policies(at: gateway, on: routing.plan.route)
-    if let policies, policies.asksOthers {
+    if let policies, policies.hasExternalAuthorization {
       let call = state.gatewayCall(InboundRequest(head), from: caller)
       switch policies.question(from: agreed, about: call) {
       case .undecided(let question): return ask(question, at: .gateway(gateway, state))
@@ -34,9 +34,9 @@ extension Exchange {
     if passesGateway(gateway) { follow() }
   }
 
-  func ask(_ question: Admission.Question, at place: Inquiry.Place) {
+  func ask(_ question: Admission.Question, at place: PendingCheck.Place) {
     if case .filters(let phase) = question { return runInboundFilters(phase, at: place) }
-    let inquiry = Inquiry(question, at: place) { [self] verdict in
+    let inquiry = PendingCheck(question, at: place) { [self] verdict in
       self.inquiry = nil
       decided(verdict, on: question, at: place)
       client?.flush()
@@ -67,9 +67,9 @@ extension Exchange {
     ask(inquiry, with: checked)
   }
 
-  private func ask(_ inquiry: Inquiry, with body: CheckedBody?) {
+  private func ask(_ inquiry: PendingCheck, with body: CheckedBody?) {
     inquiry.ask(
-      about: Inquiry.Subject(
+      about: PendingCheck.Subject(
         head: head, body: body, caller: caller, source: peers.sourceLocal, state: state, span: span), worker)
   }
 
@@ -78,12 +78,12 @@ extension Exchange {
     inquiry = nil
   }
 
-  func decided(_ verdict: AuthorizerVerdict, on question: Admission.Question, at place: Inquiry.Place) {
+  func decided(_ verdict: AuthorizerVerdict, on question: Admission.Question, at place: PendingCheck.Place) {
     switch (verdict, place) {
     case (.refused(let refusal), .gateway), (.refused(let refusal), .route), (.refused(let refusal), .leaving):
       reply(ProxyReply(refusal))
     case (.refused(let refusal), .workload):
-      reception?.refuse(with: refusal)
+      inboundAdmission?.refuse(with: refusal)
       refused(by: refusal)
     case (.goesOn(let changes), .gateway(let gateway, _)):
       take(changes) { $0.atGateway += changes.responseFields }
@@ -99,8 +99,8 @@ extension Exchange {
       leave(on: departure)
     case (.goesOn(let changes), .workload):
       take(changes) { $0.atWorkload += changes.responseFields }
-      reception?.agree(to: question)
-      let admission = worker.receiveAgain(&head, from: caller, peers.sourceLocal, in: state, as: &reception)
+      inboundAdmission?.agree(to: question)
+      let admission = worker.receiveAgain(&head, from: caller, peers.sourceLocal, in: state, as: &inboundAdmission)
       if isAdmitted(admission) { connectToWorkload() }
     }
   }
@@ -131,7 +131,7 @@ extension Exchange {
   }
 }
 
-extension Inquiry {
+extension PendingCheck {
   /// How much of the request's body has to be there first, if that much comes.
   var bodyBytesWanted: Int { question.body.map { $0.bytesMax + ($0.allowsPart ? 0 : 1) } ?? 0 }
 }

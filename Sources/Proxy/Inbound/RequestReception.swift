@@ -12,24 +12,24 @@ extension Exchange {
   func enter(_ endpoint: Endpoint, of cluster: ClusterIndex) -> Bool {
     guard endpoint.isLocal else {
       // One that has waited for an application comes back to it, when its address is known again.
-      if let call = reception?.addressed, attempt.isWoken, call.endpoint == endpoint.key { return true }
-      if reception != nil { leaveWorkload() }
-      return state.leavingPolicies == nil || mayLeave(to: endpoint, of: cluster)
+      if let call = inboundAdmission?.addressed, attempt.isWoken, call.endpoint == endpoint.key { return true }
+      if inboundAdmission != nil { leaveWorkload() }
+      return state.egressPolicies == nil || mayLeave(to: endpoint, of: cluster)
     }
     if var target = worker.target(of: endpoint, for: snapshot.clusters[cluster].service, in: state) {
       if state.hasSharedServices, state.namesAnotherService(head, than: target) { target.isAmbiguous = true }
       return enter(target)
     }
-    tryFailed(UpstreamFailure(.notProcessed, isSent: false))
+    attemptFailed(UpstreamFailure(.notProcessed, isSent: false))
     return false
   }
 
   /// Brings the request to a workload of this node; false when that has answered it, or waits for an authorizer's answer.
   func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
     let admission: Admission
-    if reception?.hasPassed == true, reception?.target == target {
+    if inboundAdmission?.hasPassed == true, inboundAdmission?.target == target {
       // It has waited for a connection, or the one that it was on is gone.
-      admission = reception?.admitAgain() ?? .admitted
+      admission = inboundAdmission?.admitAgain() ?? .admitted
     } else {
       leaveWorkload()
       if peers.inbound == nil {
@@ -43,7 +43,7 @@ extension Exchange {
       }
       ForwardedClientCert.tell(of: caller, peers.sourceLocal, to: target, in: &head, worker, state)
       admission = worker.receive(
-        &head, from: caller, peers.sourceLocal, to: target, by: addressed, in: state, as: &reception)
+        &head, from: caller, peers.sourceLocal, to: target, by: addressed, in: state, as: &inboundAdmission)
     }
     return isAdmitted(admission)
   }
@@ -51,14 +51,14 @@ extension Exchange {
   func isAdmitted(_ admission: Admission) -> Bool {
     switch admission {
     case .admitted:
-      if let phase = reception?.filters?.duePhase { return isAdmitted(.undecided(.filters(phase))) }
-      reception?.hasPassed = true
+      if let phase = inboundAdmission?.filters?.duePhase { return isAdmitted(.undecided(.filters(phase))) }
+      inboundAdmission?.hasPassed = true
       return true
     case .refused(let refusal): refused(by: refusal)
     case .undecided(let question):
-      guard let place = reception?.place(in: state) else { return false }
+      guard let place = inboundAdmission?.place(in: state) else { return false }
       // The time that the workload takes for it counts, as that of another node would.
-      if peers.inbound == nil { armTryTimer() }
+      if peers.inbound == nil { armPerTryTimer() }
       ask(question, at: place)
     }
     return false
@@ -67,12 +67,12 @@ extension Exchange {
   func refused(by refusal: Admission.Refusal) {
     if peers.inbound == nil {
       let status = refusal.answer.status
-      var response = TryResponse(status: status, isOverloaded: refusal.answer.isOverloaded)
+      var response = AttemptResponse(status: status, isOverloaded: refusal.answer.isOverloaded)
       if isGRPC {
-        response = TryResponse(
+        response = AttemptResponse(
           status: 200, grpcStatus: LocalReply.grpcStatus(forHTTP: status), isOverloaded: response.isOverloaded)
       }
-      settleTry(status: Int(status))
+      settleAttempt(status: Int(status))
       if tryAgain(after: .response(response)) { return }
     }
     reply(ProxyReply(refusal))
@@ -81,16 +81,16 @@ extension Exchange {
   /// Ends what a workload of this node has of the request, which goes on elsewhere.
   ///
   /// - Parameter outcome: nil where nothing has come of it yet.
-  func leaveWorkload(after outcome: TryOutcome? = nil) {
-    guard let target = reception?.target else { return }
-    if let outcome, let finished = finished(outcome, reception?.refusal ?? []) {
+  func leaveWorkload(after outcome: AttemptOutcome? = nil) {
+    guard let target = inboundAdmission?.target else { return }
+    if let outcome, let finished = finished(outcome, inboundAdmission?.refusal ?? []) {
       countAtWorkload(target, finished)
     }
     // It waits for another application now, if at all.
-    if reception?.limits != nil { stopWaiting() }
+    if inboundAdmission?.limits != nil { stopWaiting() }
     filters?.leaveWorkload()
-    reception?.end()
-    reception = nil
+    inboundAdmission?.end()
+    inboundAdmission = nil
     original.additions?.atWorkload = []
     if let before = original.head { head = before.head }
     original.head = nil
@@ -104,13 +104,13 @@ extension Exchange {
     let flow = worker.telemetry.record(target.hop(from: peers.source, caller, in: state), state, finished) {
       ExchangeAttributes(self)
     }
-    if let span = reception?.span { endServerSpan(span, at: target, finished) }
-    guard let isRefused = reception?.isDenied else { return }
+    if let span = inboundAdmission?.span { endServerSpan(span, at: target, finished) }
+    guard let isRefused = inboundAdmission?.isDenied else { return }
     note(CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), isRefused: isRefused)
   }
 
   /// The metrics of the workload's side for a try that was not the last; nil where the workload was not there.
-  private func finished(_ outcome: TryOutcome, _ refusal: ResponseFlags) -> FinishedRequest? {
+  private func finished(_ outcome: AttemptOutcome, _ refusal: ResponseFlags) -> FinishedRequest? {
     let (status, flags): (UInt16, ResponseFlags)
     var grpcStatus: UInt8?
     switch outcome {

@@ -12,7 +12,7 @@ extension TCPForwarding {
     leaveWorkload()
     return isAdmitted(
       worker.receive(
-        connectionFrom: caller, routeInput.sourceLocal, to: target, by: addressed, in: state, as: &reception))
+        connectionFrom: caller, routeInput.sourceLocal, to: target, by: addressed, in: state, as: &inboundAdmission))
   }
 
   private func isAdmitted(_ admission: Admission) -> Bool {
@@ -20,11 +20,12 @@ extension TCPForwarding {
     case .admitted: return true
     case .refused(let refusal): refused(by: refusal)
     case .undecided(let question):
-      guard let place = reception?.place(in: state) else { return false }
+      guard let place = inboundAdmission?.place(in: state) else { return false }
       ask(question, at: place) { forwarding in
-        forwarding.reception?.agree(to: question)
+        forwarding.inboundAdmission?.agree(to: question)
         let admission = forwarding.worker.receiveAgain(
-          connectionFrom: forwarding.caller, forwarding.routeInput.sourceLocal, in: forwarding.state, as: &forwarding.reception)
+          connectionFrom: forwarding.caller, forwarding.routeInput.sourceLocal, in: forwarding.state,
+          as: &forwarding.inboundAdmission)
         if forwarding.isAdmitted(admission) { forwarding.connectToApplication() }
       }
     }
@@ -42,29 +43,29 @@ extension TCPForwarding {
 
   /// Asks an authorizer about the connection, which goes no further meanwhile.
   func ask(
-    _ question: Admission.Question, at place: Inquiry.Place, whenAllowed goOn: @escaping (TCPForwarding) -> Void
+    _ question: Admission.Question, at place: PendingCheck.Place, whenAllowed goOn: @escaping (TCPForwarding) -> Void
   ) {
     // Connecting has not begun.
     cancel(&timer)
-    let inquiry = Inquiry(question, at: place) { [self] verdict in
+    let inquiry = PendingCheck(question, at: place) { [self] verdict in
       self.inquiry = nil
       switch verdict {
       case .goesOn: goOn(self)
       case .refused(var refusal):
         refusal.mayAdmitRequests = place.policies?.judgesRequestsApart ?? false
-        reception?.refuse(with: refusal)
+        inboundAdmission?.refuse(with: refusal)
         refused(by: refusal)
       }
     }
     self.inquiry = inquiry
     let serverName = routeInput.request.serverName
     inquiry.ask(
-      about: Inquiry.Subject(caller: caller, source: routeInput.sourceLocal, serverName: serverName, state: state), worker)
+      about: PendingCheck.Subject(caller: caller, source: routeInput.sourceLocal, serverName: serverName, state: state), worker)
   }
 
   /// Why the connection cannot go on in the worker's latest state; nil when it can.
   func reasonToEnd(in new: ServingState) -> String? {
-    if let reception, reception.localWorkload(in: new) == nil { return "workload_left" }
+    if let inboundAdmission, inboundAdmission.localWorkload(in: new) == nil { return "workload_left" }
     if carriesHTTP { return nil }
     return (gatewayRefusal(in: new) ?? workloadRefusal(in: new) ?? leavingRefusal(in: new))?.answer.details
   }
@@ -81,7 +82,7 @@ extension TCPForwarding {
   }
 
   private func workloadRefusal(in new: ServingState) -> Admission.Refusal? {
-    guard let now = reception?.present(in: new, after: state) else { return nil }
+    guard let now = inboundAdmission?.present(in: new, after: state) else { return nil }
     let call = { [self] in worker.call(nil, from: caller, routeInput.sourceLocal, to: now.target, of: new, in: state) }
     let refusal = now.policies.refusal(ofAdmittedBy: now.before, call)
     if let refusal { worker.audit(refusal, at: DecisionTrace.Place(now.target, in: new), call) }
@@ -92,9 +93,9 @@ extension TCPForwarding {
   func leaveWorkload() {
     inquiry?.cancel()
     inquiry = nil
-    let limits = reception?.limits
-    reception?.end()
-    reception = nil
+    let limits = inboundAdmission?.limits
+    inboundAdmission?.end()
+    inboundAdmission = nil
     worker.wakeNext(of: limits?.load)
   }
 
@@ -105,11 +106,11 @@ extension TCPForwarding {
 
   /// After the answer of an authorizer.
   private func connectToApplication() {
-    guard let reception else { return }
+    guard let inboundAdmission else { return }
     if let cluster, let endpoint, endpoint.isLocal {
-      connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, reception, state))
+      connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state))
     } else if cluster == nil {
-      connect(EndpointAddress(reception, for: caller, in: state))
+      connect(EndpointAddress(inboundAdmission, for: caller, in: state))
     } else {
       limitConnecting()
       callApplication()
@@ -117,17 +118,17 @@ extension TCPForwarding {
   }
 
   private func callApplication() {
-    guard let reception else { return }
-    if let call = reception.addressed, !call.isUsual { return callEnd(call.place, to: call.address) }
-    let place = EndpointAddress(reception, in: state)
+    guard let inboundAdmission else { return }
+    if let call = inboundAdmission.addressed, !call.isUsual { return callEnd(call.place, to: call.address) }
+    let place = EndpointAddress(inboundAdmission, in: state)
     guard let address = SocketAddress(endpoint: place.host, port: place.port) else { return connectFailed(.unreachable) }
     callEnd(place, to: address)
   }
 
   /// A workload of this node could not be reached, or has refused the connection, and another is tried.
-  func countFailedReception() {
+  func countFailedAttemptAtWorkload() {
     guard let workloadHop else { return }
-    let refusal = reception?.refusal ?? []
+    let refusal = inboundAdmission?.refusal ?? []
     let flags = refusal.isEmpty ? .upstreamConnectionFailure : refusal
     let events = TCPEvents(flags: flags, opened: 1, closed: 1, sent: 0, received: 0)
     worker.telemetry.record(workloadHop, state, events) { ConnectionAttributes(self) }
@@ -136,14 +137,15 @@ extension TCPForwarding {
 
   /// Writes down that the workload was called.
   func noteAtWorkload(_ hop: Hop) {
-    guard let reception else { return }
+    guard let inboundAdmission else { return }
     let flow = worker.telemetry.flow(hop, state)
-    worker.note(connection: CallRecord.Entrance(flow, port: reception.target.port, .tcp), isRefused: reception.isDenied)
+    worker.note(
+      connection: CallRecord.Entrance(flow, port: inboundAdmission.target.port, .tcp), isRefused: inboundAdmission.isDenied)
   }
 
   /// The side of the workload, where that is one of this node.
   var workloadHop: Hop? {
-    if let reception { return reception.target.hop(from: routeInput.source, caller, in: state) }
+    if let inboundAdmission { return inboundAdmission.target.hop(from: routeInput.source, caller, in: state) }
     guard case .inbound(let target) = routeInput.way else { return nil }
     return target.hop(from: routeInput.source, caller, in: state)
   }
@@ -156,7 +158,7 @@ extension TCPForwarding {
     guard let policies = state.gatewayPolicies[gateway] else { return start(at: gateway) }
     let call = { [self] in state.gatewayCall(nil, from: caller, serverName: routeInput.request.serverName) }
     let place = DecisionTrace.Place(gateway: gateway, in: state)
-    if policies.asksOthers, let first = policies.question(from: agreed, about: call()) {
+    if policies.hasExternalAuthorization, let first = policies.question(from: agreed, about: call()) {
       switch first {
       case .undecided(.authorizer(let authorizer, let number)):
         let question = Admission.Question.authorizer(authorizer, number: number)
@@ -183,7 +185,7 @@ extension TCPForwarding {
   }
 }
 
-extension Inquiry.Place {
+extension PendingCheck.Place {
   fileprivate var policies: InboundPolicies? {
     switch self {
     case .workload(let target, let state): state.policies(at: target)

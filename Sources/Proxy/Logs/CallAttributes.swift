@@ -61,10 +61,10 @@ struct ConnectionAttributes: CallAttributes {
 
 /// A client's connection, of which no request has been read yet.
 struct CallerAttributes: CallAttributes {
-  private let caller: Caller
+  private let caller: DownstreamConnectionInfo
   private let worker: Worker
 
-  init(_ caller: Caller, _ worker: Worker) {
+  init(_ caller: DownstreamConnectionInfo, _ worker: Worker) {
     self.caller = caller
     self.worker = worker
   }

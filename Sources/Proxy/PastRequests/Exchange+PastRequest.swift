@@ -7,7 +7,7 @@ import Telemetry
 import Traffic
 
 /// Tries of a request that came to nothing, apart from the exchange: few requests have any.
-final class FailedTries {
+final class FailedAttempts {
   fileprivate(set) var tries: [PastRequest.Try] = []
 }
 
@@ -101,7 +101,7 @@ extension Exchange {
     request.requestBytes = UInt64(head.receivedBytes) + info.requestBodyBytes
     request.responseBytes = info.responseHeadBytes + info.responseBodyBytes
     request.tries = retries.failures?.tries ?? []
-    if let application = reception?.application(in: state) {
+    if let application = inboundAdmission?.application(in: state) {
       request.application = AddressForm.hostPort(application.host, application.port)
     }
     return request
@@ -124,12 +124,12 @@ extension Exchange {
   /// Adds rules, endpoints and policies, which takes longer than all the rest.
   private func account(in request: inout PastRequest) {
     if peers.inbound == nil { request.routing = pastRouting }
-    if let target = reception?.target ?? peers.inbound {
+    if let target = inboundAdmission?.target ?? peers.inbound {
       let own = target.isNew ? worker.state : state
       request.access = own.policies(at: target)?.account(
         of: worker.call(InboundRequest(head), from: caller, peers.sourceLocal, to: target, of: own, in: state),
         at: own.snapshot.name(ofWorkload: own.snapshot.localWorkloads[target.localWorkload].workload),
-        isDenied: reception?.isDenied ?? false)
+        isDenied: inboundAdmission?.isDenied ?? false)
     } else if isGateway, let gateway = caller.gateway(in: state) {
       request.access = policies(at: gateway, on: routing.plan.route)?.account(
         of: state.gatewayCall(InboundRequest(head), from: caller, routing.claims), at: "the gateway",
@@ -160,8 +160,8 @@ extension Exchange {
   }
 
   /// Before another one begins.
-  func note(failedTry outcome: TryOutcome) {
-    let failures = retries.failures ?? FailedTries()
+  func note(failedAttempt outcome: AttemptOutcome) {
+    let failures = retries.failures ?? FailedAttempts()
     retries.failures = failures
     guard failures.tries.count < PastRequestLimits.triesMax else { return }
     let failure =
@@ -212,7 +212,7 @@ extension TCPForwarding {
     guard isEnd || phase != .closed, routeInput.sourceLocal != nil || caller.peer == nil else { return }
     let took = now.nanoseconds &- began.nanoseconds
     let isFailed = isEnd && !flags.isEmpty
-    let target = reception?.target
+    let target = inboundAdmission?.target
     let workload = endpoint?.workload ?? target.map { snapshot.localWorkloads[$0.localWorkload].workload }
     let service = (cluster?.service ?? target?.service).map(snapshot.name(ofService:)) ?? ""
     let names = (source: snapshot.name(ofWorkload: routeInput.source), workload: snapshot.name(ofWorkload: workload))

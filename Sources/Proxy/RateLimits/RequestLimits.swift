@@ -24,7 +24,7 @@ extension Exchange {
     guard let question else { return true }
     let verdict = worker.verdict(on: question, for: local, in: state)
     if case .goesOn? = verdict { return true }
-    let place = Inquiry.Place.gateway(gateway, state)
+    let place = PendingCheck.Place.gateway(gateway, state)
     if let verdict { decided(verdict, on: .limits(question), at: place) } else { ask(.limits(question), at: place) }
     return false
   }
@@ -43,7 +43,7 @@ extension RateLimitPolicy {
 }
 
 extension RateLimitCall {
-  fileprivate init(_ facts: CallFacts, from source: String, to destination: String, _ context: RequestContext) {
+  fileprivate init(_ facts: PolicyAttributes, from source: String, to destination: String, _ context: RequestContext) {
     self.init(
       remoteAddress: facts.remoteAddress, principal: facts.peer.map { Self.scheme + $0.principal } ?? [], sourceCluster: source,
       destinationCluster: destination, context: context, addressText: { IPAddress(bytes: $0)?.description ?? "" })

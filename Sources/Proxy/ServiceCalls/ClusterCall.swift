@@ -28,7 +28,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   /// In whose name it is made.
   struct Source {
     /// The client whose request is copied; nil: the workload itself calls.
-    var caller: Caller?
+    var caller: DownstreamConnectionInfo?
     /// Of this node, an index into the state's local workloads.
     var local: Int?
     var workload: WorkloadIndex?
@@ -69,10 +69,10 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private var began: Instant
   private var isBeginning = true
   /// At a workload of this node.
-  private var reception: Reception?
+  private var inboundAdmission: InboundAdmission?
   /// Set where it leaves the mesh for a service that has policies.
-  private var departure: Departure?
-  private var inquiry: Inquiry?
+  private var departure: EgressAdmission?
+  private var inquiry: PendingCheck?
   private var filters: CallFilters?
   private var lastError: ProxyError?
   /// The workload's metrics of the call.
@@ -107,7 +107,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   func begin() {
     timer = worker.loop.schedule(after: terms.timeout, self)
-    beginTry()
+    beginAttempt()
     isBeginning = false
   }
 
@@ -119,7 +119,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   // MARK: A try
 
-  private func beginTry() {
+  private func beginAttempt() {
     tries += 1
     let target = state.snapshot.clusters[cluster]
     let request = PickRequest(tried: tried)
@@ -135,13 +135,13 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     (head, body) = (self.request, requestBody)
     if endpoint.isLocal {
       guard let local = worker.target(of: endpoint, for: target.service, in: state) else {
-        return failTry(UpstreamFailure(.notProcessed, isSent: false))
+        return failAttempt(UpstreamFailure(.notProcessed, isSent: false))
       }
       return enter(local)
     }
     departure =
       endpoint.mesh != nil
-      ? nil : Departure(of: source.local, to: target.service, at: endpoint.address, endpoint.port, in: state)
+      ? nil : EgressAdmission(of: source.local, to: target.service, at: endpoint.address, endpoint.port, in: state)
     leave(for: endpoint, of: target)
   }
 
@@ -164,37 +164,38 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) {
     ForwardedClientCert.tell(of: source.caller, source.local, to: target, in: &head, worker, state)
     follow(
-      worker.receive(&head, from: source.caller, source.local, to: target, by: addressed, in: state, as: &reception))
+      worker.receive(&head, from: source.caller, source.local, to: target, by: addressed, in: state, as: &inboundAdmission))
   }
 
   private func follow(_ admission: Admission) {
     switch admission {
-    case .admitted: if let phase = reception?.filters?.duePhase { runFilters(phase) } else { connect() }
+    case .admitted: if let phase = inboundAdmission?.filters?.duePhase { runFilters(phase) } else { connect() }
     case .undecided(.filters(let phase)): runFilters(phase)
     case .refused(let refusal): refuse(refusal)
-    case .undecided(let question): if let place = reception?.place(in: state) { ask(question, at: place) }
+    case .undecided(let question): if let place = inboundAdmission?.place(in: state) { ask(question, at: place) }
     }
   }
 
   private func runFilters(_ phase: FilterPhase) {
-    let due = reception?.filters?.selected.start(through: phase, on: worker) ?? []
-    filters = CallFilters(due, head, body: body, claims: reception?.claims, on: worker) { [self] outcome in
+    let due = inboundAdmission?.filters?.selected.start(through: phase, on: worker) ?? []
+    filters = CallFilters(due, head, body: body, claims: inboundAdmission?.claims, on: worker) { [self] outcome in
       do throws(Admission.Refusal) { (head, body) = try outcome.get() } catch { return refuse(error) }
       decided(.goesOn(CheckResponse.Changes()), on: .filters(phase))
     }
   }
 
-  private func ask(_ question: Admission.Question, at place: Inquiry.Place) {
+  private func ask(_ question: Admission.Question, at place: PendingCheck.Place) {
     var checked: CheckedBody?
     if let terms = question.body {
       checked = CheckedBody(body, isWhole: true, announced: nil, for: terms)
       if checked == nil { return decided(.bodyTooLarge, on: question) }
     }
-    let inquiry = Inquiry(question, at: place) { [self] in decided($0, on: question) }
+    let inquiry = PendingCheck(question, at: place) { [self] in decided($0, on: question) }
     self.inquiry = inquiry
     inquiry.ask(
-      about: Inquiry.Subject(
-        head: head, body: checked, caller: source.caller, source: source.local, state: state, span: reception?.span), worker)
+      about: PendingCheck.Subject(
+        head: head, body: checked, caller: source.caller, source: source.local, state: state, span: inboundAdmission?.span),
+      worker)
   }
 
   private func decided(_ verdict: AuthorizerVerdict, on question: Admission.Question) {
@@ -203,12 +204,12 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     case .refused(let refusal): refuse(refusal)
     case .goesOn(let changes):
       changes.apply(to: &head)
-      if reception == nil, let departure, let endpoint {
+      if inboundAdmission == nil, let departure, let endpoint {
         departure.agree(to: question)
         return leave(for: endpoint, of: state.snapshot.clusters[cluster])
       }
-      reception?.agree(to: question)
-      follow(worker.receiveAgain(&head, from: source.caller, source.local, in: state, as: &reception))
+      inboundAdmission?.agree(to: question)
+      follow(worker.receiveAgain(&head, from: source.caller, source.local, in: state, as: &inboundAdmission))
     }
   }
 
@@ -228,12 +229,12 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private func connect() {
     guard let endpoint else { return }
     let target = state.snapshot.clusters[cluster]
-    let address = EndpointAddress(endpoint, in: target, source: source.local, reception, state)
+    let address = EndpointAddress(endpoint, in: target, source: source.local, inboundAdmission, state)
     var key = address.key
     // An application with limits has no connections but those that are counted.
-    key.isMirror = terms.isMirror && reception?.limits == nil
+    key.isMirror = terms.isMirror && inboundAdmission?.limits == nil
     if key.security == .mesh { tellNode() } else { head.headers.remove(Names.betweenNodes) }
-    if key.security != .mesh, reception == nil { CallDepth.remove(from: &head) }
+    if key.security != .mesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
     // gRPC is HTTP/2, whatever the port is said to speak; a copy goes as its request would.
     let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (target.protocol == .auto || !terms.isMirror)
     if speaksHTTP2, let place = worker.http2Upstream(key, for: self) {
@@ -256,16 +257,17 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   private func open(_ key: UpstreamKey, _ address: EndpointAddress, _ policy: ConnectionPoolPolicy, http2: Bool) {
     guard let target = SocketAddress(endpoint: address.host, port: address.port) else {
-      return failTry(UpstreamFailure(.connect(.dns), isSent: false))
+      return failAttempt(UpstreamFailure(.connect(.dns), isSent: false))
     }
     let timeout = key.connectTimeout(policy.connectTimeout, endpoint)
     do throws(ProxyError.ConnectFailure) {
       if http2 {
         upstream = try worker.openHTTP2Upstream(
-          key, to: target, address.security, policy, clusterState.load, reception?.limits, state, within: timeout, for: self)
+          key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state, within: timeout,
+          for: self)
       } else {
         let connection = try worker.openUpstream(
-          key, to: target, address.security, policy, clusterState.load, reception?.limits, state)
+          key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
         upstream = connection
         try connection?.open(for: self, within: timeout)
       }
@@ -273,13 +275,13 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     } catch {
       upstream?.cancel()
       upstream = nil
-      failTry(UpstreamFailure(.connect(error), isSent: false))
+      failAttempt(UpstreamFailure(.connect(error), isSent: false))
     }
   }
 
   // MARK: Its end
 
-  private func failTry(_ failure: UpstreamFailure) {
+  private func failAttempt(_ failure: UpstreamFailure) {
     let isConnect = if case .connect = failure.reason { true } else { false }
     if isConnect || failure.isSilent, let ticket {
       clusterState.balancer.report(.connectFailed, ticket, now: worker.loop.now)
@@ -294,7 +296,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     lastError = failure.error
     if isConnectionsFault { tried.removeLast() }
     leaveEndpoint()
-    beginTry()
+    beginAttempt()
   }
 
   private func fail(_ status: UInt16, _ flags: ResponseFlags, _ error: ProxyError) {
@@ -341,24 +343,25 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   }
 
   private func leaveWorkload() {
-    guard let target = reception?.target else { return }
+    guard let target = inboundAdmission?.target else { return }
     result.duration = worker.loop.now - began
     result.responseMessages = answeredMessages.count
     let flow = worker.telemetry.record(target.hop(from: source.workload, source.caller, in: state), state, result)
     worker.note(
-      CallRecord.Entrance(flow, port: target.port, terms.isGRPC ? .grpc : .http), isRefused: reception?.isDenied ?? false,
+      CallRecord.Entrance(flow, port: target.port, terms.isGRPC ? .grpc : .http),
+      isRefused: inboundAdmission?.isDenied ?? false,
       head.headers.bytes, method: head.methodName, path: head.path, host: head.authority)
-    if let span = reception?.span { end(span, at: target) }
-    let limits = reception?.limits
-    reception?.end()
-    reception = nil
+    if let span = inboundAdmission?.span { end(span, at: target) }
+    let limits = inboundAdmission?.limits
+    inboundAdmission?.end()
+    inboundAdmission = nil
     worker.wakeNext(of: limits?.load)
   }
 
   private func end(_ span: TraceSpan, at target: InboundTarget) {
     let subject = SpanSubject(
       caller: source.caller, requestBytes: UInt64(body.count), responseBytes: result.responseBytes,
-      decision: reception?.trace)
+      decision: inboundAdmission?.trace)
     worker.endServerSpan(span, at: target, head, subject, result)
   }
 
@@ -427,7 +430,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   func upstreamFailed(_ failure: UpstreamFailure) {
     upstream = nil
-    failTry(failure)
+    failAttempt(failure)
   }
 
   func upstreamInterim(_ head: inout ResponseHead) {}

@@ -11,7 +11,7 @@ import Traffic
 final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private enum Phase { case proxyHeader, hello, handshake, done }
 
-  private(set) var caller: Caller
+  private(set) var caller: DownstreamConnectionInfo
   private let worker: Worker
   private let port: ListeningPort
   private let state: ServingState
@@ -30,7 +30,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     self.worker = worker
     self.port = port
     state = worker.state
-    caller = Caller(peer, connectedTo: local, isTLS: false, on: port)
+    caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
   }
 
   private var servers: GatewayPort? {
@@ -90,7 +90,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     case .complete(let header, let count):
       guard take(count, from: descriptor) else { return fail("the PROXY header cannot be read") }
       if let (source, destination) = header.ends, let from = SocketAddress(source), let to = SocketAddress(destination) {
-        caller = Caller(from, connectedTo: to, isTLS: false, on: port)
+        caller = DownstreamConnectionInfo(from, connectedTo: to, isTLS: false, on: port)
       }
       afterProxyHeader()
     }
@@ -164,7 +164,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard case .passthrough(let routes) = state.snapshot.gateways[index].role else {
       return beginTLS(servers.context, missing: "no server has a certificate")
     }
-    caller = Caller(
+    caller = DownstreamConnectionInfo(
       caller.address, connectedTo: caller.localAddress, isTLS: false, on: port, server: state.snapshot.gateways[index].server)
     let address = caller.localAddress.ip?.unmapped.bytes ?? []
     serve(TCPRouter.route(routes, serverName: name, address: address, draws: &worker.draws), serverName: name)
@@ -196,7 +196,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   private func serveTLS() {
     if port.isOwn {
-      let secured = Caller(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
+      let secured = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
       secured.tls = stream?.tls
       secured.certificate = stream?.clientCertificate
       caller = secured
@@ -207,7 +207,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
       state.snapshot.gateways.indices.contains(index)
     else { return fail("no server for the name asked for") }
     let listener = state.snapshot.gateways[index]
-    let secured = Caller(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port, server: listener.server)
+    let secured = DownstreamConnectionInfo(
+      caller.address, connectedTo: caller.localAddress, isTLS: true, on: port, server: listener.server)
     secured.tls = stream?.tls
     secured.certificate = stream?.clientCertificate
     if state.snapshot.settings.proxy.headers.certificateDetails.chain {
@@ -223,7 +224,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   private func serveMesh() {
     guard let peer = stream?.meshPeer else { return fail("the peer showed no workload's identity") }
-    caller = Caller(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
+    caller = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
     caller.peer = peer
     caller.tls = stream?.tls
     guard stream?.applicationProtocol == MeshProtocol.tcp else { return serveHTTP() }
@@ -310,7 +311,9 @@ extension Worker {
   /// Takes a connection that is opaque, or whose first bytes have to tell.
   ///
   /// - Parameter received: bytes that were read from it already.
-  func forward(_ stream: consuming ByteStream, from caller: Caller, for routeInput: TCPRouteInput, received: [UInt8] = []) {
+  func forward(
+    _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, received: [UInt8] = []
+  ) {
     let end = SocketEnd(stream, early: received, address: caller.address, loop: loop)
     let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: self)
     do throws(SystemError) {

@@ -7,12 +7,12 @@ import Traffic
 // for any other: they mean what stands behind the port.
 extension Worker {
   /// The destination of a forwarded port of this node.
-  func forwardTarget(at address: IPAddress, port: UInt16) -> Caller.Destination? {
+  func forwardTarget(at address: IPAddress, port: UInt16) -> DownstreamConnectionInfo.Destination? {
     for open in ports.values where open.address.port == port {
       guard case .forward(_, let host, let number) = open.listener.kind, let own = open.address.ip,
         own == address || own.isUnspecified
       else { continue }
-      return Caller.Destination(host: Array(host.utf8), port: number)
+      return DownstreamConnectionInfo.Destination(host: Array(host.utf8), port: number)
     }
     return nil
   }

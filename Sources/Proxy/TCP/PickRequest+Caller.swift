@@ -9,19 +9,19 @@ extension PickRequest {
     preferred = endpoint
   }
 
-  init(forConnectionOf caller: Caller, to cluster: Cluster, tried: [UInt64]) {
+  init(forConnectionOf caller: DownstreamConnectionInfo, to cluster: Cluster, tried: [UInt64]) {
     self.init(hash: Self.hash(caller, cluster), tried: tried)
     preferred = caller.pinnedEndpoint
   }
 
   /// Of an opaque connection only the source's address can be sticky.
-  private static func hash(_ caller: Caller, _ cluster: Cluster) -> UInt64? {
+  private static func hash(_ caller: DownstreamConnectionInfo, _ cluster: Cluster) -> UInt64? {
     guard case .consistentHash(.sourceAddress, _) = cluster.loadBalancer.algorithm else { return nil }
     return FNV1a.hash(caller.address.ip?.bytes ?? [])
   }
 }
 
-extension Caller {
+extension DownstreamConnectionInfo {
   /// A caller that named one endpoint gets no other, unless its route leads to a cluster without that endpoint.
   func accepts(_ ticket: HostTicket, of cluster: Cluster) -> Bool {
     guard let pinnedEndpoint, ticket.key != pinnedEndpoint else { return true }

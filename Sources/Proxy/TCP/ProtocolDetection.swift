@@ -111,7 +111,7 @@ extension TCPForwarding {
       routeInput.request.serverName = hello.serverName
       guard rules.contains(where: { $0.pattern.admits(hello.serverName) }), plan != nil else { return relayUnread() }
       isListening = false
-      leaveTry()
+      leaveAttempt()
       pendingRefusal = nil
       phase = .connecting
       route()
@@ -185,7 +185,7 @@ extension TCPForwarding {
     isListening = false
     carriesHTTP = true
     client.observer = nil
-    leaveTry()
+    leaveAttempt()
     guard greet() else { return close() }
     let caller = innerCaller
     guard let socket = client as? SocketEnd else { return bridge(to: caller) }
@@ -196,8 +196,8 @@ extension TCPForwarding {
   }
 
   /// The caller of the requests inside: the one that has opened the connection, with its destination.
-  private var innerCaller: Caller {
-    let inner = Caller(caller.address, connectedTo: caller.localAddress, isTLS: caller.isTLS, on: caller.port)
+  private var innerCaller: DownstreamConnectionInfo {
+    let inner = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: caller.isTLS, on: caller.port)
     inner.peer = caller.peer
     inner.tls = caller.tls
     if case .inbound(let target) = routeInput.way {
@@ -205,7 +205,7 @@ extension TCPForwarding {
         MeshPeer(identity: $0.identity, serverName: state.inboundName(of: target), certificateHash: $0.certificateHash)
       }
     } else {
-      inner.destination = Caller.Destination(host: routeInput.request.host, port: routeInput.request.port)
+      inner.destination = DownstreamConnectionInfo.Destination(host: routeInput.request.host, port: routeInput.request.port)
     }
     inner.isInner = true
     inner.pinnedEndpoint = caller.pinnedEndpoint
@@ -215,7 +215,7 @@ extension TCPForwarding {
   }
 
   /// Requests inside a stream of an HTTP/2 connection: a pair of sockets stands between the stream and the HTTP connection.
-  private func bridge(to caller: Caller) {
+  private func bridge(to caller: DownstreamConnectionInfo) {
     guard let pair = try? Socket.pair() else { return close() }
     let near = SocketEnd(
       ByteStream(Socket(adopting: pair.0)), address: caller.address, loop: worker.loop)

@@ -21,7 +21,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     case relaying, closed
   }
 
-  let caller: Caller
+  let caller: DownstreamConnectionInfo
   let worker: Worker
   let state: ServingState
   let client: any TCPEnd
@@ -48,12 +48,12 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private var isStarted = false
   private var isCounted = false
   /// Set while it is at a workload of this node.
-  var reception: Reception?
+  var inboundAdmission: InboundAdmission?
   /// What the gateway's policies ask to be kept of their decision.
   var gatewayTrace: DecisionTrace?
   /// Set where it leaves the mesh for a service that has policies.
-  var departure: Departure?
-  var inquiry: Inquiry?
+  var departure: EgressAdmission?
+  var inquiry: PendingCheck?
   /// The last workload's reason for refusing it.
   var refusal: Refusal?
   private var tried: [UInt64] = []
@@ -83,7 +83,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var detectionTimer = TimerToken.none
   var lastMoved: Instant
 
-  init(_ client: any TCPEnd, from caller: Caller, for routeInput: TCPRouteInput, worker: Worker) {
+  init(_ client: any TCPEnd, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, worker: Worker) {
     self.client = client
     self.caller = caller
     self.routeInput = routeInput
@@ -134,7 +134,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   func route() {
     switch routeInput.way {
-    case .inbound: return beginTry()
+    case .inbound: return beginAttempt()
     case .decided(let decided): plan = decided
     case .mesh:
       guard let local = routeInput.sourceLocal, let table, snapshot.localWorkloads.indices.contains(local) else {
@@ -148,7 +148,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     case .forward(let cluster, _), .passthrough(let cluster):
       guard snapshot.clusters.indices.contains(cluster) else { return refuse(.noCluster) }
       clusterState = worker.clusterManager[cluster]
-      beginTry()
+      beginAttempt()
     case .noCluster: refuse(.noCluster)
     case .blackHole: refuse(.blackHole)
     case .noRoute, nil: refuse(.noRoute)
@@ -165,10 +165,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   // MARK: Pick and connect
 
-  private func beginTry() {
+  private func beginAttempt() {
     attempts += 1
     if case .inbound(let target) = routeInput.way {
-      if enter(target), let reception { connect(EndpointAddress(reception, for: caller, in: state)) }
+      if enter(target), let inboundAdmission { connect(EndpointAddress(inboundAdmission, for: caller, in: state)) }
       return
     }
     guard let cluster, let clusterState else { return refuse(.noCluster) }
@@ -189,7 +189,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       guard enter(target) else { return }
     }
     if found.isLocal {
-      connect(EndpointAddress(found, in: cluster, source: routeInput.sourceLocal, reception, state))
+      connect(EndpointAddress(found, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state))
     } else {
       connectOutside()
     }
@@ -264,11 +264,11 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     if failure == .dns { flags.insert(.dnsResolutionFailed) }
     settle(.connectFailed)
     if ticket != nil, attempts < ProxyLimits.connectAttempts {
-      countFailedReception()
+      countFailedAttemptAtWorkload()
       leaveWorkload()
       ticket = nil
       endpoint = nil
-      return beginTry()
+      return beginAttempt()
     }
     refuse(refusal ?? .connectFailed)
   }
@@ -280,7 +280,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   }
 
   /// Gives back what the current try holds, and its connection.
-  func leaveTry() {
+  func leaveAttempt() {
     cancel(&timer)
     server?.close(abortively: true)
     server = nil
@@ -361,7 +361,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   /// The cluster's setting or that of the application of this node, whichever is shorter.
   func limit(_ setting: (ConnectionPoolPolicy) -> Duration?) -> Duration? {
-    let written = [cluster?.connectionPool, reception?.limits?.pool].compactMap { $0.flatMap(setting) }
+    let written = [cluster?.connectionPool, inboundAdmission?.limits?.pool].compactMap { $0.flatMap(setting) }
     return written.filter { $0 > .zero }.min() ?? written.first
   }
 

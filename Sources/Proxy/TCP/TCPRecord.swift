@@ -25,7 +25,7 @@ extension TCPForwarding {
     if let workloadHop { noteAtWorkload(workloadHop) }
     gatewayTrace?.record(on: worker)
     departure?.trace?.record(on: worker)
-    reception?.trace?.record(on: worker)
+    inboundAdmission?.trace?.record(on: worker)
   }
 
   private var sourceHop: Hop {
@@ -55,7 +55,7 @@ extension TCPForwarding {
   }
 
   var loggedEnds: LoggedEnds {
-    var target = reception?.target
+    var target = inboundAdmission?.target
     if case .inbound(let inbound) = routeInput.way { target = target ?? inbound }
     return LoggedEnds(client: routeInput.sourceLocal, server: target.flatMap { $0.isNew ? nil : $0.localWorkload })
   }

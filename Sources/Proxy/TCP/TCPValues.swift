@@ -41,7 +41,7 @@ struct TCPValues: CommandValues {
     case .hostName: out += forwarding.state.snapshot.settings.localNode.string.utf8
     case .uniqueID: RequestID(using: &forwarding.worker.draws).append(to: &out)
     case .dryRun(let fact, let denies, ofRequest: false):
-      (forwarding.reception?.trace ?? forwarding.gatewayTrace)?.append(fact, denies: denies, to: &out)
+      (forwarding.inboundAdmission?.trace ?? forwarding.gatewayTrace)?.append(fact, denies: denies, to: &out)
     case .logType: out += "TcpConnectionEnd".utf8
     default: break
     }

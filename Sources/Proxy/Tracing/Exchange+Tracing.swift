@@ -6,15 +6,15 @@ import Telemetry
 import Traffic
 
 // The trace of a request that a workload of this node sends, or that passes its gateway. What a workload gets has its span in the
-// `Reception`.
+// `InboundAdmission`.
 extension Exchange {
   /// The span that the request is in now.
-  var span: TraceSpan? { reception?.span ?? trace?.attempt ?? trace?.span }
+  var span: TraceSpan? { inboundAdmission?.span ?? trace?.attempt ?? trace?.span }
 
   /// Of a request that is sampled.
   var traceID: TraceID? {
     if let trace { return trace.span.context.traceID }
-    return reception?.span?.context.traceID
+    return inboundAdmission?.span?.context.traceID
   }
 
   /// Once the request is canonical; called only where this node traces anything.
@@ -30,7 +30,7 @@ extension Exchange {
   var keepsOperation: Bool { state.traces && peers.inbound != nil && caller.peer != nil }
 
   /// Each try of a gateway has a span of its own.
-  func beginAttempt(of trace: RequestTrace) {
+  func beginAttemptSpan(of trace: RequestTrace) {
     guard isGateway, trace.attempt == nil else { return }
     trace.attempt = TraceSpan(trace.span.tracer, trace.span.context.child(using: &worker.draws), .client, at: now)
     trace.isTold = false
@@ -80,12 +80,12 @@ extension Exchange {
 
   // MARK: The end
 
-  func endAttempt(status: UInt16, _ flags: ResponseFlags) {
+  func endAttemptSpan(status: UInt16, _ flags: ResponseFlags) {
     guard let trace, let recorder = worker.exports.recorder(of: trace.span.tracer) else { return }
-    endAttempt(of: trace, by: recorder, spanLabels(of: recorder), status: status, flags)
+    endAttemptSpan(of: trace, by: recorder, spanLabels(of: recorder), status: status, flags)
   }
 
-  private func endAttempt(
+  private func endAttemptSpan(
     of trace: RequestTrace, by recorder: SpanRecorder, _ labels: SpanLabels, status: UInt16, _ flags: ResponseFlags
   ) {
     guard let attempt = trace.attempt.take() else { return }
@@ -103,13 +103,13 @@ extension Exchange {
   }
 
   /// A try that was not the last.
-  func endAttempt(after outcome: TryOutcome) {
+  func endAttemptSpan(after outcome: AttemptOutcome) {
     switch outcome {
-    case .response(let response): endAttempt(status: response.status, [])
-    case .connectFailed: endAttempt(status: 503, .upstreamConnectionFailure)
-    case .overflow: endAttempt(status: 503, .upstreamOverflow)
-    case .perTryTimeout: endAttempt(status: 504, .upstreamRequestTimeout)
-    case .notProcessed, .reset: endAttempt(status: 503, .upstreamRemoteReset)
+    case .response(let response): endAttemptSpan(status: response.status, [])
+    case .connectFailed: endAttemptSpan(status: 503, .upstreamConnectionFailure)
+    case .overflow: endAttemptSpan(status: 503, .upstreamOverflow)
+    case .perTryTimeout: endAttemptSpan(status: 504, .upstreamRequestTimeout)
+    case .notProcessed, .reset: endAttemptSpan(status: 503, .upstreamRemoteReset)
     }
   }
 
@@ -117,7 +117,7 @@ extension Exchange {
     self.trace = nil
     guard let recorder = worker.exports.recorder(of: trace.span.tracer) else { return }
     let labels = spanLabels(of: recorder)
-    endAttempt(of: trace, by: recorder, labels, status: finished.status, finished.flags)
+    endAttemptSpan(of: trace, by: recorder, labels, status: finished.status, finished.flags)
     worker.end(trace.span, by: recorder, name: labels.operation, hasFailed: finished.hasFailed) { writer in
       writer.describe(head, spanSubject(trace.decision), labels, finished, for: recorder.tracer, scratch: &recorder.scratch)
     }
@@ -125,7 +125,7 @@ extension Exchange {
 
   /// The span of a workload of this node that has got the request.
   func endServerSpan(_ span: TraceSpan, at target: InboundTarget, _ finished: FinishedRequest) {
-    worker.endServerSpan(span, at: target, head, spanSubject(reception?.trace), finished)
+    worker.endServerSpan(span, at: target, head, spanSubject(inboundAdmission?.trace), finished)
   }
 
   private func spanSubject(_ decision: DecisionTrace?) -> SpanSubject {

@@ -7,7 +7,7 @@ import Telemetry
 /// A request as the tags of its span tell it, in the names that Envoy has for them.
 struct SpanSubject {
   /// nil where the workload itself calls.
-  var caller: Caller?
+  var caller: DownstreamConnectionInfo?
   var requestBytes: UInt64
   var responseBytes: UInt64
   /// What dry-run policies would have decided.

@@ -38,7 +38,7 @@ public final class Authorizer: Sendable {
   /// Who has to be asked before anything else is looked at.
   ///
   /// - Parameter answered: how many of the authorizers have agreed or need not be asked.
-  public func external(_ facts: CallFacts, _ request: (some RequestView)?, from answered: Int = 0) -> ExternalDecision {
+  public func external(_ facts: PolicyAttributes, _ request: (some RequestView)?, from answered: Int = 0) -> ExternalDecision {
     guard answered < policies.external.count else { return .none }
     return withBytes(request) { bytes in
       let evaluation = RuleEvaluation(facts: facts, request: request, allows: false)
@@ -51,7 +51,7 @@ public final class Authorizer: Sendable {
   }
 
   /// Decides once the authorizers have agreed.
-  public func decide(_ facts: CallFacts, _ request: (some RequestView)?) -> Decision {
+  public func decide(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Decision {
     let decision = evaluate(facts, request)
     assert(
       decision.isAllowed || request.map { allowsByIndex($0, from: facts.peer) } != true, "the index allows a denied request")
@@ -69,7 +69,7 @@ public final class Authorizer: Sendable {
       }
   }
 
-  private func evaluate(_ facts: CallFacts, _ request: (some RequestView)?) -> Decision {
+  private func evaluate(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Decision {
     withBytes(request) { bytes in
       var evaluation = RuleEvaluation(facts: facts, request: request, allows: false)
       if let deny = policies.deny, let rule = evaluation.firstMatch(in: deny, bytes) {
@@ -84,7 +84,7 @@ public final class Authorizer: Sendable {
   }
 
   /// The rule for which a call is to be written into the audit log.
-  public func audit(_ facts: CallFacts, _ request: (some RequestView)?) -> Origin? {
+  public func audit(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Origin? {
     guard let rules = policies.audit else { return nil }
     return withBytes(request) { RuleEvaluation(facts: facts, request: request, allows: false).firstMatch(in: rules, $0) }
   }

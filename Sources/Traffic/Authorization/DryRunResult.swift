@@ -21,7 +21,7 @@ extension Authorizer {
   /// Asks the dry-run policies, beside the decision that has been made.
   ///
   /// - Parameter decision: by the policies in force. What one of them denies never gets as far as policies that allow.
-  public func dryRun(_ facts: CallFacts, _ request: (some RequestView)?, after decision: Decision) -> DryRunResult {
+  public func dryRun(_ facts: PolicyAttributes, _ request: (some RequestView)?, after decision: Decision) -> DryRunResult {
     var result = DryRunResult(policies: Array(repeating: nil, count: policies.dryRun.count))
     let reachesAllow = decision.isAllowed || decision.rule == nil
     withBytes(request) { bytes in

@@ -21,7 +21,7 @@ extension CallAttribute {
 
 extension Authorizer {
   /// The ALLOW rules that miss the least of a call that none of them matches, the nearest first.
-  public func nearestRules(_ facts: CallFacts, _ request: (some RequestView)?) -> [NearestRule] {
+  public func nearestRules(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> [NearestRule] {
     let evaluation = RuleEvaluation(facts: facts, request: request, allows: true)
     let all = withBytes(request) { bytes in
       let lists = policies.allowAtServices + [policies.allow].compactMap { $0 }

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Looks for the rule that matches a call.
 struct RuleEvaluation<Request: RequestView> {
-  let facts: CallFacts
+  let facts: PolicyAttributes
   /// A connection has none; the rules for connections do not ask for it.
   let request: Request?
   /// Whether a match lets the call pass. Where a header is sent several times, each reading of it has to allow, and any may deny.

@@ -5,7 +5,7 @@ import SnapshotModel
 import Traffic
 
 /// The question to an authorizer outside the proxy whether a call may go on, from the moment it comes up to the answer.
-final class Inquiry {
+final class PendingCheck {
   /// Who asks.
   enum Place {
     /// The workload that the call is for; the state knows it.
@@ -13,7 +13,7 @@ final class Inquiry {
     /// An index into the state's gateway listeners.
     case gateway(Int, ServingState)
     /// The node of a client whose call leaves the mesh.
-    case leaving(Departure)
+    case leaving(EgressAdmission)
     /// The route that the request takes, which names the authorizer's cluster; the workload that follows it is one of the state's.
     case route(ClusterIndex, source: Int, ServingState)
 
@@ -26,7 +26,7 @@ final class Inquiry {
     var head: RequestHead?
     var body: CheckedBody?
     /// nil where a workload of this node itself calls.
-    var caller: Caller?
+    var caller: DownstreamConnectionInfo?
     /// Of this node, an index into the state's local workloads.
     var source: Int?
     var serverName: [UInt8]?
@@ -122,9 +122,9 @@ final class Inquiry {
   }
 }
 
-extension Inquiry.Subject {
+extension PendingCheck.Subject {
   fileprivate func request(
-    for authorizer: ExternalAuthorizer, at place: Inquiry.Place, _ worker: Worker
+    for authorizer: ExternalAuthorizer, at place: PendingCheck.Place, _ worker: Worker
   ) -> ServiceCall.Request? {
     let http = head.map { CheckRequest.HTTP($0, isHTTP2: caller?.isHTTP2 ?? true, body) }
     switch authorizer.form {
@@ -143,8 +143,8 @@ extension Inquiry.Subject {
     }
   }
 
-  private func checkRequest(_ http: CheckRequest.HTTP?, at place: Inquiry.Place, _ worker: Worker) -> CheckRequest {
-    let facts: CallFacts
+  private func checkRequest(_ http: CheckRequest.HTTP?, at place: PendingCheck.Place, _ worker: Worker) -> CheckRequest {
+    let facts: PolicyAttributes
     var own: PeerIdentity?
     switch place {
     case .workload(let target, let known):

@@ -51,7 +51,7 @@ public final class VerifiedClaims: Sendable {
 }
 
 /// What a connection to a workload says to its policies; a request adds itself and its token. One for as many calls as say the same.
-public final class CallFacts: Sendable {
+public final class PolicyAttributes: Sendable {
   /// nil: the peer has shown no identity.
   public let peer: PeerIdentity?
   /// 4 or 16 bytes; empty when not known.
@@ -77,8 +77,8 @@ public final class CallFacts: Sendable {
   }
 
   /// The same of a request with a token that says this.
-  func with(_ claims: VerifiedClaims?) -> CallFacts {
-    CallFacts(
+  func with(_ claims: VerifiedClaims?) -> PolicyAttributes {
+    PolicyAttributes(
       peer: peer, sourceAddress: sourceAddress, remoteAddress: remoteAddress, destinationAddress: destinationAddress,
       destinationPort: destinationPort, serverName: serverName, claims: claims)
   }

@@ -6,7 +6,7 @@ import Traffic
 
 /// One call at a workload of this node, from its admission to its end. The address of the application is known only by it, so no
 /// call gets there that was not received.
-struct Reception {
+struct InboundAdmission {
   let target: InboundTarget
   /// Nil where the application is called without limits.
   let limits: ApplicationLimits?
@@ -63,7 +63,7 @@ struct Reception {
   func localWorkload(in state: ServingState) -> Int? { state.activity.firstIndex { $0 === activity } }
 
   /// Where authorizers are asked for the workload.
-  func place(in state: ServingState) -> Inquiry.Place { .workload(target, newer ?? state) }
+  func place(in state: ServingState) -> PendingCheck.Place { .workload(target, newer ?? state) }
 
   mutating func agree(to question: Admission.Question) {
     switch question {
@@ -135,71 +135,74 @@ extension Worker {
   ///   - head: becomes what the application may see of the request.
   ///   - source: of this node, an index into the state's local workloads.
   ///   - state: the call's own.
-  ///   - reception: set whether the call is admitted or refused; its holder has to `end` it.
+  ///   - inboundAdmission: set whether the call is admitted or refused; its holder has to `end` it.
   func receive(
-    _ head: inout RequestHead, from caller: Caller?, _ source: Int?, to target: InboundTarget,
+    _ head: inout RequestHead, from caller: DownstreamConnectionInfo?, _ source: Int?, to target: InboundTarget,
     by addressed: AddressedCall? = nil,
-    in state: ServingState, as reception: inout Reception?
+    in state: ServingState, as inboundAdmission: inout InboundAdmission?
   ) -> Admission {
     let own = target.isNew ? self.state : state
     let span = state.traces || own.traces ? beginServerSpan(&head, at: target, of: own) : nil
     let policies = own.policies(at: target)
     guard policies != nil || target.cluster != nil || own.filters != nil else {
-      reception = Reception(target, addressed, in: own)
-      if span != nil { reception?.span = span }
+      inboundAdmission = InboundAdmission(target, addressed, in: own)
+      if span != nil { inboundAdmission?.span = span }
       return .admitted
     }
-    var new = Reception(target, addressed, in: own)
+    var new = InboundAdmission(target, addressed, in: own)
     new.span = span
     if own.filters != nil { new.filters = InboundFilters(at: target, in: own) }
-    defer { reception = new }
+    defer { inboundAdmission = new }
     return decide(&head, from: caller, source, by: policies, of: own, in: state, as: &new)
   }
 
   /// Goes on with a request that an authorizer has agreed to.
   func receiveAgain(
-    _ head: inout RequestHead, from caller: Caller?, _ source: Int?, in state: ServingState, as reception: inout Reception?
+    _ head: inout RequestHead, from caller: DownstreamConnectionInfo?, _ source: Int?, in state: ServingState,
+    as inboundAdmission: inout InboundAdmission?
   ) -> Admission {
-    guard var waiting = reception else { return .refused(Admission.Refusal(.notProcessed)) }
+    guard var waiting = inboundAdmission else { return .refused(Admission.Refusal(.notProcessed)) }
     // That was the last question.
     if waiting.isWithinLimits || waiting.filters?.passed == .admitted { return .admitted }
-    defer { reception = waiting }
+    defer { inboundAdmission = waiting }
     let own = waiting.newer ?? state
     return decide(
       &head, from: caller, source, by: own.policies(at: waiting.target), of: own, in: state, as: &waiting)
   }
 
   private func decide(
-    _ head: inout RequestHead, from caller: Caller?, _ source: Int?, by policies: InboundPolicies?, of own: ServingState,
-    in state: ServingState, as reception: inout Reception
+    _ head: inout RequestHead, from caller: DownstreamConnectionInfo?, _ source: Int?, by policies: InboundPolicies?,
+    of own: ServingState,
+    in state: ServingState, as inboundAdmission: inout InboundAdmission
   ) -> Admission {
-    let target = reception.target
+    let target = inboundAdmission.target
     defer { if policies != nil { inboundRequest.letGo() } }
     if let policies {
       // A caller that is refused for want of a certificate reaches no filter.
-      if reception.filters != nil, policies.demandsIdentity(of: call(nil, from: caller, source, to: target, of: own, in: state))
+      if inboundAdmission.filters != nil,
+        policies.demandsIdentity(of: call(nil, from: caller, source, to: target, of: own, in: state))
       {
-        reception.filters = nil
+        inboundAdmission.filters = nil
       }
-      if policies.asksOthers, reception.filters?.passed == nil {
+      if policies.hasExternalAuthorization, inboundAdmission.filters?.passed == nil {
         let call = call(InboundRequest(head), from: caller, source, to: target, of: own, in: state)
-        if let first = policies.question(from: reception.agreed, about: call) {
-          reception.refuse(first, by: policies, of: own, self) { call }
+        if let first = policies.question(from: inboundAdmission.agreed, about: call) {
+          inboundAdmission.refuse(first, by: policies, of: own, self) { call }
           return first
         }
       }
-      if policies.verifiesTokens, reception.filters?.isAtTokens ?? true {
-        do throws(Admission.Refusal) { reception.claims = try authenticate(&head, by: policies) } catch {
-          reception.refuse(with: error)
+      if policies.verifiesTokens, inboundAdmission.filters?.isAtTokens ?? true {
+        do throws(Admission.Refusal) { inboundAdmission.claims = try authenticate(&head, by: policies) } catch {
+          inboundAdmission.refuse(with: error)
           return .refused(error)
         }
       }
     }
-    if let phase = reception.filters?.duePhase, phase != .admitted { return .undecided(.filters(phase)) }
-    let claims = reception.claims
+    if let phase = inboundAdmission.filters?.duePhase, phase != .admitted { return .undecided(.filters(phase)) }
+    let claims = inboundAdmission.claims
     let peer = caller?.identity ?? source.map { state.localPeers[$0].identity }
     let undecided = policies?.admitsByIndex(head, from: peer, toPort: target.port) == true ? nil : policies
-    let admission = reception.admit(isRequest: true, by: undecided, of: own, self) {
+    let admission = inboundAdmission.admit(isRequest: true, by: undecided, of: own, self) {
       call(hold(head), from: caller, source, to: target, of: own, in: state, claims)
     }
     guard let limits = policies?.limits, case .admitted = admission else { return admission }
@@ -209,7 +212,7 @@ extension Worker {
     switch verdict(on: question, for: target.localWorkload, in: own) {
     case .goesOn?: return .admitted
     case .refused(let refusal)?:
-      reception.refuse(with: refusal)
+      inboundAdmission.refuse(with: refusal)
       return .refused(refusal)
     case nil: return .undecided(.limits(question))
     }
@@ -217,48 +220,53 @@ extension Worker {
 
   /// The same for an opaque connection.
   func receive(
-    connectionFrom caller: Caller, _ source: Int?, to target: InboundTarget, by addressed: AddressedCall? = nil,
-    in state: ServingState, as reception: inout Reception?
+    connectionFrom caller: DownstreamConnectionInfo, _ source: Int?, to target: InboundTarget,
+    by addressed: AddressedCall? = nil,
+    in state: ServingState, as inboundAdmission: inout InboundAdmission?
   ) -> Admission {
     let own = target.isNew ? self.state : state
     let policies = own.policies(at: target)
     guard policies != nil || target.cluster != nil else {
-      reception = Reception(target, addressed, in: own)
+      inboundAdmission = InboundAdmission(target, addressed, in: own)
       return .admitted
     }
-    var new = Reception(target, addressed, in: own)
-    defer { reception = new }
+    var new = InboundAdmission(target, addressed, in: own)
+    defer { inboundAdmission = new }
     return decide(connectionFrom: caller, source, by: policies, of: own, in: state, as: &new)
   }
 
   func receiveAgain(
-    connectionFrom caller: Caller, _ source: Int?, in state: ServingState, as reception: inout Reception?
+    connectionFrom caller: DownstreamConnectionInfo, _ source: Int?, in state: ServingState,
+    as inboundAdmission: inout InboundAdmission?
   ) -> Admission {
-    guard var waiting = reception else { return .refused(Admission.Refusal(.notProcessed)) }
-    defer { reception = waiting }
+    guard var waiting = inboundAdmission else { return .refused(Admission.Refusal(.notProcessed)) }
+    defer { inboundAdmission = waiting }
     let own = waiting.newer ?? state
     return decide(
       connectionFrom: caller, source, by: own.policies(at: waiting.target), of: own, in: state, as: &waiting)
   }
 
   private func decide(
-    connectionFrom caller: Caller, _ source: Int?, by policies: InboundPolicies?, of own: ServingState, in state: ServingState,
-    as reception: inout Reception
+    connectionFrom caller: DownstreamConnectionInfo, _ source: Int?, by policies: InboundPolicies?, of own: ServingState,
+    in state: ServingState,
+    as inboundAdmission: inout InboundAdmission
   ) -> Admission {
-    let target = reception.target
+    let target = inboundAdmission.target
     let call = { self.call(nil, from: caller, source, to: target, of: own, in: state) }
-    if let policies, policies.asksOthers, let first = policies.question(from: reception.agreed, about: call()) {
-      reception.refuse(first, by: policies, of: own, self, call)
+    if let policies, policies.hasExternalAuthorization,
+      let first = policies.question(from: inboundAdmission.agreed, about: call())
+    {
+      inboundAdmission.refuse(first, by: policies, of: own, self, call)
       return first
     }
-    return reception.admit(isRequest: false, by: policies, of: own, self, call)
+    return inboundAdmission.admit(isRequest: false, by: policies, of: own, self, call)
   }
 
   /// Whether the workload's own policies change requests on their way to the application.
   func changesRequests(to target: InboundTarget, in state: ServingState) -> Bool {
     if (target.isNew ? self.state : state).filters != nil { return true }
     guard let policies = (target.isNew ? self.state : state).policies(at: target) else { return false }
-    return policies.verifiesTokens || policies.asksOthers
+    return policies.verifiesTokens || policies.hasExternalAuthorization
   }
 
   func authenticate(_ head: inout RequestHead, by policies: InboundPolicies) throws(Admission.Refusal) -> VerifiedClaims? {

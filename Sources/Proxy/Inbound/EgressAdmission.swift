@@ -6,7 +6,7 @@ import Traffic
 
 /// A call that leaves the mesh for a service which policies are written for. The node of its client decides about it: no workload behind
 /// the service would ask them.
-final class Departure {
+final class EgressAdmission {
   /// Who calls, an index into the state's local workloads.
   let source: Int?
   /// An index into the snapshot's services.
@@ -25,7 +25,7 @@ final class Departure {
 
   /// Nil where nothing is asked, and for addresses that clients name themselves.
   init?(of source: Int?, to service: Int?, at host: String, _ port: UInt16, in state: ServingState) {
-    guard let service, let policies = state.leavingPolicies?.policies(forService: service) else { return nil }
+    guard let service, let policies = state.egressPolicies?.policies(forService: service) else { return nil }
     self.source = source
     self.service = service
     self.policies = policies
@@ -36,20 +36,23 @@ final class Departure {
   func leads(to host: String, _ port: UInt16) -> Bool { address == (host, port) }
 
   /// Whether the request outside is another than the one that has come.
-  var changesRequest: Bool { policies.verifiesTokens || policies.asksOthers }
+  var changesRequest: Bool { policies.verifiesTokens || policies.hasExternalAuthorization }
 
   func agree(to question: Admission.Question) {
     if case .authorizer(_, let number) = question { agreed = number + 1 }
   }
 
-  func call(_ request: InboundRequest?, from caller: Caller?, _ worker: Worker) -> InboundCall<InboundRequest> {
+  func call(_ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ worker: Worker) -> InboundCall<InboundRequest>
+  {
     let ip = IPAddress(address.host)?.unmapped.bytes ?? []
     return worker.call(request, from: caller, source, to: (ip, address.port), in: state, claims)
   }
 
   /// Who has to be asked first, or why the call is refused at once.
-  fileprivate func question(about request: InboundRequest?, from caller: Caller?, _ worker: Worker) -> Admission? {
-    guard policies.asksOthers else { return nil }
+  fileprivate func question(about request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ worker: Worker)
+    -> Admission?
+  {
+    guard policies.hasExternalAuthorization else { return nil }
     let call = call(request, from: caller, worker)
     var first = policies.question(from: agreed, about: call)
     // Authorizers are asked in the name of a workload.
@@ -60,7 +63,8 @@ final class Departure {
     return first
   }
 
-  fileprivate func decide(about request: InboundRequest?, from caller: Caller?, _ worker: Worker) -> Admission {
+  fileprivate func decide(about request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ worker: Worker) -> Admission
+  {
     let call = call(request, from: caller, worker)
     let admission = Admission(
       ofRequest: request != nil, by: policies, within: nil, at: worker.loop.now, draws: &worker.draws
@@ -79,7 +83,7 @@ final class Departure {
 
 extension Worker {
   /// - Parameter head: becomes what may be seen of the request outside.
-  func admit(_ head: inout RequestHead, from caller: Caller?, on departure: Departure) -> Admission {
+  func admit(_ head: inout RequestHead, from caller: DownstreamConnectionInfo?, on departure: EgressAdmission) -> Admission {
     if let first = departure.question(about: InboundRequest(head), from: caller, self) { return first }
     if departure.policies.verifiesTokens {
       do throws(Admission.Refusal) { departure.claims = try authenticate(&head, by: departure.policies) } catch {
@@ -89,7 +93,7 @@ extension Worker {
     return departure.decide(about: InboundRequest(head), from: caller, self)
   }
 
-  func admit(connectionFrom caller: Caller, on departure: Departure) -> Admission {
+  func admit(connectionFrom caller: DownstreamConnectionInfo, on departure: EgressAdmission) -> Admission {
     departure.question(about: nil, from: caller, self) ?? departure.decide(about: nil, from: caller, self)
   }
 }

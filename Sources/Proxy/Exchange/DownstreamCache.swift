@@ -4,8 +4,8 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Values that are worked out once for many requests of a client. Apart from the `Caller`, so that an idle connection has none.
-final class CallerCache {
+/// Values that are worked out once for many requests of a client. Apart from the `DownstreamConnectionInfo`, so that an idle connection has none.
+final class DownstreamCache {
   private let address: SocketAddress
   private let localAddress: SocketAddress
 
@@ -14,7 +14,7 @@ final class CallerCache {
   /// Of its last request, whether the host was another server's, in the state of this number.
   var lastHost: (generation: UInt64, host: [UInt8], isMisdirected: Bool)?
   /// What policies were told of its last call.
-  var lastFacts: (place: CallFacts.Place, facts: CallFacts)?
+  var lastFacts: (place: PolicyAttributes.Place, facts: PolicyAttributes)?
   /// What a gateway says of its certificate.
   var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
   /// Its element of `x-forwarded-client-cert` for a workload of this node, in the state of this number.
@@ -32,5 +32,5 @@ final class CallerCache {
   private(set) lazy var addressText = address.description
   private(set) lazy var localAddressText = localAddress.description
 
-  init(_ caller: Caller) { (address, localAddress) = (caller.address, caller.localAddress) }
+  init(_ caller: DownstreamConnectionInfo) { (address, localAddress) = (caller.address, caller.localAddress) }
 }

@@ -8,7 +8,7 @@ import Traffic
 // end; the others notice nothing, and nobody looks at any while policies stay as they are.
 extension Exchange {
   /// Ends the request if it would be refused now.
-  func heed(_ new: ServingState) {
+  func reauthorize(_ new: ServingState) {
     // Who waits for an authorizer has not been admitted yet. It is looked at again later, as all are.
     guard new.policyNumber != state.policyNumber, phase != .idle, tunnel == nil, inquiry == nil, client != nil else { return }
     if filters?.holdsRequest == true { return }
@@ -18,7 +18,7 @@ extension Exchange {
 
   private func end(by refusal: Admission.Refusal) {
     guard phase == .responding || phase == .tunnel else {
-      reception?.refuse(with: refusal)
+      inboundAdmission?.refuse(with: refusal)
       return reply(ProxyReply(refusal))
     }
     dropUpstream()
@@ -57,11 +57,11 @@ extension Exchange {
   }
 
   private func workloadRefusal(in new: ServingState) -> Admission.Refusal? {
-    guard let reception, let now = reception.present(in: new, after: state) else { return nil }
+    guard let inboundAdmission, let now = inboundAdmission.present(in: new, after: state) else { return nil }
     let call = { [self] in
       worker.call(
         InboundRequest(head), from: caller, peers.sourceLocal, to: now.target, of: new, in: state,
-        now.policies.trusted(reception.claims))
+        now.policies.trusted(inboundAdmission.claims))
     }
     guard let refusal = now.policies.refusal(ofAdmittedBy: now.before, call), concerns(refusal) else { return nil }
     worker.audit(refusal, at: DecisionTrace.Place(now.target, in: new), call)
@@ -69,7 +69,7 @@ extension Exchange {
   }
 
   private func outsideRefusal(in new: ServingState) -> Admission.Refusal? {
-    guard new.leavingPolicies != nil, reception == nil, phase != .deciding, let cluster = routing.cluster,
+    guard new.egressPolicies != nil, inboundAdmission == nil, phase != .deciding, let cluster = routing.cluster,
       snapshot.clusters.indices.contains(cluster)
     else { return nil }
     if attempt.endpoint?.mesh != nil { return nil }
@@ -102,7 +102,7 @@ extension Exchange {
   }
 }
 
-extension Reception {
+extension InboundAdmission {
   /// The workload in the worker's latest state, with its policies there and those that have admitted the call. Nil where there are none.
   func present(
     in new: ServingState, after state: ServingState

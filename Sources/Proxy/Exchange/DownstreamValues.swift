@@ -5,7 +5,7 @@ import SnapshotModel
 import Telemetry
 
 // The values of operators for a client's connection: the same for HTTP and for opaque connections.
-extension Caller {
+extension DownstreamConnectionInfo {
   /// The name that the client asked for by TLS.
   func appendServerName(to out: inout [UInt8]) {
     if let peer { out += peer.serverName } else if let name = tls?.serverName { out += name.utf8 }

@@ -20,10 +20,11 @@ extension Worker {
   ///   - source: of this node, an index into the state's local workloads.
   ///   - own: the state that knows the target's workload.
   func call(
-    _ request: InboundRequest?, from caller: Caller?, _ source: Int?, to target: InboundTarget, of own: ServingState,
+    _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?, to target: InboundTarget,
+    of own: ServingState,
     in state: ServingState, _ claims: VerifiedClaims? = nil
   ) -> InboundCall<InboundRequest> {
-    let place = CallFacts.Place(generation: own.generation, localWorkload: target.localWorkload, port: target.port)
+    let place = PolicyAttributes.Place(generation: own.generation, localWorkload: target.localWorkload, port: target.port)
     let client = state.forwardedClient(request)
     if let known = caller?.cache.lastFacts, known.place == place, known.facts.fits(client, claims) {
       return InboundCall(request, known.facts)
@@ -36,14 +37,15 @@ extension Worker {
 
   /// - Parameter place: address and port of the other end.
   func call(
-    _ request: InboundRequest?, from caller: Caller?, _ source: Int?, to place: (address: [UInt8], port: UInt16),
+    _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?,
+    to place: (address: [UInt8], port: UInt16),
     in state: ServingState, _ claims: VerifiedClaims? = nil
   ) -> InboundCall<InboundRequest> {
     let near = source.map { state.localPeers[$0] }
     let address = near.map(\.address) ?? caller?.ipBytes ?? []
     return InboundCall(
       request,
-      CallFacts(
+      PolicyAttributes(
         peer: caller?.identity ?? near?.identity, sourceAddress: address,
         remoteAddress: state.forwardedClient(request) ?? address, destinationAddress: place.address,
         destinationPort: place.port,
@@ -52,7 +54,7 @@ extension Worker {
   }
 }
 
-extension CallFacts {
+extension PolicyAttributes {
   /// Where a connection's calls go, by which what policies ask of them is known again.
   struct Place: Equatable {
     /// Of the state that numbers the workloads.
@@ -84,14 +86,15 @@ extension ServingState {
 
   /// A call as the policies of a gateway's listener see it: from a client outside the mesh.
   func gatewayCall(
-    _ request: InboundRequest?, from caller: Caller, serverName: [UInt8]? = nil, _ claims: VerifiedClaims? = nil
+    _ request: InboundRequest?, from caller: DownstreamConnectionInfo, serverName: [UInt8]? = nil,
+    _ claims: VerifiedClaims? = nil
   ) -> InboundCall<InboundRequest> {
-    let place = CallFacts.Place(generation: generation, localWorkload: -1, port: 0)
+    let place = PolicyAttributes.Place(generation: generation, localWorkload: -1, port: 0)
     let client = forwardedClient(request)
     if serverName == nil, let known = caller.cache.lastFacts, known.place == place, known.facts.fits(client, claims) {
       return InboundCall(request, known.facts)
     }
-    let facts = CallFacts(
+    let facts = PolicyAttributes(
       peer: nil, sourceAddress: caller.ipBytes, remoteAddress: client ?? caller.ipBytes,
       destinationAddress: caller.localIPBytes, destinationPort: caller.localAddress.port ?? 0,
       serverName: serverName ?? caller.tls?.serverName.map { Array($0.utf8) }, claims: claims)
