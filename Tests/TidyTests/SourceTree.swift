@@ -4,7 +4,7 @@ import Testing
 
 /// One Swift file of this package.
 struct SourceFile: Sendable, CustomTestStringConvertible {
-  /// Path from the package root, such as `Sources/Proxy/Worker.swift`.
+  /// Path from the package root, such as `Sources/Proxy/Worker/Worker.swift`.
   let path: String
   let lines: [Substring]
   /// Lines without comments and texts, so that only code is judged; the numbers start at 1.

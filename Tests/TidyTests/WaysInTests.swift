@@ -8,13 +8,13 @@ import Testing
 
   /// Who opens connections that carry calls, and where it asks the workload first.
   static let callers = [
-    "Sources/Proxy/Exchange/Connecting.swift": "Sources/Proxy/Inbound/RequestReception.swift",
-    "Sources/Proxy/ServiceCalls/ClusterCall.swift": "Sources/Proxy/ServiceCalls/ClusterCall.swift",
-    "Sources/Proxy/TCP/TCPForwarding.swift": "Sources/Proxy/Inbound/TCPReception.swift",
+    "Sources/Proxy/Exchange/Connecting.swift": "Sources/Proxy/Admission/RequestReception.swift",
+    "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift": "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
+    "Sources/Proxy/TCP/TCPForwarding.swift": "Sources/Proxy/Admission/TCPReception.swift",
   ]
   /// What they open them with, and where that is written.
   static let openers = [
-    ".openUpstream(": "Sources/Proxy/UpstreamPool.swift", ".openHTTP2Upstream(": "Sources/Proxy/HTTP2/HTTP2UpstreamPool.swift",
+    ".openUpstream(": "Sources/Proxy/Upstream/UpstreamPool.swift", ".openHTTP2Upstream(": "Sources/Proxy/HTTP2/HTTP2UpstreamPool.swift",
     ".connectEnd(": "Sources/Proxy/TCP/TCPConnecting.swift",
   ]
 
@@ -43,6 +43,6 @@ import Testing
       #expect(try Self.code(path).contains { $0.contains("worker.receive(") }, "\(path) no longer asks Worker.receive")
     }
     let connecting = files.filter { $0.code.contains { $0.text.contains("upstreamStream(") } }.map(\.path)
-    #expect(Set(connecting) == Set(Self.openers.values).union(["Sources/Proxy/UpstreamSecurity.swift"]))
+    #expect(Set(connecting) == Set(Self.openers.values).union(["Sources/Proxy/Upstream/UpstreamSecurity.swift"]))
   }
 }
