@@ -16,6 +16,10 @@ def find():
     return next((path for path in map(shutil.which, NAMES) if path), None)
 
 
+class ProtocolError(Exception):
+    pass
+
+
 class Browser:
     def __init__(self, program):
         self.profile = tempfile.mkdtemp(prefix="mesh-browser-")
@@ -66,7 +70,7 @@ class Browser:
             answer = self.receive()
             if answer.get("id") == self.last:
                 if "error" in answer:
-                    raise RuntimeError(f"{method}: {answer['error']['message']}")
+                    raise ProtocolError(f"{method}: {answer['error']['message']}")
                 return answer["result"]
             if answer.get("method") == "Runtime.exceptionThrown":
                 details = answer["params"]["exceptionDetails"]
@@ -97,8 +101,11 @@ class Browser:
         """Until an expression holds; how long that took."""
         start = time.monotonic()
         while time.monotonic() < start + seconds:
-            if self.run(f"Boolean({code})"):
-                return time.monotonic() - start
+            try:
+                if self.run(f"Boolean({code})"):
+                    return time.monotonic() - start
+            except ProtocolError:
+                pass  # The page is being replaced.
             time.sleep(0.05)
         raise TimeoutError(f"not within {seconds} s: {what}; the page says: {self.run('document.body.innerText')[:1500]}")
 
@@ -106,7 +113,8 @@ class Browser:
         return self.run(f"[...document.querySelectorAll({json.dumps(selector)})].map(e => e.textContent).join('\\n')")
 
     def click(self, selector):
-        self.run(f"document.querySelector({json.dumps(selector)}).click()")
+        """As soon as the element is there and enabled."""
+        self.wait(f"(e => e && !e.disabled && (e.click(), true))(document.querySelector({json.dumps(selector)}))", selector)
 
     def key(self, name):
         for kind in ("rawKeyDown", "keyUp"):

@@ -14,8 +14,7 @@ import resource
 import statistics
 import sys
 
-from capture import obstacle
-from capture_lab import Lab, shell
+from capture_lab import Lab, obstacle, shell
 from mesh import eventually
 
 ROUNDS = 15

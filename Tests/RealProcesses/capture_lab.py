@@ -4,16 +4,17 @@ This process is a third host outside the mesh, with the name server and a web se
 """
 
 import contextlib
-import ctypes
 import json
 import os
 import pathlib
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
 
 import debian
+import namespaces
 from mesh import eventually
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -23,7 +24,7 @@ OUTSIDE_V6, N1_V6, N2_V6 = "2001:db8::1", "2001:db8::11", "2001:db8::12"
 CURL = "curl -sSf --noproxy '*' --max-time 30"
 CURL_REFUSED = 7
 WWW_DATA = 33
-CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
+TOOLS = ("curl", "dig", "dnsmasq", "ip", "nft")
 ENVIRONMENT = {**debian.ENVIRONMENT, "PATH": f"{os.environ['PATH']}:/usr/sbin"}
 
 
@@ -32,6 +33,20 @@ def shell(script, check=True):
                           text=True, timeout=600)
     assert not check or done.returncode == 0, done
     return done
+
+
+def obstacle():
+    """Why this machine cannot run the tests, or None."""
+    if reason := namespaces.bridge_obstacle() or debian.prepare():
+        return reason
+    with namespaces.machine_network():
+        subprocess.run([ROOT / "scripts/install-tools", *TOOLS], check=True)
+    if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
+        return f"missing: {', '.join(missing)}"
+    probe = 'table inet t { flags owner; chain c { type filter hook prerouting priority 0; tcp dport 1 socket cgroupv2 level 1 "." tproxy to :1; }; }'
+    if shell(f"unshare --net sh -c 'ip link set lo up && ip -6 rule add fwmark 1 && nft \"$0\"' '{probe}'", check=False).returncode:
+        return "this machine has no IPv6 policy routing, or nftables' owned tables, socket match or TPROXY"
+    return None
 
 
 def is_refused(done):
@@ -102,12 +117,11 @@ class Lab(contextlib.ExitStack):
         self.n1.run(f"mesh-node join {self.n2.json('mesh-node token create -o json')['token']}")
 
     def become_outside_host(self):
-        if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
-            raise OSError("no network namespace can be made")
-        shell(f"""mount --make-rslave /; cd {self.directory}
+        self.enter_context(namespaces.own_host())
+        shell(f"""cd {self.directory}
             echo nameserver {OUTSIDE} >resolv.conf; mount --bind resolv.conf /etc/resolv.conf
             printf '%s\\n' 'passwd: files' 'group: files' 'hosts: files dns' >nsswitch.conf; mount --bind nsswitch.conf /etc/nsswitch.conf
-            ip link set lo up; ip link add hosts address 02:00:00:00:00:01 up type bridge
+            ip link add hosts address 02:00:00:00:00:01 up type bridge
             ip address add {OUTSIDE}/24 dev hosts; ip address add {OUTSIDE_V6}/64 dev hosts nodad""")
         self.spawn(f"dnsmasq -k -C /dev/null --pid-file= --no-resolv --no-hosts --local=/#/ --host-record=www.outside.test,{OUTSIDE}")
         self.spawn(shlex.join([sys.executable, f"{PROGRAMS}/app.py", "outside", "80"]))
@@ -135,8 +149,10 @@ class Lab(contextlib.ExitStack):
             json.dumps({"apiVersion": groups.get(kind, "security.istio.io/") + "v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
             for kind, name, spec in objects)
         self.n2.run("mesh-node apply --wait -f -", input=text)
-        yield
-        self.n2.run("mesh-node delete --wait -f -", input=text)
+        try:
+            yield
+        finally:
+            self.n2.run("mesh-node delete --wait -f -", input=text)
 
     def logs(self):
         return "\n".join(host.text("journalctl -n 25 -o short-precise | cut -c 8-260; nft list tables") for host in (self.n1, self.n2))

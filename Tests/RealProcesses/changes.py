@@ -16,7 +16,7 @@ import threading
 import time
 import typing
 
-from chaos import UnixConnection
+from cluster_bench import UnixConnection
 from mesh import Mesh, eventually
 
 GATEWAY_PORT = 8080

@@ -1,54 +1,25 @@
-#!/usr/bin/env python3
-"""Breaks a cluster of real processes, each node in a network namespace of its own, under traffic and configuration writes.
+"""A cluster whose nodes have a network namespace each, the load on it while it is broken, and the verdict (test_chaos.py)."""
 
-usage: chaos.py MESH_NODE [--minutes N] [--seed X] [--nodes N] [--short] [--bootstrap [--events NAME,…]] [-o table|json]
-
-Faults: partitions (also one-way), kill -9 of one and of all nodes, restarts, pauses, full disks, slow and lossy networks where the
-kernel has netem; one at a time, or two on different nodes. One seed draws the same faults again. An operator meanwhile moves roles,
-drains nodes and changes the gossip key. Afterwards it is checked that
-- writes and consistent reads (get --consistent, of any node) are linearizable, key by key (history.py);
-- what a node showed at any moment is a prefix of the log, and no node ever went back, not even over a restart, but for those that
-  heard from no leader since their start and say so;
-- every acknowledged write is there, and the order of revisions agrees with the order of time;
-- all nodes agree on members, leader, revision and registry, within two minutes after the last fault;
-- every failed request is explained by a fault that was in force: a full disk explains none, and a node that died or stands still
-  explains requests to others only until they have found out.
-Exits 1 otherwise. Needs root. Wall clocks do not jump: the kernel has one for all.
---short runs a fixed list of faults on three nodes, in less than a minute, and is part of `make test`.
---bootstrap breaks a cluster that was made by `bootstrap` and tokens instead, with other faults: see chaos_life.py.
-"""
-
-import argparse
 import http.client
 import json
 import os
 import random
-import shutil
-import signal
 import subprocess
 import sys
 import threading
 import time
 
-import chaos_life
-import debian
-import history
 from chaos_clients import Clients, judge_history
+from chaos_faults import GRACE, drawn_faults, short_faults
 from cluster_bench import UnixConnection
 from mesh import Mesh, eventually
 
-INSIDE = "MESH_CHAOS_NAMESPACE"
 NETWORK = "10.77.0"
 GATEWAY_PORT = 8080
 GATEWAYS = ("n1", "n2")
-NAMESPACES = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 HERE = os.path.dirname(os.path.abspath(__file__))
-# After a fault has healed: time in which consequences are still explained by it.
-GRACE = 5.0
 # In which a process that was started again has to serve; how long that takes is a matter of the machine.
 RETURN = 60.0
-# Until the others have found out about a node that died or stands still.
-DETECTION = 8.0
 DISK_BYTES = 64 << 20
 
 
@@ -61,7 +32,6 @@ class ChaosMesh(Mesh):
 
     def __init__(self, program, nodes):
         super().__init__(program, nodes=nodes, gateways=GATEWAYS, network=NETWORK)
-        ip("link", "set", "lo", "up")
         ip("link", "add", "bridge", "type", "bridge")
         ip("addr", "add", f"{NETWORK}.254/24", "dev", "bridge")
         ip("link", "set", "bridge", "up")
@@ -101,201 +71,6 @@ class ChaosMesh(Mesh):
 
     def unblock(self, sender, receiver):
         ip("-n", sender, "route", "del", "blackhole", f"{self.addresses[receiver]}/32", check=False)
-
-
-# Faults: what they do, how they heal, and which failed requests they explain.
-
-
-class Fault:
-    """`nodes` is whom it touches; two faults at a time touch different nodes."""
-
-    ends_processes = False
-
-    def __init__(self, nodes, words):
-        self.nodes, self.words = nodes, words
-        self.began = self.healed = None
-        # When gateways whose process it ended served again.
-        self.back = {}
-
-    def explains(self, gateway, began, ended):
-        """All of its time, and a while after it."""
-        return ended >= self.began and began <= max(self.healed + GRACE, self.back.get(gateway, 0))
-
-    def explains_for_others(self, gateway, began, ended):
-        """All of its time where the node itself is asked; else while it is news."""
-        if gateway in self.nodes:
-            return Fault.explains(self, gateway, began, ended)
-        news = min(self.healed, self.began + DETECTION)
-        return (ended >= self.began and began <= news) or (ended >= self.healed and began <= self.healed + GRACE)
-
-
-class Partition(Fault):
-    def __init__(self, some, rest, kind):
-        self.pairs = [(a, b) for a in some for b in rest]
-        if kind == "both ways":
-            self.pairs += [(b, a) for a, b in self.pairs]
-        elif kind == "in only":
-            self.pairs = [(b, a) for a, b in self.pairs]
-        super().__init__([*some, *rest], f"partition {'+'.join(some)} | {'+'.join(rest)}, {kind}")
-
-    @classmethod
-    def drawn(cls, mesh, draws):
-        names = list(mesh.addresses)
-        some = draws.sample(names, draws.randint(1, len(names) // 2))
-        return cls(some, [name for name in names if name not in some], draws.choice(["both ways", "out only", "in only"]))
-
-    def begin(self, mesh):
-        for pair in self.pairs:
-            mesh.block(*pair)
-
-    def heal(self, mesh):
-        for pair in self.pairs:
-            mesh.unblock(*pair)
-
-
-class NodeFault(Fault):
-    """A fault of one node."""
-
-    words_of = "fault of"
-
-    def __init__(self, node):
-        self.node = node
-        super().__init__([node], f"{self.words_of} {node}")
-
-    @classmethod
-    def drawn(cls, mesh, draws):
-        return cls(draws.choice(list(mesh.addresses)))
-
-    explains = Fault.explains_for_others
-
-
-class Kill(NodeFault):
-    words_of = "kill -9"
-    ends_processes = True
-
-    def begin(self, mesh):
-        mesh.processes[self.node].kill()
-        mesh.processes[self.node].wait()
-
-    def heal(self, mesh):
-        mesh.start_node(self.node)
-
-
-class KillAll(Fault):
-    ends_processes = True
-
-    def __init__(self, mesh):
-        super().__init__(list(mesh.addresses), "kill -9 all nodes at once")
-
-    @classmethod
-    def drawn(cls, mesh, draws):
-        return cls(mesh)
-
-    def begin(self, mesh):
-        for name in mesh.addresses:
-            mesh.processes[name].kill()
-        for name in mesh.addresses:
-            mesh.processes[name].wait()
-
-    def heal(self, mesh):
-        for name in mesh.addresses:
-            mesh.start_node(name)
-
-
-class Restart(NodeFault):
-    """Stopped in order: only who asks this very node while it is away notices."""
-
-    words_of = "restart"
-    ends_processes = True
-
-    def begin(self, mesh):
-        mesh.processes[self.node].send_signal(signal.SIGTERM)
-
-    def heal(self, mesh):
-        try:
-            mesh.processes[self.node].wait(60)
-        except subprocess.TimeoutExpired:
-            raise RuntimeError(f"{self.node} did not stop within 60 s of SIGTERM") from None
-        mesh.start_node(self.node)
-
-    def explains(self, gateway, began, ended):
-        return gateway == self.node and Fault.explains(self, gateway, began, ended)
-
-
-class Pause(NodeFault):
-    words_of = "pause"
-
-    def begin(self, mesh):
-        mesh.processes[self.node].send_signal(signal.SIGSTOP)
-
-    def heal(self, mesh):
-        mesh.processes[self.node].send_signal(signal.SIGCONT)
-
-
-class FullDisk(NodeFault):
-    words_of = "full disk on"
-
-    def begin(self, mesh):
-        try:
-            with open(f"{mesh.disk(self.node)}/ballast", "wb", buffering=0) as out:
-                while True:
-                    out.write(bytes(1 << 16))
-        except OSError:
-            pass
-
-    def heal(self, mesh):
-        os.unlink(f"{mesh.disk(self.node)}/ballast")
-
-    def explains(self, gateway, began, ended):
-        return False
-
-
-class SlowNetwork(Fault):
-    def __init__(self, node, delay, loss):
-        self.node, self.delay, self.loss = node, delay, loss
-        super().__init__([node], f"{delay} ms delay and {loss} % loss at {node}")
-
-    @classmethod
-    def drawn(cls, mesh, draws):
-        return cls(draws.choice(list(mesh.addresses)), draws.randint(20, 200), draws.randint(0, 10))
-
-    def begin(self, mesh):
-        subprocess.run(
-            ["ip", "netns", "exec", self.node, "tc", "qdisc", "replace", "dev", "eth0", "root", "netem", "delay",
-             f"{self.delay}ms", f"{self.delay // 4}ms", "loss", f"{self.loss}%"], check=True)
-
-    def heal(self, mesh):
-        subprocess.run(["ip", "netns", "exec", self.node, "tc", "qdisc", "del", "dev", "eth0", "root"], check=False)
-
-
-def drawn_faults(mesh, draws):
-    """(faults at one time, seconds they last, seconds of peace after them), without end."""
-    kinds = [Partition, Kill, Pause, FullDisk, Restart]
-    kinds = kinds * 3 + [KillAll] + ([SlowNetwork] * 3 if shutil.which("tc") and has_netem(mesh) else [])
-    while True:
-        together = [draws.choice(kinds).drawn(mesh, draws)]
-        other = draws.choice(kinds).drawn(mesh, draws)
-        if draws.random() < 0.4 and not set(other.nodes) & set(together[0].nodes):
-            together.append(other)
-        yield together, draws.uniform(0.5, 12), draws.uniform(0.5, 6)
-
-
-def short_faults(mesh):
-    """Each kind once, on three nodes."""
-    n1, n2, n3 = mesh.addresses
-    return [
-        ([Partition([n1], [n2, n3], "both ways")], 4, 2), ([Partition([n2], [n1, n3], "out only")], 4, 2), ([Kill(n3)], 3, 2),
-        ([Pause(n1)], 4, 2), ([FullDisk(n2)], 3, 2),
-    ]
-
-
-def has_netem(mesh):
-    node = next(iter(mesh.addresses))
-    command = ["ip", "netns", "exec", node, "tc", "qdisc"]
-    works = subprocess.run([*command, "add", "dev", "lo", "root", "netem", "delay", "0ms"], capture_output=True).returncode == 0
-    if works:
-        subprocess.run([*command, "del", "dev", "lo", "root"], capture_output=True)
-    return works
 
 
 # What goes on meanwhile.
@@ -460,6 +235,7 @@ def await_agreement(mesh, when):
 
 
 def run(options):
+    """Returns problems and figures."""
     draws = random.Random(options.seed)
     faults = []
     with ChaosMesh(options.program, options.nodes) as mesh:
@@ -479,7 +255,7 @@ def run(options):
             for together, length, peace in plan:
                 if not options.short and time.monotonic() > started + options.minutes * 60:
                     break
-                inflict(mesh, together, length, faults, started, options)
+                inflict(mesh, together, length, faults, started)
                 time.sleep(peace)
             # What changes all the time cannot be equal everywhere at one moment.
             if operator:
@@ -495,14 +271,13 @@ def run(options):
         problems += [f"{name} ended by itself" for name in mesh.addresses if mesh.processes[name].poll() is not None]
         if problems:
             for name in mesh.addresses:
-                print(mesh.log(name, 400 if options.output == "table" else 60), file=sys.stderr)
+                print(mesh.log(name, 100), file=sys.stderr)
         return problems, numbers
 
 
-def inflict(mesh, together, length, faults, started, options):
-    if options.output == "table":
-        words = "; ".join(fault.words for fault in together)
-        print(f"{time.monotonic() - started:7.1f} s  {words}, {length:.1f} s", flush=True)
+def inflict(mesh, together, length, faults, started):
+    words = "; ".join(fault.words for fault in together)
+    print(f"{time.monotonic() - started:7.1f} s  {words}, {length:.1f} s", flush=True)
     for fault in together:
         fault.began, fault.healed = time.monotonic(), float("inf")
         faults.append(fault)
@@ -533,54 +308,3 @@ def ask_gateway(mesh, gateway):
         return connection.getresponse().status
     finally:
         connection.close()
-
-
-def cannot_run():
-    """Why there can be no hosts of its own here; None when there can."""
-    if os.geteuid() != 0:
-        return "it needs root"
-    for program in ("ip", "unshare", "mount"):
-        if not shutil.which(program):
-            return f"it needs {program} (Debian: iproute2 util-linux)"
-    tried = subprocess.run([*NAMESPACES, "sh", "-c", "mount -t tmpfs tmpfs /mnt && ip link add name trial type bridge && ip link add name left type veth peer name right"],
-                           capture_output=True, text=True)
-    return None if tried.returncode == 0 else f"namespaces, tmpfs, bridges and veth pairs cannot be made here: {tried.stderr.strip()}"
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("program", metavar="MESH_NODE")
-    parser.add_argument("--minutes", type=float, default=5)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
-    parser.add_argument("--nodes", type=int)
-    parser.add_argument("--short", action="store_true", help="a fixed list of faults instead of drawn ones")
-    parser.add_argument("--bootstrap", action="store_true", help="hosts with systemd and the package, and an operator's life as faults")
-    parser.add_argument("--events", metavar="NAME,…", help="with --bootstrap: these events of chaos_life.py, in this order")
-    parser.add_argument("-o", "--output", choices=["table", "json"], default="table")
-    options = parser.parse_args()
-    options.program = os.path.abspath(options.program)
-    options.nodes = options.nodes or (3 if options.short or options.bootstrap else 5)
-    if INSIDE not in os.environ:
-        history.check_known_histories()
-        if why := cannot_run():
-            print(f"skipped: chaos needs hosts of its own, and {why}")
-            sys.exit(0)
-        if options.bootstrap and (why := debian.prepare()):
-            print(f"skipped: {why}")
-            sys.exit(0)
-        os.execvpe("unshare", [*NAMESPACES, sys.executable, *sys.argv, "--seed", str(options.seed)], {**os.environ, INSIDE: "1"})
-    os.makedirs("/run/netns", exist_ok=True)
-    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/run/netns"], check=True)
-    if options.output == "table":
-        print(f"{options.nodes} nodes, " + (f"fixed faults, seed {options.seed}" if options.short else f"seed {options.seed}, {options.minutes} minutes"), flush=True)
-    problems, numbers = (chaos_life.run if options.bootstrap else run)(options)
-    if options.output == "json":
-        print(json.dumps({"seed": options.seed, "problems": problems, **numbers}, indent=2))
-    else:
-        print("\n" + "\n".join(f"  {key:30} {value}" for key, value in numbers.items()))
-        print("\n".join(f"PROBLEM  {problem}" for problem in problems) or "no problem found")
-    sys.exit(1 if problems else 0)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,4 +1,4 @@
-"""An operator's life as seeded faults, for chaos.py --bootstrap.
+"""An operator's life as seeded faults, for test_chaos_bootstrap.py.
 
 Hosts join through any member, are replaced until no first one is left, reboot in any order and get new addresses. Cuts and lost
 quorums outlast the certificates, clocks are set forward and back, disks are full during reloads and upgrades, and the cluster is
@@ -7,7 +7,7 @@ restored on new hosts. The promises:
 - then every gateway reaches the application of every host;
 - a node whose certificates have ended is not ready, and its workloads are not healthy;
 - an idle TCP connection outlasts a cut, and a full disk fails no request;
-- the history of writes and reads is as chaos.py demands.
+- the history of writes and reads is as test_chaos.py demands.
 """
 
 import contextlib
@@ -61,8 +61,7 @@ class Life:
         self.clients, self.problems, self.recoveries, self.writes = None, [], {}, 0
 
     def say(self, words):
-        if self.options.output == "table":
-            print(f"{time.monotonic() - self.began:7.1f} s  {words}", flush=True)
+        print(f"{time.monotonic() - self.began:7.1f} s  {words}", flush=True)
 
     def some(self, hosts, most):
         return self.draws.sample(hosts, self.draws.randint(1, most))

@@ -1,12 +1,31 @@
-"""Options and fixtures that all rings share."""
+"""Options, fixtures and hooks that all rings share."""
 
+import contextlib
 import os
+import time
 
+import namespaces
+import needs
 import pytest
+
+FAILED_STEP = pytest.StashKey()
 
 
 def pytest_addoption(parser):
-    parser.addoption("--mesh-node", metavar="PROGRAM", help="the mesh-node to test; BookinfoDemo lies beside it")
+    add = parser.getgroup("rings").addoption
+    add("--mesh-node", metavar="PROGRAM", help="the mesh-node to test; BookinfoDemo lies beside it")
+    add("--minutes", type=float, help="chaos: draw faults for so long, instead of a fixed list")
+    add("--seed", type=int, default=int(time.time()), help="chaos: one seed draws the same faults again")
+    add("--nodes", type=int, help="chaos: the size of the cluster")
+    add("--events", metavar="NAME,…", help="chaos_bootstrap: these events of chaos_life.py, in this order")
+    add("--from", dest="earlier", metavar="SOURCE", help="upgrade: the commit or program to start with")
+    add("--affected", metavar="SOURCE", help="healing: the commit or program to start with")
+    add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack: an earlier version, to run on the IPv4 host")
+    add("--envoy", action="store_true", help="gateway_api: the gateway and the sidecars are Envoys")
+    add("--shots", metavar="FOLDER", help="dashboard: take pictures of every view, light and dark, wide and narrow")
+    add("--large", type=int, default=10_000_000_000, metavar="BYTES", help="clients: the size of the large bodies")
+    add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls")
+    add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")
 
 
 @pytest.fixture(scope="session")
@@ -16,3 +35,56 @@ def mesh_node(request):
     if not program or not os.access(program, os.X_OK):
         pytest.exit(f"--mesh-node has to name a program, not {program}", pytest.ExitCode.USAGE_ERROR)
     return os.path.abspath(program)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def own_network():
+    """Where that is possible, rings share no port with anything else and have no route to the outside. Gives the obstacle, if any."""
+    if os.geteuid() == 0:
+        needs.script("install-tools", "ip")
+    obstacle = namespaces.obstacle()
+    with contextlib.nullcontext() if obstacle else namespaces.own_network():
+        yield obstacle
+
+
+@pytest.fixture(scope="module")
+def own_host():
+    """For rings that make bridges, mounts and further namespaces."""
+    needs.skip_if(namespaces.bridge_obstacle())
+    with namespaces.own_host():
+        yield
+
+
+@pytest.fixture(scope="module")
+def debian_image():
+    needs.debian_image()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """A step answers to the names of the later ones, so that -k chooses it with them."""
+    later = {}
+    for step in reversed([item for item in items if item.get_closest_marker("step")]):
+        step.extra_keyword_matches.update(later.setdefault(step.path, []))
+        later[step.path].append(step.name)
+
+
+def pytest_runtest_setup(item):
+    if item.get_closest_marker("step") and (failed := item.getparent(pytest.Module).stash.get(FAILED_STEP, None)):
+        pytest.skip(f"{failed} has failed")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Shows the logs of a failed case's fixtures."""
+    report = (yield).get_result()
+    if not report.failed:
+        return
+    if item.get_closest_marker("step"):
+        item.getparent(pytest.Module).stash[FAILED_STEP] = item.name
+    for name, value in (getattr(item, "funcargs", None) or {}).items() if report.when == "call" else ():
+        if hasattr(value, "logs"):
+            try:
+                report.sections.append((f"logs of {name}", value.logs()))
+            except Exception as error:
+                report.sections.append((f"logs of {name}", f"cannot be read: {error!r}"))

@@ -5,6 +5,7 @@ are read-only for it, and it lacks the capabilities that act on the whole machin
 """
 
 import contextlib
+import fcntl
 import os
 import shutil
 import subprocess
@@ -61,9 +62,20 @@ def prepare():
     if os.geteuid() != 0:
         return "hosts in namespaces need root"
     if not control_group() or not os.access(control_group(), os.W_OK):
-        return "there is no writable unified hierarchy of control groups"
-    if os.path.exists(IMAGE):
-        return None if os.lstat(IMAGE).st_uid == 0 else f"{IMAGE} does not belong to root"
+        return "this machine has no writable unified hierarchy of control groups"
+    # Rings that run beside each other make it once.
+    lock = os.open(os.path.dirname(IMAGE), os.O_RDONLY)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.path.exists(IMAGE):
+            return make_image()
+    finally:
+        os.close(lock)
+    return None if os.lstat(IMAGE).st_uid == 0 else f"{IMAGE} does not belong to root"
+
+
+def make_image():
+    subprocess.run([f"{os.path.dirname(os.path.abspath(__file__))}/../../scripts/install-tools", "debootstrap"], check=True)
     if not shutil.which("debootstrap"):
         return "debootstrap is missing"
     print(f"installing Debian 12 into {IMAGE}, once", flush=True)
@@ -143,6 +155,9 @@ class DebianHost:
         if check and done.returncode != 0:
             raise RuntimeError(f"{self.name}: {script}: exit code {done.returncode}\n{done.stdout}")
         return done
+
+    def logs(self):
+        return self.run("journalctl -n 30 -o short-precise | cut -c 8-260", check=False).stdout
 
     def write(self, path, text):
         self.run(f"install -D -m 644 /dev/stdin {path}", input=text)

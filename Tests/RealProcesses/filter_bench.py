@@ -1,61 +1,25 @@
-#!/usr/bin/env python3
-"""WebAssembly plug-ins, Lua scripts and external processors in a mesh of real processes."""
+"""The cost of an empty plug-in, or with --stalls the waits beside one that loops. It needs wrk and a release build.
+
+usage: scripts/with-xds-clients Tests/RealProcesses/filter_bench.py MESH-NODE [--stalls]
+"""
 
 import argparse
 import contextlib
-import ctypes.util
 import glob
-import importlib
-import os
 import pathlib
 import re
-import shutil
 import statistics
 import subprocess
-import sys
 import threading
 import time
-import traceback
 from concurrent import futures
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-PACKAGES = ["wasmtime==51.0.0", "xds-protos==1.85.0"]
+import needs
+from filter_site import HTTP_PORT, Site
+
 # Those that the empty plug-in exports and a request without a body reaches.
 CALLBACKS = 7
 ROUNDS = 11
-
-
-def skip(reason):
-    print(f"skipped: {reason}")
-    sys.exit(0)
-
-
-def prepare():
-    """Installs what is missing; returns a clang that links WebAssembly, which Swift's toolchain has."""
-    done = subprocess.run([ROOT / "scripts/install-python-packages", sys.executable, "filters", *PACKAGES], stdout=subprocess.PIPE, text=True)
-    if done.returncode:
-        skip(done.stdout.strip())
-    sys.path.insert(1, done.stdout.strip())
-    importlib.invalidate_caches()
-    if not ctypes.util.find_library("luajit-5.1"):
-        if subprocess.run([ROOT / "scripts/install-packages", "--no-password", "libluajit-5.1-2"]).returncode:
-            skip("LuaJIT is missing")
-    linker = shutil.which("wasm-ld")
-    return linker and shutil.which("clang", path=os.path.dirname(linker)) or skip("clang with wasm-ld is missing")
-
-
-def check(site, cases):
-    site.populate()
-    failed = 0
-    for case in cases:
-        try:
-            case(site)
-            print(f"ok    {case.__name__.replace('_', ' ')}", flush=True)
-        except Exception:
-            failed += 1
-            print(f"FAIL  {case.__name__}\n{traceback.format_exc()}{site.log('n1', 8)}{site.log('n2', 8)}", flush=True)
-    print(f"{len(cases) - failed} passed, {failed} failed")
-    return 1 if failed else 0
 
 
 def measure(site, url):
@@ -116,25 +80,16 @@ def measure_stalls(site):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="mesh-node")
-    parser.add_argument("--only", default="", help="a pattern for the names of cases")
-    parser.add_argument("--measure", action="store_true", help="the cost of an empty plug-in; needs wrk and a release build")
     parser.add_argument("--stalls", action="store_true", help="how long a looping plug-in keeps other requests waiting")
     options = parser.parse_args()
-    if options.measure and not shutil.which("wrk"):
-        skip("wrk is missing")
-    clang = prepare()
-    import filter_host_cases  # noqa: F401
-    import filter_script_cases  # noqa: F401
-    from filter_cases import CASES
-    from filter_site import HTTP_PORT, Site
-    with Site(options.program, clang, **({"workers": 1, "nodes": 1, "accessLog": "off"} if options.measure else {})) as site:
+    settings = {} if options.stalls else {"workers": 1, "nodes": 1, "accessLog": "off"}
+    with Site(options.program, needs.wasm_compiler(), **settings) as site:
         site.start()
         if options.stalls:
-            return measure_stalls(site)
-        if options.measure:
-            return measure(site, f"http://{site.front}:{HTTP_PORT}/direct")
-        return check(site, [case for case in CASES if re.search(options.only, case.__name__)])
+            measure_stalls(site)
+        else:
+            measure(site, f"http://{site.front}:{HTTP_PORT}/direct")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,4 +1,4 @@
-// The proxy-wasm plug-in of filters.py. `pluginName` chooses its behaviour; -DABI=0_1_0 another version; -DEMPTY does nothing.
+// The proxy-wasm plug-in of filter_site.py. `pluginName` chooses its behaviour; -DABI=0_1_0 another version; -DEMPTY does nothing.
 #define EXPORT(name) __attribute__((export_name(#name))) name
 #define IMPORT(name) __attribute__((import_module("env"), import_name("proxy_" #name))) int name
 #define WASI(name) __attribute__((import_module("wasi_snapshot_preview1"), import_name(#name))) int name

@@ -1,4 +1,4 @@
-"""The applications, module origin and external processor of filters.py, as threads on loopback addresses."""
+"""The applications, module origin and external processor of filter_site.py, as threads on loopback addresses."""
 
 import base64
 import collections

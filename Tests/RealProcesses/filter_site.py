@@ -1,4 +1,4 @@
-"""The mesh of filters.py: a gateway, `client` and `near` on n1; `far`, `bytes` and `processor` on n2."""
+"""The mesh of the rings of filters: a gateway, `client` and `near` on n1; `far`, `bytes` and `processor` on n2."""
 
 import collections
 import contextlib
@@ -12,6 +12,7 @@ import subprocess
 import urllib.parse
 
 import filter_servers as servers
+import needs
 import wasmtime
 from mesh import eventually
 from replaceable import ReloadableMesh
@@ -22,6 +23,8 @@ VERSIONS = {
     "WasmPlugin": "extensions.istio.io/v1alpha1", "TrafficExtension": "extensions.istio.io/v1alpha1", "Secret": "v1",
     "AuthorizationPolicy": "security.istio.io/v1", "RequestAuthentication": "security.istio.io/v1",
 }
+# The workload with the filter, and a path through it: the gateway, a workload beside it, and one behind mutual TLS.
+PLACES = [(GATEWAY, "/far"), ("near", "/near"), ("far", "/far")]
 Answer = collections.namedtuple("Answer", "status body headers seen")
 
 
@@ -32,6 +35,14 @@ def resource(kind, name, on=None, **spec):
     metadata = {"name": name, "namespace": "istio-system" if on == GATEWAY else "default"}
     content = spec if kind == "Secret" else {"spec": spec}
     return {"apiVersion": VERSIONS.get(kind, "networking.istio.io/v1alpha3"), "kind": kind, "metadata": metadata, **content}
+
+
+def lua(name, on, source, **spec):
+    return resource("TrafficExtension", name, on, lua={"inlineCode": source}, **spec)
+
+
+def same(found, expected):
+    assert found == expected, f"{found!r:.300} is not {expected!r:.300}"
 
 
 class Site(ReloadableMesh):
@@ -135,3 +146,14 @@ class Site(ReloadableMesh):
 
     def await_note(self, text, node="n1"):
         eventually(lambda: text in self.command("status", "-o", "json", node=node, check=False), f"the status says '{text}'")
+
+
+@contextlib.contextmanager
+def populated_site(program):
+    needs.luajit()
+    needs.programs("openssl")
+    with Site(program, needs.wasm_compiler()) as site:
+        site.start()
+        site.populate()
+        yield site
+        site.grpc_server.stop(None)

@@ -1,45 +1,29 @@
-"""The Gateway API's request cases against a running node, with echo backends of our own.
-
-  $(scripts/find-python yaml grpc h2) Tests/RealProcesses/gateway_api.py PATH/mesh-node PATH/gateway-api [--envoy] [TEST ...]
-
-Every Gateway of the suite has an address of its own there; here a node has one. So a test is run once for each Gateway it sends
-requests to, with that Gateway alone. Prints `SUITE name-of-the-folder passed failed skipped` and what failed.
-gateway-cases has cases of our own in the same form.
-With --envoy (and scripts/with-xds-clients) the gateway and the sidecars are Envoys that the node configures.
-"""
+"""Sends the Gateway API's request cases to a running node, with echo backends of our own (test_gateway_api.py)."""
 
 import concurrent.futures
+import copy
 import email.message
+import functools
 import http.client
 import json
 import os
 import socket
 import ssl
-import sys
 import tempfile
 import threading
 import time
 import urllib.parse
 import uuid
 
+import grpc
 import mesh as processes
+import yaml
 from gateway_backends import Backends, Certificates, Server, TCPEcho, fields
 from http2_peer import HTTP2Peer
 
 CLASS, CONTROLLER = "istio", "istio.io/gateway-controller"
 # Of no node, and reachable by nobody (RFC 5737).
 UNUSABLE_ADDRESS = "192.0.2.9"
-SKIPPED_FEATURES = {
-    "SupportUDPRoute": "UDP is not served",
-    "SupportGatewayInfrastructurePropagation": "a Gateway creates no objects here",
-}
-
-
-class Skip(Exception):
-    pass
-
-
-# Requests
 
 
 class Runner:
@@ -48,18 +32,14 @@ class Runner:
         self.data = os.path.abspath(data)
         self.mesh = processes.Mesh(program, nodes=1, gateways=() if uses_envoy else ("n1",))
         self.network = self.mesh.addresses["n1"].rsplit(".", 1)[0]
-        self.directory = tempfile.mkdtemp(prefix="gateway-api-")
+        self.directory = tempfile.mkdtemp(dir=self.mesh.directory)
         self.certificates = Certificates(self.directory)
         self.backends = Backends(self.network, self.certificates)
         self.proxies = {}
-        self.applied = []
+        self.applied, self.prepared = [], None
 
     def read(self, path):
-        import yaml
-
-        with open(f"{self.data}/{path}") as file:
-            text = file.read().replace("{GATEWAY_CLASS_NAME}", CLASS).replace("{GATEWAY_CONTROLLER_NAME}", CONTROLLER)
-        documents = [document for document in yaml.safe_load_all(text) if document]
+        documents = copy.deepcopy(parsed(f"{self.data}/{path}"))
         for document in documents:
             self.place(document)
         return documents
@@ -122,8 +102,6 @@ class Runner:
                 good, problem = good + 1, None
                 if good == 3:
                     return self.judge_mirror_shares(case)
-            except Skip:
-                raise
             except Exception as error:
                 good, problem = 0, error
                 time.sleep(0.1)
@@ -147,7 +125,7 @@ class Runner:
         elif protocol in ("tcp", "tls"):
             self.judge_connection(case, self.connection(case))
         else:
-            raise Skip(f"protocol {protocol}")
+            raise ValueError(f"unknown protocol {protocol}")
 
     def fail(self, case):
         """No answer by anybody behind the gateway; over TLS none at all, because the certificates do not fit."""
@@ -373,8 +351,6 @@ class Runner:
             raise AssertionError(f"path of {headers.get('Location')}, not {path}")
 
     def grpc(self, case):
-        import grpc
-
         metadata = case.get("RequestMetadata") or {}
         method = next((name[:-len("Request")] for name in ("EchoTwoRequest", "EchoThreeRequest", "EchoRequest") if name in case), "Echo")
         headers = list((metadata.get("Metadata") or {}).items())
@@ -479,51 +455,28 @@ class Runner:
         strangers = set(shares) - set(weights)
         return f"answers by {strangers}" if strangers else None
 
-    # All tests
+    def prepare(self, test, gateway):
+        """Applies the manifests of a test with one Gateway alone, or with none for a case of the mesh."""
+        if self.prepared == (test["test"], gateway):
+            return
+        self.prepared = None
+        documents = self.read("base/manifests.yaml") + self.certificates.objects if gateway else self.read("mesh/manifests.yaml")
+        documents += [document for path in test.get("manifests", []) for document in self.read(path)]
+        self.use(unique([d for d in documents if d["kind"] != "Gateway" or f"{d['metadata'].get('namespace')}/{d['metadata']['name']}" == gateway]))
+        self.prepared = (test["test"], gateway)
 
-    def run(self, names):
-        with open(f"{self.data}/cases.json") as file:
-            tests = json.loads(file.read().replace("{GATEWAY_CLASS_NAME}", CLASS).replace("{GATEWAY_CONTROLLER_NAME}", CONTROLLER))
-        base, fixtures = self.read("base/manifests.yaml"), self.read("mesh/manifests.yaml")
-        passed, failed, skipped = 0, [], []
-        for test in tests:
-            if names and test["test"] not in names:
-                continue
-            cases = [("case", case) for case in test.get("cases", [])] + [("weights", item) for item in test.get("weights", [])]
-            reason = next((SKIPPED_FEATURES[feature] for feature in test["features"] if feature in SKIPPED_FEATURES), None)
-            if reason:
-                skipped += [f"{test['test']}: {reason}"] * len(cases)
-                continue
-            manifests = [document for path in test.get("manifests", []) for document in self.read(path)]
-            places = sorted({case["to"]["gateway"] if "to" in case else "" for _, case in cases})
-            for place in places:
-                mine = [item for item in cases if (item[1]["to"]["gateway"] if "to" in item[1] else "") == place]
-                documents = (fixtures if not place else base + self.certificates.objects) + manifests
-                documents = [d for d in documents if d["kind"] != "Gateway"
-                             or f"{d['metadata'].get('namespace')}/{d['metadata']['name']}" == place]
-                try:
-                    self.use(unique(documents))
-                except Exception as error:
-                    failed += [f"{test['test']}: {error}"] * len(mine)
-                    continue
-                for kind, case in mine:
-                    try:
-                        problem = self.check(case) if kind == "case" else self.distribution(case)
-                    except Skip as skip:
-                        skipped.append(f"{test['test']}: {skip}")
-                        continue
-                    except Exception as error:
-                        problem = error
-                    if problem is None:
-                        passed += 1
-                    else:
-                        what = case.get("step") or case.get("TestCaseName") or case.get("Request", {}).get("Path") or ""
-                        failed.append(f"{test['test']} ({what[:60]} {json.dumps(case.get('Request', {}))[:100]}): {problem}")
-                        print(f"FAILED {failed[-1]}", flush=True)
-        for line in sorted(set(skipped)):
-            print(f"skipped {line}")
-        print(f"SUITE {os.path.basename(self.data)} {passed} {len(failed)} {len(skipped)}")
-        return failed
+    def logs(self):
+        return self.mesh.logs()
+
+
+def filled(path):
+    with open(path) as file:
+        return file.read().replace("{GATEWAY_CLASS_NAME}", CLASS).replace("{GATEWAY_CONTROLLER_NAME}", CONTROLLER)
+
+
+@functools.cache
+def parsed(path):
+    return [document for document in yaml.safe_load_all(filled(path)) if document]
 
 
 def unique(documents):
@@ -537,21 +490,3 @@ def unique(documents):
 def identity(document):
     metadata = document["metadata"]
     return document["apiVersion"], document["kind"], metadata.get("namespace"), metadata["name"]
-
-
-def main():
-    os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    uses_envoy = "--envoy" in sys.argv
-    runner = Runner(sys.argv[1], sys.argv[2], uses_envoy)
-    with runner.mesh:
-        runner.mesh.start()
-        if uses_envoy:
-            runner.mesh.run("gateway", 15121, None, node="n1", options=["--xds", "envoy-gateway", "--namespace", "istio-system"])
-        failed = runner.run([name for name in sys.argv[3:] if name != "--envoy"])
-        if failed and os.environ.get("MESH_LOGS"):
-            print("".join(runner.mesh.log(name, 60) for name in runner.mesh.processes))
-    return 1 if failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

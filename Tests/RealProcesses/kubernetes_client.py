@@ -4,8 +4,7 @@ import datetime
 import sys
 
 library, kubeconfig, namespace = sys.argv[1:]
-# In place of this folder, whose kubernetes.py would hide the package.
-sys.path[0] = library
+sys.path.insert(0, library)
 from kubernetes import client, config, dynamic, watch  # noqa: E402
 
 config.load_kube_config(kubeconfig)

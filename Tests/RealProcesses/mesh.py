@@ -40,7 +40,9 @@ class Mesh:
     def __enter__(self):
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, _kind, error, _traceback):
+        if isinstance(error, Exception):
+            print(self.logs())
         for process in reversed(list(self.processes.values())):
             if process.poll() is None:
                 process.send_signal(signal.SIGTERM)
@@ -121,12 +123,15 @@ class Mesh:
         table = "".join(f"  {count:8} {key}\n" for key, count in sorted(counts.items()))
         return f"---- {name}\n{''.join(kept[-lines:])}requests:\n{table}"
 
+    def logs(self):
+        return "".join(self.log(name, 20 if name in self.addresses else 8) for name in self.processes)
+
 
 def eventually(condition, what, seconds=30):
-    """Polls until the condition holds; the bound only ends a test that would never pass."""
+    """Polls until the condition holds, and returns its value; the bound only ends a test that would never pass."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
-        if condition():
-            return
+        if result := condition():
+            return result
         time.sleep(0.05)
     raise TimeoutError(f"not within {seconds} s: {what}")

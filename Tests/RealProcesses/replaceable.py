@@ -78,9 +78,6 @@ class ReplaceableMesh(ReloadableMesh):
 
         eventually(lambda: all(self.is_ready(node) and sees_all(node) for node in self.addresses), f"{count} healthy endpoints", 120)
 
-    def logs(self):
-        return "".join(self.log(name) for name in self.processes)
-
 
 def has_ipv6():
     with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):

@@ -7,7 +7,6 @@ import http.client
 import os
 import threading
 import time
-import traceback
 
 from mesh import eventually
 
@@ -126,16 +125,3 @@ def observed_during_reloads(mesh, nodes, observe):
             is_over.set()
         observer.result()
     return collections.Counter(seen)
-
-
-def run_steps(steps, subject, logs):
-    """Runs steps that build on each other, up to the first failure. Returns the exit code."""
-    for passed, step in enumerate(steps):
-        print(f"step   {step.__name__.replace('_', ' ')}", flush=True)
-        try:
-            step(subject)
-        except Exception:
-            print(f"{logs()}\n{traceback.format_exc()}\n{passed} passed, 1 failed")
-            return 1
-    print(f"{len(steps)} passed, 0 failed")
-    return 0

@@ -1,28 +1,32 @@
-"""Applications that know no proxy, on Debian hosts with systemd. usage: capture.py MESH-NODE
+"""Applications that know no proxy, on Debian hosts with systemd.
 
 The unit web runs on n1, the unit api on n2, and the user www-data of n1 is the workload batch.
 """
 
-import contextlib
 import json
 import shlex
-import shutil
-import sys
 import urllib.parse
 
-import debian
-from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, Lab, as_unit, is_refused, shell
+import needs
+import pytest
+from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, Lab, as_unit, is_refused, obstacle, shell
+from capture_scene import ATTACH_WEB, STRICT, TRACES, attach_running_services, dig, load, outside_calls, outside_tries
 from mesh import eventually
-from steady_load import run_steps
 
-STRICT = ("PeerAuthentication", "strict", {"mtls": {"mode": "STRICT"}})
 DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/secret"]}}]}]})
-ATTACH_WEB = "mesh-node attach web --service-account web --port 8000 --port tcp=8001 --now"
 BOTH_TABLES = ["mesh_base", "mesh_capture"]
-TRACES = "nft list ruleset; for v in 4 6; do ip -$v rule; ip -$v route show table all dev lo; done"
 LISTENING = "ss -Hltn | awk '{ print $4 }'"
 XDS = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"
 IDLE_CLIENTS = "import socket, signal; held = [socket.create_connection(('127.0.0.1', {port})) for _ in range(1100)]; signal.pause()"
+
+
+@pytest.fixture(scope="module")
+def lab(mesh_node, debian_image):
+    needs.skip_if(obstacle())
+    with Lab(mesh_node) as lab:
+        lab.start()
+        attach_running_services(lab)
+        yield lab
 
 
 def web_calls(lab, url):
@@ -33,20 +37,8 @@ def web_tries(lab, url):
     return lab.n1.run(as_unit("web", f"{CURL} {url}"), check=False)
 
 
-def outside_calls(url):
-    return json.loads(shell(f"{CURL} {url}").stdout)
-
-
-def outside_tries(url):
-    return shell(f"{CURL} {url}", check=False)
-
-
 def greeting(host, port):
     return f"timeout 30 bash -c 'cat </dev/tcp/{host}/{port}'"
-
-
-def dig(lab, query):
-    return shell(lab.n1.in_network(f"dig +time=20 {query}")).stdout
 
 
 def start_node(lab):
@@ -54,39 +46,7 @@ def start_node(lab):
     eventually(lambda: web_tries(lab, "api:9000").returncode == 0, "web is captured again", 90)
 
 
-@contextlib.contextmanager
-def load(lab, event, failures_max, url="http://api:9000/"):
-    def calls():
-        return [line.split(" ", 1) for line in lab.n1.text("cat /run/load").splitlines()]
-
-    def await_more():
-        count = len(calls())
-        eventually(lambda: len(calls()) > count + 10, "calls go on", 90)
-
-    lab.n1.run(f": >/run/load; systemd-run -q -u load --slice system-mesh_web.slice -p StandardOutput=append:/run/load python3 /opt/load.py {url}")
-    await_more()
-    yield
-    await_more()
-    lab.n1.run("systemctl stop load; systemctl reset-failed")
-    failed = [outcome for _, outcome in calls() if outcome != "200"]
-    print(f"       {event}: {len(calls())} calls, {len(failed)} failed, the slowest took {max(float(time) for time, _ in calls())} s", *failed[:1])
-    assert len(failed) <= failures_max, failed
-
-
-def attach_running_services(lab):
-    lab.traces = lab.n1.text(TRACES)
-    lab.n1.add_service("web", 8000)
-    lab.n2.add_service("api", 9000)
-    lab.n1.run(ATTACH_WEB)
-    lab.n2.run("mesh-node attach api.service --port 9000 --port tcp=9001 --now")
-    lab.n1.register("batch", "--port 7 --capture host --user www-data --exclude 81")
-    lab.n1.await_service("api", 2)
-    lab.n2.await_service("web", 2)
-    lab.api_address = dig(lab, "+short api").strip()
-    lab.n1.run("systemd-analyze verify web.service mesh-workload@web.service mesh-withdraw@web.service")
-
-
-def calls_by_name_have_identity_policies_and_metrics(lab):
+def test_calls_by_name_have_identity_policies_and_metrics(lab):
     assert lab.n1.json(f"{CURL} localhost:8000/via/api:9000")["identity"] == "web"
     for name in ("api.default", "api.default.svc", "API.default.svc.cluster.local", lab.api_address):
         assert web_calls(lab, f"{name}:9000")["identity"] == "web"
@@ -97,7 +57,7 @@ def calls_by_name_have_identity_policies_and_metrics(lab):
     assert shell(f"{CURL} {N2}:15020/metrics | grep ^istio_requests_total | grep 'source_workload=.web-v1' | grep mutual_tls")
 
 
-def a_port_that_is_declared_http_takes_every_client(lab):
+def test_a_port_that_is_declared_http_takes_every_client(lab):
     service = ("Service", "api", {"selector": {"app": "api"}, "ports": [{"name": "http", "port": 9000}, {"name": "http-not", "port": 9001}]})
 
     def says(port, script):
@@ -111,7 +71,7 @@ def a_port_that_is_declared_http_takes_every_client(lab):
         assert '"name": "api"' in says(9001, r"printf '*1\r\n' >&3"), "another protocol"
 
 
-def outside_hosts_and_other_programs_are_as_before(lab):
+def test_outside_hosts_and_other_programs_are_as_before(lab):
     assert lab.n1.json(f"runuser -u www-data -- {greeting(OUTSIDE, 81)}")["name"] == "outside"
     for url in ("www.outside.test", OUTSIDE, f"[{OUTSIDE_V6}]"):
         assert web_calls(lab, url)["name"] == lab.n1.json(f"{CURL} {url}")["name"] == "outside"
@@ -122,7 +82,7 @@ def outside_hosts_and_other_programs_are_as_before(lab):
     assert is_refused(lab.n1.run(f"{CURL} {lab.api_address}:9000", check=False))
 
 
-def only_the_workload_uses_its_port(lab):
+def test_only_the_workload_uses_its_port(lab):
     listeners = lab.n1.json("mesh-node status -o json")["listeners"]
     addresses = [entry["address"] for entry in listeners if entry["kind"] == "captured" and "/web-v1" in entry["detail"]]
     assert len(addresses) == 2, listeners
@@ -133,7 +93,7 @@ def only_the_workload_uses_its_port(lab):
             assert is_refused(lab.n1.run(f"runuser -u {user} -- {command}", check=False))
 
 
-def only_the_workload_uses_its_egress_listeners(lab):
+def test_only_the_workload_uses_its_egress_listeners(lab):
     egress = {"port": {"number": 7500, "protocol": "HTTP_PROXY", "name": "proxy"}, "bind": "127.0.0.1", "hosts": ["*/*"]}
     command = "curl -sSf --max-time 30 --proxy http://127.0.0.1:7500 api:9000"
     with lab.applied(("Sidecar", "web", {"workloadSelector": {"labels": {"app": "web"}}, "egress": [egress, {"hosts": ["*/*"]}]})):
@@ -146,13 +106,13 @@ def grpc_call(socket, method, body="--data-binary @/opt/audience"):
             f"-H 'content-type: application/grpc' {body} localhost{method}")
 
 
-def the_workload_api_knows_an_attached_service(lab):
+def test_the_workload_api_knows_an_attached_service(lab):
     lab.n1.write("/opt/audience", "\0\0\0\0\3\n\1a")
     fetch = f"{grpc_call('n1.sock', '/SpiffeWorkloadAPI/FetchJWTSVID')} | grep -aq /sa/web"
     assert lab.n1.succeeds(as_unit("web", fetch)) and not lab.n1.succeeds(fetch)
 
 
-def other_users_and_namesakes_of_a_service_get_no_identity(lab):
+def test_other_users_and_namesakes_of_a_service_get_no_identity(lab):
     """The unit stands for cron, which runs the jobs of all users."""
     lab.n1.register("job", "--port 7 --user games -- sleep infinity")
     eventually(lambda: lab.n1.succeeds("pgrep -u games sleep"), "the job runs")
@@ -166,7 +126,7 @@ def other_users_and_namesakes_of_a_service_get_no_identity(lab):
     lab.n1.run(f"systemctl stop run-job; rmdir /sys/fs/cgroup/{namesake}")
 
 
-def permissive_ports_keep_the_client_address(lab):
+def test_permissive_ports_keep_the_client_address(lab):
     for address, client in ((N1, OUTSIDE), (N1_V6, OUTSIDE_V6)):
         url = f"[{address}]:8000" if ":" in address else f"{address}:8000"
         forged = "-H 'x-forwarded-client-cert: URI=spiffe://cluster.local/ns/default/sa/api'"
@@ -177,7 +137,7 @@ def permissive_ports_keep_the_client_address(lab):
     assert lab.n2.json(f"{CURL} {N1}:8000")["client"] == N2
 
 
-def clients_behind_a_bridge_or_dnat_pass_the_policies(lab):
+def test_clients_behind_a_bridge_or_dnat_pass_the_policies(lab):
     """As on a host with Docker, with a firewall that knows connections by conntrack."""
     lab.n1.run("systemd-run -q -u guest -p Type=exec -p PrivateNetwork=yes sleep infinity")
     pid = lab.n1.text("systemctl show --value -p MainPID guest")
@@ -208,7 +168,7 @@ def clients_behind_a_bridge_or_dnat_pass_the_policies(lab):
     lab.n1.run("systemctl stop guest; ip link delete br0; nft delete table inet site")
 
 
-def connections_keep_the_client_address_after_an_authorizer(lab):
+def test_connections_keep_the_client_address_after_an_authorizer(lab):
     provider = {"name": "absent", "envoyExtAuthzGrpc": {"service": "api.default.svc.cluster.local", "port": 9000, "failOpen": True, "timeout": "1s"}}
     settings = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "istio", "namespace": "istio-system"},
                            "data": {"mesh": json.dumps({"extensionProviders": [provider]})}})
@@ -219,7 +179,7 @@ def connections_keep_the_client_address_after_an_authorizer(lab):
     lab.n2.run("mesh-node delete --wait -f -", input=settings)
 
 
-def strict_ports_refuse_plain_text_also_without_a_node(lab):
+def test_strict_ports_refuse_plain_text_also_without_a_node(lab):
     with lab.applied(STRICT):
         assert is_refused(outside_tries(f"{N1}:8000")) and is_refused(outside_tries(f"[{N1_V6}]:8000"))
         assert web_calls(lab, "api:9000")["identity"] == "web"
@@ -233,7 +193,7 @@ def strict_ports_refuse_plain_text_also_without_a_node(lab):
     eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "the port is permissive again", 60)
 
 
-def names(lab):
+def test_names(lab):
     def entry(name, host, **spec):
         return ("ServiceEntry", name, {"hosts": [host], "ports": [{"number": 80, "name": "http", "protocol": "HTTP"}], **spec})
 
@@ -261,7 +221,7 @@ def names(lab):
     eventually(lambda: OUTSIDE in dig(lab, "+short www.outside.test"), "the node asks the second server")
 
 
-def headless_services_of_started_commands(lab):
+def test_headless_services_of_started_commands(lab):
     for host in (lab.n1, lab.n2):
         host.register("db", f"--name db-{host.name} --port 7000 --port tcp=7001 --capture host --user nobody -- python3 /opt/app.py {host.name} 7000")
     ports = [{"name": "http", "port": 7000}, {"name": "tcp", "port": 7001}]
@@ -277,7 +237,7 @@ def headless_services_of_started_commands(lab):
     lab.n1.run("systemctl stop run-db")
 
 
-def a_service_is_drained_before_it_restarts(lab):
+def test_a_service_is_drained_before_it_restarts(lab):
     lab.n2.add_service("api-2", 9100)
     odd = "it's \"$HOME\" %n \\ `a` ;"
     lab.n2.run("mesh-node attach api-2 --service api --version v2 --port 9100 --service-port 9000 --now "
@@ -295,7 +255,7 @@ def a_service_is_drained_before_it_restarts(lab):
     eventually(lambda: lab.n2.succeeds(as_unit("api", f"{CURL} web:8000/via/api:9000")), "web is back after its crash", 90)
 
 
-def calls_wait_for_the_next_process(lab):
+def test_calls_wait_for_the_next_process(lab):
     # One client has at most one call under way.
     for command, failures_max in (("kill -s KILL", 1), ("restart", 0), ("reload", 0)):
         with load(lab, f"systemctl {command}", failures_max):
@@ -304,7 +264,7 @@ def calls_wait_for_the_next_process(lab):
             eventually(lambda: lab.n1.tables() == BOTH_TABLES, "the previous table is gone", 60)
 
 
-def a_flush_is_repaired(lab):
+def test_a_flush_is_repaired(lab):
     with lab.applied(STRICT), load(lab, "nft flush ruleset", 0):
         lab.n1.run("nft flush ruleset")
         assert is_refused(outside_tries(f"{N1}:8000"))
@@ -313,7 +273,7 @@ def a_flush_is_repaired(lab):
     assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
 
 
-def a_crash_loop_fails_open(lab):
+def test_a_crash_loop_fails_open(lab):
     eventually(lambda: lab.n1.succeeds("systemctl kill -s KILL mesh-node || true; systemctl is-failed mesh-node"), "systemd gives up", 60)
     eventually(lambda: lab.n1.tables() == ["mesh_base"], "the owned table is gone")
     assert web_calls(lab, "www.outside.test")["name"] == "outside"
@@ -321,7 +281,7 @@ def a_crash_loop_fails_open(lab):
     start_node(lab)
 
 
-def fail_closed_is_a_choice(lab):
+def test_fail_closed_is_a_choice(lab):
     lab.n1.run(f"{ATTACH_WEB} --fail-closed --exclude 81,198.51.100.0/24 --exclude-inbound {N2}")
     eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "web listens")
     assert web_calls(lab, OUTSIDE)["name"] == "outside"
@@ -330,15 +290,16 @@ def fail_closed_is_a_choice(lab):
     assert lab.n1.json(as_unit("web", greeting(OUTSIDE, 81)))["name"] == "outside"
     assert lab.n2.json(f"{CURL} {N1}:8000")["name"] == "web"
     assert lab.n1.json(f"{CURL} {OUTSIDE}")["name"] == "outside"
+    start_node(lab)
 
 
-def at_boot_the_first_process_is_captured(lab):
+def test_at_boot_the_first_process_is_captured(lab):
     lab.n1.run("systemctl stop web mesh-node system-mesh_web.slice; systemctl reset-failed; nft flush ruleset; ip route delete 240.240.0.0/16")
     lab.n1.write("/etc/systemd/system/web.service.d/first.conf", f"[Service]\nRestart=no\nExecStartPre={CURL} api:9000\n")
     lab.n1.run("systemctl daemon-reload; systemctl start web; rm /etc/systemd/system/web.service.d/first.conf; systemctl daemon-reload")
 
 
-def containers_are_joined_by_process_id(lab):
+def test_containers_are_joined_by_process_id(lab):
     lab.n1.run("systemd-run -q -u box -p Type=exec -p PrivateNetwork=yes python3 /opt/app.py box 8000")
     pid = lab.n1.text("systemctl show --value -p MainPID box")
     inside = f"nsenter -t {pid} --net"
@@ -362,12 +323,12 @@ def containers_are_joined_by_process_id(lab):
     eventually(lambda: not lab.n1.succeeds("systemctl is-active attach-again"), "attach ends with its container")
 
 
-def a_private_network_needs_no_privilege(lab):
+def test_a_private_network_needs_no_privilege(lab):
     command = f"mesh-node run --service own --service-account own --port 8000 --capture private -- {CURL} api:9000"
     assert '"identity": "own"' in lab.n1.text(f"runuser -u nobody -g mesh -- {command}")
 
 
-def a_private_network_opens_no_port_on_the_host(lab):
+def test_a_private_network_opens_no_port_on_the_host(lab):
     egress = {"port": {"number": 7500, "protocol": "HTTP_PROXY", "name": "proxy"}, "bind": "127.0.0.1", "hosts": ["*/*"]}
     with lab.applied(("Sidecar", "own", {"workloadSelector": {"labels": {"app": "own"}}, "egress": [egress, {"hosts": ["*/*"]}]})):
         before = set(lab.n1.text(LISTENING).split())
@@ -377,7 +338,7 @@ def a_private_network_opens_no_port_on_the_host(lab):
         lab.n1.run("systemctl stop run-own")
 
 
-def mistakes_are_refused_and_change_nothing(lab):
+def test_mistakes_are_refused_and_change_nothing(lab):
     lab.n1.add_service("other", 8500)
     lab.n1.run("runuser -u games -g mesh -- mesh-node run --service free --capture host --port 8600 -- true")
     eventually(lambda: "8600" not in lab.n1.text("nft list ruleset"), "the rules of an unprivileged user's own port are gone")
@@ -398,7 +359,7 @@ def mistakes_are_refused_and_change_nothing(lab):
     assert lab.n1.text("nft list ruleset") == rules
 
 
-def units_that_cannot_be_captured_are_refused(lab):
+def test_units_that_cannot_be_captured_are_refused(lab):
     def add(name, text):
         lab.n1.write(f"/etc/systemd/system/{name}", text)
 
@@ -417,7 +378,9 @@ def units_that_cannot_be_captured_are_refused(lab):
     lab.n1.run("systemctl stop apart wrapper sliced")
 
 
-def nothing_remains(lab):
+@pytest.mark.step
+def test_nothing_remains(lab):
+    """From here on nothing is attached."""
     lab.n1.run("mesh-node detach web; systemctl stop run-batch")
     lab.n2.run("systemctl stop mesh-node; mesh-node detach --all")
     for host, port in ((lab.n1, 8000), (lab.n2, 9000)):
@@ -426,7 +389,8 @@ def nothing_remains(lab):
         assert host.json(f"{CURL} localhost:{port}/via/{OUTSIDE}")["name"] == "outside"
 
 
-def the_first_capture_may_come_with_many_descriptors_open(lab):
+@pytest.mark.step
+def test_the_first_capture_may_come_with_many_descriptors_open(lab):
     def node():
         return lab.n1.text("systemctl show --value -p MainPID mesh-node")
 
@@ -444,7 +408,8 @@ def the_first_capture_may_come_with_many_descriptors_open(lab):
     lab.n1.run("systemctl stop idle run-plain")
 
 
-def hosts_without_ipv6_or_the_capability(lab):
+@pytest.mark.step
+def test_hosts_without_ipv6_or_the_capability(lab):
     run = f"mesh-node run --service once --port 1 --capture host --user nobody -- {CURL} www.outside.test"
     shell(lab.n2.in_network("sysctl net.ipv6.conf.all.disable_ipv6=1", user=0))
     assert '"name": "outside"' in lab.n2.text(f"systemctl start mesh-node; {run}")
@@ -452,43 +417,3 @@ def hosts_without_ipv6_or_the_capability(lab):
     lab.n2.write("/etc/systemd/system/mesh-node.service.d/weak.conf", "[Service]\nAmbientCapabilities=\n")
     lab.n2.run("systemctl daemon-reload; systemctl stop mesh-node; systemctl start mesh-node")
     lab.n2.refuses(run, "needs CAP_NET_ADMIN")
-
-
-STEPS = [
-    attach_running_services, calls_by_name_have_identity_policies_and_metrics, outside_hosts_and_other_programs_are_as_before,
-    a_port_that_is_declared_http_takes_every_client, only_the_workload_uses_its_port, only_the_workload_uses_its_egress_listeners,
-    the_workload_api_knows_an_attached_service, other_users_and_namesakes_of_a_service_get_no_identity,
-    permissive_ports_keep_the_client_address, clients_behind_a_bridge_or_dnat_pass_the_policies,
-    connections_keep_the_client_address_after_an_authorizer,
-    strict_ports_refuse_plain_text_also_without_a_node,
-    names, headless_services_of_started_commands, a_service_is_drained_before_it_restarts, calls_wait_for_the_next_process,
-    a_flush_is_repaired, a_crash_loop_fails_open, fail_closed_is_a_choice, at_boot_the_first_process_is_captured,
-    containers_are_joined_by_process_id, a_private_network_needs_no_privilege, a_private_network_opens_no_port_on_the_host,
-    mistakes_are_refused_and_change_nothing,
-    units_that_cannot_be_captured_are_refused, nothing_remains, the_first_capture_may_come_with_many_descriptors_open,
-    hosts_without_ipv6_or_the_capability,
-]
-
-
-def obstacle():
-    """Why this machine cannot run the tests, or None."""
-    if reason := debian.prepare():
-        return reason
-    if missing := [tool for tool in ("curl", "dig", "dnsmasq", "ip", "nft") if not shutil.which(tool)]:
-        return f"missing: {', '.join(missing)}"
-    probe = 'table inet t { flags owner; chain c { type filter hook prerouting priority 0; tcp dport 1 socket cgroupv2 level 1 "." tproxy to :1; }; }'
-    if shell(f"unshare --net sh -c 'ip link set lo up && ip -6 rule add fwmark 1 && nft \"$0\"' '{probe}'", check=False).returncode:
-        return "this kernel lacks IPv6 policy routing, or nftables' owned tables, socket match or TPROXY"
-    return None
-
-
-def main(program):
-    if reason := obstacle():
-        return print(f"skipped: {reason}")
-    with Lab(program) as lab:
-        lab.start()
-        return run_steps(STEPS, lab, lab.logs)
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))

@@ -1,23 +1,35 @@
-"""Capture with heavier peers: language runtimes, databases, resolvers, firewall managers, podman. usage: capture_full.py MESH-NODE"""
+"""Capture with heavier peers: language runtimes, databases, resolvers, firewall managers, podman."""
 
 import glob
 import json
 import shlex
 import subprocess
-import sys
 
 import debian
-import yaml
-from capture import STRICT, attach_running_services, load, obstacle, outside_calls, outside_tries
-from capture_lab import CURL, N1, N2, OUTSIDE, PROGRAMS, ROOT, WWW_DATA, Lab, as_unit, shell
+import namespaces
+import needs
+import pytest
+from capture_lab import CURL, N1, N2, OUTSIDE, PROGRAMS, ROOT, WWW_DATA, Lab, as_unit, obstacle, shell
+from capture_scene import STRICT, attach_running_services, load, outside_calls, outside_tries
 from mesh import eventually
-from steady_load import run_steps
 
 MACHINE_PACKAGES = "default-jdk-headless golang-go musl-tools".split()
 HOST_PACKAGES = {
     "databases": "postgresql mariadb-server redis-server", "clients": "postgresql-client mariadb-client-core redis-tools",
     "resolved": "systemd-resolved libnss-resolve nscd", "ufw": "ufw", "firewalld": "firewalld", "podman": "podman crun",
 }
+
+
+@pytest.fixture(scope="module")
+def lab(mesh_node, debian_image):
+    needs.skip_if(obstacle())
+    with Lab(mesh_node) as lab:
+        with namespaces.machine_network():
+            subprocess.run([ROOT / "scripts/install-packages", *MACHINE_PACKAGES], check=True)
+            download(lab)
+        lab.start()
+        attach_running_services(lab)
+        yield lab
 
 
 def download(lab):
@@ -35,7 +47,7 @@ def install(lab, host, name):
     host.run(f"rm -f /var/lib/apt/lists/*_*; apt-get install -y --no-install-recommends /opt/{name}/*.deb; rm -r /opt/{name}", timeout=900)
 
 
-def java_go_and_musl(lab):
+def test_java_go_and_musl(lab):
     shell(f"""cd {lab.directory}; cp {shlex.quote(str(PROGRAMS))}/{{Get.java,get.go,greeting.c}} .
         javac Get.java; musl-gcc -static -o greeting greeting.c; CGO_ENABLED=0 HOME=$PWD go build get.go""")
 
@@ -51,7 +63,7 @@ def java_go_and_musl(lab):
         assert call(f"{lab.directory}/greeting www.outside.test 81")["name"] == "outside"
 
 
-def databases_with_their_own_units(lab):
+def test_databases_with_their_own_units(lab):
     install(lab, lab.n2, "databases")
     install(lab, lab.n1, "clients")
     lab.n2.run("""runuser -u postgres -- psql -c "create user shop password 'shop'"; mysql -e "create user shop identified by 'shop'" """)
@@ -70,7 +82,7 @@ def databases_with_their_own_units(lab):
             lab.n2.run(f"systemctl stop {unit}")
 
 
-def resolved_and_nscd(lab):
+def test_resolved_and_nscd(lab):
     install(lab, lab.n1, "resolved")
     lab.n1.run(f"echo DNS={OUTSIDE} >>/etc/systemd/resolved.conf; systemctl restart systemd-resolved nscd; grep resolve /etc/nsswitch.conf")
     assert not lab.n1.succeeds(as_unit("web", "getent hosts api")), "the packet rules alone do not see these lookups"
@@ -96,16 +108,16 @@ def firewall(lab, name, start, allow, reload, stop):
     lab.n1.run(stop)
 
 
-def ufw(lab):
+def test_ufw(lab):
     firewall(lab, "ufw", "ufw logging off; ufw --force enable", "ufw allow ", "ufw reload", "ufw disable")
 
 
-def firewalld(lab):
+def test_firewalld(lab):
     firewall(lab, "firewalld", "systemctl start firewalld", "firewall-cmd --permanent --add-port=", "firewall-cmd --reload",
              "systemctl stop firewalld")
 
 
-def podman(lab):
+def test_podman(lab):
     install(lab, lab.n2, "podman")
     tool = "podman --storage-driver vfs --root /srv/storage --runroot /run/storage"
     lab.n2.write("/etc/containers/containers.conf", "[containers]\ndefault_sysctls = []\ndefault_ulimits = []\n")
@@ -118,8 +130,9 @@ def podman(lab):
     lab.n1.await_service("box", 0)
 
 
-def the_container_of_the_daemon_set(lab):
+def test_the_container_of_the_daemon_set(lab):
     """Its command with its environment, capabilities, mounts and probes, under systemd in the place of a kubelet."""
+    yaml = pytest.importorskip("yaml")
     _, manifest = yaml.safe_load_all((ROOT / "packaging/kubernetes/daemonset.yaml").read_text())
     [container] = manifest["spec"]["template"]["spec"]["containers"]
     paths = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
@@ -139,21 +152,3 @@ def the_container_of_the_daemon_set(lab):
     pid = host.text("systemctl show --value -p MainPID pod")
     host.run(f"{confined} mesh-node attach --pid {pid} --service pod --port 8000")
     eventually(lambda: host.succeeds(f"nsenter -t {pid} --net {CURL} pod:8000"), "the pod calls its service", 60)
-
-
-STEPS = [attach_running_services, java_go_and_musl, databases_with_their_own_units, resolved_and_nscd, ufw, firewalld, podman,
-         the_container_of_the_daemon_set]
-
-
-def main(program):
-    if reason := obstacle():
-        return print(f"skipped: {reason}")
-    subprocess.run([ROOT / "scripts/install-packages", *MACHINE_PACKAGES], check=True)
-    with Lab(program) as lab:
-        download(lab)
-        lab.start()
-        return run_steps(STEPS, lab, lab.logs)
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))

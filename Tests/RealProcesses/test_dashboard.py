@@ -1,16 +1,13 @@
-#!/usr/bin/env python3
-"""Uses the dashboard in a real browser, on a mesh of three nodes with Bookinfo and a little traffic.
+"""The dashboard in a real browser, on a mesh of three nodes with Bookinfo and a little traffic."""
 
-usage: dashboard.py MESH-NODE [--shots FOLDER]      (BookinfoDemo lies beside it; skipped where there is no Chromium)
-"""
-
-import argparse
 import base64
 import json
 import os
 import threading
 import urllib.request
 
+import needs
+import pytest
 from browser import Browser, find
 from mesh import Mesh, eventually
 
@@ -85,108 +82,123 @@ def address(mesh, node="n1"):
     return json.loads(mesh.command("dashboard", "-o", "json", node=node))["url"]
 
 
-def check(condition, what, detail=""):
-    if not condition:
-        raise AssertionError(f"{what}: {detail}")
-    print(f"ok  {what}", flush=True)
+@pytest.fixture(scope="module")
+def chromium(own_network):
+    # Chromium looks for a route to the outside by itself, so it runs only where there is none.
+    needs.skip_if(own_network)
+    if not find():
+        needs.programs("chromium")
+    return find()
 
 
-def use(mesh, page):
-    url = address(mesh)
-    page.go(url.split("#")[0])
-    page.wait("document.querySelector('.closed')", "a page that says what to type")
-    check("mesh-node dashboard" in page.text("pre"), "who has no session is told what to type")
+@pytest.fixture(scope="module")
+def mesh(chromium, mesh_node):
+    with Mesh(mesh_node, nodes=3) as mesh:
+        start(mesh, os.path.join(os.path.dirname(mesh_node), "BookinfoDemo"))
+        traffic = Traffic(f"http://{mesh.addresses['n1']}:8080/productpage")
+        traffic.start()
+        eventually(lambda: traffic.good > 20, "Bookinfo answers", 120)
+        yield mesh
+        traffic.ended.set()
 
-    page.go(url)
+
+@pytest.fixture
+def browser(chromium):
+    with Browser(chromium) as browser:
+        browser.size(1440, 900)
+        yield browser
+        assert browser.problems == [], "a script has failed"
+
+
+@pytest.fixture
+def page(mesh, browser):
+    """A browser with a session."""
+    browser.go(address(mesh))
+    browser.wait("document.querySelector('main h1')", "the session")
+    return browser
+
+
+def test_a_visitor_without_a_session_is_told_what_to_type(mesh, browser):
+    browser.go(address(mesh).split("#")[0])
+    browser.wait("document.querySelector('.closed')", "a page that says what to type")
+    assert "mesh-node dashboard" in browser.text("pre")
+
+
+def test_the_map_shows_bookinfo_and_the_address_no_code(page):
     names = "[...document.querySelectorAll('.boxes .name b')].map(e => e.textContent)"
     for service in SERVICES:
         page.wait(f"{names}.includes('{service}')", f"{service} on the map")
     page.wait("document.querySelectorAll('.lines .line').length >= 3", "the calls on the map")
-    check(page.run("location.hash") == "#map", "the map shows Bookinfo, and the address no code")
+    assert page.run("location.hash") == "#map"
 
-    page.run("location.hash = '#service?name=default/reviews'")
-    page.wait("document.querySelectorAll('input[type=range]').length == 2", "a weight for each version")
+
+def test_every_view_is_drawn(page, pytestconfig):
+    for view in VIEWS:
+        show(page, view)
+    if pytestconfig.option.shots:
+        shoot(page, pytestconfig.option.shots)
+
+
+def test_odd_names_stay_text(page):
+    show(page, "service?name=default/reviews")
     page.wait("document.querySelector('.rules')", "the routes")
-    check(ODD in page.text(".rules b") and not page.run("document.images.length"), "odd names stay text", page.text(".rules"))
+    assert ODD in page.text(".rules b") and not page.run("document.images.length")
+
+
+def test_an_endpoint_on_another_node_has_its_rate(page):
     rates = "import('./api.js').then(api => api.ask('service', {name: 'default/reviews'})).then(s => window.rates = s.endpoints.map(e => e.rate))"
     page.wait(f"({rates}, window.rates?.some(rate => rate > 0))", "the requests that an endpoint on another node has got")
+
+
+def test_a_weight_is_moved_by_one_change_and_undone_from_the_history(mesh, page):
+    show(page, "service?name=default/reviews")
+    page.wait("document.querySelectorAll('input[type=range]').length == 2", "a weight for each version")
     before = revision(mesh)
     page.run("document.querySelectorAll('input[type=range]')[1].focus()")
     for _ in range(5):
         page.key("ArrowRight")
-    page.wait("document.querySelector('.change .new')", "the difference")
-    check("weight: 5" in page.text(".change .new"), "the difference of a weight is shown", page.text(".change"))
-    check(revision(mesh) == before, "nothing has changed before it is applied")
-    page.wait("!document.querySelector('.change .main').disabled", "the button")
+    page.wait("[...document.querySelectorAll('.change .new')].some(e => /weight: 5\\b/.test(e.textContent))", "the difference of the weight")
+    assert revision(mesh) == before, "nothing changes before it is applied"
     page.click(".change .main")
-    page.wait("/is served by/.test(document.querySelector('.change [role=status]').textContent)", "the change to be served")
-    check("weight: 5\n" in mesh.command("get", "virtualservice", "reviews", "-o", "yaml"), "the weight is moved by one change")
+    page.wait("/is served by/.test(document.querySelector('.change [role=status]')?.textContent)", "the change to be served")
+    assert "weight: 5\n" in mesh.command("get", "virtualservice", "reviews", "-o", "yaml")
     latest = json.loads(mesh.command("history", "-o", "json"))[0]
-    check(latest["previous"] == before and latest["author"].endswith(" at node n1"), "the history names its author", latest)
+    assert latest["previous"] == before and latest["author"].endswith(" at node n1")
 
-    page.run(f"location.hash = '#config?revision={latest['revision']}'")
-    page.wait("document.querySelector('.back button')", "the way back")
+    show(page, f"config?revision={latest['revision']}")
     page.click(".back button")
     page.wait("document.querySelector('.back .old')", "what going back would change")
     page.click(".back .main")
-    page.wait("/is served by/.test(document.querySelector('.back').textContent)", "the way back to be served")
-    check("weight: 5\n" not in mesh.command("get", "virtualservice", "reviews", "-o", "yaml"), "it is undone from the history")
+    page.wait("/is served by/.test(document.querySelector('.back')?.textContent)", "the way back to be served")
+    assert "weight: 5\n" not in mesh.command("get", "virtualservice", "reviews", "-o", "yaml")
 
-    page.run("location.hash = '#services'")
+
+def test_a_dead_workload_is_seen(mesh, page):
+    show(page, "services")
     row = "[...document.querySelectorAll('tbody tr')].find(e => e.textContent.includes('details'))"
     page.wait(f"{row}?.textContent.includes('1 of 1')", "details with its endpoint")
     mesh.processes["run-details-n2"].kill()
-    seconds = page.wait(f"!{row}?.textContent.includes('1 of 1')", "the dead workload")
-    check(True, f"a dead workload is seen after {seconds:.1f} s")
-    check(not page.problems, "no script has failed", page.problems)
+    page.wait(f"!{row}?.textContent.includes('1 of 1')", "the dead workload")
+
+
+def show(page, view):
+    page.run(f"location.hash = '#{view}'")
+    page.wait(f"document.querySelector('main.{view.split('?')[0]} h1')", view)
 
 
 def revision(mesh):
     return json.loads(mesh.command("history", "-o", "json"))[0]["revision"]
 
 
-def shoot(mesh, page, folder):
+def shoot(page, folder):
     os.makedirs(folder, exist_ok=True)
-    page.go(address(mesh))
-    page.wait("document.querySelector('header')", "the session")
     for width, height in ((1440, 900), (360, 740)):
         for is_dark in (False, True):
             page.size(width, height, is_dark)
             for view in VIEWS:
-                page.run(f"location.hash = '#{view}'")
-                page.wait("document.querySelector('main h1')", view)
+                show(page, view)
                 page.run("new Promise(on => setTimeout(on, 1500))")
                 picture = page.send("Page.captureScreenshot", format="png", captureBeyondViewport=False)["data"]
                 name = f"{view.split('?')[0]}{'-history' if 'tab' in view else ''}-{width}{'-dark' if is_dark else ''}.png"
                 with open(f"{folder}/{name}", "wb") as out:
                     out.write(base64.b64decode(picture))
-
-
-def main():
-    options = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    options.add_argument("program")
-    options.add_argument("--shots", metavar="FOLDER", help="also take pictures of every view, light and dark, wide and narrow")
-    options = options.parse_args()
-    chromium = find()
-    if not chromium:
-        print("skipped: there is no Chromium here; Debian's package is chromium")
-        return
-    with Mesh(options.program, nodes=3) as mesh:
-        try:
-            start(mesh, os.path.join(os.path.dirname(mesh.program), "BookinfoDemo"))
-            traffic = Traffic(f"http://{mesh.addresses['n1']}:8080/productpage")
-            traffic.start()
-            eventually(lambda: traffic.good > 20, "Bookinfo answers", 120)
-            with Browser(chromium) as page:
-                page.size(1440, 900)
-                if options.shots:
-                    shoot(mesh, page, options.shots)
-                use(mesh, page)
-            traffic.ended.set()
-        except Exception:
-            print(mesh.log("n1"), mesh.log("n2"))
-            raise
-
-
-if __name__ == "__main__":
-    main()

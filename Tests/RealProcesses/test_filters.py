@@ -1,4 +1,4 @@
-"""The cases of filters.py. Each gets the running site, and removes what it applies."""
+"""WebAssembly plug-ins, Lua scripts and external processors. Each case removes what it applies."""
 
 import base64
 import contextlib
@@ -12,20 +12,22 @@ import socket
 import tarfile
 from concurrent import futures
 
+import needs
+import pytest
+
+needs.xds_packages()
+
 import grpc
 from filter_servers import Echo, Origin
-from filter_site import GATEWAY, HTTP_PORT, TCP_PORT, Site, resource
+from filter_site import GATEWAY, HTTP_PORT, PLACES, TCP_PORT, Site, lua, populated_site, resource, same
 from mesh import eventually
 from steady_load import observed_during_reloads
 
-# The workload with the filter, and a path through it: the gateway, a workload beside it, and one behind mutual TLS.
-PLACES = [(GATEWAY, "/far"), ("near", "/near"), ("far", "/far")]
-CASES = []
-case = CASES.append
 
-
-def same(found, expected):
-    assert found == expected, f"{found!r:.300} is not {expected!r:.300}"
+@pytest.fixture(scope="module")
+def site(mesh_node):
+    with populated_site(mesh_node) as site:
+        yield site
 
 
 def refusal(site, wanted):
@@ -34,10 +36,6 @@ def refusal(site, wanted):
     except RuntimeError as error:
         return str(error)
     raise AssertionError("it was accepted")
-
-
-def lua(name, on, source, **spec):
-    return resource("TrafficExtension", name, on, lua={"inlineCode": source}, **spec)
 
 
 def envoy_filter(on, message, **settings):
@@ -67,8 +65,7 @@ def grpc_echo(site):
         return dict(call.trailing_metadata())
 
 
-@case
-def plugins_add_headers_by_phase_and_priority(site):
+def test_plugins_add_headers_by_phase_and_priority(site):
     for on, path in PLACES:
         with site.applied(
             site.plugin("e", on, priority=99, pluginConfig={"key": [1]}), site.plugin("d", on, phase="STATS"),
@@ -82,8 +79,7 @@ def plugins_add_headers_by_phase_and_priority(site):
         assert "x-plugins" not in site.ask(path).seen
 
 
-@case
-def phases_stand_around_tokens_and_policies(site):
+def test_phases_stand_around_tokens_and_policies(site):
     def encoded(data):
         return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
     key = b"k" * 32
@@ -101,8 +97,7 @@ def phases_stand_around_tokens_and_policies(site):
             same([(a.status, a.headers.get("x-plugins")) for a in answers], [(200, "late,z"), (401, None), (403, "z")])
 
 
-@case
-def match_and_target_references_select_traffic(site):
+def test_match_and_target_references_select_traffic(site):
     with site.applied(
         site.plugin("out", "client", match=[{"mode": "CLIENT", "ports": [{"number": site.ports["far"]}]}]),
         site.plugin("in", "client", match=[{"mode": "SERVER"}]),
@@ -111,8 +106,7 @@ def match_and_target_references_select_traffic(site):
         same([site.ask_as_client(name).seen["x-plugins"] for name in ["far", "client", "near"]], ["out", "in", "service"])
 
 
-@case
-def a_gateway_of_a_shared_port_has_its_own_plugins(site):
+def test_a_gateway_of_a_shared_port_has_its_own_plugins(site):
     group, port, objects = "gateway.networking.k8s.io", 8082, []
     for name in ["open", "guarded"]:
         listener = {"name": "http", "port": port, "protocol": "HTTP", "hostname": f"{name}.test"}
@@ -129,8 +123,7 @@ def a_gateway_of_a_shared_port_has_its_own_plugins(site):
         same([site.ask("/", over=connection, **headers).status for headers in requests], [200, 401, 403])
 
 
-@case
-def a_plugin_refuses_by_token(site):
+def test_a_plugin_refuses_by_token(site):
     for on, path in PLACES:
         with site.applied(site.plugin("token", on, phase="AUTHN")):
             same(site.ask(f"{path}/refused", b"body")[:2], (401, b"refused"))
@@ -139,8 +132,7 @@ def a_plugin_refuses_by_token(site):
             same((answer.status, answer.seen.get("x-token")), (200, None))
 
 
-@case
-def changed_bodies_are_framed_anew(site):
+def test_changed_bodies_are_framed_anew(site):
     for on, path in PLACES:
         with site.applied(site.plugin("wrap", on)), site.connect() as connection:
             for body in [b"a", b"b" * 300_000, b"c"]:
@@ -154,8 +146,7 @@ def changed_bodies_are_framed_anew(site):
             same(site.ask(path, body).body, body + b">>")
 
 
-@case
-def retries_and_mirrors_pass_each_filter_once(site):
+def test_retries_and_mirrors_pass_each_filter_once(site):
     with site.applied(site.plugin("append", GATEWAY), site.plugin("wrap", "near"), site.plugin("append", "client")):
         same(site.ask("/near/flaky", b"a").seen["x-plugins"], "append,wrap")
         same(Echo.bodies["/near/flaky"], [b"<a>>"] * 2)
@@ -163,8 +154,7 @@ def retries_and_mirrors_pass_each_filter_once(site):
         eventually(lambda: sorted(Echo.bodies["/mirrored"]) == [b"<a>>", b"a>>"], "the mirror has its copy")
 
 
-@case
-def a_changed_path_is_normalised_and_routed(site):
+def test_a_changed_path_is_normalised_and_routed(site):
     with site.applied(site.plugin("mark", GATEWAY)):
         same(site.ask("/nowhere", x_path="/x/../near?q").seen[":path"], "/near?q")
         same(site.ask("/near", x_path="/a b").status, 500)
@@ -172,8 +162,7 @@ def a_changed_path_is_normalised_and_routed(site):
         same((answer.body, answer.headers["x-plugins"]), (b"direct", "mark"))
 
 
-@case
-def grpc_upgrades_and_expect_pass_plugins(site):
+def test_grpc_upgrades_and_expect_pass_plugins(site):
     with site.applied(site.plugin("front", GATEWAY), site.plugin("back", None, match=[{"mode": "SERVER"}])):
         same(grpc_echo(site)["x-trailer"], "front")
         for path in [b"/near", b"/far"]:
@@ -185,8 +174,7 @@ def grpc_upgrades_and_expect_pass_plugins(site):
                     assert b"ping\n" in lines
 
 
-@case
-def a_plugin_calls_services(site):
+def test_a_plugin_calls_services(site):
     with site.applied(site.plugin("call", GATEWAY)), futures.ThreadPoolExecutor(8) as pool:
         answers = pool.map(lambda name: site.ask("/near", b"x" * 200_000, x_cluster=site.cluster(name)), ["far", "near"] * 10)
         same({(answer.seen["x-answer"], len(answer.body)) for answer in answers}, {("askedt: v", 200_000)})
@@ -197,8 +185,7 @@ def a_plugin_calls_services(site):
             same(site.ask("/near", x_cluster=site.cluster("client")).seen["x-answer"], "refused")
 
 
-@case
-def ticks_queues_shared_data_properties_and_metrics(site):
+def test_ticks_queues_shared_data_properties_and_metrics(site):
     with site.applied(site.plugin("host", "far", vmConfig={"env": [{"name": "A", "value": "b"}, {"name": "PATH", "valueFrom": "HOST"}]})):
         eventually(lambda: site.ask("/far/host").seen["x-shared"] == "tick", "a tick has passed the queue")
         seen = site.ask("/far/host").seen
@@ -210,8 +197,7 @@ def ticks_queues_shared_data_properties_and_metrics(site):
         eventually(lambda: "request logged" in site.log("n2"), "the plug-in's line is logged")
 
 
-@case
-def a_plugin_that_loops_or_traps_hurts_only_itself(site):
+def test_a_plugin_that_loops_or_traps_hurts_only_itself(site):
     for fault in ["loop", "slow", "trap", "recurse", "address", "memory"]:
         with site.applied(site.plugin("faulty", "near")), site.connect() as connection:
             requests = [("/near", "none"), ("/near", fault), ("/near", "none"), ("/far", fault)]
@@ -220,8 +206,7 @@ def a_plugin_that_loops_or_traps_hurts_only_itself(site):
             assert 'filter="WasmPlugin default/faulty"} 1' in site.metrics("n1")
 
 
-@case
-def fail_strategies(site):
+def test_fail_strategies(site):
     with site.applied(site.plugin("faulty", "near", failStrategy="FAIL_OPEN")), site.connect() as connection:
         eventually(lambda: "x-plugins" in site.ask("/near", over=connection).seen, "the plug-in runs")
         same(site.ask("/near", b"a", over=connection, x_fault="trap")[:2], (200, b"a"))
@@ -234,16 +219,14 @@ def fail_strategies(site):
         site.await_note("proxy_on_configure returned false")
 
 
-@case
-def older_abi_versions_replace_each_other_without_a_failed_request(site):
+def test_older_abi_versions_replace_each_other_without_a_failed_request(site):
     with site.applied(site.plugin("mark", "near")):
         for abi, options in [("0_1_0", ["-DFIRST_ABI"]), ("0_2_0", [])]:
             site.change("apply", [site.plugin("mark", "near", pluginName=abi, url=site.compile(abi, *options, abi=abi).as_uri())])
             eventually(lambda: site.ask("/near").seen["x-plugins"] == abi, f"ABI {abi} runs")
 
 
-@case
-def network_plugins_change_and_close_connections(site):
+def test_network_plugins_change_and_close_connections(site):
     on_tcp = [{"ports": [{"number": TCP_PORT}]}]
     with site.applied(site.plugin("append", GATEWAY, type="NETWORK", match=on_tcp), site.plugin("wrap", "bytes", type="NETWORK")):
         for data in [b"a", b"b" * 3_000_000]:
@@ -252,8 +235,7 @@ def network_plugins_change_and_close_connections(site):
         eventually(lambda: "connection closed" in site.log("n2"), "the plug-in hears of the end")
 
 
-@case
-def modules_are_fetched_once_checked_and_kept(site):
+def test_modules_are_fetched_once_checked_and_kept(site):
     # A custom section of 2 MiB, so that the module passes between nodes in several parts.
     module = site.module.read_bytes() + b"\0\x80\x80\x80\1\1x" + bytes((2 << 20) - 2)
     Origin.files["/plugin.wasm"] = module
@@ -273,8 +255,7 @@ def modules_are_fetched_once_checked_and_kept(site):
             site.await_note(note)
 
 
-@case
-def modules_come_from_registries(site):
+def test_modules_come_from_registries(site):
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w:gz") as tar:
         tar.add(site.module, "plugin.wasm")
@@ -289,16 +270,14 @@ def modules_come_from_registries(site):
             same((site.ask("/far").seen["x-plugins"], Origin.fetches[f"/v2/{name}/manifests/1"]), (name, 1))
 
 
-@case
-def apply_refuses_what_cannot_run(site):
+def test_apply_refuses_what_cannot_run(site):
     assert "script:1:" in refusal(site, lua("broken", "near", "function ("))
     with Site(site.program, site.clang, nodes=1, wasmtimeLibrary="missing.so") as bare:
         bare.start()
         assert "pip install" in refusal(bare, bare.plugin("mark", "near"))
 
 
-@case
-def lua_changes_messages_calls_and_answers(site):
+def test_lua_changes_messages_calls_and_answers(site):
     source = """
       function envoy_on_request(handle)
         if handle:headers():get("x-stop") then handle:respond({[":status"] = "418", ["x-why"] = "tea"}, "stopped") end
@@ -326,14 +305,12 @@ def lua_changes_messages_calls_and_answers(site):
             same((answer.status, answer.body, answer.headers["x-why"]), (418, b"stopped", "tea"))
 
 
-@case
-def a_response_that_is_cut_while_a_filter_holds_it_becomes_an_error(site):
+def test_a_response_that_is_cut_while_a_filter_holds_it_becomes_an_error(site):
     with site.applied(lua("hold", GATEWAY, "function envoy_on_response(h) h:body() end")):
         same(site.ask("/near/cut").status, 503)
 
 
-@case
-def http_filters_keep_opaque_connections_out(site):
+def test_http_filters_keep_opaque_connections_out(site):
     def reply():
         host, port = site.proxy.split(":")
         with socket.create_connection((host, port), timeout=30) as connection, contextlib.suppress(ConnectionResetError):
@@ -345,8 +322,7 @@ def http_filters_keep_opaque_connections_out(site):
         assert b"Bad request syntax" not in reply()
 
 
-@case
-def lua_is_bounded(site):
+def test_lua_is_bounded(site):
     for body, status in [
         ("while true do pcall(function() while true do end end) end", 503),
         ("local function loop() while true do end end xpcall(loop, loop)", 503),
@@ -358,8 +334,7 @@ def lua_is_bounded(site):
             same((site.ask("/near").status, site.ask("/far").status), (status, 200))
 
 
-@case
-def an_external_processor_changes_messages(site):
+def test_an_external_processor_changes_messages(site):
     for (on, path), mode in zip(PLACES, ["STREAMED", "BUFFERED", "BUFFERED_PARTIAL"]):
         modes = {"request_body_mode": mode, "response_body_mode": mode}
         with site.applied(processor(site, on, processing_mode=modes, allow_mode_override=True)):
@@ -376,15 +351,13 @@ def an_external_processor_changes_messages(site):
         same(grpc_echo(site)["x-processed"], "response_trailers")
 
 
-@case
-def a_silent_processor_times_out(site):
+def test_a_silent_processor_times_out(site):
     for allows, status in [(False, 504), (True, 200)]:
         with site.applied(processor(site, None, message_timeout="0.1s", failure_mode_allow=allows)):
             same(site.ask("/near", x_processor="silence").status, status)
 
 
-@case
-def no_request_skips_a_filter_during_a_reload(site):
+def test_no_request_skips_a_filter_during_a_reload(site):
     def passed():
         answer = site.ask("/far")
         return answer.status, answer.seen.get("x-plugins"), answer.seen.get("x-lua")
@@ -399,8 +372,7 @@ def no_request_skips_a_filter_during_a_reload(site):
         same(set(observed_during_reloads(site, ["n1", "n2"], passed)), {expected})
 
 
-@case
-def a_reload_waits_for_a_module_that_is_compiled_again(site):
+def test_a_reload_waits_for_a_module_that_is_compiled_again(site):
     # Without workloads the new process has nothing else to wait for.
     with Site(site.program, site.clang, nodes=1) as gateway:
         gateway.start()

@@ -1,4 +1,4 @@
-"""Further cases of filters.py: Envoy's own functions, loops, and network plug-ins in front of HTTP."""
+"""Filters: Envoy's own functions, loops, and network plug-ins in front of HTTP."""
 
 import contextlib
 import hashlib
@@ -13,14 +13,24 @@ import subprocess
 import zlib
 from concurrent import futures
 
+import needs
+import pytest
+
+needs.xds_packages()
+
 import grpc
-from filter_cases import case, lua, same
 from filter_servers import Echo
-from filter_site import GATEWAY, HTTP_PORT, resource
+from filter_site import GATEWAY, HTTP_PORT, lua, populated_site, resource, same
 from mesh import eventually
 
 # The plug-in answers with 210 plus the status of proxy-wasm.
 OK, NOT_FOUND, BAD_ARGUMENT, SERIALIZATION_FAILURE, INTERNAL_FAILURE = 210, 211, 212, 213, 220
+
+
+@pytest.fixture(scope="module")
+def site(mesh_node):
+    with populated_site(mesh_node) as site:
+        yield site
 
 
 def message(fields):
@@ -38,8 +48,7 @@ def foreign(site, function, arguments):
     return site.ask("/near", arguments, x_function=function)[:2]
 
 
-@case
-def foreign_functions_compress_and_keep_filter_state(site):
+def test_foreign_functions_compress_and_keep_filter_state(site):
     text = os.urandom(1000) * 300
     with site.applied(site.plugin("envoy", GATEWAY)):
         status, packed = foreign(site, "compress", text)
@@ -53,8 +62,7 @@ def foreign_functions_compress_and_keep_filter_state(site):
         same(foreign(site, "unknown", b"a"), (NOT_FOUND, b""))
 
 
-@case
-def foreign_functions_sign_and_verify_like_openssl(site):
+def test_foreign_functions_sign_and_verify_like_openssl(site):
     valid, text = b"\x08\x01", b"signed text"
     with site.applied(site.plugin("envoy", GATEWAY)):
         for algorithm, digest in [("RSA -pkeyopt rsa_keygen_bits:2048", "sha256"), ("EC -pkeyopt ec_paramgen_curve:P-384", "sha384")]:
@@ -78,8 +86,7 @@ def foreign_functions_sign_and_verify_like_openssl(site):
             same((status, result[:1]), (OK, b"\x1a"))
 
 
-@case
-def a_plugin_evaluates_expressions_and_resolves_names(site):
+def test_a_plugin_evaluates_expressions_and_resolves_names(site):
     with site.applied(site.plugin("envoy", GATEWAY)), site.connect() as connection:
         for expression, expected in [
             ("request.headers['x-plugins'] + request.url_path", (OK, b"envoy/near")), ("1 + 2", (OK, struct.pack("<q", 3))),
@@ -109,8 +116,7 @@ FAULTY_SCRIPT = """function envoy_on_request(h)
 end"""
 
 
-@case
-def other_requests_are_served_while_a_filter_loops(site):
+def test_other_requests_are_served_while_a_filter_loops(site):
     plugin = site.plugin("faulty", "near")
     for written, fault in [(plugin, "loop"), (plugin, "slow"), (lua("faulty", "near", FAULTY_SCRIPT), "loop")]:
         with site.applied(written), on_each_worker(site) as (looping, *others):
@@ -124,8 +130,7 @@ def other_requests_are_served_while_a_filter_loops(site):
             assert rounds > 2, f"{rounds} rounds of requests beside '{fault}'"
 
 
-@case
-def long_callbacks_of_several_filters_take_turns(site):
+def test_long_callbacks_of_several_filters_take_turns(site):
     def ask(number):
         body = b"%d" % number * 20_000
         answer = site.ask("/near", body, x_fault="work" if number % 3 else "none")
@@ -137,20 +142,17 @@ def long_callbacks_of_several_filters_take_turns(site):
         same(set(pool.map(ask, range(24))), {(200, True, "faulty,wrap,script")})
 
 
-@case
-def a_plugin_that_is_always_busy_shuts_out_neither_its_streams_nor_others(site):
+def test_a_plugin_that_is_always_busy_shuts_out_neither_its_streams_nor_others(site):
     with site.applied(site.plugin("restless", "near", priority=2), site.plugin("faulty", "near", priority=1)):
         same({site.ask("/near", x_fault=fault).seen["x-plugins"].replace(" ", "") for fault in ["none", "work"] * 2}, {"restless,faulty"})
 
 
-@case
-def a_stream_stands_still_during_a_long_callback(site):
+def test_a_stream_stands_still_during_a_long_callback(site):
     with site.applied(site.plugin("faulty", "near")):
         same(site.ask("/near", x_fault="early").seen.get("x-late"), "yes")
 
 
-@case
-def a_long_callback_outlives_its_stream(site):
+def test_a_long_callback_outlives_its_stream(site):
     with site.applied(site.plugin("faulty", "near")):
         same(site.ask("/near", x_note="answered").status, 200)
         eventually(lambda: ": answered" in site.log("n1"), "the plug-in has logged with the request's attributes")
@@ -164,8 +166,7 @@ def a_long_callback_outlives_its_stream(site):
             pass
 
 
-@case
-def requests_wait_for_a_slow_start(site):
+def test_requests_wait_for_a_slow_start(site):
     spec = {"failStrategy": "FAIL_OPEN", "sha256": hashlib.sha256(site.module.read_bytes()).hexdigest()}
     with site.applied(site.plugin("faulty", "near", **spec)), site.connect() as connection:
         eventually(lambda: "x-plugins" in site.ask("/near", over=connection).seen, "the plug-in runs")
@@ -173,8 +174,7 @@ def requests_wait_for_a_slow_start(site):
         same(site.ask("/near", over=connection).seen.get("x-plugins"), "slow-start")
 
 
-@case
-def a_start_that_loops_is_not_repeated_like_one_that_traps(site):
+def test_a_start_that_loops_is_not_repeated_like_one_that_traps(site):
     with site.applied(lua("endless", "near", "while true do end"), site.plugin("clock", "far", failStrategy="FAIL_RELOAD")):
         with site.connect() as connection:
             eventually(lambda: 'default/endless"} 2' in site.metrics("n1"), "the script has failed on both workers")
@@ -196,8 +196,7 @@ def is_closed_for(site, path, connection):
     return False
 
 
-@case
-def network_plugins_see_the_http_connections_of_a_gateway(site):
+def test_network_plugins_see_the_http_connections_of_a_gateway(site):
     openssl(site, "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -addext subjectAltName=DNS:a -keyout tls.key -out tls.crt")
     files = {name: pathlib.Path(site.directory, name).read_text() for name in ["tls.key", "tls.crt"]}
     secret = {**resource("Secret", "tls", type="kubernetes.io/tls", stringData=files), "metadata": {"name": "tls", "namespace": "istio-system"}}
@@ -225,8 +224,7 @@ def network_plugins_see_the_http_connections_of_a_gateway(site):
         assert is_closed_for(site, "/near/unfiltered", connection)
 
 
-@case
-def a_client_cannot_keep_a_filtered_connection_that_http_has_ended(site):
+def test_a_client_cannot_keep_a_filtered_connection_that_http_has_ended(site):
     def closings():
         return site.log("n1", 100_000).count("default/client-v1: connection closed")
 
@@ -239,8 +237,7 @@ def a_client_cannot_keep_a_filtered_connection_that_http_has_ended(site):
         eventually(lambda: closings() > before, "the node closes the connection")
 
 
-@case
-def network_plugins_see_the_own_http_connections_of_a_workload_once(site):
+def test_network_plugins_see_the_own_http_connections_of_a_workload_once(site):
     far = f"far:{site.ports['far']}"
     with site.applied(site.plugin("inspect", "client", type="NETWORK", match=[{"mode": "CLIENT"}])):
         with site.connect(site.proxy) as connection:
@@ -263,8 +260,7 @@ def network_plugins_see_the_own_http_connections_of_a_workload_once(site):
                 same(passes(site, "/", connection), b"passes=2 ")
 
 
-@case
-def apply_and_analyze_name_the_requests_that_a_network_plugin_misses(site):
+def test_apply_and_analyze_name_the_requests_that_a_network_plugin_misses(site):
     ports = [{"number": 80}]
     for match, missed in [
         ([], ["from the mesh"]), ([{"mode": "CLIENT"}], []), ([{"mode": "CLIENT", "ports": ports}], ["by http_proxy"]),

@@ -1,4 +1,4 @@
-"""Cases of filters.py for scripts that would end their node, and for those that fail."""
+"""Filters: scripts that would end their node, and those that fail."""
 
 import base64
 import contextlib
@@ -9,12 +9,22 @@ import pathlib
 import signal
 from concurrent import futures
 
-from filter_cases import PLACES, case, lua, same
-from filter_site import resource
+import needs
+import pytest
+
+needs.xds_packages()
+
+from filter_site import PLACES, lua, populated_site, resource, same
 from mesh import eventually
 from replaceable import has_ended
 
 ENDLESS_MATCH = "string.find(string.rep('a', 1e5), '.-.-.-.-b')"
+
+
+@pytest.fixture(scope="module")
+def site(mesh_node):
+    with populated_site(mesh_node) as site:
+        yield site
 
 
 def on_request(body):
@@ -26,8 +36,7 @@ def crash(site, node):
     eventually(lambda: has_ended(pid), f"{node} ends", 60)
 
 
-@case
-def no_script_ends_or_hangs_its_node(site):
+def test_no_script_ends_or_hangs_its_node(site):
     process = site.pid("n1")
     for body, limit in [
         ("local function f() coroutine.wrap(f)() end f()", "stack"),
@@ -46,8 +55,7 @@ def no_script_ends_or_hangs_its_node(site):
     same(site.pid("n1"), process)
 
 
-@case
-def a_script_reads_verified_claims_and_its_failures_are_shown(site):
+def test_a_script_reads_verified_claims_and_its_failures_are_shown(site):
     def encoded(data):
         return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
     key = b"k" * 32
@@ -72,8 +80,7 @@ def a_script_reads_verified_claims_and_its_failures_are_shown(site):
             eventually(lambda: "fails for some requests" in site.command("top"), "top names the script")
 
 
-@case
-def a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
+def test_a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
     def log():
         return pathlib.Path(site.directory, "n2.log").read_text()
 
@@ -105,8 +112,7 @@ def a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
     eventually(lambda: site.is_ready("n2") and site.ask("/far").status == 200, "the safe start is over", 60)
 
 
-@case
-def a_filter_of_the_revision_that_is_left_out_refuses_the_calls_of_its_workload(site):
+def test_a_filter_of_the_revision_that_is_left_out_refuses_the_calls_of_its_workload(site):
     def status(ask, *arguments):
         with contextlib.suppress(OSError):
             return ask(*arguments).status

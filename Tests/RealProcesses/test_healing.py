@@ -1,16 +1,16 @@
 """A cluster of an earlier version has grown by tokens and lost its first host. The upgrade has to heal it."""
 
-import argparse
 import functools
 import json
 import os
 import pathlib
 import subprocess
-import sys
 
+import pytest
+from earlier import program_of
 from mesh import Mesh, eventually
-from steady_load import run_steps
-from upgrade import program_of
+
+pytestmark = pytest.mark.step
 
 # The last release in which the first host was a single point of failure.
 LAST_AFFECTED = "e7aae30a"
@@ -57,7 +57,13 @@ class Hosts(Mesh):
             eventually(functools.partial(self.on, node, "apply", "-f", "-", text=SECRET), f"{node} writes", 60)
 
 
-def the_old_version_loses_its_first_host(hosts):
+@pytest.fixture(scope="module")
+def hosts(mesh_node, pytestconfig):
+    with Hosts(program_of(pytestconfig.option.affected or LAST_AFFECTED), mesh_node) as hosts:
+        yield hosts
+
+
+def test_the_old_version_loses_its_first_host(hosts):
     hosts.begin("n1", "shop")
     hosts.boot("n1", hosts.old)
     hosts.await_writable("n1")
@@ -71,7 +77,7 @@ def the_old_version_loses_its_first_host(hosts):
     hosts.await_writable("n2", "n3")
 
 
-def its_survivors_have_no_quorum_after_a_restart(hosts):
+def test_its_survivors_have_no_quorum_after_a_restart(hosts):
     for node in ("n2", "n3"):
         hosts.kill(node)
     for node in ("n2", "n3"):
@@ -80,18 +86,18 @@ def its_survivors_have_no_quorum_after_a_restart(hosts):
     assert not hosts.on("n2", "apply", "-f", "-", text=SECRET)
 
 
-def the_first_upgraded_node_brings_the_quorum_back(hosts):
+def test_the_first_upgraded_node_brings_the_quorum_back(hosts):
     hosts.kill("n2")
     hosts.boot("n2", hosts.new)
     hosts.await_writable("n2", "n3")
 
 
-def an_old_member_admits_a_new_node(hosts):
+def test_an_old_member_admits_a_new_node(hosts):
     hosts.join("n4", hosts.new, hosts.on("n3", "token", "create").split()[0])
     hosts.await_writable("n4")
 
 
-def the_lost_join_secret_is_named_and_replaced(hosts):
+def test_the_lost_join_secret_is_named_and_replaced(hosts):
     hosts.kill("n3")
     hosts.boot("n3", hosts.new)
     hosts.program = hosts.new
@@ -103,22 +109,3 @@ def the_lost_join_secret_is_named_and_replaced(hosts):
     assert hosts.on("n3", "backup", backup)
     hosts.begin("n5", "shop-2")
     assert json.loads(hosts.on("n5", "restore", backup, "--former-secret", secret, "-o", "json"))["unopenedSecrets"] == []
-
-
-STEPS = [
-    the_old_version_loses_its_first_host, its_survivors_have_no_quorum_after_a_restart, the_first_upgraded_node_brings_the_quorum_back,
-    an_old_member_admits_a_new_node, the_lost_join_secret_is_named_and_replaced,
-]
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=os.path.abspath)
-    parser.add_argument("--from", dest="source", default=LAST_AFFECTED, help="a commit, or a built program")
-    options = parser.parse_args()
-    with Hosts(program_of(options.source), options.program) as hosts:
-        return run_steps(STEPS, hosts, lambda: "".join(hosts.log(name) for name in hosts.processes))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,17 +1,29 @@
-"""A node under systemd with 64 workers, many workloads and a full disk. usage: host_limits.py MESH-NODE [WORKLOADS]"""
+"""A node under systemd with 64 workers, many workloads and a full disk."""
 
 import json
 import pathlib
-import sys
 import time
 
 import debian
+import pytest
 from mesh import eventually
-from package import show
-from steady_load import run_steps
+from package_hosts import show
 
 HERE = pathlib.Path(__file__).resolve().parent
-WORKLOADS = int(sys.argv[2]) if len(sys.argv) > 2 else 1000
+
+
+@pytest.fixture(scope="module")
+def host(mesh_node, debian_image):
+    with debian.DebianHost("n1", debian.swift_libraries(mesh_node)) as host:
+        host.copy(mesh_node, "/usr/bin/mesh-node")
+        host.copy(HERE / "many_workloads.py", "/opt/many_workloads.py")
+        host.write("/etc/systemd/system/mesh-node.service", (HERE / "../../packaging/mesh-node.service").read_text())
+        host.write("/etc/default/mesh-node", "START_OPTIONS=--workers=64\n")
+        host.run("""
+            adduser --system --group --no-create-home mesh; mkdir -p /etc/mesh /var/lib/mesh
+            mount -t tmpfs -o size=64m,mode=755 tmpfs /var/lib/mesh; chown mesh: /var/lib/mesh
+            ip address add 192.0.2.11/32 dev lo; systemctl daemon-reload; mesh-node bootstrap many --address 192.0.2.11""")
+        yield host
 
 
 def outbound_sockets(host):
@@ -31,7 +43,7 @@ def await_workloads(host, count):
     eventually(is_served, f"the ports of {count} workloads and the mesh port are open", 300)
 
 
-def a_full_disk_fails_the_reload_and_not_the_node(host):
+def test_a_full_disk_fails_the_reload_and_not_the_node(host):
     before = show(host, "MainPID")
     host.run("cat /dev/zero >/var/lib/mesh/filler || true")
     assert host.run("systemctl reload mesh-node", check=False, timeout=60).returncode != 0
@@ -40,34 +52,15 @@ def a_full_disk_fails_the_reload_and_not_the_node(host):
     host.run("systemctl restart mesh-node; mesh-node members; rm /var/lib/mesh/filler; systemctl reload mesh-node")
 
 
-def all_sockets_outlast_a_restart_and_a_reload_and_go_with_their_workloads(host):
+def test_all_sockets_outlast_a_restart_and_a_reload_and_go_with_their_workloads(host, pytestconfig):
+    count = pytestconfig.option.workloads
     stored = show(host, "NFileDescriptorStore")
-    host.run(f"systemd-run --unit many python3 /opt/many_workloads.py $(find /var/lib/mesh -name admin.sock) {WORKLOADS}")
-    await_workloads(host, WORKLOADS)
+    host.run(f"systemd-run --unit many python3 /opt/many_workloads.py $(find /var/lib/mesh -name admin.sock) {count}")
+    await_workloads(host, count)
     sockets = outbound_sockets(host)
     for action in ("restart", "reload"):
         host.run(f"systemctl {action} mesh-node")
-        await_workloads(host, WORKLOADS)
+        await_workloads(host, count)
         assert outbound_sockets(host) == sockets, f"{len(sockets - outbound_sockets(host))} sockets were lost by the {action}"
     host.run("systemctl stop many")
     eventually(lambda: show(host, "NFileDescriptorStore") == stored and not outbound_sockets(host), "their sockets are closed", 300)
-
-
-def main(program):
-    if reason := debian.prepare():
-        return print(f"skipped: {reason}")
-    with debian.DebianHost("n1", debian.swift_libraries(program)) as host:
-        host.copy(program, "/usr/bin/mesh-node")
-        host.copy(HERE / "many_workloads.py", "/opt/many_workloads.py")
-        host.write("/etc/systemd/system/mesh-node.service", (HERE / "../../packaging/mesh-node.service").read_text())
-        host.write("/etc/default/mesh-node", "START_OPTIONS=--workers=64\n")
-        host.run("""
-            adduser --system --group --no-create-home mesh; mkdir -p /etc/mesh /var/lib/mesh
-            mount -t tmpfs -o size=64m,mode=755 tmpfs /var/lib/mesh; chown mesh: /var/lib/mesh
-            ip address add 192.0.2.11/32 dev lo; systemctl daemon-reload; mesh-node bootstrap many --address 192.0.2.11""")
-        steps = [a_full_disk_fails_the_reload_and_not_the_node, all_sockets_outlast_a_restart_and_a_reload_and_go_with_their_workloads]
-        return run_steps(steps, host, lambda: host.run("journalctl -n 30 -u mesh-node").stdout)
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))

@@ -1,18 +1,35 @@
-"""Hosts with the package move, hide behind NAT and are lost; the cluster goes on or is restored (root). usage: hosts.py MESH-NODE"""
+"""Hosts with the package move, hide behind NAT and are lost; the cluster goes on or is restored."""
 
-import contextlib
-import ctypes
 import json
 import subprocess
-import sys
 
-import debian
+import needs
+import pytest
 from mesh import eventually
-from package import CLONE_NEWNET, NETWORK, ask, copy_packages, refusal
-from steady_load import run_steps
+from package_hosts import NETWORK, ask, refusal, with_packages
+
+pytestmark = pytest.mark.step
 
 INNER = "10.99.0"
 SECRET = json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "kept"}, "stringData": {"key": "value"}})
+
+
+@pytest.fixture(scope="module")
+def hosts(mesh_node, debian_image, own_host):
+    needs.programs("nft")
+    with with_packages(mesh_node) as hosts:
+        # The test's own network namespace is the router with NAT.
+        subprocess.run(["sh", "-ec", f"""
+            ip link add hosts up type bridge; ip address add {NETWORK}.1/24 dev hosts
+            ip link add inner up type bridge; ip address add {INNER}.1/24 dev inner
+            echo 1 >/proc/sys/net/ipv4/ip_forward
+            nft 'table ip nat {{ chain out {{ type nat hook postrouting priority 100; ip saddr {INNER}.0/24 masquerade; }}; }}'
+            """], check=True)
+        hosts[0].connect("hosts", f"{NETWORK}.11/24")
+        hosts[1].connect("hosts", f"{NETWORK}.12/24")
+        hosts[2].connect("inner", f"{INNER}.13/24")
+        hosts[2].run(f"ip route add default via {INNER}.1")
+        yield hosts
 
 
 def sees(host, members):
@@ -28,7 +45,7 @@ def move(host, old, new):
     host.run(f"ip address del {NETWORK}.{old}/24 dev eth0; ip address add {NETWORK}.{new}/24 dev eth0")
 
 
-def bootstrap_says_what_to_keep(hosts):
+def test_bootstrap_says_what_to_keep(hosts):
     for host in hosts:
         host.run("apt-get install -y --no-install-recommends /opt/1.deb")
     assert "keep a copy of /var/lib/mesh/join-secret" in hosts[0].run(f"mesh-node bootstrap shop --address {NETWORK}.11").stdout
@@ -36,7 +53,7 @@ def bootstrap_says_what_to_keep(hosts):
     assert "cannot be reached" not in join(hosts[1], hosts[0])
 
 
-def a_node_starts_on_another_address(hosts):
+def test_a_node_starts_on_another_address(hosts):
     hosts[1].run("systemctl stop mesh-node")
     move(hosts[1], 12, 22)
     hosts[1].run("systemctl start mesh-node")
@@ -44,7 +61,7 @@ def a_node_starts_on_another_address(hosts):
     assert f"does not have {NETWORK}.12" in hosts[1].run("mesh-node status; mesh-node reload").stdout
 
 
-def a_running_node_follows_its_host(hosts):
+def test_a_running_node_follows_its_host(hosts):
     move(hosts[0], 11, 21)
     for host in hosts[:2]:
         eventually(lambda: sees(host, {"n1": f"{NETWORK}.21", "n2": f"{NETWORK}.22"}), "n1 is followed", 60)
@@ -52,7 +69,7 @@ def a_running_node_follows_its_host(hosts):
     assert "this node is reached from n2" in hosts[0].run("mesh-node check").stdout
 
 
-def a_host_behind_nat_is_named(hosts):
+def test_a_host_behind_nat_is_named(hosts):
     words = "n3 cannot be reached from"
     assert words in join(hosts[2], hosts[1])
     assert words in refusal(hosts[2], "mesh-node check")
@@ -60,7 +77,7 @@ def a_host_behind_nat_is_named(hosts):
         eventually(lambda: words in host.run("mesh-node status").stdout, f"the status of {host.name} names n3", 60)
 
 
-def a_backup_of_a_joined_host_is_restored(hosts):
+def test_a_backup_of_a_joined_host_is_restored(hosts):
     first, second = hosts[:2]
     second.run("mesh-node backup /root/backup; cp /var/lib/mesh/join-secret /root/secret")
     for host in hosts:
@@ -77,39 +94,7 @@ def a_backup_of_a_joined_host_is_restored(hosts):
     eventually(lambda: first.run("cat /var/lib/mesh/join-secret").stdout == secret, "n1 has the secret of the restored cluster")
 
 
-def restore_as_root_writes_files_that_the_node_reads(hosts):
+def test_restore_as_root_writes_files_that_the_node_reads(hosts):
     hosts[0].run("systemctl stop mesh-node")
     hosts[1].run("systemctl stop mesh-node; rm -r /var/lib/mesh/n2; mesh-node restore /root/backup; systemctl start mesh-node")
     eventually(lambda: ask(hosts[1], "status")["ready"], "n2 is ready", 60)
-
-
-STEPS = [
-    bootstrap_says_what_to_keep, a_node_starts_on_another_address, a_running_node_follows_its_host, a_host_behind_nat_is_named,
-    a_backup_of_a_joined_host_is_restored, restore_as_root_writes_files_that_the_node_reads,
-]
-
-
-def main(program):
-    if reason := debian.prepare():
-        return print(f"skipped: {reason}")
-    with contextlib.ExitStack() as stack:
-        hosts = [stack.enter_context(debian.DebianHost(f"n{number}", debian.swift_libraries(program))) for number in (1, 2, 3)]
-        copy_packages(program, hosts)
-        if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
-            return print("skipped: no network namespace can be made")
-        # This script's own network namespace is the router with NAT.
-        subprocess.run(["sh", "-ec", f"""
-            ip link add hosts up type bridge; ip address add {NETWORK}.1/24 dev hosts
-            ip link add inner up type bridge; ip address add {INNER}.1/24 dev inner
-            echo 1 >/proc/sys/net/ipv4/ip_forward
-            nft 'table ip nat {{ chain out {{ type nat hook postrouting priority 100; ip saddr {INNER}.0/24 masquerade; }}; }}'
-            """], check=True)
-        hosts[0].connect("hosts", f"{NETWORK}.11/24")
-        hosts[1].connect("hosts", f"{NETWORK}.12/24")
-        hosts[2].connect("inner", f"{INNER}.13/24")
-        hosts[2].run(f"ip route add default via {INNER}.1")
-        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -t mesh-node", check=False).stdout for host in hosts))
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))

@@ -1,80 +1,32 @@
-#!/usr/bin/env python3
-"""Uses the Kubernetes API of three nodes with kubectl, Helm, the Python client, Traefik and a canary controller.
+"""The Kubernetes API of three nodes, with kubectl, Helm, the Python client, Traefik and a canary controller."""
 
-usage: kubernetes.py MESH-NODE [--only WORD...] [--measure]      (BookinfoDemo lies beside it)
-"""
-
-import argparse
 import http.client
 import itertools
 import json
 import os
-import statistics
 import subprocess
 import sys
-import time
-import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import kubernetes_canary
-from kubernetes_tools import API, ROOT, Program, Skipped, environment, fetch, install, manifest, route, routes, service, tool
-from mesh import Mesh, eventually
+import needs
+import pytest
+from kubernetes_cluster import Cluster
+from kubernetes_tools import API, LIBRARIES, ROOT, Program, environment, fetch, manifest, route, routes, service, tool
+from mesh import eventually
 
-WORKLOADS = [("productpage", "v1", "n1"), ("details", "v1", "n1"), ("ratings", "v1", "n2"),
-             ("reviews", "v1", "n1"), ("reviews", "v2", "n2"), ("reviews", "v3", "n3")]
-PAGES = {"text-black-500": "v2", "flex gap-x-1 text-red-500": "v3", "Ratings service is currently unavailable": "no ratings",
-         "Error fetching product reviews": "no reviews", "Book Reviews": "v1"}
+KUBECTLS = ["kubectl-1.20", "kubectl-1.37"]
 APPLY = {"Content-Type": "application/apply-patch+yaml"}
 
 
-class Cluster(Mesh):
-    def __init__(self, program):
-        super().__init__(program, nodes=3, start_options=["--workers", "1"])
-        self.numbers = itertools.count()
-        self.gateway = f"{self.addresses['n1']}:8080"
-
-    def kubeconfig(self, *options, node="n1"):
-        path = f"{self.directory}/{next(self.numbers)}.kubeconfig"
-        self.command("kubeconfig", "--file", path, *options, node=node)
-        return path
-
-    def api(self, *options, node="n1"):
-        return API(self.kubeconfig("--embed", *options, node=node))
-
-    def kubectl(self, *options):
-        return Program("kubectl-1.37", self.kubeconfig("--embed", *options))
-
-    def write(self, name, content):
-        path = Path(self.directory, name)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(content if isinstance(content, str) else json.dumps(content))
-        return str(path)
-
-    def start_bookinfo(self):
-        for port, (name, version, node) in enumerate(WORKLOADS, 9081):
-            command = [f"{os.path.dirname(self.program)}/BookinfoDemo", name, "--version", version, "--port", str(port), "--address", self.addresses[node]]
-            self.run(name, port, command, node=node, options=["--version", version, "--service-port", "9080"])
-        api = self.api()
-        eventually(lambda: sum(item["status"]["readyReplicas"] for item in api("GET", "/apis/apps/v1/namespaces/default/deployments")["items"]) == len(WORKLOADS), "Bookinfo runs", 90)
-
-    def history(self):
-        return json.loads(self.command("history", "-o", "json"))
-
-    def page(self, headers=None):
-        body = fetch(self.gateway, "/productpage", headers)[1]
-        return next((name for mark, name in PAGES.items() if mark in body), None)
-
-    def shows(self, *expected, headers=None):
-        eventually(lambda: {self.page(headers) for _ in range(8)} == set(expected), f"the page shows {expected}", 60)
-
-    def kill(self, node):
-        self.processes[node].kill()
-        self.processes[node].wait()
-
-    def restart(self, node):
-        self.start_node(node)
-        eventually(lambda: self.is_ready(node), f"{node} is back", 90)
+@pytest.fixture(scope="module")
+def cluster(mesh_node):
+    needs.kubernetes_clients()
+    with Cluster(mesh_node) as cluster:
+        cluster.start()
+        cluster.start_bookinfo()
+        yield cluster
 
 
 def listens(cluster, node):
@@ -87,7 +39,7 @@ def listens(cluster, node):
     return True
 
 
-def off_unless_asked_for(cluster):
+def test_off_unless_asked_for(cluster):
     assert not listens(cluster, "n3")
     assert os.stat(cluster.kubeconfig(node="n3")).st_mode & 0o777 == 0o600 and listens(cluster, "n3")
     watch = cluster.api(node="n3").watch("/api/v1/nodes", "")
@@ -100,7 +52,7 @@ def off_unless_asked_for(cluster):
     assert Path(other).read_text() == "clusters: []"
 
 
-def roles_and_secrets(cluster):
+def test_roles_and_secrets(cluster):
     stranger = API(cluster.kubeconfig("--embed"), anonymous=True)
     stranger("GET", "/version", status=401)
     pki = f"{cluster.directory}/.mesh/n1/pki"
@@ -126,7 +78,7 @@ def roles_and_secrets(cluster):
     eventually(lambda: brief.open("GET", "/version").status == 401, "the certificate has ended")
 
 
-def a_workload_is_no_user(cluster):
+def test_a_workload_is_no_user(cluster):
     keep = 'cd "$(dirname "$GRPC_XDS_BOOTSTRAP")"; cat cert-chain.pem key.pem >"$0"'
     identity = f"{cluster.directory}/workload.pem"
     assert cluster.run("holder", 9099, ["sh", "-ec", keep, identity], node="n1", options=["--xds", "grpc"]).wait(90) == 0
@@ -137,7 +89,7 @@ def a_workload_is_no_user(cluster):
         workload("POST", routes("default"), route("by-workload"), status=401)
 
 
-def watches_follow_workloads(cluster):
+def test_watches_follow_workloads(cluster):
     watch = cluster.api().watch("/api/v1/namespaces/default/services", "fieldSelector=metadata.name=brief")
     process = cluster.run("brief", 9098, ["sleep", "600"])
     assert next(watch)["type"] == "ADDED"
@@ -145,7 +97,7 @@ def watches_follow_workloads(cluster):
     assert any(event["type"] == "DELETED" for event in watch)
 
 
-def implied_service(cluster):
+def test_implied_service(cluster):
     kubectl = cluster.kubectl()
     kubectl("apply -f -", stdin=service("ratings", {"app": "ratings"}, [80]))
     kubectl("get service ratings", says=" 80/TCP ")
@@ -154,11 +106,11 @@ def implied_service(cluster):
     eventually(lambda: b"mesh-node.io/view" in api.open("GET", "/api/v1/namespaces/default/services/ratings").read(), "it is implied again")
 
 
-def bookinfo(cluster):
+def test_bookinfo(cluster):
     """Istio's own files where they are at hand, else the demo's."""
     kubectl = cluster.kubectl()
     kubectl("label namespace default istio-injection=enabled", says="labeled")
-    samples = Path(os.environ.get("MESH_CONFORMANCE", ROOT.parent / "shared/conformance"), "istio/bookinfo")
+    samples = needs.CONFORMANCE / "istio/bookinfo"
     if samples.exists():
         kubectl("apply -f", f"{samples}/platform/kube/bookinfo.yaml", status=1, says="serviceaccount/bookinfo-productpage created.*mesh-node run")
         names = ["bookinfo-gateway", "destination-rule-all"]
@@ -185,7 +137,8 @@ def bookinfo(cluster):
     cluster.shows("v1", "v2", "v3")
 
 
-def kubectl_reads(cluster, name):
+@pytest.mark.parametrize("name", KUBECTLS)
+def test_kubectl_reads(cluster, name):
     Program(name, cluster.kubeconfig())("get nodes", says="n3 +Ready")
     kubectl = Program(name, cluster.kubeconfig("--embed"))
     kubectl("api-resources", says="virtualservices +vs")
@@ -200,7 +153,8 @@ def kubectl_reads(cluster, name):
         kubectl("explain virtualservice", says="Configures the mesh")
 
 
-def kubectl_writes(cluster, name):
+@pytest.mark.parametrize("name", KUBECTLS)
+def test_kubectl_writes(cluster, name):
     namespace = name.replace(".", "")
     kubectl, api = Program(name, cluster.kubeconfig("--embed", "--user", "kim", node="n2"), "-n", namespace), cluster.api()
 
@@ -244,7 +198,8 @@ def kubectl_writes(cluster, name):
     assert api("GET", f"/api/v1/namespaces/{namespace}/services")["items"] == []
 
 
-def helm(cluster, name, driver):
+@pytest.mark.parametrize(("name", "driver"), [("helm-3", "secret"), ("helm-4", "secret"), ("helm-4", "configmap")])
+def test_helm(cluster, name, driver):
     namespace, api = f"{name}-{driver}", cluster.api()
     chart = os.path.dirname(cluster.write("chart/Chart.yaml", "{apiVersion: v2, name: chart, version: 1.0.0}"))
     cluster.write("chart/templates/route.yaml", route("r", "{{ .Values.seconds }}"))
@@ -259,12 +214,13 @@ def helm(cluster, name, driver):
     api("GET", f"{routes(namespace)}/r", status=404)
 
 
-def python_client(cluster, name):
+@pytest.mark.parametrize("name", LIBRARIES)
+def test_python_client(cluster, name):
     kubeconfig = cluster.kubeconfig("--embed")
     subprocess.run([sys.executable, Path(__file__).with_name("kubernetes_client.py"), tool(name), kubeconfig, name], env=environment(kubeconfig), check=True, timeout=120)
 
 
-def every_resource_answers(cluster):
+def test_every_resource_answers(cluster):
     api = cluster.api("--secrets")
     for base in ["/api/v1"] + [f"/apis/{version['groupVersion']}" for group in api("GET", "/apis")["groups"] for version in group["versions"]]:
         for resource in api("GET", base)["resources"]:
@@ -272,7 +228,7 @@ def every_resource_answers(cluster):
                 assert api("GET", f"{base}/{resource['name']}")["kind"] == f"{resource['kind']}List"
 
 
-def bad_requests_change_nothing(cluster):
+def test_bad_requests_change_nothing(cluster):
     api, path = cluster.api(), routes("bad")
     made = api("POST", path, route("r"))
     assert api("POST", path, route("r"), status=409)["reason"] == "AlreadyExists"
@@ -290,7 +246,7 @@ def bad_requests_change_nothing(cluster):
     assert api("PUT", f"{path}/r", made) == made
 
 
-def metadata_and_watches(cluster):
+def test_metadata_and_watches(cluster):
     api, path = cluster.api(), routes("meta")
     watch = cluster.api(node="n2").watch(path, "labelSelector=a&sendInitialEvents=true")
     assert next(watch)["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
@@ -311,7 +267,7 @@ def metadata_and_watches(cluster):
     api("GET", f"/api/v1/pods?watch=1&resourceVersion={cluster.api(node='n2').version('/api/v1/pods')}", status=410)
 
 
-def one_holder_of_a_lease(cluster):
+def test_one_holder_of_a_lease(cluster):
     apis, path = [cluster.api(node=node) for node in cluster.addresses] * 2, "/apis/coordination.k8s.io/v1/namespaces/default/leases"
     lease = apis[0]("POST", path, {"metadata": {"name": "a"}, "spec": {}})
     history = cluster.history()
@@ -322,7 +278,7 @@ def one_holder_of_a_lease(cluster):
     assert len(apis[0]("GET", f"{path}/a")["metadata"]["labels"]) == 6 and cluster.history() == history
 
 
-def auxiliary_records_are_kept_beside_the_log(cluster):
+def test_auxiliary_records_are_kept_beside_the_log(cluster):
     api, directory = cluster.api(), Path(cluster.directory, ".mesh/n2")
     # The first may be written together with an earlier change.
     for name in ("kept-first", "kept-second"):
@@ -330,7 +286,7 @@ def auxiliary_records_are_kept_beside_the_log(cluster):
         eventually(lambda: any(name.encode() in path.read_bytes() for path in directory.glob("local.db*")), f"local.db has {name}")
 
 
-def canary(cluster):
+def test_canary(cluster):
     kubectl = cluster.kubectl()
     kubectl("apply -f", str(ROOT / "Sources/BookinfoDemo/Config/gateway.yaml"))
     kubectl("apply -f -", stdin=kubernetes_canary.definitions())
@@ -370,7 +326,7 @@ def gateway_objects(name, controller, port, host):
         manifest(version, "HTTPRoute", name, {"parentRefs": [{"name": name}], "hostnames": [host], "rules": [{"backendRefs": [{"name": "details", "port": 9080}]}]})]}
 
 
-def gateway_api(cluster):
+def test_gateway_api(cluster):
     kubectl = cluster.kubectl()
     kubectl("apply --server-side -f -", stdin=gateway_objects("own", "istio.io/gateway-controller", 8081, "own.example"))
     kubectl("wait --for=condition=programmed gtw own")
@@ -378,7 +334,7 @@ def gateway_api(cluster):
     kubectl("patch gtw own --subresource status --type merge -p", '{"status":{"conditions":[]}}', status=1, says="computes its status")
 
 
-def traefik(cluster):
+def test_traefik(cluster):
     kubectl, address = cluster.kubectl(), f"{cluster.addresses['n3']}:18000"
     process = cluster.spawn(
         "traefik", [tool("traefik"), "--global.checknewversion=false", "--global.sendanonymoususage=false", f"--entrypoints.web.address={address}",
@@ -395,15 +351,12 @@ def traefik(cluster):
         cluster.kill("n3")
         cluster.restart("n3")
         serves("second.example")
-    except Exception:
-        print(cluster.log("traefik"))
-        raise
     finally:
         process.kill()
 
 
-def watch_resumes_at_another_node(cluster):
-    leader = json.loads(cluster.command("status", "-o", "json"))["consensus"]["leader"]
+def test_watch_resumes_at_another_node(cluster):
+    leader = eventually(lambda: json.loads(cluster.command("status", "-o", "json"))["consensus"].get("leader"), "n1 knows a leader")
     writer, successor = [cluster.api(node=node) for node in cluster.addresses if node != leader]
     path = routes("resume")
     watch = cluster.api(node=leader).watch(path, f"resourceVersion={writer.version(path)}")
@@ -424,7 +377,8 @@ def watch_resumes_at_another_node(cluster):
         cluster.restart(leader)
 
 
-def without_quorum(cluster):
+def test_without_quorum(cluster):
+    """The last case: it leaves the cluster broken."""
     api = cluster.api()
     cluster.kill("n2")
     cluster.kill("n3")
@@ -438,92 +392,3 @@ def without_quorum(cluster):
     with api.open("GET", routes("default")) as response:
         assert response.status == 200 and "cannot confirm" in response.getheader("warning")
     eventually(lambda: api.open("POST", routes("default"), route("late")).status == 503, "writes are refused", 60)
-
-
-CHECKS = [
-    (off_unless_asked_for,), (roles_and_secrets,), (a_workload_is_no_user,), (watches_follow_workloads,), (implied_service,), (bookinfo,),
-    *[(check, name) for name in ("kubectl-1.20", "kubectl-1.37") for check in (kubectl_reads, kubectl_writes)],
-    (helm, "helm-3", "secret"), (helm, "helm-4", "secret"), (helm, "helm-4", "configmap"),
-    (python_client, "python-22"), (python_client, "python-37"), (every_resource_answers,), (bad_requests_change_nothing,),
-    (metadata_and_watches,), (one_holder_of_a_lease,), (auxiliary_records_are_kept_beside_the_log,),
-    (canary,), (gateway_api,), (traefik,), (watch_resumes_at_another_node,), (without_quorum,),
-]
-
-
-def run_checks(cluster, only):
-    cluster.start_bookinfo()
-    passed = failed = 0
-    for check, *arguments in CHECKS:
-        title, started = " ".join([check.__name__.replace("_", " "), *arguments]), time.monotonic()
-        if only and not any(word in title for word in only):
-            continue
-        try:
-            check(cluster, *arguments)
-            passed += 1
-            print(f"ok      {title} ({time.monotonic() - started:.1f} s)", flush=True)
-        except Skipped as reason:
-            print(f"skipped {title}: {reason}")
-        except Exception:
-            failed += 1
-            print(f"FAILED  {title}\n{traceback.format_exc()}", flush=True)
-    if failed:
-        print(cluster.log("n1"))
-    print(f"{passed} passed, {failed} failed")
-    return failed
-
-
-def measure(cluster):
-    """Every request has a TLS handshake of its own, and its time includes this client's."""
-    def report(title, action):
-        times = []
-        for turn in range(21):
-            started = time.perf_counter()
-            action(turn)
-            times.append(1000 * (time.perf_counter() - started))
-        print(f"{title}: first {times[0]:.1f} ms, then median {statistics.median(times[1:]):.1f} ms, most {max(times[1:]):.1f} ms")
-
-    def idle(title):
-        def nanoseconds():
-            return {task: int(task.read_text().split()[0]) for task in Path(f"/proc/{cluster.processes['n2'].pid}/task").glob("*/schedstat")}
-        time.sleep(3)
-        before = nanoseconds()
-        time.sleep(10)
-        used = sum(now - before.get(task, 0) for task, now in nanoseconds().items())
-        print(f"idle, {title}: {used / 1e7:.2f} ms of CPU a second, {cluster.resident_bytes('n2') / 1e6:.1f} MB")
-
-    def change(turn):
-        writer("PATCH", f"{path}/r0", route("r0", turn + 2))
-        assert all(next(watch)["object"]["spec"]["http"][0]["timeout"] == f"{turn + 2}s" for watch in watches)
-
-    path = routes("default")
-    objects = [service("details", {"app": "details"})] + [route(f"r{number}") for number in range(1000)]
-    cluster.command("apply", "-f", cluster.write("many.json", {"apiVersion": "v1", "kind": "List", "items": objects}), "--timeout", "120s", timeout=150)
-    idle("API off")
-    writer, reader = cluster.api(), cluster.api(node="n2")
-    idle("API on")
-    report("list of 1,000 objects (goal 50 ms)", lambda _: reader.open("GET", path).read())
-    report("the same as a table", lambda _: reader.open("GET", path, headers={"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}).read())
-    listed = reader("GET", path)
-    assert len(listed["items"]) == 1000
-    watches = [reader.watch(path, f"resourceVersion={listed['metadata']['resourceVersion']}") for _ in range(100)]
-    report("a write at n1 until 100 watchers of n2 have it (goal 100 ms)", change)
-    idle("100 watchers")
-    watches += [reader.watch("/api/v1/pods", "") for _ in range(20)]
-    idle("and 20 watchers of Pods")
-
-
-def main():
-    options = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    options.add_argument("program")
-    options.add_argument("--only", nargs="+", metavar="WORD", help="the checks with one of these words in their titles")
-    options.add_argument("--measure", action="store_true", help="time lists and watches instead")
-    options = options.parse_args()
-    if not options.measure:
-        install()
-    with Cluster(options.program) as cluster:
-        cluster.start()
-        return measure(cluster) if options.measure else min(1, run_checks(cluster, options.only))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,23 +1,17 @@
-"""The life of the Debian package on three hosts with systemd. usage: package.py MESH-NODE
+"""The life of the Debian package on three hosts with systemd.
 
 n1 has the gateway, n2 the only instance of front, which is a captured unit, n3 the only one of back.
 """
 
-import contextlib
-import ctypes
-import json
-import os
-import pathlib
 import subprocess
-import sys
-import tempfile
 
-import debian
+import pytest
 from mesh import eventually
-from steady_load import APPLICATION, ROUTES, Load, answers, run_steps, unfinished_request
+from package_hosts import NETWORK, ask, refusal, show, with_packages
+from steady_load import APPLICATION, ROUTES, Load, answers, unfinished_request
 
-CLONE_NEWNET = 0x40000000
-NETWORK = "192.0.2"
+pytestmark = pytest.mark.step
+
 NETWORK_6 = "2001:db8:"
 GATEWAY = f"{NETWORK}.11"
 FRONT_UNIT = """
@@ -39,18 +33,16 @@ TRACES = "nft list ruleset; ip rule; ip -6 rule; ip route show table all dev lo;
 FILES = r"find / /run -xdev -ipath '*mesh*' ! -path '/run/systemd/*' ! -path '/run/log/*'"
 
 
-def show(host, name):
-    return host.run(f"systemctl show --value --property {name} mesh-node").stdout.strip()
-
-
-def ask(host, command):
-    return json.loads(host.run(f"mesh-node {command} -o json").stdout)
-
-
-def refusal(host, command):
-    done = host.run(command, check=False)
-    assert done.returncode != 0, done
-    return done.stdout
+@pytest.fixture(scope="module")
+def hosts(mesh_node, debian_image, own_host):
+    with with_packages(mesh_node) as hosts:
+        subprocess.run(f"ip link add hosts up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
+        for number, host in enumerate(hosts, 11):
+            host.connect("hosts", f"{NETWORK}.{number}/24")
+            if host is not hosts[1]:
+                host.run(f"ip address add {NETWORK_6}:{number}/64 dev eth0 nodad")
+            host.copy(APPLICATION, "/opt/app.py")
+        yield hosts
 
 
 def settle(hosts):
@@ -63,7 +55,7 @@ def settle(hosts):
         host.run("systemctl reset-failed")
 
 
-def install(hosts):
+def test_install(hosts):
     for host in hosts:
         host.run(f"({TRACES}) >/opt/traces")
         assert "mesh-node join TOKEN" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
@@ -76,7 +68,7 @@ def install(hosts):
         assert hosts[0].run(f"cat /usr/share/{path}").stdout == hosts[0].run(f"mesh-node completion {shell}").stdout
 
 
-def needrestart_leaves_the_mesh_alone(hosts):
+def test_needrestart_leaves_the_mesh_alone(hosts):
     # The two questions that needrestart puts to its configuration.
     hosts[0].run("perl -", input=r"""
         our %nrconf; do "/etc/needrestart/conf.d/mesh-node.conf"; die $@ if $@;
@@ -86,12 +78,12 @@ def needrestart_leaves_the_mesh_alone(hosts):
         ignores("/usr/bin/mesh-node") && !ignores("/usr/sbin/nginx") && !spares("nginx.service") or die""")
 
 
-def check_looks_a_name_up(hosts):
+def test_check_looks_a_name_up(hosts):
     assert "n1 resolves to 127.0.0.1" in hosts[0].run("mesh-node check --resolve n1").stdout
     assert "shop.example does not resolve" in refusal(hosts[0], "mesh-node check --resolve shop.example")
 
 
-def bootstrap(hosts):
+def test_bootstrap(hosts):
     assert "sudo" in refusal(hosts[0], f"runuser -u nobody -- mesh-node bootstrap shop --address {GATEWAY}")
     assert "no address of this host" in refusal(hosts[0], f"mesh-node bootstrap typo --address {NETWORK}.99")
     dual_stack = f"mesh-node bootstrap shop --address {GATEWAY} --gateway --second-address"
@@ -100,7 +92,7 @@ def bootstrap(hosts):
     assert "has a node already" in refusal(hosts[0], f"mesh-node bootstrap shop --address {GATEWAY}")
 
 
-def check_finds_a_firewall_from_both_sides(hosts):
+def test_check_finds_a_firewall_from_both_sides(hosts):
     token = ask(hosts[0], "token create")["token"]
     hosts[0].run("nft 'add table inet wall; add chain inet wall input { type filter hook input priority 0; policy drop; }'")
     assert "chain inet wall input drops" in hosts[0].run("mesh-node check").stdout
@@ -109,7 +101,7 @@ def check_finds_a_firewall_from_both_sides(hosts):
     hosts[1].run(f"mesh-node check --token {token}")
 
 
-def join(hosts):
+def test_join(hosts):
     revoked = ask(hosts[0], "token create")
     hosts[0].run(f"mesh-node token revoke {revoked['id']}")
     assert "no member" in refusal(hosts[1], f"mesh-node join --timeout 4s {revoked['token']}")
@@ -120,7 +112,7 @@ def join(hosts):
         (GATEWAY, f"{NETWORK_6}:11"), (f"{NETWORK}.12", None), (f"{NETWORK_6}:13", f"{NETWORK}.13")]
 
 
-def run_services(hosts):
+def test_run_services(hosts):
     hosts[1].write("/etc/systemd/system/front.service", FRONT_UNIT)
     hosts[1].run("systemctl start front; mesh-node attach front --port 9001 --now")
     # With a comment at its top, the drop-in is still the one that a purge has to remove.
@@ -135,7 +127,7 @@ def run_services(hosts):
     assert "LIBDISPATCH" not in hosts[2].run("cat /proc/$(pgrep -x python3)/environ").stdout
 
 
-def upgrade_under_load(hosts):
+def test_upgrade_under_load(hosts):
     with Load(GATEWAY) as load:
         with unfinished_request(GATEWAY):
             for host in hosts:
@@ -148,7 +140,7 @@ def upgrade_under_load(hosts):
             eventually(lambda: host.run("pgrep -cf '^/usr/bin/mesh-node start'").stdout == "1\n", "the old process ends", 60)
 
 
-def reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing(hosts):
+def test_reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing(hosts):
     host = hosts[1]
     stored = show(host, "NFileDescriptorStore")
     with Load(GATEWAY):
@@ -166,7 +158,7 @@ def kill(host):
     host.run(f"kill -9 {pid}; while [ -e /proc/{pid} ]; do sleep 0.01; done")
 
 
-def a_killed_node_refuses_no_call(hosts):
+def test_a_killed_node_refuses_no_call(hosts):
     for host in hosts:
         settle(hosts)
         kill(host)
@@ -175,14 +167,14 @@ def a_killed_node_refuses_no_call(hosts):
             settle(hosts)
 
 
-def restart_under_load(hosts):
+def test_restart_under_load(hosts):
     for host in hosts:
         with Load(GATEWAY):
             host.run("systemctl restart mesh-node")
             settle(hosts)
 
 
-def a_crash_loop_closes_the_ports(hosts):
+def test_a_crash_loop_closes_the_ports(hosts):
     host = hosts[1]
     host.run("echo START_OPTIONS=--wrong >>/etc/default/mesh-node")
     kill(host)
@@ -192,7 +184,7 @@ def a_crash_loop_closes_the_ports(hosts):
     settle(hosts)
 
 
-def remove_and_install_again(hosts):
+def test_remove_and_install_again(hosts):
     host = hosts[0]
     host.run(f"apt-get remove -y mesh-node; ({TRACES}) | diff /opt/traces -")
     left = [path for path in host.run(FILES).stdout.split() if not path.startswith(("/etc/", "/var/lib/", "/var/log/"))]
@@ -201,54 +193,16 @@ def remove_and_install_again(hosts):
     settle(hosts)
 
 
-def a_node_that_has_left_stays_stopped_until_it_joins(hosts):
+def test_a_node_that_has_left_stays_stopped_until_it_joins(hosts):
     hosts[2].run("systemctl stop back; mesh-node leave")
     eventually(lambda: show(hosts[2], "ExecMainStatus") == "3" and show(hosts[2], "MainPID") == "0", "the unit stops", 60)
     hosts[2].run("mesh-node join -; systemctl start back", input=ask(hosts[0], "token create")["token"])
     settle(hosts)
 
 
-def purge(hosts):
+def test_purge(hosts):
     hosts[2].run("systemctl stop back")
     for host in hosts:
         host.run(f"apt-get purge -y mesh-node; ({TRACES}) | diff /opt/traces -")
         assert not (left := host.run(FILES).stdout), left
     hosts[1].run("systemctl is-active front")
-
-
-STEPS = [
-    install, needrestart_leaves_the_mesh_alone, check_looks_a_name_up, bootstrap, check_finds_a_firewall_from_both_sides, join,
-    run_services, upgrade_under_load,
-    reloads_store_no_more_descriptors_and_a_failed_one_changes_nothing, a_killed_node_refuses_no_call, restart_under_load,
-    a_crash_loop_closes_the_ports, remove_and_install_again, a_node_that_has_left_stays_stopped_until_it_joins, purge,
-]
-
-
-def copy_packages(program, hosts):
-    script = pathlib.Path(__file__).resolve().parents[2] / "scripts/package"
-    for version in "12":
-        with tempfile.TemporaryDirectory() as folder:
-            subprocess.check_output([script, program, folder, version], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
-            for host in hosts:
-                host.copy(f"{folder}/mesh-node.deb", f"/opt/{version}.deb")
-
-
-def main(program):
-    if reason := debian.prepare():
-        return print(f"skipped: {reason}")
-    with contextlib.ExitStack() as stack:
-        hosts = [stack.enter_context(debian.DebianHost(f"n{number}", debian.swift_libraries(program))) for number in (1, 2, 3)]
-        copy_packages(program, hosts)
-        if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
-            return print("skipped: no network namespace can be made")
-        subprocess.run(f"ip link add hosts up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
-        for number, host in enumerate(hosts, 11):
-            host.connect("hosts", f"{NETWORK}.{number}/24")
-            if host is not hosts[1]:
-                host.run(f"ip address add {NETWORK_6}:{number}/64 dev eth0 nodad")
-            host.copy(APPLICATION, "/opt/app.py")
-        return run_steps(STEPS, hosts, lambda: "\n".join(host.run("journalctl -n 25 -o short-precise -u 'mesh*' -u front -u back").stdout for host in hosts))
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))

@@ -1,4 +1,4 @@
-"""`mesh-node reload` under load, and `mesh-node check`. usage: reload.py MESH-NODE
+"""`mesh-node reload` under load, and `mesh-node check`.
 
 Each service has one instance, so no other endpoint can hide a gap.
 """
@@ -11,15 +11,44 @@ import os
 import pathlib
 import re
 import resource
+import select
 import signal
 import socket
 import ssl
 import subprocess
 import sys
 
+import needs
+import pytest
 from mesh import eventually
 from replaceable import ReplaceableMesh, has_ended, has_ipv6
-from steady_load import Load, answers, connect, failure_of_request, observed_during_reloads, run_steps, unfinished_request
+from steady_load import Load, answers, connect, failure_of_request, observed_during_reloads, unfinished_request
+
+
+@pytest.fixture
+def stopped(mesh_node):
+    """Two nodes that are not started yet."""
+    socket.setdefaulttimeout(120)
+    with ReplaceableMesh(mesh_node) as mesh:
+        yield mesh
+    socket.setdefaulttimeout(None)
+
+
+@pytest.fixture
+def without_front(stopped):
+    stopped.start()
+    stopped.run_back("n1")
+    stopped.await_endpoints(1)
+    return stopped
+
+
+@pytest.fixture
+def mesh(without_front):
+    """The gateway of n1 calls front on n2, which calls back on n1."""
+    without_front.run_front("n2")
+    without_front.await_endpoints(2)
+    eventually(lambda: answers(without_front.addresses["n1"]), "the gateway answers", 60)
+    return without_front
 
 
 def refusal(mesh, *command):
@@ -33,6 +62,18 @@ def refusal(mesh, *command):
 def is_closed(address, port):
     with socket.socket() as caller:
         return caller.connect_ex((address, port)) != 0
+
+
+def carried_connection(place, server):
+    """A connection that has reached the server. Nodes list an endpoint a moment before their proxies know it."""
+    def arrives():
+        with contextlib.suppress(ConnectionRefusedError):
+            attempts.append(socket.create_connection(place))
+            return server in select.select([server, attempts[-1]], [], [], 60)[0]
+
+    attempts = []
+    eventually(arrives, "a connection is carried", 60)
+    return attempts[-1]
 
 
 def failed_checks(mesh, *options):
@@ -61,32 +102,27 @@ def kubernetes_client(mesh, node):
     return re.search('server: "(.*)"', text)[1], names
 
 
-def check_finds_a_port_in_use_and_a_stopped_node(mesh):
-    assert failed_checks(mesh, "--pre") == ""
-    with socket.create_server((mesh.addresses["n1"], 15008)):
-        assert "15008: address already in use" in failed_checks(mesh, "--pre")
-    assert "n1 is not running" in failed_checks(mesh)
+def test_check_finds_a_port_in_use_and_a_stopped_node(stopped):
+    assert failed_checks(stopped, "--pre") == ""
+    with socket.create_server((stopped.addresses["n1"], 15008)):
+        assert "15008: address already in use" in failed_checks(stopped, "--pre")
+    assert "n1 is not running" in failed_checks(stopped)
 
 
-def a_node_without_workloads_lists_endpoints(mesh):
-    mesh.start()
-    mesh.run_back("n1")
-    mesh.await_endpoints(1)
+def test_a_node_without_workloads_lists_endpoints(without_front):
+    mesh = without_front
     second = mesh.run("second", 9005, [], "n1", ["--health-exec", "true"])
     mesh.await_endpoints(2)
     second.terminate()
     mesh.await_endpoints(1)
 
 
-def check_passes_on_a_running_cluster(mesh):
-    mesh.run_front("n2")
-    mesh.await_endpoints(2)
-    eventually(lambda: answers(mesh.addresses["n1"]), "the gateway answers")
+def test_check_passes_on_a_running_cluster(mesh):
     assert failed_checks(mesh) == ""
     assert f"version {mesh.ask('status')['version']} also runs on n2" in mesh.command("check")
 
 
-def the_kubernetes_api_refuses_no_connection_and_loses_no_object(mesh):
+def test_the_kubernetes_api_refuses_no_connection_and_loses_no_object(mesh):
     def listed():
         try:
             return names(mesh.addresses["n2"])
@@ -101,7 +137,7 @@ def the_kubernetes_api_refuses_no_connection_and_loses_no_object(mesh):
     eventually(lambda: is_closed(mesh.addresses["n2"], 15023), "the port closes")
 
 
-def reloads_fail_no_request_and_keep_open_connections(mesh):
+def test_reloads_fail_no_request_and_keep_open_connections(mesh):
     gateway = mesh.addresses["n1"]
     with Load(gateway) as load:
         replaced = []
@@ -114,7 +150,7 @@ def reloads_fail_no_request_and_keep_open_connections(mesh):
         eventually(lambda: all(map(has_ended, replaced)), "the replaced processes end", 60)
 
 
-def no_endpoint_reaches_the_sockets_that_a_reload_handed_over(mesh):
+def test_no_endpoint_reaches_the_sockets_that_a_reload_handed_over(mesh):
     mesh.ask("reload")
     path = pathlib.Path(mesh.directory, "own-socket.yaml")
     for name in ("n1/admin.sock", "n1.sock"):
@@ -133,12 +169,12 @@ def no_endpoint_reaches_the_sockets_that_a_reload_handed_over(mesh):
     mesh.command("delete", "--wait", "-f", str(path))
 
 
-def a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
+def test_a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
     with socket.create_server((mesh.addresses["n1"], 9003)) as server:
         mesh.run("database", 9003, [], "n1", ["--protocol", "tcp", "--health-exec", "true"])
         mesh.run("client", 9004, [], "n2", ["--forward", "5432=database:9003", "--health-exec", "true"])
         mesh.await_endpoints(4)
-        with socket.create_connection((mesh.addresses["n2"], 5432)) as near, server.accept()[0] as far:
+        with carried_connection((mesh.addresses["n2"], 5432), server) as near, server.accept()[0] as far:
             for node in ("n1", "n2", "n1"):
                 replaced = mesh.ask("reload", node=node)["previousProcess"]
             eventually(lambda: has_ended(replaced), "the process without connections ends", 60)
@@ -147,7 +183,7 @@ def a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
                 assert receiver.recv(1) == b"x"
 
 
-def the_drain_time_ends_the_old_process(mesh):
+def test_the_drain_time_ends_the_old_process(mesh):
     assert "24h" in refusal(mesh, "reload", "--drain", "25h")
     with contextlib.closing(connect(mesh.addresses["n1"])) as connection:
         assert failure_of_request(connection) is None
@@ -156,7 +192,7 @@ def the_drain_time_ends_the_old_process(mesh):
         eventually(lambda: has_ended(replaced), "the replaced process ends")
 
 
-def a_bad_cluster_file_or_program_changes_nothing(mesh):
+def test_a_bad_cluster_file_or_program_changes_nothing(mesh):
     path, pid = pathlib.Path(mesh.cluster_file), mesh.pid("n1")
     good = json.loads(path.read_text())
     with Load(mesh.addresses["n1"]):
@@ -172,7 +208,7 @@ def a_bad_cluster_file_or_program_changes_nothing(mesh):
     assert mesh.pid("n1") == pid
 
 
-def a_program_that_dies_after_the_handover_is_rolled_back(mesh):
+def test_a_program_that_dies_after_the_handover_is_rolled_back(mesh):
     program = pathlib.Path(mesh.directory, "dying")
     # It says that it is prepared, and ends at the first descriptor.
     program.write_text(f"#!{sys.executable}\nimport os, select\nos.write(0, bytes([1]))\nselect.select([0], [], [])\n")
@@ -184,7 +220,7 @@ def a_program_that_dies_after_the_handover_is_rolled_back(mesh):
         mesh.ask("reload")
 
 
-def a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
+def test_a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
     def limit_files(pid, size):
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
 
@@ -199,11 +235,11 @@ def a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
     eventually(lambda: node.poll() is not None or answers(mesh.addresses["n1"]), "the gateway answers", 60)
     assert node.poll() is None
     limit_files(node.pid, resource.RLIM_INFINITY)
-    mesh.await_endpoints(4)
+    mesh.await_endpoints(2)
     mesh.ask("reload")
 
 
-def the_old_process_serves_while_no_program_starts(mesh):
+def test_the_old_process_serves_while_no_program_starts(mesh):
     path, pid = pathlib.Path(mesh.cluster_file), mesh.pid("n1")
     good = path.read_text()
     program = pathlib.Path(mesh.directory, "spoiling")
@@ -222,10 +258,10 @@ def the_old_process_serves_while_no_program_starts(mesh):
         mesh.install("n1", mesh.program)
         path.write_text(good)
         eventually(lambda: has_ended(pid), "another process takes over", 60)
-    mesh.await_endpoints(4)
+    mesh.await_endpoints(2)
 
 
-def a_workload_that_does_not_return_is_dropped(mesh):
+def test_a_workload_that_does_not_return_is_dropped(mesh):
     front = mesh.processes["run-front-n2"]
     front.send_signal(signal.SIGSTOP)
     try:
@@ -233,12 +269,14 @@ def a_workload_that_does_not_return_is_dropped(mesh):
     finally:
         front.kill()
     eventually(lambda: "front" not in [service["name"] for service in mesh.ask("services")], "n1 forgets the workload", 60)
-    assert is_closed(mesh.addresses["n2"], 15100), "its outbound port is still open"
+    eventually(lambda: is_closed(mesh.addresses["n2"], 15100), "its outbound port closes")
 
 
-def a_private_network_outlasts_a_reload(mesh):
-    if subprocess.run("unshare --user --net true && command -v nft", shell=True, capture_output=True).returncode != 0:
-        return print("       skipped: it needs user namespaces and nftables")
+def test_a_private_network_outlasts_a_reload(without_front):
+    needs.programs("nft")
+    if subprocess.run(["unshare", "--user", "--net", "true"], capture_output=True).returncode != 0:
+        pytest.skip("this machine has no user namespaces")
+    mesh = without_front
     mesh.run_front("n2", ["--capture", "private"])
     eventually(lambda: answers(mesh.addresses["n1"]), "the gateway answers", 60)
     with Load(mesh.addresses["n1"]):
@@ -246,47 +284,30 @@ def a_private_network_outlasts_a_reload(mesh):
         eventually(lambda: has_ended(replaced), "the replaced process ends", 60)
 
 
-def check_names_a_peer_that_is_down(mesh):
+def test_check_names_a_peer_that_is_down(mesh):
     mesh.stop_node("n2")
     assert f"n2: connect to {mesh.addresses['n2']}:15008: connection refused" in failed_checks(mesh)
 
 
-def a_node_with_ipv6_is_checked_and_reloaded(other):
+def test_a_node_with_ipv6_is_checked_and_reloaded(stopped):
     if not has_ipv6():
-        return print("       skipped: this host has no IPv6")
-    with ReplaceableMesh(other.program) as mesh:
-        second = mesh.addresses["n1"]
-        mesh.move("n1", "::1", secondAddress=second)
-        for address, family, shown in (("::1", socket.AF_INET6, "[::1]"), (second, socket.AF_INET, second)):
-            with socket.create_server((address, 15008), family=family):
-                assert f"{shown}:15008: address already in use" in failed_checks(mesh, "--pre")
-        mesh.start()
-        mesh.run_front("n2")
-        mesh.run_back("n2")
-        eventually(lambda: answers("::1"), "the gateway answers", 60)
-        assert failed_checks(mesh) == ""
-        assert f"n1 at {second} accepts" in mesh.command("check", node="n2")
-        url, names = kubernetes_client(mesh, "n1")
-        with Load("::1"), Load(second):
-            mesh.ask("reload")
-        assert url == "https://[::1]:15023"
-        eventually(lambda: names("::1") == names(second) == "entrance", "the API answers at both addresses")
-        mesh.move("n1", "::1", secondAddress=f"{second}0")
-        assert "needs a restart" in refusal(mesh, "reload")
-
-
-STEPS = [
-    check_finds_a_port_in_use_and_a_stopped_node, a_node_without_workloads_lists_endpoints, check_passes_on_a_running_cluster,
-    the_kubernetes_api_refuses_no_connection_and_loses_no_object,
-    reloads_fail_no_request_and_keep_open_connections, a_tcp_connection_outlasts_reloads_of_both_nodes, the_drain_time_ends_the_old_process,
-    a_bad_cluster_file_or_program_changes_nothing, a_program_that_dies_after_the_handover_is_rolled_back,
-    a_full_disk_refuses_the_reload_and_allows_a_start, the_old_process_serves_while_no_program_starts,
-    no_endpoint_reaches_the_sockets_that_a_reload_handed_over,
-    a_workload_that_does_not_return_is_dropped, a_private_network_outlasts_a_reload, check_names_a_peer_that_is_down,
-    a_node_with_ipv6_is_checked_and_reloaded,
-]
-
-if __name__ == "__main__":
-    socket.setdefaulttimeout(120)
-    with ReplaceableMesh(sys.argv[1]) as cluster:
-        sys.exit(run_steps(STEPS, cluster, cluster.logs))
+        pytest.skip("this machine has no IPv6")
+    mesh = stopped
+    second = mesh.addresses["n1"]
+    mesh.move("n1", "::1", secondAddress=second)
+    for address, family, shown in (("::1", socket.AF_INET6, "[::1]"), (second, socket.AF_INET, second)):
+        with socket.create_server((address, 15008), family=family):
+            assert f"{shown}:15008: address already in use" in failed_checks(mesh, "--pre")
+    mesh.start()
+    mesh.run_front("n2")
+    mesh.run_back("n2")
+    eventually(lambda: answers("::1"), "the gateway answers", 60)
+    assert failed_checks(mesh) == ""
+    assert f"n1 at {second} accepts" in mesh.command("check", node="n2")
+    url, names = kubernetes_client(mesh, "n1")
+    with Load("::1"), Load(second):
+        mesh.ask("reload")
+    assert url == "https://[::1]:15023"
+    eventually(lambda: names("::1") == names(second) == "entrance", "the API answers at both addresses")
+    mesh.move("n1", "::1", secondAddress=f"{second}0")
+    assert "needs a restart" in refusal(mesh, "reload")

@@ -1,4 +1,4 @@
-"""Every host of a cluster is replaced under traffic, on Debian hosts with systemd. usage: replacement.py MESH-NODE
+"""Every host of a cluster is replaced under traffic, on Debian hosts with systemd.
 
 The cluster is set up as docs/getting-started.md says. In each round the oldest host loses its power for good, the two others are
 rebooted, and a new one joins. Each host runs the product page, but lacks one of the services behind it.
@@ -8,24 +8,24 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import ctypes
 import http.client
 import json
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import threading
 from collections.abc import Iterator
 from typing import Any
 
 import debian
+import pytest
 from mesh import eventually
-from steady_load import GATEWAY_PORT, run_steps
+from steady_load import GATEWAY_PORT
+
+pytestmark = pytest.mark.step
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 NETWORK = "192.0.2"
 PORTS = {"productpage": 9081, "details": 9082, "reviews": 9083, "ratings": 9084}
 NETWORK_UNIT = """
@@ -178,7 +178,15 @@ class Site(contextlib.ExitStack):
                          for host in self.hosts if host.is_plugged)
 
 
-def three_hosts_serve_bookinfo(site: Site) -> None:
+@pytest.fixture(scope="module")
+def site(mesh_node: str, debian_image: None, own_host: None) -> Iterator[Site]:
+    with Site(mesh_node) as site:
+        subprocess.check_output([ROOT / "scripts/package", mesh_node, site.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
+        subprocess.run(f"ip link add hosts address 02:00:00:00:01:00 up type bridge && ip address add {NETWORK}.1/24 dev hosts", shell=True, check=True)
+        yield site
+
+
+def test_three_hosts_serve_bookinfo(site: Site) -> None:
     for _ in range(3):
         site.hosts.append(site.install())
     first, *others = site.hosts
@@ -224,29 +232,17 @@ def a_new_host_joins_and_the_lost_one_is_forgotten(site: Site) -> None:
         site.await_voters()
 
 
-def the_cluster_is_whole_without_an_original_host(site: Site) -> None:
+@pytest.mark.parametrize("oldest", ["n1", "n2", "n3"])
+def test_a_host_is_replaced(site: Site, oldest: str) -> None:
+    assert site.hosts[0].name == oldest
+    the_oldest_host_is_switched_off_for_good(site)
+    the_others_are_rebooted(site)
+    a_new_host_joins_and_the_lost_one_is_forgotten(site)
+
+
+def test_the_cluster_is_whole_without_an_original_host(site: Site) -> None:
     with site.serving():
         for host in site.hosts:
             assert [member["name"] for member in host.ask("members")] == ["n4", "n5", "n6"]
             host.run("mesh-node check")
         site.hosts[0].run("mesh-node apply --wait -f -", input=(ROOT / "Sources/BookinfoDemo/Config/destination-rules.yaml").read_text())
-
-
-ROUND = [the_oldest_host_is_switched_off_for_good, the_others_are_rebooted, a_new_host_joins_and_the_lost_one_is_forgotten]
-STEPS = [three_hosts_serve_bookinfo, *ROUND * 3, the_cluster_is_whole_without_an_original_host]
-
-
-def main(program: str) -> int | None:
-    if reason := debian.prepare():
-        return print(f"skipped: {reason}")
-    with Site(program) as site:
-        subprocess.check_output([ROOT / "scripts/package", program, site.folder], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
-        if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
-            return print("skipped: no network namespace can be made")
-        subprocess.run(f"mount --make-rslave / && ip link add hosts address 02:00:00:00:01:00 up type bridge && ip address add {NETWORK}.1/24 dev hosts",
-                       shell=True, check=True)
-        return run_steps(STEPS, site, site.logs)
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))

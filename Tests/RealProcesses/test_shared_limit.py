@@ -1,26 +1,24 @@
-#!/usr/bin/env python3
 """A limit of 100 requests a second for three gateways together, under load that comes whether answers do or not.
-
-usage: shared_limit.py MESH_NODE [--seconds N] [--only LOAD] [--no-deaths]
 
 Counts what passes in each second of the clock: 95 to 105 where enough is asked for. Each load runs once with all nodes, and once for
 each node while that is killed in the middle; its clients go to the others then. Where this host is too busy to send in time the load
-is tried again. Exits 1 when a second is outside.
+is tried again.
 """
 
-import argparse
 import asyncio
 import collections
 import random
 import signal
-import sys
+import threading
 import time
 
+import pytest
 from mesh import Mesh, eventually
 
 LIMIT, TOLERANCE = 100, 5
 # Seconds by which requests may leave late, and how often a load is tried.
 LATE, TRIES = 0.1, 5
+SECONDS = 10
 PORT = 8080
 
 CONFIGURATION = f"""
@@ -140,7 +138,13 @@ class Clients:
                 halfway = None
             tasks.append(asyncio.create_task(self.ask(node, path)))
         await asyncio.gather(*tasks)
+        self.close()
         return self.counts(start, seconds)
+
+    def close(self):
+        for connections in self.idle.values():
+            for _, writer in connections:
+                writer.close()
 
     def counts(self, start, seconds):
         """What passed in each second. Nobody outside knows when a request was decided that was under way as one ended."""
@@ -167,75 +171,47 @@ async def serve(address):
     return await asyncio.start_server(answer, address, 9001)
 
 
-async def measure(mesh, options):
-    addresses = list(mesh.addresses.values())
-    servers = [await serve(address) for address in addresses]
-    for node in mesh.addresses:
-        mesh.run("web", 9001, None, node=node)
-    failed = 0
-
-    async def ready():
-        for address in addresses:
-            deadline = time.monotonic() + 60
-            while True:
-                clients = Clients([address])
-                await clients.ask(0, "/ready")
-                if clients.statuses[200]:
-                    break
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"no answer through {address}")
-                await asyncio.sleep(0.1)
-
-    for name in options.only or LOADS:
-        cases = [None] if options.no_deaths else [None, *mesh.addresses]
-        tries = collections.Counter()
-        while cases:
-            killed = cases.pop(0)
-            tries[killed] += 1
-            await ready()
-            clients = Clients(addresses)
-
-            def kill(node=killed, clients=clients):
-                mesh.processes[node].send_signal(signal.SIGKILL)
-                clients.dead.add(list(mesh.addresses).index(node))
-
-            # Another path is another budget, with another owner perhaps.
-            passed = await clients.run(LOADS[name], options.seconds, f"/{name}/{killed}/{tries[killed]}", kill if killed else None)
-            # A node that died has answers under way that nobody gets.
-            bad = [count for count in passed if abs(count - LIMIT) > TOLERANCE]
-            busy = clients.latest > LATE and tries[killed] < TRIES
-            if busy:
-                cases.insert(0, killed)
-            else:
-                failed += bool(bad)
-            print(
-                f"{'too busy' if busy else 'FAILED' if bad else 'passed':8} {name:7} {f'death of {killed}' if killed else 'all nodes':12} "
-                f"{min(passed)} to {max(passed)} a second: {passed}, answers {dict(clients.statuses)}, "
-                f"slowest {clients.slowest * 1000:.0f} ms, sent up to {clients.latest * 1000:.0f} ms late", flush=True)
-            if killed:
-                mesh.processes[killed].wait()
-                mesh.start_node(killed)
-                await asyncio.to_thread(eventually, lambda node=killed: mesh.is_ready(node), f"{killed} is back", 60)
-    for server in servers:
-        server.close()
-    return failed
+async def await_gateways(addresses):
+    for address in addresses:
+        clients, deadline = Clients([address]), time.monotonic() + 60
+        while not clients.statuses[200]:
+            assert time.monotonic() < deadline, f"no answer through {address}"
+            await asyncio.sleep(0.1)
+            await clients.ask(0, "/ready")
+        clients.close()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("program", metavar="MESH_NODE")
-    parser.add_argument("--seconds", type=int, default=10, help="for each load (default: 10)")
-    parser.add_argument("--only", action="append", choices=list(LOADS))
-    parser.add_argument("--no-deaths", action="store_true")
-    options = parser.parse_args()
-    # The nodes are ended, too.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with Mesh(options.program, nodes=3, gateways=("n1", "n2", "n3")) as mesh:
+@pytest.fixture(scope="module")
+def mesh(mesh_node):
+    loop = asyncio.new_event_loop()
+    with Mesh(mesh_node, nodes=3, gateways=("n1", "n2", "n3")) as mesh:
         mesh.write_config("limits.yaml", CONFIGURATION)
         mesh.start()
-        failed = asyncio.run(measure(mesh, options))
-    sys.exit(1 if failed else 0)
+        for node, address in mesh.addresses.items():
+            loop.run_until_complete(serve(address))
+            mesh.run("web", 9001, None, node=node)
+        threading.Thread(target=loop.run_forever, daemon=True).start()
+        yield mesh
 
 
-if __name__ == "__main__":
-    main()
+@pytest.mark.parametrize("killed", [None, "n1", "n2", "n3"])
+@pytest.mark.parametrize("load", LOADS)
+def test_the_limit_holds_in_every_second(mesh, load, killed):
+    def kill():
+        mesh.processes[killed].send_signal(signal.SIGKILL)
+        clients.dead.add(list(mesh.addresses).index(killed))
+
+    for attempt in range(1, TRIES + 1):
+        clients = Clients(list(mesh.addresses.values()))
+        asyncio.run(await_gateways(clients.addresses))
+        # Another path is another budget, with another owner perhaps.
+        passed = asyncio.run(clients.run(LOADS[load], SECONDS, f"/{load}/{killed}/{attempt}", kill if killed else None))
+        print(f"{min(passed)} to {max(passed)} a second: {passed}, answers {dict(clients.statuses)}, "
+              f"slowest {clients.slowest * 1000:.0f} ms, sent up to {clients.latest * 1000:.0f} ms late", flush=True)
+        if killed:
+            mesh.processes[killed].wait()
+            mesh.start_node(killed)
+            eventually(lambda: mesh.is_ready(killed), f"{killed} is back", 60)
+        if clients.latest <= LATE:
+            break
+    assert [count for count in passed if abs(count - LIMIT) > TOLERANCE] == []

@@ -1,7 +1,4 @@
-"""Real Envoys and grpcio as members of a mesh of three nodes.
-
-usage: scripts/with-xds-clients Tests/RealProcesses/xds_clients.py PATH/mesh-node [TEST ...]
-"""
+"""Real Envoys and grpcio as members of a mesh of three nodes."""
 
 import collections
 import concurrent.futures
@@ -16,8 +13,11 @@ import ssl
 import subprocess
 import sys
 import threading
-import time
-import traceback
+
+import needs
+import pytest
+
+needs.xds_packages()
 
 import xds_apps
 import xds_cases as cases
@@ -37,12 +37,13 @@ extensionProviders:
 - {name: zipkin, zipkin: {service: twin.default.svc.cluster.local, port: 9080, path: /spans/zipkin}}
 - {name: otlp, opentelemetry: {service: twin.default.svc.cluster.local, port: 9080, http: {path: /spans/otlp}}}
 """
-TESTS = []
 
 
-def test(function):
-    TESTS.append(function)
-    return function
+@pytest.fixture(scope="module")
+def mesh(mesh_node):
+    with XDSMesh(mesh_node, nodes=3) as mesh:
+        start(mesh)
+        yield mesh
 
 
 def start(mesh):
@@ -104,15 +105,13 @@ def compare(requests, by_node, by_envoy):
         becomes(lambda: by_envoy(path, headers, method), wanted, f"{method} {path} {headers}")
 
 
-@test
-def grpc_reaches_all_endpoints_by_mutual_tls(mesh):
+def test_grpc_reaches_all_endpoints_by_mutual_tls(mesh):
     becomes(lambda: set(call(mesh, "echo", 60)), {"echo-v1", "echo-v2", "echo-v3"})
     assert call(mesh, "echo", method="Caller") == {ACCOUNT + "proxyless": 1}
     assert call(mesh, "nobody") == {"UNAVAILABLE": 1}
 
 
-@test
-def grpc_follows_routes_weights_faults_and_timeouts(mesh):
+def test_grpc_follows_routes_weights_faults_and_timeouts(mesh):
     with mesh.applied(document("VirtualService", "echo", """{hosts: [echo], http: [
       {match: [{headers: {user: {exact: jason}}, withoutHeaders: {plan: {exact: free}}}], route: &v3 [{destination: {host: echo, subset: v3}}]},
       {match: [{headers: {user: {exact: broken}}}], fault: {abort: {grpcStatus: NOT_FOUND, percentage: {value: 100}}}, route: *v3},
@@ -127,8 +126,7 @@ def grpc_follows_routes_weights_faults_and_timeouts(mesh):
         assert set(shares) == {"echo-v1", "echo-v2"} and 20 < shares["echo-v2"] < 105, shares
 
 
-@test
-def grpc_server_knows_its_callers_and_enforces_policies(mesh):
+def test_grpc_server_knows_its_callers_and_enforces_policies(mesh):
     def callers():
         proxied = [mesh.do(name, "call", target="server:9080", method="Caller") for name in ("plain", "twin", "sidecar")]
         return [answer.removeprefix(ACCOUNT) for answers in (call(mesh, "server", method="Caller"), *proxied) for answer in answers]
@@ -140,8 +138,7 @@ def grpc_server_knows_its_callers_and_enforces_policies(mesh):
         assert call(mesh, "server", metadata={"x-test-role": "a, guest"}) == {"PERMISSION_DENIED": 1}
 
 
-@test
-def policies_that_grpc_cannot_enforce_deny(mesh):
+def test_policies_that_grpc_cannot_enforce_deny(mesh):
     labels = {"app": "server"}
     for written in (policy("asked", labels, "CUSTOM", "[{}]", provider={"name": "authorizer"}),
                     policy("name", labels, "DENY", "[{when: [{key: 'request.headers[grpc-encoding]', values: [gzip]}]}]"),
@@ -152,8 +149,7 @@ def policies_that_grpc_cannot_enforce_deny(mesh):
             assert re.search("default/server-v1: .*the client cannot", mesh.command("status"))
 
 
-@test
-def envoy_routes_like_a_node(mesh):
+def test_envoy_routes_like_a_node(mesh):
     def by_proxy(place):
         return lambda path, headers, method: outcome(place, f"http://web:9080{path}", headers, method)
 
@@ -165,8 +161,7 @@ def envoy_routes_like_a_node(mesh):
         compare(cases.ROUTED_REQUESTS, by_gateway(mesh.addresses["n1"]), by_gateway(mesh.envoy_gateway))
 
 
-@test
-def envoy_authorizes_like_a_node(mesh):
+def test_envoy_authorizes_like_a_node(mesh):
     def at(service):
         return lambda path, headers, method: outcome(proxy, f"http://{service}:9080{path}", headers, method, hidden=("name", "host"))
 
@@ -179,8 +174,7 @@ def envoy_authorizes_like_a_node(mesh):
         becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 429)
 
 
-@test
-def envoy_gateway_authorizes_like_a_node(mesh):
+def test_envoy_gateway_authorizes_like_a_node(mesh):
     def at(address):
         return lambda path, headers, method: outcome((address, 8080), path, {"host": "web.default.svc.cluster.local", **headers}, method)
 
@@ -195,8 +189,7 @@ def envoy_gateway_authorizes_like_a_node(mesh):
         compare(cases.GATEWAY_REQUESTS, at(mesh.addresses["n1"]), at(mesh.envoy_gateway))
 
 
-@test
-def a_global_rate_limit_denies_at_envoy(mesh):
+def test_a_global_rate_limit_denies_at_envoy(mesh):
     proxy = mesh.proxy("plain")
     becomes(lambda: request(proxy, "http://sidecar:9080/")[0], 200)
     with mesh.applied(document("EnvoyFilter", "global", cases.GLOBAL_RATE_LIMIT)):
@@ -204,8 +197,7 @@ def a_global_rate_limit_denies_at_envoy(mesh):
         assert "cannot enforce a global rate limit" in mesh.command("status")
 
 
-@test
-def filters_that_clients_cannot_run_deny_unless_they_fail_open(mesh):
+def test_filters_that_clients_cannot_run_deny_unless_they_fail_open(mesh):
     def processor(context, fails_open):
         settings = {"@type": "type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor",
                     "grpc_service": {"envoy_grpc": {"cluster_name": "absent"}}, "failure_mode_allow": fails_open}
@@ -223,8 +215,7 @@ def filters_that_clients_cannot_run_deny_unless_they_fail_open(mesh):
             becomes(lambda: "default/processor[0] runs only" in mesh.command("status"), True, "the status names the filter")
 
 
-@test
-def requests_in_tunnels_meet_the_policies_of_envoy(mesh):
+def test_requests_in_tunnels_meet_the_policies_of_envoy(mesh):
     def status(caller, path):
         with contextlib.closing(http.client.HTTPConnection(*mesh.proxy(caller), timeout=20)) as connection:
             connection.set_tunnel("sidecar:9080")
@@ -241,8 +232,7 @@ def requests_in_tunnels_meet_the_policies_of_envoy(mesh):
                 assert connection.recv(100) == b""
 
 
-@test
-def envoy_sends_spans_by_http_and_writes_access_logs(mesh):
+def test_envoy_sends_spans_by_http_and_writes_access_logs(mesh):
     proxy = mesh.proxy("sidecar")
     for name in ("zipkin", "otlp"):
         with mesh.applied(document("Telemetry", "own", f"""{{selector: {{matchLabels: {{app: sidecar}}}}, accessLogging: [{{providers: [{{name: envoy}}]}}],
@@ -251,13 +241,12 @@ def envoy_sends_spans_by_http_and_writes_access_logs(mesh):
     becomes(lambda: "200 - via_upstream" in mesh.log("sidecar-v1"), True, "the access log")
 
 
-@test
-def endpoints_may_have_ipv6_addresses_and_names(mesh):
+def test_endpoints_may_have_ipv6_addresses_and_names(mesh):
     try:
         with socket.create_server(("::1", 0), family=socket.AF_INET6) as free:
             port = free.getsockname()[1]
     except OSError:
-        return print("skipped: this host has no ::1")
+        pytest.skip("this machine has no IPv6")
     for name, address in (("six", "::1"), ("four", "127.0.0.1")):
         mesh.spawn(name, [sys.executable, f"{HERE}/xds_apps.py", "grpc", address, str(port)])
     for host, resolution, address in (("six.example", "STATIC", "::1"), ("named.example", "DNS_ROUND_ROBIN", "localhost")):
@@ -267,8 +256,7 @@ def endpoints_may_have_ipv6_addresses_and_names(mesh):
             becomes(lambda: [*call(mesh, host), *mesh.do("sidecar", "call", target=f"{host}:9080")], ["outside"] * 2, host)
 
 
-@test
-def envoy_balances_by_destination_rules(mesh):
+def test_envoy_balances_by_destination_rules(mesh):
     def names():
         return {outcome(proxy, "http://web:9080/", {"user": "a"}, "GET")[2].get("name") for _ in range(20)}
 
@@ -281,8 +269,7 @@ def envoy_balances_by_destination_rules(mesh):
     mesh.change("apply", [document("DestinationRule", "web", {"host": "web", "subsets": SUBSETS})])
 
 
-@test
-def envoy_carries_and_guards_opaque_connections(mesh):
+def test_envoy_carries_and_guards_opaque_connections(mesh):
     def answer(place, tunnel=None):
         with contextlib.closing(http.client.HTTPConnection(*place, timeout=20)) as connection, contextlib.suppress(OSError):
             if tunnel:
@@ -299,8 +286,7 @@ def envoy_carries_and_guards_opaque_connections(mesh):
             becomes(answers, [None, None, "opaque-v1"])
 
 
-@test
-def policies_hold_for_calls_that_leave_the_mesh(mesh):
+def test_policies_hold_for_calls_that_leave_the_mesh(mesh):
     address, proxy = mesh.addresses["n3"], mesh.proxy("sidecar")
     mesh.spawn("outside", [sys.executable, f"{HERE}/xds_apps.py", "grpc", address, "9099"])
     entry = f"{{hosts: [out.example], ports: [{{number: 9080, name: grpc, protocol: GRPC, targetPort: 9099}}], resolution: STATIC, endpoints: [{{address: {address}}}]}}"
@@ -316,8 +302,7 @@ def policies_hold_for_calls_that_leave_the_mesh(mesh):
     assert request(proxy, f"http://{xds_apps.authority(*proxy)}/")[0] == 403
 
 
-@test
-def envoy_calls_workloads_and_outside_endpoints_of_one_service(mesh):
+def test_envoy_calls_workloads_and_outside_endpoints_of_one_service(mesh):
     outside, proxy = (mesh.addresses["n3"], 9098), mesh.proxy("sidecar")
     mesh.spawn("outside-http", [sys.executable, f"{HERE}/xds_apps.py", "http", *map(str, outside)])
     endpoints = [{"address": address, "ports": {"http": port}} for address, port in (outside, mesh.places["twin-v1"], mesh.places["sidecar-v1"])]
@@ -327,8 +312,7 @@ def envoy_calls_workloads_and_outside_endpoints_of_one_service(mesh):
         becomes(lambda: {outcome(proxy, "http://mixed.example/", {}, "GET")[2].get("name") for _ in range(20)}, {"outside", "twin-v1", "sidecar-v1"})
 
 
-@test
-def clients_get_only_their_own_secrets(mesh):
+def test_clients_get_only_their_own_secrets(mesh):
     question = {"path": mesh.socket, "type_url": SECRET, "names": ["default"], "node": "edge-v1.default"}
     [secret] = mesh.do("sidecar", "discover", **question)
     leaf = re.search("-----BEGIN CERTIFICATE.*?END CERTIFICATE-----", secret, re.DOTALL).group()
@@ -339,8 +323,7 @@ def clients_get_only_their_own_secrets(mesh):
     assert mesh.do("sidecar", "discover", **{**question, "node": "x" * 5_000_000}) == "INVALID_ARGUMENT"
 
 
-@test
-def status_shows_what_clients_have_and_reject(mesh):
+def test_status_shows_what_clients_have_and_reject(mesh):
     becomes(mesh.unsynced, [])
     assert re.search(r"default/sidecar-v1 .* envoy 1\.40.* delta( +\d+ synced){5}", mesh.command("status"))
     assert any("sidecar-v1.default" in client for client in xds_apps.discover(mesh.socket, "istio.io/debug/syncz"))
@@ -350,8 +333,7 @@ def status_shows_what_clients_have_and_reject(mesh):
     becomes(mesh.unsynced, [])
 
 
-@test
-def wrong_options_are_explained(mesh):
+def test_wrong_options_are_explained(mesh):
     for options, words in ((["--xds", "nginx"], "grpc-server"), (["--xds", "grpc"], "COMMAND"),
                            (["--xds", "envoy", "--envoy", "./missing", "--", "true"], "./missing")):
         done = subprocess.run([mesh.program, "run", "--node", "n3", "--service", "wrong", "--port", "9", *options],
@@ -359,8 +341,7 @@ def wrong_options_are_explained(mesh):
         assert done.returncode != 0 and words in done.stderr, done.stderr
 
 
-@test
-def bookinfo_behind_envoy_has_one_trace_and_one_map(mesh):
+def test_bookinfo_behind_envoy_has_one_trace_and_one_map(mesh):
     def is_whole():
         status, _, page = request((mesh.addresses["n1"], 8080), "/productpage", {"host": "books.example"})
         return status == 200 and "reviews-v2" in page and "Error fetching" not in page and "unavailable" not in page
@@ -390,8 +371,7 @@ def bookinfo_behind_envoy_has_one_trace_and_one_map(mesh):
         becomes(missing_edges, set(), "edges that the map lacks")
 
 
-@test
-def a_sidecar_that_stops_finishes_its_requests(mesh):
+def test_a_sidecar_that_stops_finishes_its_requests(mesh):
     mesh.workload("leaving", "n3", *SIDECAR, "--stop-timeout", "60s")
     proxy = mesh.proxy("plain")
     becomes(lambda: request(proxy, "http://leaving:9080/")[0], 200)
@@ -406,8 +386,7 @@ def a_sidecar_that_stops_finishes_its_requests(mesh):
     assert not os.path.exists(re.search("admin socket is (.*)/admin/", mesh.log("leaving-v1")).group(1))
 
 
-@test
-def no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
+def test_no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
     def rules(host, version):
         # The gateway speaks SotW, in which a restarted node cannot keep a cluster that it no longer knows.
         unused = [{"match": [{"gateways": ["entrance"], "uri": {"exact": f"/{name}"}}], "route": [{"destination": {"host": host, "subset": name}}]}
@@ -450,8 +429,7 @@ def no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
     assert set().union(*seen) <= {"v1", "v2", "v3"}, collections.Counter(name for names in seen for name in names)
 
 
-@test
-def no_call_fails_while_the_holder_of_each_role_dies(mesh):
+def test_no_call_fails_while_the_holder_of_each_role_dies(mesh):
     def holder(role, asked):
         members = json.loads(mesh.command("members", "-o", "json", node=asked))
         return next((member["name"] for member in members if role in member["roles"]), None)
@@ -503,23 +481,21 @@ def no_call_fails_while_the_holder_of_each_role_dies(mesh):
             assert set(running.result()) == {expected}, (role, victim, running.result())
 
 
-@test
-def an_envoy_gateway_denies_requests_that_need_a_network_plugin(mesh):
+def test_an_envoy_gateway_denies_requests_that_need_a_network_plugin(mesh):
     spec = {"selector": {"matchLabels": {"app": "edge"}}, "url": "file:///absent.wasm", "type": "NETWORK"}
     becomes(lambda: request((mesh.envoy_gateway, 8080), "/")[0], 404)
     with mesh.applied({**document("WasmPlugin", "bytes", spec), "apiVersion": "extensions.istio.io/v1alpha1"}):
         becomes(lambda: request((mesh.envoy_gateway, 8080), "/")[0], 403)
 
 
-@test
-def clients_of_a_node_with_ipv6_outlast_a_reload(other):
+def test_clients_of_a_node_with_ipv6_outlast_a_reload(mesh_node):
     def calls():
         pairs = (("sidecar", "proxyless"), ("proxyless", "sidecar"))
         return *(request(mesh.proxy(caller), f"http://{called}:9080/")[0] for caller, called in pairs), *call(mesh, "echo")
 
     if not has_ipv6():
-        return print("skipped: this host has no IPv6")
-    with XDSMesh(other.program, nodes=1) as mesh:
+        pytest.skip("this machine has no IPv6")
+    with XDSMesh(mesh_node, nodes=1) as mesh:
         address = mesh.addresses["n1"]
         mesh.move("n1", "::1")
         mesh.start()
@@ -530,28 +506,3 @@ def clients_of_a_node_with_ipv6_outlast_a_reload(other):
         seen = observed_during_reloads(mesh, ["n1"], calls)
         assert set(seen) == {(200, 200, "echo-v1")}, seen
         becomes(lambda: ({client["workload"] for client in mesh.clients()}, mesh.unsynced()), ({"sidecar-v1", "proxyless-v1"}, []))
-
-
-def main(program, *names):
-    results = collections.Counter()
-    with XDSMesh(program, nodes=3) as mesh:
-        for step in [start] + [one for one in TESTS if not names or one.__name__ in names]:
-            began = time.monotonic()
-            try:
-                step(mesh)
-                result = "passed"
-            except Exception:
-                traceback.print_exc()
-                result = "failed"
-            results[result] += 1
-            print(f"{result} {step.__name__} ({time.monotonic() - began:.1f} s)", flush=True)
-            if step is start and result == "failed":
-                break
-        for name in ("n1", "edge-v1", "sidecar-v1", "opaque-v1", "proxyless-v1", "server-v1") if results["failed"] else ():
-            print(mesh.log(name))
-    print(f"{results['passed']} passed, {results['failed']} failed")
-    return 1 if results["failed"] else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))

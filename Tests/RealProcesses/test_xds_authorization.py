@@ -1,19 +1,20 @@
 """Sends the HTTP requests of Istio's authorization cases to a workload's node and to its Envoy sidecar, and compares their decisions.
 
-usage: scripts/with-xds-clients Tests/RealProcesses/xds_authorization.py PATH/mesh-node PATH/authz/cases.json
-
 Requests come from loopback and by mutual TLS, whatever the case says, so the two are compared with each other and not with its verdict.
 No application listens: 503 means allowed.
 """
 
-import collections
 import contextlib
 import functools
 import json
 import socket
 import ssl
 import subprocess
-import sys
+
+import needs
+import pytest
+
+needs.xds_packages()
 
 import xds_cases
 import yaml
@@ -21,6 +22,8 @@ from http2_peer import HTTP2Peer
 from xds_mesh import SIDECAR, XDSMesh, becomes, document
 
 NODE_PORT, ENVOY_PORT = 15008, 15908
+CASES = needs.CONFORMANCE / "istio/security/authz/cases.json"
+GROUPS = json.loads(CASES.read_text()) if CASES.exists() else []
 NEW_CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1".split()
 
 
@@ -80,27 +83,35 @@ def running(mesh, workload, ports):
         process.wait()
 
 
-def main(program, path):
-    agreed, failed = collections.Counter(), 0
-    with open(path) as file, XDSMesh(program, nodes=1) as mesh:
+@pytest.fixture(scope="module")
+def mesh(mesh_node):
+    needs.programs("openssl")
+    with XDSMesh(mesh_node, nodes=1) as mesh:
         mesh.start()
         with open(certificate(mesh, "authority", "-addext", "keyUsage=critical,keyCertSign")[0]) as pem:
-            authority = pem.read()
-        for group in json.load(file):
-            cases = [case for case in group["cases"] if case["protocol"] == "http"]
-            if not cases:
-                continue
-            with mesh.applied(*configuration(group, cases, authority)), running(mesh, group["workload"], sorted({case["port"] for case in cases})):
-                for case in cases:
-                    node, envoy = (decision(mesh, port, group["workload"]["namespace"], case) for port in (NODE_PORT, ENVOY_PORT))
-                    if node == envoy:
-                        agreed[node] += 1
-                    else:
-                        failed += 1
-                        print(f"FAILED {group['name']}: the node {node}, Envoy {envoy}: {json.dumps(case)}", flush=True)
-    print(f"same answers: {dict(agreed)}\n{sum(agreed.values())} passed, {failed} failed")
-    return 1 if failed or not (agreed[403] and agreed[503]) else 0
+            mesh.authority = pem.read()
+        yield mesh
 
 
-if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+def requests_of(group):
+    return [case for case in group["cases"] if case["protocol"] == "http"]
+
+
+def decisions(mesh, group):
+    """The node's and Envoy's, for each request."""
+    cases, workload = requests_of(group), group["workload"]
+    with mesh.applied(*configuration(group, cases, mesh.authority)), running(mesh, workload, sorted({case["port"] for case in cases})):
+        return [tuple(decision(mesh, port, workload["namespace"], case) for port in (NODE_PORT, ENVOY_PORT)) for case in cases]
+
+
+def test_these_requests_tell_allowed_from_denied(mesh):
+    policy = document("AuthorizationPolicy", "open", {"rules": [{"to": [{"operation": {"paths": ["/open"]}}]}]})
+    cases = [{"protocol": "http", "port": 8080, "method": "GET", "host": "target", "path": path} for path in ("/open", "/")]
+    group = {"workload": {"namespace": "default", "labels": {}}, "policies": json.dumps(policy), "cases": cases}
+    assert decisions(mesh, group) == [(503, 503), (403, 403)]
+
+
+@pytest.mark.skipif(not GROUPS, reason=needs.NO_CONFORMANCE)
+@pytest.mark.parametrize("group", [pytest.param(group, id=group["name"]) for group in GROUPS if requests_of(group)])
+def test_envoy_decides_like_the_node(mesh, group):
+    assert [(case, node, envoy) for case, (node, envoy) in zip(requests_of(group), decisions(mesh, group)) if node != envoy] == []

@@ -1,4 +1,4 @@
-"""Applications for xds_clients.py.
+"""Applications for test_xds.py.
 
 usage: xds_apps.py KIND ADDRESS PORT
   http        tells what it received; a POST to /do runs one of ACTIONS as this workload

@@ -1,0 +1,80 @@
+"""Moves the calling thread, and so the threads and processes that it starts, into other namespaces for the time of a block."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+
+CLONE_FS, CLONE_NEWNS, CLONE_NEWNET = 0x200, 0x20000, 0x40000000
+LIBC = ctypes.CDLL(None, use_errno=True)
+MACHINE_NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
+
+
+def check(result: int) -> None:
+    if result != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+@contextlib.contextmanager
+def returning_to_this(kind: str) -> Iterator[None]:
+    namespace, directory = os.open(f"/proc/thread-self/ns/{kind}", os.O_RDONLY), os.getcwd()
+    try:
+        yield
+    finally:
+        # A thread that shares its root directory with others may not change its mount namespace.
+        check(LIBC.unshare(CLONE_FS))
+        check(LIBC.setns(namespace, 0))
+        os.close(namespace)
+        os.chdir(directory)
+
+
+def obstacle() -> str | None:
+    """Why no network namespace can be had, or None."""
+    if os.geteuid() != 0:
+        return "network namespaces need root"
+    if not shutil.which("ip"):
+        return "ip is missing"
+    tried = subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, text=True)
+    return f"this machine cannot make namespaces: {tried.stderr.strip()}" if tried.returncode else None
+
+
+def bridge_obstacle() -> str | None:
+    """Why there can be no hosts on a bridge, or None."""
+    if reason := obstacle():
+        return reason
+    trial = "mount -t tmpfs tmpfs /mnt && ip link add name trial type bridge && ip link add name left type veth peer name right"
+    tried = subprocess.run(["unshare", "--net", "--mount", "sh", "-c", trial], capture_output=True, text=True)
+    return f"this machine cannot make bridges, veth pairs or tmpfs: {tried.stderr.strip()}" if tried.returncode else None
+
+
+@contextlib.contextmanager
+def own_network() -> Iterator[None]:
+    """Loopback and nothing else."""
+    with returning_to_this("net"):
+        check(LIBC.unshare(CLONE_NEWNET))
+        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        yield
+
+
+@contextlib.contextmanager
+def own_host() -> Iterator[None]:
+    """Also mounts and names for `ip netns` that the machine does not see."""
+    with own_network(), returning_to_this("mnt"):
+        check(LIBC.unshare(CLONE_NEWNS))
+        subprocess.run(["sh", "-ec", "mount --make-rslave /; mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns"], check=True)
+        yield
+
+
+@contextlib.contextmanager
+def machine_network() -> Iterator[None]:
+    """For downloads."""
+    if os.path.samestat(os.fstat(MACHINE_NETWORK), os.stat("/proc/thread-self/ns/net")):
+        yield
+        return
+    with returning_to_this("net"):
+        check(LIBC.setns(MACHINE_NETWORK, CLONE_NEWNET))
+        yield
