@@ -327,7 +327,7 @@ def main():
         return arguments[arguments.index(name) + 1] if name in arguments else None
 
     if not shutil.which("valgrind"):
-        print("valgrind is not installed (apt-get install valgrind): nothing is counted")
+        print("skipped: valgrind is not installed (apt-get install valgrind): nothing is counted")
         return
     # Under valgrind a node cannot raise its own limit.
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -16,7 +16,7 @@ private let samples: String? = {
   return access(path, R_OK) == 0 ? path : nil
 }()
 
-@Suite(.enabled(if: samples != nil)) struct TLSConformanceTests {
+@Suite(.enabled(if: samples != nil, "no conformance data (identity/certs not found)")) struct TLSConformanceTests {
   /// Within the validity of all samples.
   private let now: Int64 = 1_790_000_000
 

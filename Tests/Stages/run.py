@@ -1,0 +1,118 @@
+"""Runs the stages of table.py, all of them whatever fails, and ends with a table. Where CI is set, an unexpected skip fails."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import dataclasses
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Mapping, Sequence
+
+import table
+from schedule import Pool, Stage, chosen, next_stage
+from verdicts import FAILED, PASSED, SKIPPED, Result, clock, judge, report
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+LOGS = ".build/stages"
+# For a stage to end its own processes after SIGINT.
+GRACE_SECONDS = 60
+
+
+class Job:
+    """A stage that runs, in a process group of its own. Not in a session: the kernel may weigh sessions equally, whatever their niceness."""
+
+    def __init__(self, stage: Stage, pool: Pool, logs: pathlib.Path) -> None:
+        self.stage, self.log, self.began = stage, logs / f"{stage.name}.log", time.monotonic()
+        self.deadline = self.began + 60 * pool.minutes
+        # pytest cuts its summary to the width of the terminal.
+        environment = {**os.environ, "COLUMNS": "200", "PYTHONUNBUFFERED": "1"}
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(["nice", f"-n{pool.niceness}", *stage.command], cwd=ROOT, env=environment,
+                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=os.setpgrp)
+
+    def send(self, number: int) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, number)
+
+    def result(self, is_strict: bool) -> Result | None:
+        """None while it runs."""
+        is_late = self.process.poll() is None and time.monotonic() > self.deadline
+        if is_late:
+            stop([self])
+        if self.process.returncode is None:
+            return None
+        self.send(signal.SIGKILL)
+        output, seconds = self.log.read_text(errors="replace"), time.monotonic() - self.began
+        if is_late:
+            return Result(self.stage.name, FAILED, seconds, notes=["did not end in time"], output=output)
+        return judge(self.stage.name, self.process.returncode, output, seconds, is_strict)
+
+
+def stop(jobs: Sequence[Job]) -> None:
+    for job in jobs:
+        job.send(signal.SIGINT)
+    for job in jobs:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            job.process.wait(GRACE_SECONDS)
+        job.send(signal.SIGKILL)
+        job.process.wait()
+
+
+def run(stages: Sequence[Stage], pools: Mapping[str, Pool], logs: pathlib.Path, is_strict: bool) -> list[Result]:
+    def say(words: str) -> None:
+        print(f"{clock(time.monotonic() - began):>6}  {words}", flush=True)
+
+    began, waiting = time.monotonic(), list(stages)
+    jobs: list[Job] = []
+    results: dict[str, Result] = {}
+    logs.mkdir(parents=True, exist_ok=True)
+    try:
+        while waiting or jobs:
+            while stage := next_stage(waiting, [job.stage for job in jobs], pools):
+                waiting.remove(stage)
+                if broken := [name for name in stage.needs if results[name].verdict != PASSED]:
+                    results[stage.name] = Result(stage.name, SKIPPED, notes=[f"needs {broken[0]}"])
+                else:
+                    jobs.append(Job(stage, pools[stage.pool], logs))
+                    say(f"{stage.name} starts")
+            time.sleep(0.1)
+            for job in list(jobs):
+                if result := job.result(is_strict):
+                    jobs.remove(job)
+                    results[result.name] = result
+                    say(f"{result.name} {result.verdict} after {clock(result.seconds)}")
+    finally:
+        stop(jobs)
+    return [results[stage.name] for stage in stages]
+
+
+def pools_of_this_machine() -> dict[str, Pool]:
+    has_namespaces = subprocess.run("unshare --net true", shell=True, capture_output=True).returncode == 0
+    return {name: dataclasses.replace(pool, lanes=1) if pool.opens_ports and not has_namespaces else pool for name, pool in table.POOLS.items()}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="STAGE", help="these and the builds that they need; all by default")
+    parser.add_argument("--quick", action="store_true", help="the stages of `make check`")
+    options = parser.parse_args()
+    try:
+        stages = chosen(table.STAGES, table.QUICK if options.quick else options.names)
+    except ValueError as error:
+        parser.error(str(error))
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    print(f"{len(stages)} stages; their output goes to {LOGS}", flush=True)
+    began = time.monotonic()
+    results = run(stages, pools_of_this_machine(), ROOT / LOGS, is_strict=bool(os.environ.get("CI")))
+    print(report(results, time.monotonic() - began, LOGS))
+    return int(any(result.verdict == FAILED for result in results))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

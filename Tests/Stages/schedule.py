@@ -1,0 +1,48 @@
+"""Decides which stages run, and when."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Collection, Mapping, Sequence
+
+
+@dataclasses.dataclass(frozen=True)
+class Pool:
+    lanes: int
+    niceness: int
+    # Ends a stage that hangs.
+    minutes: float
+    opens_ports: bool = False
+
+
+@dataclasses.dataclass
+class Stage:
+    name: str
+    pool: str
+    command: list[str]
+    # Stages that are chosen with this one, and have to pass first.
+    needs: tuple[str, ...] = ()
+    # Stages that have to end first if they are chosen, with any result.
+    after: tuple[str, ...] = ()
+    lanes: int = 1
+
+
+def chosen(stages: Sequence[Stage], names: Collection[str]) -> list[Stage]:
+    """The named stages and those that they need; all without names. A stage stands after its needs."""
+    if unknown := set(names) - {stage.name for stage in stages}:
+        raise ValueError(f"no stage {', '.join(sorted(unknown))}; there are: {' '.join(stage.name for stage in stages)}")
+    wanted = set(names)
+    for stage in reversed(stages):
+        if stage.name in wanted:
+            wanted.update(stage.needs)
+    return [stage for stage in stages if not names or stage.name in wanted]
+
+
+def next_stage(waiting: Sequence[Stage], running: Sequence[Stage], pools: Mapping[str, Pool]) -> Stage | None:
+    """The first stage that waits for no other and has room. One that is wider than its pool runs there alone."""
+    unfinished = {stage.name for stage in (*waiting, *running)}
+    for stage in waiting:
+        taken = sum(other.lanes for other in running if other.pool == stage.pool)
+        if unfinished.isdisjoint(stage.needs + stage.after) and (not taken or taken + stage.lanes <= pools[stage.pool].lanes):
+            return stage
+    return None

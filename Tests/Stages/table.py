@@ -1,0 +1,78 @@
+"""The stages of `make test`, and how many of them run at once."""
+
+from __future__ import annotations
+
+from schedule import Pool, Stage
+
+# Stages of one pool share its lanes. Tests with deadlines on real clocks mostly wait, and get the processor as soon as they want it;
+# whatever only computes runs beside them at a lower priority.
+POOLS = {
+    "install": Pool(lanes=1, niceness=10, minutes=20),
+    # SwiftPM locks its folder.
+    "build": Pool(lanes=1, niceness=17, minutes=60),
+    "compute": Pool(lanes=2, niceness=19, minutes=60),
+    # One lane where stages cannot have networks of their own.
+    "clock": Pool(lanes=3, niceness=0, minutes=30, opens_ports=True),
+}
+
+PROGRAM = ".build/release/mesh-node"
+# Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
+CONFIGURATION = r"^(MeshObjects|MeshCompiler|SnapshotModel|KubernetesAPI|EnvoyAPI|Tidy)Tests\."
+PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|Filter|Traffic|Membership|Consensus)Tests\."
+SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus)Tests\."
+               r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation)Tests/")
+PROCESSES = r"^(Nodes|Conformance)Tests\."
+
+
+def pure(name: str, *choice: str) -> Stage:
+    return Stage(name, "compute", ["scripts/swift-suites", *choice], needs=("debug",))
+
+
+def suites(name: str, *choice: str) -> Stage:
+    return Stage(name, "clock", ["scripts/in-own-network", "scripts/swift-suites", *choice], needs=("packages", "debug"))
+
+
+def shipped(name: str, *command: str, lanes: int = 1) -> Stage:
+    return Stage(name, "clock", list(command), needs=("release",), after=("downloads",), lanes=lanes)
+
+
+def ring(name: str, *arguments: str, lanes: int = 1) -> Stage:
+    # The cases of a ring share a cluster: once that is broken, each would wait for its own timeout.
+    return shipped(name, "scripts/rings", PROGRAM, *(arguments or [name]), "--maxfail=3", lanes=lanes)
+
+
+# Of the stages that can start, the first does. So the long ones come first.
+STAGES = [
+    # Before the builds: a compiler fails when apt replaces a header under it.
+    Stage("packages", "install", ["make", "-s", "test-packages"]),
+    Stage("downloads", "install", ["make", "-s", "test-downloads"], after=("packages",)),
+    Stage("debug", "build", ["make", "-s", "debug"], after=("packages",)),
+    Stage("release", "build", ["make", "-s", "load"], after=("packages",)),
+    Stage("lint", "compute", ["make", "-s", "lint"], after=("packages",)),
+    pure("configuration", "--filter", CONFIGURATION, "--skip", SIMULATIONS),
+    pure("protocols", "--filter", PROTOCOLS, "--skip", SIMULATIONS),
+    pure("simulations", "--filter", SIMULATIONS),
+    Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
+    Stage("package", "compute", ["scripts/package", PROGRAM, ".build/package"], needs=("release",)),
+    suites("processes", "--filter", PROCESSES),
+    suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES])),
+    ring("capture"),
+    ring("xds"),
+    ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),
+    ring("filters", "filters", "filters_host", "filters_scripts"),
+    ring("reload"),
+    ring("task-pages"),
+    ring("kubernetes"),
+    Stage("conformance", "clock", ["scripts/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
+    ring("dual-stack", "dual_stack", "ipv6_only"),
+    ring("dashboard"),
+    # These judge how long failures last, and make load of their own.
+    ring("chaos", "history", "chaos", lanes=2),
+    shipped("tour", "scripts/in-own-network", "scripts/run-tour", PROGRAM, lanes=2),
+    # Alone: timers that fire while valgrind waits for the processor would be counted.
+    shipped("counts", "scripts/in-own-network", "make", "-s", "--assume-old=load", "counts", "OPTIONS=--socket-calls",
+            lanes=POOLS["clock"].lanes),
+]
+
+# `make check`.
+QUICK = ["lint", "configuration", "protocols"]

@@ -1,0 +1,69 @@
+"""The runner of `make test`, on stages that are lines of shell."""
+
+import re
+
+import pytest
+import table
+from run import ROOT, run
+from schedule import Pool, Stage, chosen, next_stage
+from verdicts import judge, report
+
+POOLS = {"two": Pool(lanes=2, niceness=0, minutes=1), "brief": Pool(lanes=1, niceness=0, minutes=0)}
+
+
+def stage(name, script="true", pool="two", **more):
+    return Stage(name, pool, ["sh", "-c", script], **more)
+
+
+def test_a_failure_stops_only_the_stages_that_need_it(tmp_path):
+    stages = [stage("broken", "echo the cause; exit 3"), stage("needy", needs=("broken",)), stage("later", after=("broken",))]
+    results = run(stages, POOLS, tmp_path, is_strict=True)
+    assert [result.verdict for result in results] == ["failed", "skipped", "passed"]
+    assert report(results, 0, "logs").endswith("==== broken failed\nthe cause\n\nstages: 1 passed, 1 failed, 1 skipped")
+
+
+def test_stages_of_one_pool_run_beside_each_other(tmp_path):
+    stages = [stage(own, f"cd {tmp_path}; touch {own}; until [ -e {other} ]; do sleep 0.01; done") for own, other in ("ab", "ba")]
+    assert [result.verdict for result in run(stages, POOLS, tmp_path, is_strict=True)] == ["passed"] * 2
+
+
+def test_a_stage_that_hangs_is_ended(tmp_path):
+    [result] = run([stage("hangs", "exec sleep 600", "brief")], POOLS, tmp_path, is_strict=False)
+    assert (result.verdict, result.notes) == ("failed", ["did not end in time"])
+
+
+def test_a_wide_stage_waits_for_its_lanes_and_keeps_them():
+    narrow, wide = stage("narrow"), stage("wide", lanes=3)
+    assert (next_stage([wide], [narrow], POOLS), next_stage([wide], [], POOLS), next_stage([narrow], [wide], POOLS)) == (None, wide, None)
+
+
+def test_a_stage_is_chosen_with_its_needs():
+    assert [one.name for one in chosen(table.STAGES, ["reload"])] == ["release", "reload"]
+    with pytest.raises(ValueError, match="no stage relaod"):
+        chosen(table.STAGES, ["relaod"])
+
+
+def test_stages_wait_only_for_earlier_ones():
+    names = [one.name for one in table.STAGES]
+    for index, one in enumerate(table.STAGES):
+        assert set(one.needs + one.after) <= set(names[:index]), one.name
+
+
+def test_the_manual_names_every_stage():
+    named = set(re.findall("`([a-z-]+)`", (ROOT / "docs/internals/testing.md").read_text()))
+    assert {one.name for one in table.STAGES} <= named
+
+
+@pytest.mark.parametrize(("output", "lenient", "strict"), [
+    ("skipped: shellcheck is missing\n", "skipped", "failed"),
+    ("skipped: eslint is missing\nchecked\n", "passed", "failed"),
+    ("one hop: skipped, h2load is not installed\n", "passed", "failed"),
+    ("SKIPPED [9] a.py:1: network namespaces need root\n==== 9 skipped in 0.1s ====\n", "skipped", "skipped"),
+    ("SKIPPED [1] a.py:1: helm-3 could not be installed\n==== 8 passed, 1 skipped in 0.1s ====\n", "passed", "failed"),
+    ('➜ Suite A skipped: "no conformance data"\n✔ Test run with 5 tests in 3 suites passed\n', "passed", "passed"),
+    ("➜ Suite A skipped.\n✔ Test run with 5 tests in 3 suites passed\n", "passed", "failed"),
+    ('✔ Test "a bad line is skipped, and counted" passed\n✔ Test run with 1 test in 1 suite passed\n', "passed", "passed"),
+    ('◇ Test case passing 1 argument a: skipped, b\n✔ Test run with 1 test in 1 suite passed\n', "passed", "passed"),
+])
+def test_only_unexpected_skips_fail_and_only_in_ci(output, lenient, strict):
+    assert [judge("a", 0, output, 0, is_strict).verdict for is_strict in (False, True)] == [lenient, strict]
