@@ -65,6 +65,11 @@ import Testing
     }
   }
 
+  @Test func `the README links to every page`() {
+    let readme = Self.contents(of: "README.md")
+    #expect(Self.pages.map(\.path).filter { $0 != "README.md" && !readme.contains("](\($0)") } == [])
+  }
+
   @Test(arguments: pages) func `every source file and folder that is named exists`(page: Page) {
     for name in page.code where name.wholeMatch(of: /[\w-]+(\/[\w+.-]+)+\/?/) != nil {
       let first = name.prefix { $0 != "/" }
