@@ -49,7 +49,7 @@ public final class ProxyRuntime: Sendable {
       let worker = Worker(
         loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets,
         seed: seed &+ UInt64(index))
-      worker.missesKey = { sink.yield($0) }
+      worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores
       let bound = LoopBound(worker, on: loop)
       try loop.start()
@@ -238,7 +238,7 @@ public final class ProxyRuntime: Sendable {
       let underWay = worker.clientConnections.reduce(0) { $0 + $1.requestsUnderWay }
       return (
         counters: worker.counters, connections: worker.openConnections, underWay: underWay,
-        reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimits.counts.metrics
+        reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimiter.counts.metrics
       )
     }
     var statistics = ProxyStatistics()

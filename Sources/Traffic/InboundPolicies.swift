@@ -15,37 +15,18 @@ public struct InboundCall<Request: RequestView> {
   }
 }
 
-/// A workload's decision on a call, before its application gets it.
-public enum Admission: Sendable, Hashable {
-  case admitted
-  /// A request gets this answer, an opaque connection is closed. Indirect, so that what admits, nearly always, hands on no answer.
-  indirect case refused(Refusal)
-  /// Somebody outside the proxy has to agree first; then the policies are asked again.
-  indirect case undecided(Question)
-
-  /// Whom to ask about a call.
-  public enum Question: Sendable, Hashable {
-    /// - Parameter number: its place among those that the policies may ask.
-    case authorizer(ExternalAuthorizer, number: Int)
-    /// Whoever keeps the rate limits, which everything else has admitted the request to.
-    case limits(RateLimitQuestion)
-    /// The workload's plug-ins, scripts and external processors of one phase.
-    case filters(FilterPhase)
-
-    /// What has to be known of the request's body; nil: nothing.
-    public var body: ExternalAuthorizer.Body? { if case .authorizer(let authorizer, _) = self { authorizer.body } else { nil } }
-  }
-
+public enum Admission {
+  /// A request gets this response, an opaque connection is closed.
   public struct Refusal: Error, Hashable {
     public var answer: LocalReply
     /// Instead of the answer's text, where that is not the proxy's own.
     public var body: [UInt8]?
     public var fields: [HeaderOperations.Field] = []
-    /// Of an opaque connection: requests on it might pass.
+    /// Set for an opaque connection whose requests might pass.
     public var mayAdmitRequests = false
     /// A policy has refused the call, not a limit.
     public var isDenial: Bool { answer.isDenial }
-    /// Where authorization policies have refused it.
+    /// Set where authorization policies have refused it.
     public var denial: AccessDenial?
 
     public init(_ error: ProxyError) { answer = LocalReply(error) }
@@ -57,31 +38,6 @@ public enum Admission: Sendable, Hashable {
     }
   }
 
-  /// Decides on one call. One that is admitted is counted within the limits, until the proxy says that it has ended.
-  ///
-  /// - Parameter call: asked for where policies look at it.
-  @specialized(where Request == InboundRequest)
-  public init<Request: RequestView>(
-    ofRequest isRequest: Bool, by policies: InboundPolicies?, within limits: ApplicationLimits?, at now: Instant,
-    draws: inout SeededGenerator, _ call: () -> InboundCall<Request>
-  ) {
-    if let refusal = policies?.refusal(ofRequest: isRequest, at: now, draws: &draws, call) {
-      self = .refused(refusal)
-    } else if let limits, !isRequest {
-      self = limits.load.openConnection(limits.pool, isFirst: false) ? .admitted : .overflow
-    } else if let limits {
-      self.init(ofRequestWithin: limits)
-    } else {
-      self = .admitted
-    }
-  }
-
-  /// Of a request that is admitted and has given back its place for a while.
-  public init(ofRequestWithin limits: ApplicationLimits) {
-    self = limits.load.beginRequest(limits.pool) ? .admitted : .overflow
-  }
-
-  private static let overflow = refused(Refusal(answer: LocalReply(.overflow)))
 }
 
 /// The policies for all calls to one workload of this node, or for all that pass a listener of a gateway.
@@ -94,18 +50,18 @@ public final class InboundPolicies: Sendable {
   /// Whether policies ask for more than a decision.
   public let leavesTrace: Bool
   private let tokens: TokenAuthentication?
-  /// Of requests (Envoy, `local_ratelimit`).
+  /// The local rate limit of requests (Envoy, `local_ratelimit`).
   private let rateLimit: SharedTokenBucket?
-  /// Of requests, for the whole mesh.
+  /// The rate limits of requests for the whole mesh.
   public let limits: RateLimitPolicy?
-  /// Whether others outside the proxy decide about some calls.
-  public let hasExternalAuthorization: Bool
-  /// Whether there is anything to ask before a call is admitted.
-  private let asksAccess: Bool
+  /// The steps that these policies need.
+  public let steps: AdmissionSteps
+  /// Whether these, or those for some of the calls, name an external authorizer.
+  private let hasExternalAuthorization: Bool
   /// Whether rules look at header fields of requests.
   public let looksAtHeaders: Bool
   /// Whether these, or those for some of the calls, want tokens verified.
-  public let verifiesSomeTokens: Bool
+  private let verifiesSomeTokens: Bool
   /// Those for some of the calls, where they differ: by the service that is called, or the Gateway whose route is taken; else empty.
   private let variants: [Int: InboundPolicies?]
 
@@ -145,11 +101,11 @@ public final class InboundPolicies: Sendable {
     let variants = variants.mapValues { InboundPolicies($0, keys, rateLimit, limits) }
     self.variants = variants
     leavesTrace = access.leavesTrace
-    asksAccess = access.mutualTLS != MutualTLSDemand() || !access.requests.isEmpty || !access.connections.isEmpty
+    steps = AdmissionSteps(access, rateLimit?.policy, limits)
     hasExternalAuthorization =
-      access.hasExternalAuthorization || variants.values.contains { $0?.hasExternalAuthorization ?? false }
+      steps.contains(.externalAuthorization) || variants.values.contains { $0?.hasExternalAuthorization ?? false }
     looksAtHeaders = access.requests.looksAtHeaders || variants.values.contains { $0?.looksAtHeaders ?? false }
-    verifiesSomeTokens = tokens != nil || variants.values.contains { $0?.verifiesTokens ?? false }
+    verifiesSomeTokens = tokens != nil || variants.values.contains { $0?.verifiesSomeTokens ?? false }
   }
 
   /// With those for some of the calls.
@@ -180,36 +136,71 @@ public final class InboundPolicies: Sendable {
   /// Whether a port takes only callers that prove who they are.
   public func demandsMutualTLS(onPort port: UInt16) -> Bool { mutualTLS.holds(forPort: port) }
 
-  /// True where `Admission` would admit the request and nothing has to be counted or written down, which is known without gathering
-  /// the call's facts. False says nothing.
-  public func admitsByIndex(_ head: RequestHead, from peer: PeerIdentity?, toPort port: UInt16) -> Bool {
-    guard !leavesTrace, rateLimit == nil, case .none = limits, peer != nil || !mutualTLS.holds(forPort: port) else {
-      return false
-    }
-    return requests.allowsByIndex(head, from: peer)
+  /// Whether the application gets another request than the client has sent.
+  public var changesRequests: Bool { steps.contains(.jwt) || steps.contains(.externalAuthorization) }
+
+  /// Whether a gateway may wait with routing until it knows the claims.
+  public var verifiesTokensFirst: Bool { verifiesSomeTokens && !hasExternalAuthorization }
+
+  /// Whether a request that `other` has authenticated has met the authorizers and token rules of these policies.
+  public func hasAuthenticated(by other: InboundPolicies?) -> Bool {
+    (access.tokens.isEmpty || access.tokens == other?.access.tokens)
+      && (access.requests.external.isEmpty || access.requests.external == other?.access.requests.external)
   }
 
-  public var verifiesTokens: Bool { tokens != nil }
+  /// Refuses a caller without an identity at a port that demands one.
+  public func refusal(ofPeer call: InboundCall<some RequestView>) -> Admission.Refusal? {
+    guard call.facts.peer == nil, mutualTLS.holds(forPort: call.facts.destinationPort) else { return nil }
+    return Admission.Refusal(answer: LocalReply(.mutualTLSRequired))
+  }
 
-  /// Who has to be asked about a call before anything else, or why it is refused at once; nil when nobody has to be.
+  public enum ExternalCheck {
+    /// - Parameter number: the authorizer's place among those that the policies may ask.
+    case ask(ExternalAuthorizer, number: Int)
+    /// A policy names a provider that the mesh does not have.
+    case unavailable(Admission.Refusal)
+  }
+
+  /// The next authorizer that has to allow a call; nil when none is left.
   ///
-  /// - Parameter number: of the first authorizer that has not agreed yet.
-  public func question(from number: Int, about call: InboundCall<some RequestView>) -> Admission? {
-    guard !demandsIdentity(of: call) else { return nil }
+  /// - Parameter number: of the first authorizer that has not allowed it yet.
+  public func externalCheck(from number: Int, about call: InboundCall<some RequestView>) -> ExternalCheck? {
     let authorizer = authorizer(of: call)
     switch authorizer.external(call.facts, call.request, from: number) {
     case .none: return nil
     case .ask(let index, let rule):
-      guard let asked = authorizer.policies.external[index].authorizer else { return .refused(unasked(call, rule)) }
-      return .undecided(.authorizer(asked, number: index))
-    case .deny(let rule): return .refused(unasked(call, rule))
+      guard let asked = authorizer.policies.external[index].authorizer else { return .unavailable(unasked(call, rule)) }
+      return .ask(asked, number: index)
+    case .deny(let rule): return .unavailable(unasked(call, rule))
     }
+  }
+
+  /// True where `refusal(of:)` would be nil and nothing has to be recorded, known without the call's attributes. False says nothing.
+  public func allowsByIndex(_ head: RequestHead, from peer: PeerIdentity?) -> Bool {
+    !leavesTrace && requests.allowsByIndex(head, from: peer)
+  }
+
+  /// Evaluates the DENY and ALLOW policies.
+  @specialized(where Request == InboundRequest)
+  public func refusal<Request: RequestView>(of call: InboundCall<Request>) -> Admission.Refusal? {
+    let decision = authorizer(of: call).decide(call.facts, call.request)
+    if decision.isAllowed { return nil }
+    return Admission.Refusal(
+      answer: LocalReply(.accessDenied(policy: decision.rule?.description)),
+      mayAdmitRequests: call.request == nil && judgesRequestsApart,
+      denial: AccessDenial(action: decision.rule == nil ? .allow : .deny, rule: decision.rule))
+  }
+
+  /// Counts a request against the local rate limit.
+  public func takeToken(at now: Instant, draws: inout SeededGenerator) -> Admission.Refusal? {
+    guard let rateLimit, !rateLimit.admits(at: now, draws: &draws) else { return nil }
+    return Admission.Refusal(rateLimit, at: now)
   }
 
   private func authorizer(of call: InboundCall<some RequestView>) -> Authorizer { call.request == nil ? connections : requests }
 
   /// Whether requests on a refused connection might pass.
-  public var judgesRequestsApart: Bool { !access.requests.decide(like: access.connections) }
+  private var judgesRequestsApart: Bool { !access.requests.decide(like: access.connections) }
 
   /// Verifies the token of a request, which goes on with what the application may see. Asked before the policies: what follows reads the
   /// same request.
@@ -224,22 +215,15 @@ public final class InboundPolicies: Sendable {
     }
   }
 
-  /// Asks the policies without a say about a call that has been decided on.
+  /// Evaluates AUDIT and dry-run policies.
   ///
-  /// - Returns: the rule for which the call is to be audited, and what dry-run policies would have decided. None where the call was refused
-  ///   before policies were asked.
+  /// - Parameter denial: nil for a call that the policies in force allow.
+  /// - Returns: the rule for which the call is audited, and the decision of dry-run policies. Neither where an authorizer has refused it.
   public func opinions(
-    on call: InboundCall<some RequestView>, after admission: Admission
+    on call: InboundCall<some RequestView>, after denial: AccessDenial?
   ) -> (audit: Authorizer.Origin?, dryRun: DryRunResult?) {
-    guard leavesTrace else { return (nil, nil) }
-    var decision = Authorizer.Decision(isAllowed: true)
-    if case .refused(let refusal) = admission {
-      if let denial = refusal.denial, denial.action != .custom {
-        decision = Authorizer.Decision(isAllowed: false, rule: denial.rule)
-      } else if refusal.answer.flags.isDisjoint(with: [.rateLimited, .upstreamOverflow]) {
-        return (nil, nil)
-      }
-    }
+    guard leavesTrace, denial?.action != .custom else { return (nil, nil) }
+    let decision = Authorizer.Decision(isAllowed: denial == nil, rule: denial?.rule)
     let authorizer = authorizer(of: call)
     let dryRun = authorizer.policies.dryRun.isEmpty ? nil : authorizer.dryRun(call.facts, call.request, after: decision)
     return (authorizer.audit(call.facts, call.request), dryRun)
@@ -249,64 +233,37 @@ public final class InboundPolicies: Sendable {
     (isRequest ? requests : connections).policies.dryRun
   }
 
-  /// What an authorizer has refused, by its place among those that the policies may ask.
-  public func denial(byAuthorizer number: Int, of call: InboundCall<some RequestView>) -> AccessDenial? {
-    guard case .ask(_, let rule) = authorizer(of: call).external(call.facts, call.request, from: number) else { return nil }
-    return AccessDenial(action: .custom, rule: rule)
+  /// Adds the CUSTOM rule to the refusal of an authorizer, which `number` names as in `ExternalCheck`.
+  public func attribute(_ refusal: inout Admission.Refusal, toAuthorizer number: Int, of call: InboundCall<some RequestView>) {
+    refusal.mayAdmitRequests = call.request == nil && judgesRequestsApart
+    guard case .ask(_, let rule) = authorizer(of: call).external(call.facts, call.request, from: number) else { return }
+    refusal.denial = AccessDenial(action: .custom, rule: rule)
   }
 
-  /// What a token that was verified before says to these policies: nothing, where its issuer is no longer trusted.
+  /// The claims of a token that was verified before; nil where these policies no longer trust its issuer.
   public func trusted(_ claims: VerifiedClaims?) -> VerifiedClaims? {
     guard let claims, tokens?.trusts(claims) ?? false else { return nil }
     return claims
   }
 
-  /// Why a call may not stay that earlier policies have admitted; nil when it may.
-  public func refusal(
-    ofAdmittedBy old: InboundPolicies?, _ call: () -> InboundCall<some RequestView>
-  ) -> Admission.Refusal? {
-    if access.isEmpty || access == old?.access { return nil }
-    let call = call()
-    if call.request != nil, lacksRequiredToken(call.facts.claims, admittedBy: old) {
-      return Admission.Refusal(answer: LocalReply(.tokenRefused(.missing)))
-    }
-    // The authorizer is asked when the client comes again.
+  /// Ends an open call that a changed authorizer has not been asked about. It is asked when the client comes again.
+  func refusal(ofUnasked call: InboundCall<some RequestView>, admittedBy old: InboundPolicies?) -> Admission.Refusal? {
     let authorizer = authorizer(of: call)
-    if authorizer.policies.external != old?.authorizer(of: call).policies.external ?? [], !demandsIdentity(of: call) {
-      switch authorizer.external(call.facts, call.request) {
-      case .none: break
-      case .ask(_, let rule), .deny(let rule): return unasked(call, rule)
-      }
+    guard authorizer.policies.external != old?.authorizer(of: call).policies.external ?? [] else { return nil }
+    switch authorizer.external(call.facts, call.request) {
+    case .none: return nil
+    case .ask(_, let rule), .deny(let rule): return unasked(call, rule)
     }
-    return refusal(of: call)
   }
 
   /// A call is known to have had the token whose claims it carries, and those that were required when it came.
-  private func lacksRequiredToken(_ claims: VerifiedClaims?, admittedBy old: InboundPolicies?) -> Bool {
+  func lacksRequiredToken(_ claims: VerifiedClaims?, admittedBy old: InboundPolicies?) -> Bool {
     access.tokens.contains { rule in
       guard rule.isRequired else { return false }
       guard let claims else { return true }
       if rule.issuer == nil || rule.issuer == claims.claims["iss"]?.string { return false }
       return old?.access.tokens.contains { $0.isRequired && $0.issuer == rule.issuer } != true
     }
-  }
-
-  fileprivate func refusal(
-    ofRequest isRequest: Bool, at now: Instant, draws: inout SeededGenerator, _ call: () -> InboundCall<some RequestView>
-  ) -> Admission.Refusal? {
-    if asksAccess, let refusal = refusal(of: call()) { return refusal }
-    guard isRequest, let rateLimit, !rateLimit.admits(at: now, draws: &draws) else { return nil }
-    return Admission.Refusal(rateLimit, at: now)
-  }
-}
-
-extension AccessPolicies {
-  fileprivate var hasExternalAuthorization: Bool { !requests.external.isEmpty || !connections.external.isEmpty }
-}
-
-extension InboundPolicies {
-  public func demandsIdentity(of call: InboundCall<some RequestView>) -> Bool {
-    call.facts.peer == nil && mutualTLS.holds(forPort: call.facts.destinationPort)
   }
 
   /// For a call whose authorizer nobody knows, or that has not been asked.
@@ -316,15 +273,6 @@ extension InboundPolicies {
       mayAdmitRequests: call.request == nil && judgesRequestsApart, denial: AccessDenial(action: .custom, rule: rule))
   }
 
-  private func refusal(of call: InboundCall<some RequestView>) -> Admission.Refusal? {
-    if demandsIdentity(of: call) { return Admission.Refusal(answer: LocalReply(.mutualTLSRequired)) }
-    let decision = authorizer(of: call).decide(call.facts, call.request)
-    if decision.isAllowed { return nil }
-    return Admission.Refusal(
-      answer: LocalReply(.accessDenied(policy: decision.rule?.description)),
-      mayAdmitRequests: call.request == nil && judgesRequestsApart,
-      denial: AccessDenial(action: decision.rule == nil ? .allow : .deny, rule: decision.rule))
-  }
 }
 
 extension Admission.Refusal {
@@ -366,6 +314,12 @@ public final class ApplicationLimits: Sendable {
     self.pool = pool
     self.key = key
     self.load = load
+  }
+
+  /// Counts a request or connection until the proxy tells `load` that it has ended, or refuses it.
+  public func acquire(forRequest isRequest: Bool) -> Admission.Refusal? {
+    let hasRoom = isRequest ? load.beginRequest(pool) : load.openConnection(pool, isFirst: false)
+    return hasRoom ? nil : Admission.Refusal(.overflow)
   }
 
   /// Those of a snapshot's `inbound`, in its order. Ports of one application that are opened for different callers share what they

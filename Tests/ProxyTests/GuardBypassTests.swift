@@ -2,6 +2,7 @@ import HTTPCodec
 import MeshObjects
 import Proxy
 import SnapshotModel
+import TestSupport
 import Testing
 
 /// Ways by which a call got past a guard, or a guard took its node down.
@@ -93,8 +94,46 @@ import Testing
       .client(), .client("far", on: "n2"), .server("shop", shop), .server("other", other),
     ]
     let statuses = try await ConfiguredMesh.run(open + closed + detour, applications) { mesh in
-      ["client", "far"].flatMap { client in ["shop/", "shop.default/", "open/"].map { mesh.ask(client, $0) } }
+      ["client", "far"].flatMap { client in
+        ["shop/", "shop.default/", "SHOP.default.svc.cluster.local.:80/", "open/"].map { mesh.ask(client, $0) }
+      }
     }
-    #expect(statuses == [403, 403, 200, 403, 403, 200])
+    #expect(statuses == [403, 403, 403, 200, 403, 403, 403, 200])
+  }
+
+  @Test(arguments: ["n1", "n2"])
+  func `a mirror to another Service gets no copy past the policy of the one that its host names`(node: String) async throws {
+    let (shop, other) = (Origin.text("shop"), Origin.text("other"))
+    let open = ConfiguredMesh.object(
+      "v1", "Service", "open", "selector: {app: shop}, ports: [{name: http, port: 80, targetPort: \(shop.port)}]")
+    let closed = ConfiguredMesh.policy(
+      "closed", "targetRefs: [{group: '', kind: Service, name: shop}], action: DENY, rules: [{}]")
+    let copies = ConfiguredMesh.object(
+      "networking.istio.io/v1", "VirtualService", "copies",
+      "hosts: [shop, other], http: [{route: [{destination: {host: other}}], mirror: {host: open}}]")
+    let applications: [ConfiguredMesh.Application] = [.client(on: node), .server("shop", shop), .server("other", other)]
+    let statuses = try await ConfiguredMesh.run(open + closed + copies, applications) { mesh in
+      defer { try? eventually("the second copy") { shop.requests.contains { $0.hasPrefix("GET /second") } } }
+      return ["shop/first", "other/second"].map { mesh.ask("client", $0) }
+    }
+    #expect(statuses == [200, 200])
+    #expect(shop.requests.map { $0.hasPrefix("GET /second") } == [true])
+  }
+
+  @Test func `a gateway mirrors no request that its authorizer refuses`() async throws {
+    let (shop, other) = (Origin.text("shop"), Origin.text("other"))
+    let authorizer = Origin.serving { HTTPResponse(status: $0.path == "/allowed" ? 200 : 403, headers: [], body: []) }
+    let text =
+      Self.providers("auth") + Self.custom("gateway", asks: "auth")
+      + Self.edge.replacing("{host: shop}}]", with: "{host: shop}}], mirror: {host: other}")
+    let applications: [ConfiguredMesh.Application] = [
+      .gateway(), .server("shop", shop), .server("other", other), .server("auth", authorizer),
+    ]
+    let statuses = try await ConfiguredMesh.run(text, applications) { mesh in
+      defer { try? eventually("the copy") { other.requests.contains { $0.hasPrefix("GET /allowed") } } }
+      return ["shop/refused", "shop/allowed"].map { mesh.ask(gateway: 8080, $0) }
+    }
+    #expect(statuses == [403, 200])
+    #expect(other.requests.map { $0.hasPrefix("GET /allowed") } == [true])
   }
 }

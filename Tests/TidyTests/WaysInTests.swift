@@ -1,20 +1,21 @@
 import Testing
 
-/// Every call that ends at a workload passes `Worker.receive`. These lists are the ways in; who adds one adds it here, and to
+/// Every call that ends at a workload passes the admission pipeline. These lists are the ways in: a new one is added here, and to
 /// `WaysInTests` of the proxy, which sends a real call by each.
 @Suite struct WaysInTests {
   /// Ports that calls come by.
   static let ports = ["outbound", "gateway", "meshInbound", "forward", "captured", "names", "capturedInbound", "sidecar"]
 
-  /// Who opens connections that carry calls, and where it asks the workload first.
+  /// The files that open connections for calls, each with the file that admits those calls first.
   static let callers = [
-    "Sources/Proxy/Exchange/Connecting.swift": "Sources/Proxy/Admission/RequestReception.swift",
+    "Sources/Proxy/Exchange/Connecting.swift": "Sources/Proxy/Exchange/Exchange+Workload.swift",
     "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift": "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
-    "Sources/Proxy/TCP/TCPForwarding.swift": "Sources/Proxy/Admission/TCPReception.swift",
+    "Sources/Proxy/TCP/TCPForwarding.swift": "Sources/Proxy/TCP/TCPForwarding+Admission.swift",
   ]
-  /// What they open them with, and where that is written.
+  /// The functions that open them, each with its file.
   static let openers = [
-    ".openUpstream(": "Sources/Proxy/Upstream/UpstreamPool.swift", ".openHTTP2Upstream(": "Sources/Proxy/HTTP2/HTTP2UpstreamPool.swift",
+    ".openUpstream(": "Sources/Proxy/Upstream/UpstreamPool.swift",
+    ".openHTTP2Upstream(": "Sources/Proxy/HTTP2/HTTP2UpstreamPool.swift",
     ".connectEnd(": "Sources/Proxy/TCP/TCPConnecting.swift",
   ]
 
@@ -29,7 +30,7 @@ import Testing
       guard let at = line.firstRange(of: "case ") else { return nil }
       return String(line[at.upperBound...].prefix { $0.isLetter })
     }
-    #expect(cases == Self.ports, "which calls to workloads does the new port bring, and do they pass Worker.receive?")
+    #expect(cases == Self.ports, "which calls to workloads does the new port bring, and do they pass the admission pipeline?")
   }
 
   @Test func `who connects has asked the workload`() throws {
@@ -38,9 +39,10 @@ import Testing
       !Self.openers.values.contains(file.path)
         && file.code.contains { line in Self.openers.keys.contains { line.text.contains($0) } }
     }
-    #expect(Set(found.map(\.path)) == Set(Self.callers.keys), "a call that does not pass Worker.receive passes no policy")
+    #expect(
+      Set(found.map(\.path)) == Set(Self.callers.keys), "a call that does not pass the admission pipeline passes no policy")
     for path in Set(Self.callers.values) {
-      #expect(try Self.code(path).contains { $0.contains("worker.receive(") }, "\(path) no longer asks Worker.receive")
+      #expect(try Self.code(path).contains { $0.contains("admit(to: ") }, "\(path) no longer asks the admission pipeline")
     }
     let connecting = files.filter { $0.code.contains { $0.text.contains("upstreamStream(") } }.map(\.path)
     #expect(Set(connecting) == Set(Self.openers.values).union(["Sources/Proxy/Upstream/UpstreamSecurity.swift"]))

@@ -36,32 +36,34 @@ import Testing
     return ApplicationLimits.of(inbound, after: old)
   }
 
-  private static func admit(
-    _ request: TestRequest?, _ policies: InboundPolicies? = nil, _ limits: ApplicationLimits? = nil
-  ) -> Admission {
+  private static func refusal(_ policies: InboundPolicies?) -> Admission.Refusal? {
     var draws = SeededGenerator(seed: 1)
-    return Admission(
-      ofRequest: request != nil, by: policies, within: limits, at: .seconds(1), draws: &draws
-    ) {
-      InboundCall(
-        request,
-        PolicyAttributes(peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 9080))
-    }
+    return policies?.takeToken(at: .seconds(1), draws: &draws)
   }
 
   @Test func `a workload of which nothing is said admits everything`() throws {
     #expect(InboundPolicies(try Self.workload(nil), after: nil) == nil)
-    #expect(Self.admit(TestRequest()) == .admitted && Self.admit(nil) == .admitted)
+
   }
 
-  @Test func `a rate is that of requests, and its refusal says what was asked for`() throws {
-    let policies = InboundPolicies(try Self.workload(Self.limit(1)), after: nil)
-    #expect(Self.admit(TestRequest(), policies) == .admitted)
-    #expect(Self.admit(nil, policies) == .admitted)
-    guard case .refused(let refusal) = Self.admit(TestRequest(), policies) else {
-      Issue.record("the second request passed")
-      return
+  @Test func `a list of steps has those that are configured, in their order`() throws {
+    var steps = try #require(InboundPolicies(try Self.workload(Self.limit(1)), after: nil)).steps
+    #expect(steps == AdmissionSteps(.localRateLimit))
+    for step in AdmissionStep.allCases.reversed() { steps.insert(step) }
+    var rest = steps
+    rest.removeAll(through: .jwt)
+    #expect(rest.first == .claimRouting)
+    for step in AdmissionStep.allCases {
+      #expect(steps.first == step)
+      steps.removeFirst()
     }
+    #expect(steps.isEmpty && steps.first == nil)
+  }
+
+  @Test func `the refusal of a rate limit says what was asked for`() throws {
+    let policies = InboundPolicies(try Self.workload(Self.limit(1)), after: nil)
+    #expect(Self.refusal(policies) == nil)
+    let refusal = try #require(Self.refusal(policies))
     #expect(refusal.answer.status == 430 && refusal.answer.flags == .rateLimited)
     #expect(
       refusal.fields.map { "\(text($0.name) ?? ""): \(text($0.value) ?? "")" } == [
@@ -71,29 +73,26 @@ import Testing
 
   @Test func `what was counted goes on in the next state, unless the limit is another`() throws {
     let first = InboundPolicies(try Self.workload(Self.limit(1)), after: nil)
-    #expect(Self.admit(TestRequest(), first) == .admitted)
+    #expect(Self.refusal(first) == nil)
     let same = InboundPolicies(try Self.workload(Self.limit(1)), after: first)
-    #expect(Self.admit(TestRequest(), same) != .admitted)
+    #expect(Self.refusal(same) != nil)
     let other = InboundPolicies(try Self.workload(Self.limit(2)), after: same)
-    #expect(Self.admit(TestRequest(), other) == .admitted)
+    #expect(Self.refusal(other) == nil)
   }
 
-  @Test func `limits are held for requests and for connections, and a refused request takes no place`() throws {
+  @Test func `limits are held for requests and for connections, and a refused call takes no place`() {
     let limits = Self.limits([1], ConnectionPoolPolicy(maxConnections: 1, maxRequests: 1))[0]
-    let policies = InboundPolicies(try Self.workload(Self.limit(1)), after: nil)
-    #expect(Self.admit(TestRequest(), policies, limits) == .admitted)
-    #expect(Self.admit(nil, nil, limits) == .admitted)
-    let overflow = Admission.refused(Admission.Refusal(answer: LocalReply(.overflow)))
-    #expect(Self.admit(TestRequest(), nil, limits) == overflow && Self.admit(nil, nil, limits) == overflow)
+    #expect(limits.acquire(forRequest: true) == nil && limits.acquire(forRequest: false) == nil)
+    let overflow = Admission.Refusal(.overflow)
+    #expect(limits.acquire(forRequest: true) == overflow && limits.acquire(forRequest: false) == overflow)
     limits.load.endRequest()
     limits.load.closedConnection()
-    #expect(Self.admit(TestRequest(), policies, limits) != .admitted, "its rate is used up")
     #expect(limits.load.current == ClusterLoad())
   }
 
   @Test func `what an application carries stays with it when others come and go`() {
     let old = Self.limits([1, 2])
-    #expect(Admission(ofRequestWithin: old[1]) == .admitted)
+    #expect(old[1].acquire(forRequest: true) == nil)
     let new = Self.limits([2, 3], after: old)
     #expect(new.map(\.load.current.activeRequests) == [1, 0])
   }

@@ -52,13 +52,9 @@ enum Token {
       answer.fields = error.fields.map { "\(TrafficTests.text($0.name) ?? ""): \(TrafficTests.text($0.value) ?? "")" }
     }
     if alsoAuthorizes, answer.refusal == nil {
-      var draws = SeededGenerator(seed: 1)
       let facts = PolicyAttributes(
         peer: nil, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 80, claims: answer.claims)
-      let admission = Admission(ofRequest: true, by: policies, within: nil, at: .zero, draws: &draws) {
-        InboundCall(head, facts)
-      }
-      if case .refused(let refusal) = admission { answer.refusal = refusal.answer }
+      answer.refusal = policies.refusal(of: InboundCall(head, facts))?.answer
     }
     var written: [UInt8] = []
     head.write(into: &written, chunked: false)

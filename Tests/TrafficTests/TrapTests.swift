@@ -278,16 +278,12 @@ import Traffic
     let snapshot = try mesh(policies)
     let web = try #require(snapshot.localWorkloads.first { snapshot.workloads[$0.workload].app == "web" })
     let peer = try principal.map { PeerIdentity(try SPIFFEID(parsing: "spiffe://\($0)")) }
-    var draws = SeededGenerator(seed: 1)
-    let admission = Admission(
-      ofRequest: request != nil, by: InboundPolicies(web, after: nil), within: nil, at: .seconds(1), draws: &draws
-    ) {
-      InboundCall(
-        request,
-        PolicyAttributes(
-          peer: peer, sourceAddress: [10, 0, 0, 1], remoteAddress: [], destinationAddress: [], destinationPort: port))
-    }
-    return admission == .admitted
+    let policies = InboundPolicies(web, after: nil)
+    let call = InboundCall(
+      request,
+      PolicyAttributes(
+        peer: peer, sourceAddress: [10, 0, 0, 1], remoteAddress: [], destinationAddress: [], destinationPort: port))
+    return policies?.refusal(ofPeer: call) == nil && policies?.refusal(of: call) == nil
   }
 
   private static func security(_ kind: String, _ spec: String, namespace: String = "default") -> String {

@@ -115,7 +115,10 @@ extension ServingState {
     policies[target.localWorkload]?.policies(forService: target.isNew || target.isAmbiguous ? nil : target.service)
   }
 
-  /// Where a server name of the mesh port leads.
+  /// Whether the workload's steps may change a request on its way to the application.
+  func changesRequests(to target: InboundTarget) -> Bool { filters != nil || policies(at: target)?.changesRequests == true }
+
+  /// The port that a server name of the mesh port leads to.
   func inboundTarget(serverName: [UInt8]) -> InboundTarget? { inboundTargets[serverName] }
 
   /// The server name of a port of a local workload.
@@ -126,11 +129,17 @@ extension ServingState {
     return InboundTargets.serverName(target.port, snapshot.workloads[index])
   }
 
-  /// The port that an endpoint of this node is; nil when this state does not know its workload.
+  /// The port that an endpoint of this node is; nil when its workload has left.
   ///
   /// - Parameter service: the one that the client has called.
-  func target(of endpoint: Endpoint, for service: Int?) -> InboundTarget? {
-    guard endpoint.isLocal, let local = endpoint.workload.flatMap({ localWorkload(of: $0) }) else { return nil }
+  func target(of endpoint: Endpoint, for service: Int?, latest: @autoclosure () -> ServingState) -> InboundTarget? {
+    guard endpoint.isLocal, let local = endpoint.workload.flatMap({ localWorkload(of: $0) }) else {
+      // The workload came after the call had begun. Services keep the numbers of the call's own state.
+      var target = SocketAddress(endpoint: endpoint.address, port: endpoint.port).flatMap { latest().inboundTargets.at($0) }
+      target?.isNew = true
+      target?.service = service
+      return target
+    }
     var target = inboundTargets.port(endpoint.port, ofLocal: local, at: endpoint.address)
     target.service = service
     target.isAmbiguous = false

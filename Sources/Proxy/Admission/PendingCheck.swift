@@ -4,134 +4,110 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// The question to an authorizer outside the proxy whether a call may go on, from the moment it comes up to the answer.
+/// A question to a service outside the proxy whether a call may go on, from the moment a step raises it until the answer.
 final class PendingCheck {
-  /// Who asks.
-  enum Place {
-    /// The workload that the call is for; the state knows it.
-    case workload(InboundTarget, ServingState)
-    /// An index into the state's gateway listeners.
-    case gateway(Int, ServingState)
-    /// The node of a client whose call leaves the mesh.
-    case leaving(EgressAdmission)
-    /// The route that the request takes, which names the authorizer's cluster; the workload that follows it is one of the state's.
-    case route(ClusterIndex, source: Int, ServingState)
+  enum Question {
+    /// - Parameters:
+    ///   - number: its place among the authorizers of the step.
+    ///   - cluster: set where a route names the authorizer.
+    case authorizer(ExternalAuthorizer, number: Int, cluster: ClusterIndex? = nil)
+    case limits(RateLimitQuestion)
 
-    fileprivate var cluster: ClusterIndex? { if case .route(let cluster, _, _) = self { cluster } else { nil } }
+    var authorizerNumber: Int? { if case .authorizer(_, let number, _) = self { number } else { nil } }
   }
 
-  /// The call that is asked about.
-  struct Subject {
-    /// nil of an opaque connection.
-    var head: RequestHead?
-    var body: CheckedBody?
-    /// nil where a workload of this node itself calls.
-    var caller: DownstreamConnectionInfo?
-    /// Of this node, an index into the state's local workloads.
-    var source: Int?
-    var serverName: [UInt8]?
-    /// The call's own.
-    var state: ServingState
-    /// Of a sampled request.
-    var span: TraceSpan?
-  }
-
-  let question: Admission.Question
-  let place: Place
-  private(set) var isAsked = false
+  private let question: Question
+  private let point: EnforcementPoint
+  private(set) var isSent = false
   private var call: ServiceCall?
   private var wait: RateLimitWait?
-  private var then: ((AuthorizerVerdict) -> Void)?
+  private var completion: ((AuthorizerVerdict) -> Void)?
 
-  /// - Parameter then: hears the verdict, in a later turn of the loop than `ask`; nothing after `cancel`.
-  init(_ question: Admission.Question, at place: Place, then: @escaping (AuthorizerVerdict) -> Void) {
+  /// - Parameter completion: called in a later turn of the loop than `send`, and not after `cancel`.
+  init(_ question: Question, at point: EnforcementPoint, completion: @escaping (AuthorizerVerdict) -> Void) {
     self.question = question
-    self.place = place
-    self.then = then
+    self.point = point
+    self.completion = completion
   }
 
-  func ask(about subject: Subject, _ worker: Worker) {
-    isAsked = true
-    let authorizer: ExternalAuthorizer
-    let number: Int
+  /// The part of the request's body that the authorizer gets; nil: none.
+  var bodyTerms: ExternalAuthorizer.Body? {
+    if case .authorizer(let authorizer, _, _) = question { authorizer.body } else { nil }
+  }
+
+  /// The bytes of the request's body that have to be there first, if that many come.
+  var bodyBytesWanted: Int { bodyTerms.map { $0.bytesMax + ($0.allowsPart ? 0 : 1) } ?? 0 }
+
+  /// - Parameter head: nil for a connection.
+  func send(about subject: some AdmissionSubject, _ head: RequestHead?, body: CheckedBody? = nil, span: TraceSpan? = nil) {
+    isSent = true
+    guard let local = point.localWorkload(calledBy: subject.sourceLocal) else {
+      preconditionFailure("steps ask in the name of a workload")
+    }
     switch question {
-    case .authorizer(let asked, let asksAs): (authorizer, number) = (asked, asksAs)
-    case .limits(let question): return ask(question, about: subject, worker)
-    case .filters: preconditionFailure("filters run in a FilterChain")
-    }
-    var request = subject.request(for: authorizer, at: place, worker)
-    request?.parent = subject.span
-    request?.depth = CallDepth(about: subject.head)
-    let (local, state) = asker
-    if let request {
-      call = worker.call(authorizer.service, at: place.cluster, request, for: local, in: state) { [self] answer in
-        call = nil
-        let verdict = AuthorizerVerdict(answer.flatMap { CheckResponse($0, to: authorizer.form) }, of: authorizer)
-        worker.audit(verdict, ofAuthorizer: number, about: subject, at: place)
-        decide(verdict)
-      }
-    }
-    if call == nil {
-      let asking = state.snapshot.localWorkloads[local]
-      let isAway =
-        place.cluster != nil || asking.calledServices[authorizer.service] != nil
-        || asking.absentServices.contains(authorizer.service)
-      let verdict = isAway ? AuthorizerVerdict(nil, of: authorizer) : .nobody(authorizer)
-      worker.loop.schedule(after: .zero) { [self] in
-        worker.audit(verdict, ofAuthorizer: number, about: subject, at: place)
-        decide(verdict)
-      }
+    case .limits(let question): ask(question, for: local, span, CallDepth(about: head), subject.worker)
+    case .authorizer(let authorizer, _, let cluster):
+      var request = request(to: authorizer, about: subject, head, body)
+      request?.parent = span
+      request?.depth = CallDepth(about: head)
+      ask(authorizer, at: cluster, request, for: local, subject.worker)
     }
   }
 
-  /// Asks the service that keeps the limits, or else the mesh.
-  private func ask(_ question: RateLimitQuestion, about subject: Subject, _ worker: Worker) {
-    let (local, state) = asker
-    call = worker.ask(question, for: local, in: state, subject.span, CallDepth(about: subject.head)) { [self] response in
-      call = nil
-      decide(worker.verdict(of: question.filter, on: response))
-    }
-    if call != nil { return }
-    wait = RateLimitWait(question, worker) { [self] response in
-      wait = nil
-      decide(worker.verdict(of: question.filter, on: response))
-    }
-  }
-
-  private var asker: (local: Int, state: ServingState) {
-    switch place {
-    case .workload(let target, let state): (target.localWorkload, state)
-    case .gateway(let index, let state): (state.snapshot.gateways[index].localWorkload, state)
-    case .leaving(let departure): (departure.source ?? 0, departure.state)
-    case .route(_, let source, let state): (source, state)
-    }
-  }
-
-  func decide(_ verdict: AuthorizerVerdict) {
-    let then = then
-    self.then = nil
-    then?(verdict)
-  }
+  func complete(with verdict: AuthorizerVerdict) { completion.take()?(verdict) }
 
   func cancel() {
-    then = nil
+    completion = nil
     call?.cancel()
     call = nil
     wait?.cancel()
     wait = nil
   }
-}
 
-extension PendingCheck.Subject {
-  fileprivate func request(
-    for authorizer: ExternalAuthorizer, at place: PendingCheck.Place, _ worker: Worker
+  // MARK: Rate limits
+
+  /// Asks the service that keeps the limits, or else the mesh.
+  private func ask(_ question: RateLimitQuestion, for local: Int, _ span: TraceSpan?, _ depth: CallDepth, _ worker: Worker) {
+    let limiter = worker.rateLimiter
+    call = limiter.ask(question, for: local, in: point.state, span, depth) { [self] response in
+      call = nil
+      complete(with: limiter.verdict(of: question.filter, on: response))
+    }
+    if call != nil { return }
+    wait = RateLimitWait(question, worker) { [self] response in
+      wait = nil
+      complete(with: limiter.verdict(of: question.filter, on: response))
+    }
+  }
+
+  // MARK: External authorization
+
+  private func ask(
+    _ authorizer: ExternalAuthorizer, at cluster: ClusterIndex?, _ request: ServiceCall.Request?, for local: Int,
+    _ worker: Worker
+  ) {
+    if let request {
+      call = worker.serviceCalls.call(authorizer.service, at: cluster, request, for: local, in: point.state) { [self] answer in
+        call = nil
+        complete(with: AuthorizerVerdict(answer.flatMap { CheckResponse($0, to: authorizer.form) }, of: authorizer))
+      }
+    }
+    if call != nil { return }
+    let asking = point.state.snapshot.localWorkloads[local]
+    let isAway =
+      cluster != nil || asking.calledServices[authorizer.service] != nil || asking.absentServices.contains(authorizer.service)
+    let verdict = isAway ? AuthorizerVerdict(nil, of: authorizer) : .nobody(authorizer)
+    worker.loop.schedule(after: .zero) { [self] in complete(with: verdict) }
+  }
+
+  private func request(
+    to authorizer: ExternalAuthorizer, about subject: some AdmissionSubject, _ head: RequestHead?, _ body: CheckedBody?
   ) -> ServiceCall.Request? {
-    let http = head.map { CheckRequest.HTTP($0, isHTTP2: caller?.isHTTP2 ?? true, body) }
+    var http = head.map { CheckRequest.HTTP($0, isHTTP2: subject.downstream?.isHTTP2 ?? true, body) }
     switch authorizer.form {
     case .grpc:
-      var http = http
       http?.tell(only: authorizer.told)
-      let message = checkRequest(http, at: place, worker).encoded
+      let message = checkRequest(http, about: subject).encoded
       return ServiceCall.Request(
         "/envoy.service.auth.v3.Authorization/Check", of: authorizer.service, message, timeout: authorizer.timeout)
     case .http(let form):
@@ -143,26 +119,15 @@ extension PendingCheck.Subject {
     }
   }
 
-  private func checkRequest(_ http: CheckRequest.HTTP?, at place: PendingCheck.Place, _ worker: Worker) -> CheckRequest {
-    let facts: PolicyAttributes
+  private func checkRequest(_ http: CheckRequest.HTTP?, about subject: some AdmissionSubject) -> CheckRequest {
+    let facts = point.call(nil, of: subject, claims: nil).facts
     var own: PeerIdentity?
-    switch place {
-    case .workload(let target, let known):
-      facts = worker.call(nil, from: caller, source, to: target, of: known, in: state).facts
-      own = facts.peer == nil ? nil : known.localPeers[target.localWorkload].identity
-    case .gateway(_, let state):
-      guard let caller else { preconditionFailure("gateways have clients") }
-      facts = state.gatewayCall(nil, from: caller, serverName: serverName).facts
-    case .leaving(let departure): facts = departure.call(nil, from: caller, worker).facts
-    case .route(_, let source, let state):
-      // A client of the mesh calls whatever its route leads to: that has no address yet.
-      facts =
-        caller.flatMap { $0.port.isGateway ? state.gatewayCall(nil, from: $0).facts : nil }
-        ?? worker.call(nil, from: caller, source, to: ([], head?.port ?? 80), in: state).facts
+    if case .workload(let target) = point.kind, facts.peer != nil {
+      own = point.state.localPeers[target.localWorkload].identity
     }
     let now = wallClockMilliseconds()
     return CheckRequest(
-      source: CheckRequest.Peer(facts.sourceAddress, caller?.address.port, facts.peer),
+      source: CheckRequest.Peer(facts.sourceAddress, subject.downstream?.address.port, facts.peer),
       destination: CheckRequest.Peer(facts.destinationAddress, facts.destinationPort, own), http: http,
       serverName: facts.serverName, time: (now / 1000, UInt32(now % 1000) * 1_000_000))
   }
@@ -177,7 +142,7 @@ extension CheckRequest.Peer {
 }
 
 extension CheckResponse {
-  /// Nil when the answer is none.
+  /// Nil when the response cannot be read.
   fileprivate init?(_ answer: ServiceCall.Answer, to form: ExternalAuthorizer.Form) {
     switch form {
     case .grpc:

@@ -4,14 +4,8 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// What policies ask of a call beside its request. Asked for only where there are policies.
-extension Worker {
-  /// The request that is decided about, for as long as that takes: `letGo` has to follow, before it changes.
-  func hold(_ head: RequestHead) -> InboundRequest {
-    inboundRequest.hold(head)
-    return inboundRequest
-  }
-
+// The attributes of a call that policies match, gathered only where there are policies.
+extension ServingState {
   /// A call as the workload that it is for sees it.
   ///
   /// - Parameters:
@@ -21,16 +15,15 @@ extension Worker {
   ///   - own: the state that knows the target's workload.
   func call(
     _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?, to target: InboundTarget,
-    of own: ServingState,
-    in state: ServingState, _ claims: VerifiedClaims? = nil
+    of own: ServingState, _ claims: VerifiedClaims? = nil
   ) -> InboundCall<InboundRequest> {
     let place = PolicyAttributes.Place(generation: own.generation, localWorkload: target.localWorkload, port: target.port)
-    let client = state.forwardedClient(request)
+    let client = forwardedClient(request)
     if let known = caller?.cache.lastFacts, known.place == place, known.facts.fits(client, claims) {
       return InboundCall(request, known.facts)
     }
     let new = call(
-      request, from: caller, source, to: (own.localPeers[target.localWorkload].address, target.port), in: state, claims)
+      request, from: caller, source, to: (own.localPeers[target.localWorkload].address, target.port), claims)
     if !target.isNew { caller?.cache.lastFacts = (place, new.facts) }
     return new
   }
@@ -38,16 +31,15 @@ extension Worker {
   /// - Parameter place: address and port of the other end.
   func call(
     _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?,
-    to place: (address: [UInt8], port: UInt16),
-    in state: ServingState, _ claims: VerifiedClaims? = nil
+    to place: (address: [UInt8], port: UInt16), _ claims: VerifiedClaims? = nil
   ) -> InboundCall<InboundRequest> {
-    let near = source.map { state.localPeers[$0] }
+    let near = source.map { localPeers[$0] }
     let address = near.map(\.address) ?? caller?.ipBytes ?? []
     return InboundCall(
       request,
       PolicyAttributes(
         peer: caller?.identity ?? near?.identity, sourceAddress: address,
-        remoteAddress: state.forwardedClient(request) ?? address, destinationAddress: place.address,
+        remoteAddress: forwardedClient(request) ?? address, destinationAddress: place.address,
         destinationPort: place.port,
         // That of a node's own call names a workload, and not what a client has asked for.
         serverName: caller?.peer == nil ? caller?.tls?.serverName.map { Array($0.utf8) } : nil, claims: claims))
@@ -55,9 +47,9 @@ extension Worker {
 }
 
 extension PolicyAttributes {
-  /// Where a connection's calls go, by which what policies ask of them is known again.
+  /// The destination of a connection's calls: the key by which their attributes are cached.
   struct Place: Equatable {
-    /// Of the state that numbers the workloads.
+    /// The generation of the state that numbers the workloads.
     var generation: UInt64
     /// −1 for a gateway's listener.
     var localWorkload: Int

@@ -67,7 +67,7 @@ extension Exchange {
     let host = asked.map { String(decoding: $0.host, as: UTF8.self) } ?? head.headers.text(head.host)
     let port = asked?.port ?? head.port ?? 80
     let name = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
-    guard mayLeave(to: name, port, of: routing.cluster) else { return }
+    guard admit(toEgress: name, port, of: routing.cluster) else { return }
     let security = cluster.tls.isPlainOutside ? .plain : UpstreamSecurity(cluster.tls, host: name)
     var key = UpstreamKey(
       source: state.outsideSource, endpoint: UpstreamKey.endpoint(host, port), security: UpstreamKey.Security(security))

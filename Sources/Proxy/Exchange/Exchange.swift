@@ -45,11 +45,10 @@ final class Exchange {
   var original = OriginalFields()
   var info = StreamInfo()
 
-  /// What a workload of this node has of the request: for as long as the try that goes there, or as the request where it came
-  /// for that workload.
+  /// Set while the request is at a workload of this node: for one attempt, or to its end where it came for that workload.
   var inboundAdmission: InboundAdmission?
-  /// Set while somebody outside the proxy is asked whether the request may go on.
-  var inquiry: PendingCheck?
+  /// Made when a request first meets an admission step, and kept for further requests of the same state.
+  var pipeline: AdmissionPipeline?
   /// Only where plug-ins, scripts or external processors apply, until the request has ended.
   var filters: ExchangeFilters?
   /// Only where the request is sampled, until it has been recorded.
@@ -71,7 +70,8 @@ final class Exchange {
   /// Makes ready for another request; storage is kept.
   func reset(at began: Instant) {
     serial &+= 1
-    if state !== worker.state { state = worker.state }
+    if state !== worker.state { (state, pipeline) = (worker.state, nil) }
+    pipeline?.reset()
     peers = Peers()
     routing = Routing()
     attempt = Attempt()
@@ -85,11 +85,14 @@ final class Exchange {
   }
 
   func adoptIfIdle(_ new: ServingState) {
-    guard phase == .idle else { return reauthorize(new) }
-    state = new
+    guard phase == .idle else { return reauthorize(in: new) }
+    (state, pipeline) = (new, nil)
     routing = Routing()
     attempt = Attempt()
   }
+
+  /// The filters that bodies pass: none after a switch of protocols.
+  @inline(__always) var bodyFilters: ExchangeFilters? { filters == nil || phase == .tunnel ? nil : filters }
 
   var isGRPC: Bool { grpc != nil }
   var now: Instant { worker.loop.now }

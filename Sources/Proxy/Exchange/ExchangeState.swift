@@ -21,10 +21,10 @@ extension Exchange {
   struct Routing {
     var plan = RoutePlan(route: nil, outcome: .notFound)
     var facts = RouteFacts.none
-    /// Authorizers of its route that have agreed to the request.
-    var agreed = 0
-    /// The claims of the request's token, which the gateway has verified.
-    var claims: VerifiedClaims?
+    /// The authorizers of its route have allowed the request.
+    var isAuthorized = false
+    /// The request was whole before it was admitted: its copies go out afterwards.
+    var areMirrorsDue = false
     /// The caller's own settings (`x-envoy-…`), where it sends some.
     var overrides: RequestOverrides?
     var cluster: ClusterIndex?
@@ -49,7 +49,7 @@ extension Exchange {
     var isCounted = false
     var isRetryCounted = false
     /// Set where it leaves the mesh for a service that has policies.
-    var departure: EgressAdmission?
+    var egress: EgressAdmission?
     /// Where it waits for a connection.
     var queue: ConnectionQueue?
     /// It waits no longer: it tries at the end of this turn.

@@ -40,7 +40,7 @@ struct ExchangeValues: CommandValues {
     case .uniqueID: RequestID(using: &exchange.worker.draws).append(to: &out)
     case .logType: out += (isLogged ? "DownstreamEnd" : "NotSet").utf8
     case .dryRun(let fact, let denies, ofRequest: true):
-      (exchange.inboundAdmission?.trace ?? exchange.info.notes?.gatewayTrace)?.append(fact, denies: denies, to: &out)
+      (exchange.pipeline?.workload.trace ?? exchange.pipeline?.gateway.trace)?.append(fact, denies: denies, to: &out)
     case .zero: out += "0".utf8
     default: break
     }

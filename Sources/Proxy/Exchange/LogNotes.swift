@@ -13,8 +13,6 @@ final class LogNotes {
   private(set) var trailers: HeaderBlock?
   private(set) var isUpstreamHTTP2: Bool?
   private(set) var upstreamTLS: TLSSession?
-  /// What the gateway's policies ask to be kept of their decision.
-  var gatewayTrace: DecisionTrace?
 
   func sends(on upstream: any Upstream, at now: Instant, isWhole: Bool) {
     sendBegan = now

@@ -162,49 +162,26 @@ extension Exchange {
       beginWeb(peers.inbound?.protocol ?? .auto)
       return beginAttempt()
     }
-    if state.filters != nil { selectClientFilters() }
+    let selected = state.filters == nil ? nil : selectClientFilters()
     if isGateway {
       guard let gateway = caller.gateway(in: state) else { return reply(.noRoute) }
       if !caller.server.isEmpty, caller.isMisdirected(head, gateway, in: state) { return reply(ProxyReply.misdirected) }
-      if filters != nil || state.gatewayPolicies[gateway]?.hasExternalAuthorization ?? false {
-        return askAuthorizers(of: gateway)
-      }
-      guard passesAuthentication(at: gateway) else { return }
-      route(at: gateway)
-      guard passesGateway(gateway) else { return }
+      let policies = GatewayRouting.begin(self, at: gateway, isRouted: selected != nil)
+      guard admit(atGateway: gateway, by: policies, filters: selected) else { return }
     } else {
       guard let table = routeTable else { return reply(.noRoute) }
       routing.plan = Router.route(head, routeContext, in: table, draws: &worker.draws, facts: &routing.facts)
+      if let selected, !admit(byFiltersOfClient: selected) { return }
     }
     follow()
   }
 
-  /// What its connection says about a request of a workload.
-  var routeContext: RequestContext {
-    let isHTTPS = head.form == .absolute && head.scheme.count == 5
-    var context = RequestContext(port: head.port ?? (isHTTPS ? 443 : 80), isHTTPS: isHTTPS)
-    if let destination = caller.destination {
-      context.port = destination.port
-      if !caller.routesByAuthority { context.host = destination.host }
-    } else if caller.port.isOwn, case .http = ownListener?.role, let port = ownListener?.port {
-      context.port = port
-    }
-    return context
-  }
-
-  func route(at gateway: Int) {
-    routing.plan = Router.route(
-      head, in: snapshot.gateways, at: gateway, isHTTPS: caller.isTLS, routing.claims, draws: &worker.draws,
-      facts: &routing.facts)
-  }
-
   /// - Parameter isFinal: nothing else can be meant by the request's host.
   func follow(isFinal: Bool = false) {
-    if let filters, filters.client.nextPhase != nil { return runClientFilters(filters, through: .admitted) { self.follow() } }
     switch routing.plan.outcome {
     case .forward(let drawn, _):
       let cluster = routing.facts.hasSession ? joinSession(drawn) : drawn
-      if routing.facts.asksAuthorizers, asksRouteAuthorizer() { return }
+      if routing.facts.asksAuthorizers, !admitByRoute() { return }
       routing.cluster = cluster
       routing.clusterState = worker.clusterManager[cluster]
       beginWeb(translatesAllWeb ? .grpcWeb : snapshot.clusters[cluster].protocol)
@@ -219,7 +196,7 @@ extension Exchange {
     case .notFound, .blackHole:
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
       reply(routing.plan.outcome == .blackHole ? .blackHole : .noRoute)
-    case .redirect where routing.facts.asksAuthorizers && asksRouteAuthorizer(): return
+    case .redirect where routing.facts.asksAuthorizers && !admitByRoute(): return
     case .redirect, .redirectToHTTPS, .directResponse, .preflight: replyByRoute()
     }
   }
@@ -229,6 +206,7 @@ extension Exchange {
     if let abort = routing.plan.fault.abort { return reply(.faultAbort(abort)) }
     limitTime()
     applyRequestChanges()
+    if routing.areMirrorsDue, body.hasEnded { sendMirrors(body.replay) }
     beginAttempt()
   }
 

@@ -51,7 +51,7 @@ extension Exchange {
       pumpUntilFull()
     } while mustPumpAgain
     isPumping = false
-    if inquiry != nil { askWithBody() }
+    if let check = pipeline?.pending { sendWithBody(check) }
   }
 
   private func pumpUntilFull() {
@@ -96,9 +96,10 @@ extension Exchange {
 
   private var requestTrailers: HeaderBlock? { if let filters { filters.requestTrailers } else { client?.requestTrailers } }
 
-  /// Copies go out once the whole request is known; one too long to keep is not mirrored.
+  /// Copies go out once the whole request is known and admitted; one too long to keep is not mirrored.
   func sendMirrors(_ body: [UInt8]) {
-    guard let mirrors = route?.mirrors else { return }
+    routing.areMirrorsDue = pipeline?.isPausedBeforeUpstream == true
+    guard !routing.areMirrorsDue, let mirrors = route?.mirrors else { return }
     for index in mirrors.indices.prefix(TrafficLimits.mirrorsMax) where routing.plan.mirrors & (1 << UInt32(index)) != 0 {
       guard let cluster = mirrors[index].cluster else { continue }
       Mirror.send(self, body, to: cluster)
@@ -107,7 +108,7 @@ extension Exchange {
 
   private var canTakeBody: Bool {
     if attempt.isReady, let upstream = attempt.upstream { return upstream.pendingOutput < ProxyLimits.outputHighWater }
-    return body.replay.count < max(ProxyLimits.retryBodyBytes, inquiry?.bodyBytesWanted ?? 0)
+    return body.replay.count < max(ProxyLimits.retryBodyBytes, pipeline?.pending?.bodyBytesWanted ?? 0)
   }
 
   /// Body bytes from the client.

@@ -370,7 +370,7 @@ extension Exchange: UpstreamObserver {
 
   func stopWaiting() {
     attempt.queue?.remove(self)
-    if inquiry != nil { stopAsking() }
+    pipeline?.cancel()
   }
 
   func timedOut(_ error: ProxyError) {

@@ -150,9 +150,9 @@ extension TCPForwarding: FilteredConnection {
       var selected = SelectedFilters(from: local, port: port, passing: gateways, in: state, isNetwork: true)
       filters = selected.start(through: .admitted, on: worker)
     }
-    guard case .workload(let target, let own)? = inboundAdmission?.place(in: state) else { return filters }
+    guard let target = inboundAdmission?.target, let own = inboundAdmission?.point(in: state).state else { return filters }
     // The application might understand as a request what the proxy does not, and its HTTP filters would not have seen it.
-    if target.declared.isHTTP, InboundFilters(at: target, in: own) != nil {
+    if target.declared.isHTTP, !SelectedFilters(at: target, in: own).entries.isEmpty {
       return [UnavailableFilter(.close, Admission.Refusal(status: 403, details: "filters_need_http"))]
     }
     var selected = SelectedFilters(at: target, in: own, isNetwork: true)

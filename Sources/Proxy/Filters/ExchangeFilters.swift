@@ -8,8 +8,7 @@ import Traffic
 final class ExchangeFilters: FilterChainOwner {
   private let exchange: Exchange
   private let chain: FilterChain
-  /// The filters of the calling workload or gateway.
-  var client = SelectedFilters()
+
   /// Filters have changed the head since the route was chosen.
   var isRouteStale = false
   /// The exchange's next step, while filters have the request's head.
@@ -47,7 +46,9 @@ final class ExchangeFilters: FilterChainOwner {
 
   var attributes: (any CallAttributes)? { ExchangeAttributes(exchange) }
 
-  func claims(isInbound: Bool) -> VerifiedClaims? { isInbound ? exchange.inboundAdmission?.claims : exchange.routing.claims }
+  func claims(isInbound: Bool) -> VerifiedClaims? {
+    isInbound ? exchange.pipeline?.workload.claims : exchange.pipeline?.gateway.claims
+  }
 
   func chainAdvanced() {
     if !chain.isRequestStopped { advanceRequest() }
@@ -173,7 +174,8 @@ final class ExchangeFilters: FilterChainOwner {
 
   /// Mirrors get the request as it has left the client's filters.
   private func mirror() {
-    guard isOpen, exchange.routing.plan.mirrors != 0, exchange.body.isReplayable, !hasMirrored, client.nextPhase == nil,
+    guard isOpen, exchange.routing.plan.mirrors != 0, exchange.body.isReplayable,
+      !hasMirrored || exchange.routing.areMirrorsDue,
       let body = chain.isMarked ? chain.recorded?.body : exchange.body.replay
     else { return }
     hasMirrored = true

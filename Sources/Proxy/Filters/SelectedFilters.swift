@@ -1,4 +1,5 @@
 import SnapshotModel
+import Traffic
 
 /// The filters of one workload that apply to a stream, and how far the stream has come.
 struct SelectedFilters {
@@ -30,7 +31,20 @@ struct SelectedFilters {
 
   var nextPhase: FilterPhase? { passed < entries.count ? entries[passed].phase : nil }
 
-  func hasSome(through phase: FilterPhase) -> Bool { nextPhase.map { $0.rawValue <= phase.rawValue } ?? false }
+  /// The admission steps that run them.
+  var steps: AdmissionSteps {
+    var steps = AdmissionSteps()
+    for entry in entries {
+      switch entry.phase {
+      case .authentication: steps.insert(.authenticationFilters)
+      case .authorization: steps.insert(.authorizationFilters)
+      case .admitted: steps.insert(.otherFilters)
+      }
+    }
+    return steps
+  }
+
+  private func hasSome(through phase: FilterPhase) -> Bool { nextPhase.map { $0.rawValue <= phase.rawValue } ?? false }
 
   /// Starts those that are left, up to the end of a phase.
   mutating func start(through phase: FilterPhase, on worker: Worker) -> [StreamFilter] {
@@ -68,26 +82,5 @@ final class FilterTable: Sendable {
     byWorkload = snapshot.localWorkloads.map { local in
       local.filters.map { Entry($0, of: snapshot.workloads[local.workload].key) }
     }
-  }
-}
-
-/// A received request's way through the filters of its workload.
-final class InboundFilters {
-  var selected: SelectedFilters
-  /// The last phase that has passed the request on.
-  var passed: FilterPhase?
-
-  /// nil where none applies.
-  init?(at target: InboundTarget, in state: ServingState) {
-    selected = SelectedFilters(at: target, in: state)
-    if selected.entries.isEmpty { return nil }
-  }
-
-  /// Tokens are verified once, between the first two phases.
-  var isAtTokens: Bool { duePhase != .authentication && passed != .authorization }
-
-  /// The first phase that has not passed the request on.
-  var duePhase: FilterPhase? {
-    selected.entries.first { entry in passed.map { entry.phase.rawValue > $0.rawValue } ?? true }?.phase
   }
 }

@@ -49,11 +49,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private var isCounted = false
   /// Set while it is at a workload of this node.
   var inboundAdmission: InboundAdmission?
-  /// What the gateway's policies ask to be kept of their decision.
-  var gatewayTrace: DecisionTrace?
+  var pipeline: AdmissionPipeline?
   /// Set where it leaves the mesh for a service that has policies.
-  var departure: EgressAdmission?
-  var inquiry: PendingCheck?
+  var egress: EgressAdmission?
   /// The last workload's reason for refusing it.
   var refusal: Refusal?
   private var tried: [UInt64] = []
@@ -185,7 +183,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     isStarted = true
     tried.append(chosen.key)
     if found.isLocal {
-      guard let target = worker.target(of: found, for: cluster.service, in: state) else { return connectFailed(.refused) }
+      guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else {
+        return connectFailed(.refused)
+      }
       guard enter(target) else { return }
     }
     if found.isLocal {

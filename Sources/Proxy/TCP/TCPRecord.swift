@@ -23,9 +23,8 @@ extension TCPForwarding {
     if opened &+ closed > 0, worker.kept.isTapped { tellTaps(isEnd: closed > 0) }
     guard opened > 0 else { return }
     if let workloadHop { noteAtWorkload(workloadHop) }
-    gatewayTrace?.record(on: worker)
-    departure?.trace?.record(on: worker)
-    inboundAdmission?.trace?.record(on: worker)
+    guard let pipeline else { return }
+    for findings in [pipeline.gateway, pipeline.egress, pipeline.workload] { findings.trace?.record(on: worker) }
   }
 
   private var sourceHop: Hop {

@@ -41,7 +41,7 @@ struct TCPValues: CommandValues {
     case .hostName: out += forwarding.state.snapshot.settings.localNode.string.utf8
     case .uniqueID: RequestID(using: &forwarding.worker.draws).append(to: &out)
     case .dryRun(let fact, let denies, ofRequest: false):
-      (forwarding.inboundAdmission?.trace ?? forwarding.gatewayTrace)?.append(fact, denies: denies, to: &out)
+      (forwarding.pipeline?.workload.trace ?? forwarding.pipeline?.gateway.trace)?.append(fact, denies: denies, to: &out)
     case .logType: out += "TcpConnectionEnd".utf8
     default: break
     }

@@ -49,22 +49,18 @@ final class Worker: TurnHandler {
   var connectionQueues: [ObjectIdentifier: ConnectionQueue] = [:]
   var telemetry: RequestTelemetry
   var dryRuns = DryRunTelemetry()
-  var audit = AuditTrail()
+  private(set) lazy var audit = AuditTrail(of: self)
   var kept = KeptRequests()
   var counters = ProxyCounters()
   var draws: SeededGenerator
-  var verifiedTokens = VerifiedTokens()
+  var tokens = TokenVerifier()
   let inboundRequest = InboundRequest()
   var hostAddresses = HostAddresses()
   /// Open ones.
   var carriers: [ObjectIdentifier: TLSCarrier] = [:]
-  /// When key sets last lacked the key of a token.
-  var missedKeys: [TokenRule.KeySource: Instant] = [:]
-  /// Hears of them.
-  var missesKey: @Sendable (TokenRule.KeySource) -> Void = { _ in }
-  var rateLimits = WorkerRateLimits()
-  /// Of the node.
-  let budgets: RateLimitBudgets
+  /// Shared by all workers.
+  private let budgets: RateLimitBudgets
+  private(set) lazy var rateLimiter = RateLimiter(of: self, budgets)
   private var logWriter: AccessLogWriter
   /// Something that is told of a request asks for more of it than its end knows.
   private(set) var keepsLogNotes = false
@@ -147,7 +143,11 @@ final class Worker: TurnHandler {
     // Connections outlive the listeners that they came by.
     for connection in connections.values where connection.caller.port.isDraining { connection.caller.port.resolve(in: new) }
     for connection in connections.values { connection.adopt(new) }
-    lookAgain(after: old)
+    if new.policyNumber != old.policyNumber {
+      // Requests that were spared because they were about to be answered have been answered by then.
+      loop.schedule(after: ProxyLimits.answerSoon) { [self] in for connection in connections.values { connection.adopt(state) }
+      }
+    }
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
   }
 
@@ -303,8 +303,7 @@ final class Worker: TurnHandler {
     askForTurnEnd()
   }
 
-  /// Calls under way to services that decide about requests.
-  var serviceCalls = 0
+  private(set) lazy var serviceCalls = ServiceCalls(of: self)
 
   /// What is told to services of the mesh that watch it.
   private(set) lazy var exports = Exports(of: self)
@@ -363,8 +362,7 @@ final class Worker: TurnHandler {
     isTurnEndAsked = false
     flushLog()
     scopedLines?.flush()
-    let lines = audit.takeLines()
-    if !lines.isEmpty { state.options.auditLog?(lines) }
+    audit.flush()
     // Before new requests, which would take the connection from those that have waited for it.
     let exchanges = woken
     woken = []

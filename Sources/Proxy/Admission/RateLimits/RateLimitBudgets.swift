@@ -91,7 +91,7 @@ final class RateLimitBudget: Sendable {
         defer { waiting = [] }
         return waiting
       }
-      for worker in workers { worker.loop.post { worker.value.wakeRequests(waitingFor: self) } }
+      for worker in workers { worker.loop.post { worker.value.rateLimiter.wakeRequests(waitingFor: self) } }
     }
   }
 }

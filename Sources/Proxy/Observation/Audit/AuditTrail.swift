@@ -6,32 +6,33 @@ import Telemetry
 import Traffic
 
 /// A worker's lines for the audit log.
-struct AuditTrail {
-  fileprivate var denied = AuditBudget(burst: ProxyLimits.deniedAtOnce)
-  fileprivate var asked = AuditBudget(burst: ProxyLimits.auditedAtOnce)
-  fileprivate var lines: [UInt8] = []
+final class AuditTrail {
+  private unowned let worker: Worker
+  private var denied = AuditBudget(burst: ProxyLimits.deniedAtOnce)
+  private var asked = AuditBudget(burst: ProxyLimits.auditedAtOnce)
+  private var lines: [UInt8] = []
   /// A line will say how many were left out.
-  fileprivate var isBehind = false
+  private var isBehind = false
 
-  /// They leave together at the end of a turn.
-  mutating func takeLines() -> [UInt8] {
-    defer { lines.removeAll(keepingCapacity: true) }
-    return lines
+  init(of worker: Worker) { self.worker = worker }
+
+  /// Hands the lines of a turn to the log together.
+  func flush() {
+    guard !lines.isEmpty else { return }
+    worker.state.options.auditLog?(lines)
+    lines.removeAll(keepingCapacity: true)
   }
-}
 
-extension Worker {
-  /// The line for a decision that a policy wants to have written, or that refuses a call; nil where there is no audit log, and for what
-  /// is too much of them.
-  func auditLine(
+  /// The line for a denial, or for a decision that an AUDIT policy matches; nil without an audit log, and beyond its rate.
+  func line(
     _ denial: AccessDenial?, _ auditRule: Authorizer.Origin?, of call: InboundCall<InboundRequest>,
     at place: DecisionTrace.Place
   ) -> [UInt8]? {
-    guard state.options.auditLog != nil, denial != nil || auditRule != nil else { return nil }
+    guard worker.state.options.auditLog != nil, denial != nil || auditRule != nil else { return nil }
     let isAdmitted =
       auditRule == nil
-      ? audit.denied.admits(at: loop.now, perSecond: share(of: ProxyLimits.deniedPerSecond))
-      : audit.asked.admits(at: loop.now, perSecond: share(of: ProxyLimits.auditedPerSecond))
+      ? denied.admits(at: worker.loop.now, perSecond: share(of: ProxyLimits.deniedPerSecond))
+      : asked.admits(at: worker.loop.now, perSecond: share(of: ProxyLimits.auditedPerSecond))
     guard isAdmitted else {
       tellLater()
       return nil
@@ -49,66 +50,31 @@ extension Worker {
     return line.written
   }
 
-  /// Writes down what ends a connection that was admitted before.
-  func audit(_ refusal: Admission.Refusal, at place: DecisionTrace.Place, _ call: () -> InboundCall<InboundRequest>) {
-    guard let denial = refusal.denial, let line = auditLine(denial, nil, of: call(), at: place) else { return }
-    write(auditLine: line)
+  func write(_ denial: AccessDenial, of call: InboundCall<InboundRequest>, at place: DecisionTrace.Place) {
+    if let line = line(denial, nil, of: call, at: place) { write(line) }
   }
 
-  /// Writes down what an authorizer outside the proxy refuses.
-  func audit(
-    _ verdict: AuthorizerVerdict, ofAuthorizer number: Int, about subject: PendingCheck.Subject, at place: PendingCheck.Place
-  ) {
-    guard state.options.auditLog != nil, case .refused = verdict else { return }
-    let request = subject.head.map { InboundRequest($0) }
-    let call: InboundCall<InboundRequest>
-    let policies: InboundPolicies?
-    let own: DecisionTrace.Place
-    switch place {
-    case .workload(let target, let known):
-      call = self.call(request, from: subject.caller, subject.source, to: target, of: known, in: subject.state)
-      (policies, own) = (known.policies(at: target), DecisionTrace.Place(target, in: known))
-    case .gateway(let index, let known):
-      guard let caller = subject.caller else { return }
-      call = known.gatewayCall(request, from: caller, serverName: subject.serverName)
-      let all = known.gatewayPolicies[index]
-      policies =
-        subject.head.flatMap { head in
-          all?.policies(for: head, on: nil, at: known.snapshot.gateways[index], isHTTPS: caller.isTLS)
-        } ?? all
-      own = DecisionTrace.Place(gateway: index, in: known)
-    case .leaving(let departure):
-      call = departure.call(request, from: subject.caller, self)
-      (policies, own) = (departure.policies, departure.place)
-    // No policy has asked.
-    case .route: return
-    }
-    guard let denial = policies?.denial(byAuthorizer: number, of: call), let line = auditLine(denial, nil, of: call, at: own)
-    else { return }
-    write(auditLine: line)
+  func write(_ line: [UInt8]) {
+    lines += line
+    worker.askForTurnEnd()
   }
 
-  private func share(of rate: Int) -> Int { max(1, rate / workerCount) }
-
-  func write(auditLine: [UInt8]) {
-    audit.lines += auditLine
-    askForTurnEnd()
-  }
+  private func share(of rate: Int) -> Int { max(1, rate / worker.workerCount) }
 
   private func tellLater() {
-    guard !audit.isBehind else { return }
-    audit.isBehind = true
-    loop.schedule(after: .seconds(1)) { [self] in tellLeftOut() }
+    guard !isBehind else { return }
+    isBehind = true
+    worker.loop.schedule(after: .seconds(1)) { [worker] in worker.audit.tellLeftOut() }
   }
 
   private func tellLeftOut() {
-    audit.isBehind = false
-    let (denied, audited) = (audit.denied.takeLeftOut(), audit.asked.takeLeftOut())
+    isBehind = false
+    let (denied, audited) = (denied.takeLeftOut(), asked.takeLeftOut())
     var line = AuditLine(
-      "left-out", on: state.snapshot.settings.localNode.string, atMilliseconds: wallClockMilliseconds())
+      "left-out", on: worker.state.snapshot.settings.localNode.string, atMilliseconds: wallClockMilliseconds())
     if denied > 0 { line.add("denied", denied) }
     if audited > 0 { line.add("audited", audited) }
-    write(auditLine: line.written)
+    write(line.written)
   }
 }
 

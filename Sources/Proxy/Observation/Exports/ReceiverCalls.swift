@@ -84,7 +84,7 @@ extension Worker {
     then: @escaping (ExportVerdict) -> Void
   ) -> Bool {
     guard let request, let own = state.localWorkload(key: workload) else { return false }
-    let call = call(receiver.service, request, for: own, in: state) { answer in
+    let call = serviceCalls.call(receiver.service, request, for: own, in: state) { answer in
       then(ExportVerdict(answer, isGRPC: request.isGRPC))
     }
     return call != nil

@@ -127,12 +127,12 @@ extension Exchange {
     if let target = inboundAdmission?.target ?? peers.inbound {
       let own = target.isNew ? worker.state : state
       request.access = own.policies(at: target)?.account(
-        of: worker.call(InboundRequest(head), from: caller, peers.sourceLocal, to: target, of: own, in: state),
+        of: state.call(InboundRequest(head), from: caller, peers.sourceLocal, to: target, of: own),
         at: own.snapshot.name(ofWorkload: own.snapshot.localWorkloads[target.localWorkload].workload),
         isDenied: inboundAdmission?.isDenied ?? false)
     } else if isGateway, let gateway = caller.gateway(in: state) {
       request.access = policies(at: gateway, on: routing.plan.route)?.account(
-        of: state.gatewayCall(InboundRequest(head), from: caller, routing.claims), at: "the gateway",
+        of: state.gatewayCall(InboundRequest(head), from: caller, pipeline?.gateway.claims), at: "the gateway",
         isDenied: info.details.hasPrefix("rbac_access_denied"))
     }
   }
@@ -149,7 +149,7 @@ extension Exchange {
       context = RequestContext(port: snapshot.gateways[gateway].port, isHTTPS: caller.isTLS)
     }
     var past = PastRequest.Routing(
-      asked, context, routing.claims, by: routing.plan, in: table, cluster: wantedCluster)
+      asked, context, pipeline?.gateway.claims, by: routing.plan, in: table, cluster: wantedCluster)
     past.timeout = timers.timeLimit.map(milliseconds)
     if let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) {
       past.add(

@@ -119,13 +119,14 @@ extension Exchange {
     let labels = spanLabels(of: recorder)
     endAttemptSpan(of: trace, by: recorder, labels, status: finished.status, finished.flags)
     worker.end(trace.span, by: recorder, name: labels.operation, hasFailed: finished.hasFailed) { writer in
-      writer.describe(head, spanSubject(trace.decision), labels, finished, for: recorder.tracer, scratch: &recorder.scratch)
+      writer.describe(
+        head, spanSubject(pipeline?.gateway.trace), labels, finished, for: recorder.tracer, scratch: &recorder.scratch)
     }
   }
 
   /// The span of a workload of this node that has got the request.
   func endServerSpan(_ span: TraceSpan, at target: InboundTarget, _ finished: FinishedRequest) {
-    worker.endServerSpan(span, at: target, head, spanSubject(inboundAdmission?.trace), finished)
+    worker.endServerSpan(span, at: target, head, spanSubject(pipeline?.workload.trace), finished)
   }
 
   private func spanSubject(_ decision: DecisionTrace?) -> SpanSubject {

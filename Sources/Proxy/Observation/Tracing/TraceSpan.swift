@@ -33,8 +33,6 @@ final class RequestTrace {
   var attempt: TraceSpan?
   /// The request's headers say which span it comes from.
   var isTold = true
-  /// What the gateway's policies ask to be kept of their decision.
-  var decision: DecisionTrace?
 
   init(_ span: TraceSpan) { self.span = span }
 }

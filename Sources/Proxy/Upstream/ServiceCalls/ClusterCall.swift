@@ -24,7 +24,7 @@ extension ClusterCallObserver {
 /// A request that the mesh itself sends to a cluster: a copy for a mirror, or a call to a service that it asks. It goes by the cluster's
 /// balancing, TLS, limits and outlier detection, as all requests do, and enters a workload of this node like them (Envoy,
 /// `AsyncClient`).
-final class ClusterCall: UpstreamObserver, TimerHandler {
+final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   /// In whose name it is made.
   struct Source {
     /// The client whose request is copied; nil: the workload itself calls.
@@ -46,8 +46,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     var trailers: HeaderBlock?
   }
 
-  private let worker: Worker
-  private let state: ServingState
+  let worker: Worker
+  let state: ServingState
   private let source: Source
   private let terms: Terms
   private let request: RequestHead
@@ -58,7 +58,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private var observer: (any ClusterCallObserver)?
 
   /// As this try sends it.
-  private var head: RequestHead
+  var head: RequestHead
   private var body: [UInt8] = []
   private var ticket: HostTicket?
   private var endpoint: Endpoint?
@@ -69,10 +69,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
   private var began: Instant
   private var isBeginning = true
   /// At a workload of this node.
-  private var inboundAdmission: InboundAdmission?
-  /// Set where it leaves the mesh for a service that has policies.
-  private var departure: EgressAdmission?
-  private var inquiry: PendingCheck?
+  var inboundAdmission: InboundAdmission?
+  var pipeline: AdmissionPipeline?
   private var filters: CallFilters?
   private var lastError: ProxyError?
   /// The workload's metrics of the call.
@@ -134,87 +132,58 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
     tried.append(ticket.key)
     (head, body) = (self.request, requestBody)
     if endpoint.isLocal {
-      guard let local = worker.target(of: endpoint, for: target.service, in: state) else {
+      guard let local = inboundTarget(of: endpoint, for: target.service) else {
         return failAttempt(UpstreamFailure(.notProcessed, isSent: false))
       }
-      return enter(local)
+      return admit(to: local, by: nil) ? connect() : ()
     }
-    departure =
-      endpoint.mesh != nil
-      ? nil : EgressAdmission(of: source.local, to: target.service, at: endpoint.address, endpoint.port, in: state)
-    leave(for: endpoint, of: target)
+    if endpoint.mesh == nil, let egress = EgressAdmission(to: target.service, at: endpoint.address, endpoint.port, in: state),
+      !admit(to: egress)
+    {
+      return
+    }
+    connectOutside()
   }
 
-  private func leave(for endpoint: Endpoint, of target: Cluster) {
-    if let departure {
-      switch worker.admit(&head, from: source.caller, on: departure) {
-      case .admitted: break
-      case .refused(let refusal): return refuse(refusal)
-      case .undecided(let question): return ask(question, at: .leaving(departure))
-      }
-    }
-    guard endpoint.mesh == nil, let address = SocketAddress(endpoint: endpoint.address, port: endpoint.port),
+  /// The address of an endpoint outside the mesh may be that of an application of this node, which admits the call like any other.
+  private func connectOutside() {
+    guard let endpoint, endpoint.mesh == nil, let address = SocketAddress(endpoint: endpoint.address, port: endpoint.port),
       let application = worker.application(at: address, in: state)
     else { return connect() }
-    let place = EndpointAddress(endpoint, in: target, source: source.local, nil, state)
-    enter(application.target, by: AddressedCall(application, endpoint.key, place, to: address))
+    let place = EndpointAddress(endpoint, in: state.snapshot.clusters[cluster], source: source.local, nil, state)
+    if admit(to: application.target, by: AddressedCall(application, endpoint.key, place, to: address)) { connect() }
   }
 
-  /// Brings the call to a workload of this node, which may refuse it like any request.
-  private func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) {
-    ForwardedClientCert.tell(of: source.caller, source.local, to: target, in: &head, worker, state)
-    follow(
-      worker.receive(&head, from: source.caller, source.local, to: target, by: addressed, in: state, as: &inboundAdmission))
-  }
+  // MARK: Admission
 
-  private func follow(_ admission: Admission) {
-    switch admission {
-    case .admitted: if let phase = inboundAdmission?.filters?.duePhase { runFilters(phase) } else { connect() }
-    case .undecided(.filters(let phase)): runFilters(phase)
-    case .refused(let refusal): refuse(refusal)
-    case .undecided(let question): if let place = inboundAdmission?.place(in: state) { ask(question, at: place) }
-    }
-  }
+  var downstream: DownstreamConnectionInfo? { source.caller }
+  var sourceLocal: Int? { source.local }
+  var routedRequest: Exchange? { nil }
 
-  private func runFilters(_ phase: FilterPhase) {
-    let due = inboundAdmission?.filters?.selected.start(through: phase, on: worker) ?? []
-    filters = CallFilters(due, head, body: body, claims: inboundAdmission?.claims, on: worker) { [self] outcome in
-      do throws(Admission.Refusal) { (head, body) = try outcome.get() } catch { return refuse(error) }
-      decided(.goesOn(CheckResponse.Changes()), on: .filters(phase))
-    }
-  }
-
-  private func ask(_ question: Admission.Question, at place: PendingCheck.Place) {
-    var checked: CheckedBody?
-    if let terms = question.body {
-      checked = CheckedBody(body, isWhole: true, announced: nil, for: terms)
-      if checked == nil { return decided(.bodyTooLarge, on: question) }
-    }
-    let inquiry = PendingCheck(question, at: place) { [self] in decided($0, on: question) }
-    self.inquiry = inquiry
-    inquiry.ask(
-      about: PendingCheck.Subject(
-        head: head, body: checked, caller: source.caller, source: source.local, state: state, span: inboundAdmission?.span),
-      worker)
-  }
-
-  private func decided(_ verdict: AuthorizerVerdict, on question: Admission.Question) {
-    inquiry = nil
-    switch verdict {
-    case .refused(let refusal): refuse(refusal)
-    case .goesOn(let changes):
-      changes.apply(to: &head)
-      if inboundAdmission == nil, let departure, let endpoint {
-        departure.agree(to: question)
-        return leave(for: endpoint, of: state.snapshot.clusters[cluster])
+  func run(_ due: [StreamFilter], in pipeline: AdmissionPipeline) {
+    filters = CallFilters(due, head, body: body, claims: pipeline.workload.claims, on: worker) { [self] outcome in
+      do throws(Admission.Refusal) { (head, body) = try outcome.get() } catch {
+        return pipeline.filtersEnded(for: self, with: error)
       }
-      inboundAdmission?.agree(to: question)
-      follow(worker.receiveAgain(&head, from: source.caller, source.local, in: state, as: &inboundAdmission))
+      pipeline.filtersEnded(for: self, with: nil)
     }
   }
 
-  /// The workload's answer instead of its application's.
-  private func refuse(_ refusal: Admission.Refusal) {
+  func send(_ check: PendingCheck) {
+    let checked = check.bodyTerms.flatMap { CheckedBody(body, isWhole: true, announced: nil, for: $0) }
+    if check.bodyTerms != nil, checked == nil { return check.complete(with: .bodyTooLarge) }
+    check.send(about: self, head, body: checked, span: inboundAdmission?.span)
+  }
+
+  func apply(_ changes: CheckResponse.Changes, at point: EnforcementPoint.Kind) { changes.apply(to: &head) }
+  func recordCall(atGateway gateway: Int, isRefused: Bool) {}
+  func flush() {}
+
+  func admitted(at point: EnforcementPoint.Kind) {
+    if case .egress = point { connectOutside() } else { connect() }
+  }
+
+  func refused(by refusal: Admission.Refusal, at point: EnforcementPoint.Kind) {
     (result.status, result.flags) = (refusal.answer.status, refusal.answer.flags)
     var response = ResponseHead()
     let body = ProxyReply(refusal).write(into: &response, isGRPC: terms.isGRPC, answering: request.method) { _ in }
@@ -225,6 +194,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
       observer.callEnded(nil, trailers: nil)
     }
   }
+
+  // MARK: Connecting
 
   private func connect() {
     guard let endpoint else { return }
@@ -328,8 +299,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
 
   /// Ends what the endpoint of this try has of the call.
   private func leaveEndpoint() {
-    inquiry?.cancel()
-    inquiry = nil
+    pipeline?.cancel()
     if let filters = filters.take() { filters.close() }
     let left = upstream
     upstream = nil
@@ -353,15 +323,14 @@ final class ClusterCall: UpstreamObserver, TimerHandler {
       head.headers.bytes, method: head.methodName, path: head.path, host: head.authority)
     if let span = inboundAdmission?.span { end(span, at: target) }
     let limits = inboundAdmission?.limits
-    inboundAdmission?.end()
-    inboundAdmission = nil
+    endInboundAdmission()
     worker.wakeNext(of: limits?.load)
   }
 
   private func end(_ span: TraceSpan, at target: InboundTarget) {
     let subject = SpanSubject(
       caller: source.caller, requestBytes: UInt64(body.count), responseBytes: result.responseBytes,
-      decision: inboundAdmission?.trace)
+      decision: pipeline?.workload.trace)
     worker.endServerSpan(span, at: target, head, subject, result)
   }
 

@@ -14,7 +14,7 @@ final class ServiceCall: ClusterCallObserver {
     var isGRPC = false
     /// The span of the request about which the service is asked, where that is sampled.
     var parent: TraceSpan?
-    /// Of a call that decides about a request.
+    /// Set for a call that decides about a request.
     var depth: CallDepth?
 
     /// A unary call of gRPC.
@@ -72,7 +72,7 @@ final class ServiceCall: ClusterCallObserver {
   }
 
   fileprivate func begin(_ request: Request, to cluster: ClusterIndex, from source: ClusterCall.Source) {
-    guard worker.serviceCalls < ProxyLimits.serviceCallsMax, request.depth?.isExceeded != true else { return fail() }
+    guard worker.serviceCalls.inFlight < ProxyLimits.serviceCallsMax, request.depth?.isExceeded != true else { return fail() }
     var head = request.head
     request.depth?.write(to: &head)
     let terms = ClusterCall.Terms(
@@ -81,7 +81,7 @@ final class ServiceCall: ClusterCallObserver {
       head, body: request.body, requestMessages: request.isGRPC ? 1 : 0, to: cluster, from: source, terms, worker,
       for: self)
     guard let call else { return fail() }
-    worker.serviceCalls += 1
+    worker.serviceCalls.inFlight += 1
     call.begin()
   }
 
@@ -98,7 +98,7 @@ final class ServiceCall: ClusterCallObserver {
     guard let ended = call else { return }
     call = nil
     ended.cancel()
-    worker.serviceCalls -= 1
+    worker.serviceCalls.inFlight -= 1
   }
 
   private func finish(_ answer: Answer?) {
@@ -121,7 +121,13 @@ final class ServiceCall: ClusterCallObserver {
   }
 }
 
-extension Worker {
+/// Makes one worker's calls to services of the mesh.
+final class ServiceCalls {
+  private unowned let worker: Worker
+  fileprivate var inFlight = 0
+
+  init(of worker: Worker) { self.worker = worker }
+
   /// Calls a service of the mesh. The answer comes in a later turn of the loop; nil when there was none in time.
   ///
   /// - Parameters:
@@ -135,16 +141,16 @@ extension Worker {
   ) -> ServiceCall? {
     // Connections and balancers are those of the latest state.
     let key = { state.snapshot.workloads[state.snapshot.localWorkloads[local].workload].key }
-    guard let own = state === self.state ? local : self.state.localWorkload(key: key()) else { return nil }
-    let snapshot = self.state.snapshot
+    guard let own = state === worker.state ? local : worker.state.localWorkload(key: key()) else { return nil }
+    let snapshot = worker.state.snapshot
     // The latest state may have no policy any more that names the service.
     let before = route ?? state.snapshot.localWorkloads[local].calledServices[service]
     let found = before.flatMap { snapshot.clusters.index(named: state.snapshot.clusters.name($0), near: $0) }
     let named = route == nil ? snapshot.localWorkloads[own].calledServices[service] : nil
     guard let cluster = named ?? found else { return nil }
     var request = request
-    let end = state.traces ? trace(&request, to: cluster) : nil
-    let call = ServiceCall(self) { answer in
+    let end = state.traces ? worker.trace(&request, to: cluster) : nil
+    let call = ServiceCall(worker) { answer in
       end?(answer)
       then(answer)
     }

@@ -3,13 +3,6 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-/// What one worker has looked up of the node's budgets, and which of its requests wait for one.
-struct WorkerRateLimits {
-  fileprivate var found = Generations<RateLimitBudget>()
-  fileprivate var waiting: [ObjectIdentifier: [RateLimitWait]] = [:]
-  var counts = RateLimitCounts()
-}
-
 /// A request that waits until its node knows whether it is within its limits.
 final class RateLimitWait: TimerHandler {
   private let worker: Worker
@@ -26,7 +19,7 @@ final class RateLimitWait: TimerHandler {
 
   fileprivate func goOn() {
     guard then != nil else { return }
-    switch worker.take(by: question) {
+    switch worker.rateLimiter.take(by: question) {
     case .decided(let response): finish(response)
     case .waits(let budget): wait(for: budget)
     }
@@ -34,13 +27,13 @@ final class RateLimitWait: TimerHandler {
 
   private func wait(for budget: RateLimitBudget) {
     let key = ObjectIdentifier(budget)
-    let isFirst = worker.rateLimits.waiting[key] == nil
-    worker.rateLimits.waiting[key, default: []].append(self)
+    let isFirst = worker.rateLimiter.waiting[key] == nil
+    worker.rateLimiter.waiting[key, default: []].append(self)
     guard isFirst, let own = worker.peer(worker.index) else { return }
     budget.wake(own)
     // An answer may have come before the worker was known to wait.
     if !budget.allowance.isWaitingForLoan {
-      worker.loop.schedule(after: .zero) { [worker] in worker.wakeRequests(waitingFor: budget) }
+      worker.loop.schedule(after: .zero) { [worker] in worker.rateLimiter.wakeRequests(waitingFor: budget) }
     }
   }
 
@@ -58,26 +51,39 @@ final class RateLimitWait: TimerHandler {
   /// An owner that is only slow must not let everybody in.
   func timerFired(_ token: TimerToken) {
     guard token == timer, then != nil else { return }
-    if case .decided(let response) = worker.take(by: question, isLate: true) { finish(response) } else { finish(nil) }
+    if case .decided(let response) = worker.rateLimiter.take(by: question, isLate: true) {
+      finish(response)
+    } else {
+      finish(nil)
+    }
   }
 }
 
-extension Worker {
+/// One worker's access to the node's budgets, and its requests that wait for one.
+final class RateLimiter {
+  private unowned let worker: Worker
+  /// Shared by the node's workers.
+  private let budgets: RateLimitBudgets
+  private var found = Generations<RateLimitBudget>()
+  fileprivate var waiting: [ObjectIdentifier: [RateLimitWait]] = [:]
+  private(set) var counts = RateLimitCounts()
+
+  init(of worker: Worker, _ budgets: RateLimitBudgets) { (self.worker, self.budgets) = (worker, budgets) }
+
   fileprivate enum Taking {
     case decided(RateLimitResponse?)
     case waits(RateLimitBudget)
   }
 
   func wakeRequests(waitingFor budget: RateLimitBudget) {
-    let waiting = rateLimits.waiting.removeValue(forKey: ObjectIdentifier(budget)) ?? []
-    for wait in waiting { wait.goOn() }
+    for wait in waiting.removeValue(forKey: ObjectIdentifier(budget)) ?? [] { wait.goOn() }
   }
 
-  /// What becomes of a request, where this node can tell at once; nil: somebody has to be asked.
+  /// The verdict where this node can give it at once; nil: a service or another node has to be asked.
   ///
   /// - Parameter local: the workload whose limits they are, an index into the local workloads of `state`.
   func verdict(on question: RateLimitQuestion, for local: Int, in state: ServingState) -> AuthorizerVerdict? {
-    // What is added to its response has to be kept until then.
+    // Response headers reach the request only by a pending check.
     if question.filter.addsStanding || hasInstances(of: question.service, for: local, in: state) { return nil }
     guard case .decided(let response) = take(by: question) else { return nil }
     return verdict(of: question.filter, on: response)
@@ -85,7 +91,7 @@ extension Worker {
 
   /// - Parameter response: nil when nobody could say.
   func verdict(of filter: RateLimitFilter, on response: RateLimitResponse?) -> AuthorizerVerdict {
-    rateLimits.counts.count(response, of: filter)
+    counts.count(response, of: filter)
     return filter.verdict(on: response)
   }
 
@@ -100,7 +106,7 @@ extension Worker {
     request?.parent = parent
     request?.depth = depth
     return request.flatMap { request in
-      call(service, request, for: local, in: state) { answer in
+      worker.serviceCalls.call(service, request, for: local, in: state) { answer in
         then(answer?.message.flatMap { try? RateLimitResponse(parsing: $0[...]) })
       }
     }
@@ -117,7 +123,7 @@ extension Worker {
   /// - Parameter isLate: the request has waited for as long as it may.
   fileprivate func take(by question: RateLimitQuestion, isLate: Bool = false) -> Taking {
     guard let limits = question.limits else { return .decided(nil) }
-    let (now, filter) = (loop.now, question.filter)
+    let (now, filter) = (worker.loop.now, question.filter)
     var response = RateLimitResponse()
     var taken: [RateLimitAllowance] = []
     for match in limits {
@@ -148,9 +154,9 @@ extension Worker {
 
   private func budget(for match: RateLimitMatch, at now: Instant) -> RateLimitBudget? {
     let limit = Int(match.limit.requests ?? 0)
-    if let known = rateLimits.found[match.budget], known.allowance.limit == limit { return known }
+    if let known = found[match.budget], known.allowance.limit == limit { return known }
     guard let budget = budgets.budget(for: match, limit: limit, at: now) else { return nil }
-    rateLimits.found.insert(budget, for: match.budget)
+    found.insert(budget, for: match.budget)
     return budget
   }
 }

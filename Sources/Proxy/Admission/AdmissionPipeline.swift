@@ -1,0 +1,201 @@
+import SnapshotModel
+import Traffic
+
+enum StepResult {
+  case passed
+  /// Indirect, so that a step that passes hands on no response.
+  indirect case refused(Admission.Refusal)
+  /// The pipeline pauses until a service outside the proxy has answered.
+  indirect case asks(PendingCheck.Question)
+  /// The pipeline pauses until these filters have passed the request's head on.
+  case runs([StreamFilter])
+
+  init(_ refusal: Admission.Refusal?) { self = refusal.map(Self.refused) ?? .passed }
+}
+
+/// Runs the steps of one enforcement point after another for a request or connection (Envoy, "filter manager").
+///
+/// A subject gets its pipeline at the first point that has steps, and keeps it for its further requests. The subject's callbacks may
+/// begin the next request, so each is the last thing that a method does.
+final class AdmissionPipeline {
+  struct Cursor {
+    /// The step that runs, and those after it.
+    var steps = AdmissionSteps()
+    /// The authorizers of that step before this one have allowed the call.
+    var authorizer = 0
+
+    mutating func advance() {
+      steps.removeFirst()
+      authorizer = 0
+    }
+  }
+
+  /// The results of a point that routing, filters, logs and reauthorization read later.
+  struct Findings {
+    var claims: VerifiedClaims?
+    var trace: DecisionTrace?
+  }
+
+  private(set) var point: EnforcementPoint
+  private(set) var policies: InboundPolicies?
+  private(set) var cursor = Cursor()
+  private(set) var pending: PendingCheck?
+  var filters: SelectedFilters?
+  private(set) var gateway = Findings()
+  var workload = Findings()
+  var egress = Findings()
+
+  /// Those of the present point.
+  var findings: Findings {
+    get {
+      switch point.kind {
+      case .gateway, .outbound, .route: gateway
+      case .workload: workload
+      case .egress: egress
+      }
+    }
+    set {
+      switch point.kind {
+      case .gateway, .outbound, .route: gateway = newValue
+      case .workload: workload = newValue
+      case .egress: egress = newValue
+      }
+    }
+  }
+
+  init(at point: EnforcementPoint) { self.point = point }
+
+  /// Before the subject's next request.
+  func reset() {
+    cursor = Cursor()
+    gateway = Findings()
+    workload = Findings()
+    egress = Findings()
+  }
+
+  // MARK: Running
+
+  /// True when all steps have passed at once. Otherwise the subject is told: `refused`, or later `admitted`.
+  static func admit(
+    _ subject: some AdmissionSubject, at point: EnforcementPoint, through steps: AdmissionSteps,
+    of policies: InboundPolicies? = nil, filters: SelectedFilters? = nil
+  ) -> Bool {
+    let pipeline: AdmissionPipeline
+    if let own = subject.pipeline {
+      pipeline = own
+      pipeline.point = point
+    } else {
+      pipeline = AdmissionPipeline(at: point)
+      subject.pipeline = pipeline
+    }
+    pipeline.policies = policies
+    pipeline.filters = filters
+    pipeline.cursor = Cursor(steps: steps)
+    return pipeline.advance(subject)
+  }
+
+  private func advance(_ subject: some AdmissionSubject) -> Bool {
+    while let step = cursor.steps.first {
+      switch subject.run(step, in: self) {
+      case .passed:
+        cursor.advance()
+        continue
+      case .refused(let refusal): refuse(subject, with: refusal)
+      case .asks(let question): ask(question, about: subject)
+      case .runs(let filters): subject.run(filters, in: self)
+      }
+      return false
+    }
+    return true
+  }
+
+  private func resume(_ subject: some AdmissionSubject) {
+    if advance(subject) { subject.admitted(at: point.kind) }
+  }
+
+  /// The steps after `step` become those of other policies.
+  func replacePolicies(with new: InboundPolicies?, after step: AdmissionStep) {
+    var steps = new?.steps ?? AdmissionSteps()
+    steps.formUnion(filters?.steps ?? AdmissionSteps())
+    steps.insert(.callRecord)
+    steps.removeAll(through: step)
+    steps.insert(step)
+    (policies, cursor.steps) = (new, steps)
+  }
+
+  // MARK: Pauses
+
+  private func ask(_ question: PendingCheck.Question, about subject: some AdmissionSubject) {
+    let check = PendingCheck(question, at: point) { [self] verdict in
+      pending = nil
+      answered(question, with: verdict, about: subject)
+      subject.flush()
+    }
+    pending = check
+    subject.send(check)
+  }
+
+  private func answered(
+    _ question: PendingCheck.Question, with verdict: AuthorizerVerdict, about subject: some AdmissionSubject
+  ) {
+    switch verdict {
+    case .goesOn(let changes):
+      subject.apply(changes, at: point.kind)
+      if let number = question.authorizerNumber { cursor.authorizer = number + 1 } else { cursor.advance() }
+      resume(subject)
+    case .refused(var refusal):
+      if let policies, let number = question.authorizerNumber, refusal.isDenial {
+        withCall(of: subject) { policies.attribute(&refusal, toAuthorizer: number, of: $0) }
+      }
+      refuse(subject, with: refusal)
+    }
+  }
+
+  /// Ends the pause of `StepResult.runs`.
+  func filtersEnded(for subject: some AdmissionSubject, with refusal: Admission.Refusal?) {
+    if let refusal { return refuse(subject, with: refusal) }
+    cursor.advance()
+    resume(subject)
+  }
+
+  /// The subject has ended, or its attempt has.
+  func cancel() {
+    pending?.cancel()
+    pending = nil
+  }
+
+  /// Steps of a gateway, of the calling workload or of the route have not passed the request yet.
+  var isPausedBeforeUpstream: Bool { !cursor.steps.isEmpty && point.kind.isBeforeUpstream }
+
+  // MARK: Records
+
+  /// Every step's refusal ends here: the audit log, the dry-run counts, the record of calls and the workload's metrics learn of it.
+  private func refuse(_ subject: some AdmissionSubject, with refusal: Admission.Refusal) {
+    if refusal.denial != nil { trace(refusal, of: subject) }
+    switch point.kind {
+    case .gateway(let index) where cursor.steps.contains(.callRecord):
+      subject.recordCall(atGateway: index, isRefused: refusal.isDenial)
+    case .workload: subject.inboundAdmission?.refuse(with: refusal)
+    case .gateway, .outbound, .route, .egress: break
+    }
+    subject.refused(by: refusal, at: point.kind)
+  }
+
+  /// Keeps a decision of authorization policies, where the audit log or a policy wants that.
+  ///
+  /// - Parameter refusal: nil for a call that they allow.
+  func trace(_ refusal: Admission.Refusal?, of subject: some AdmissionSubject) {
+    guard let policies, policies.leavesTrace || refusal != nil && subject.worker.state.options.auditLog != nil else { return }
+    let place = DecisionTrace.Place(point, calledBy: subject.sourceLocal)
+    let trace = withCall(of: subject) { DecisionTrace(refusal?.denial, by: policies, of: $0, at: place, subject.worker) }
+    if trace.isRequest { trace.record(on: subject.worker) }
+    findings.trace = trace
+  }
+
+  /// The call as the policies of the present point see it. `body` must not keep it.
+  @inline(__always) func withCall<Result>(
+    of subject: some AdmissionSubject, _ body: (InboundCall<InboundRequest>) -> Result
+  ) -> Result {
+    subject.withRequest { body(point.call($0, of: subject, claims: findings.claims)) }
+  }
+}

@@ -1,0 +1,176 @@
+import HTTPCodec
+import SnapshotModel
+import Traffic
+
+/// A request or connection that an `AdmissionPipeline` decides about. Types conform through `RequestSubject` or `ConnectionSubject`.
+protocol AdmissionSubject: AnyObject {
+  var worker: Worker { get }
+  /// The state that it began with.
+  var state: ServingState { get }
+  /// Nil where the mesh itself calls in the name of a workload.
+  var downstream: DownstreamConnectionInfo? { get }
+  /// The calling workload where it runs on this node, an index into the state's local workloads.
+  var sourceLocal: Int? { get }
+  /// From a ClientHello that passes through.
+  var serverName: [UInt8]? { get }
+  var pipeline: AdmissionPipeline? { get set }
+  var inboundAdmission: InboundAdmission? { get set }
+
+  func run(_ step: AdmissionStep, in pipeline: AdmissionPipeline) -> StepResult
+  /// Lends the request to policies; nil for a connection.
+  func withRequest<Result>(_ body: (InboundRequest?) -> Result) -> Result
+  /// Sends the check as soon as enough of the body is there.
+  func send(_ check: PendingCheck)
+  func apply(_ changes: CheckResponse.Changes, at point: EnforcementPoint.Kind)
+  /// Ends with `AdmissionPipeline.filtersEnded`, unless a filter answers the client.
+  func run(_ filters: [StreamFilter], in pipeline: AdmissionPipeline)
+  func recordCall(atGateway gateway: Int, isRefused: Bool)
+
+  /// The last step has passed after a pause.
+  func admitted(at point: EnforcementPoint.Kind)
+  func refused(by refusal: Admission.Refusal, at point: EnforcementPoint.Kind)
+  /// Writes out the response that the answer to a check has led to.
+  func flush()
+}
+
+protocol RequestSubject: AdmissionSubject {
+  var head: RequestHead { get set }
+  /// Nil for the mesh's own calls, which pass no gateway and take no route.
+  var routedRequest: Exchange? { get }
+}
+
+protocol ConnectionSubject: AdmissionSubject {}
+
+// The two tables of steps. Neither has a default: a new step does not compile until it says what it does to both kinds of subject.
+
+extension RequestSubject {
+  func run(_ step: AdmissionStep, in pipeline: AdmissionPipeline) -> StepResult {
+    switch step {
+    case .peerAuthentication: PeerAuthenticationStep.run(self, pipeline)
+    case .externalAuthorization: ExternalAuthorizationStep.run(self, pipeline)
+    case .authenticationFilters: FilterStep.run(.authentication, self, pipeline)
+    case .jwt: JWTStep.run(self, pipeline)
+    case .claimRouting: GatewayRouting.routeByClaims(self, pipeline)
+    case .authorizationFilters: FilterStep.run(.authorization, self, pipeline)
+    case .authorization: AuthorizationStep.run(request: self, pipeline)
+    case .localRateLimit: RateLimitStep.runLocal(self, pipeline)
+    case .applicationLimits: StepResult(inboundAdmission?.acquire(.request))
+    case .globalRateLimit: RateLimitStep.runGlobal(self, pipeline)
+    case .callRecord: recordAdmittedCall(at: pipeline.point.kind)
+    case .otherFilters: FilterStep.run(.admitted, self, pipeline)
+    case .routeAuthorization: ExternalAuthorizationStep.runForRoute(self, pipeline)
+    }
+  }
+
+  @inline(__always) func withRequest<Result>(_ body: (InboundRequest?) -> Result) -> Result {
+    let request = worker.inboundRequest
+    request.hold(head)
+    defer { request.letGo() }
+    return body(request)
+  }
+
+  var serverName: [UInt8]? { nil }
+}
+
+extension ConnectionSubject {
+  func run(_ step: AdmissionStep, in pipeline: AdmissionPipeline) -> StepResult {
+    switch step {
+    case .peerAuthentication: PeerAuthenticationStep.run(self, pipeline)
+    case .externalAuthorization: ExternalAuthorizationStep.run(self, pipeline)
+    case .authorization: AuthorizationStep.run(self, pipeline)
+    case .applicationLimits: StepResult(inboundAdmission?.acquire(.connection))
+    case .callRecord: recordAdmittedCall(at: pipeline.point.kind)
+    // Network filters see the bytes once both ends are connected: `ConnectionFilters`.
+    case .authenticationFilters, .authorizationFilters, .otherFilters: .passed
+    case .jwt, .claimRouting, .localRateLimit, .globalRateLimit, .routeAuthorization: .passed
+    }
+  }
+
+  func withRequest<Result>(_ body: (InboundRequest?) -> Result) -> Result { body(nil) }
+  func apply(_ changes: CheckResponse.Changes, at point: EnforcementPoint.Kind) {}
+  func run(_ filters: [StreamFilter], in pipeline: AdmissionPipeline) { pipeline.filtersEnded(for: self, with: .filterFailed) }
+  func flush() {}
+}
+
+// The ways into the pipeline. Each returns true when the subject may go on at once.
+
+extension AdmissionSubject {
+  /// - Parameter policies: of the Gateway whose route is taken.
+  @inline(__always) func admit(atGateway index: Int, by policies: InboundPolicies?, filters: SelectedFilters? = nil) -> Bool {
+    var steps = policies?.steps ?? AdmissionSteps()
+    if let filters { steps.formUnion(filters.steps) }
+    guard !steps.isEmpty else {
+      recordCall(atGateway: index, isRefused: false)
+      return true
+    }
+    steps.insert(.callRecord)
+    return AdmissionPipeline.admit(
+      self, at: EnforcementPoint(.gateway(index), in: state), through: steps, of: policies, filters: filters)
+  }
+
+  func admit(to egress: EgressAdmission) -> Bool {
+    pipeline?.egress = AdmissionPipeline.Findings()
+    return AdmissionPipeline.admit(
+      self, at: EnforcementPoint(.egress(egress), in: state), through: egress.policies.steps, of: egress.policies)
+  }
+
+  /// - Parameter own: the state that knows the workload.
+  @inline(__always) fileprivate func admit(to target: InboundTarget, in own: ServingState, filters: SelectedFilters?) -> Bool {
+    let policies = own.policies(at: target)
+    var steps = policies?.steps ?? AdmissionSteps()
+    if target.cluster != nil { steps.insert(.applicationLimits) }
+    if let filters { steps.formUnion(filters.steps) }
+    return steps.isEmpty
+      || AdmissionPipeline.admit(
+        self, at: EnforcementPoint(.workload(target), in: own), through: steps, of: policies, filters: filters)
+  }
+
+  /// Gives back everything that the subject holds at a workload of this node.
+  @inline(__always) func endInboundAdmission() {
+    inboundAdmission?.end()
+    inboundAdmission = nil
+    pipeline?.workload = AdmissionPipeline.Findings()
+  }
+
+  fileprivate func recordAdmittedCall(at point: EnforcementPoint.Kind) -> StepResult {
+    if case .gateway(let index) = point { recordCall(atGateway: index, isRefused: false) }
+    return .passed
+  }
+}
+
+extension RequestSubject {
+  /// The one way of a request into a workload of this node, by whichever port or hop it came: after its rewrites and the choice of the
+  /// endpoint. `endInboundAdmission` has to follow, also after a refusal.
+  func admit(to target: InboundTarget, by addressed: AddressedCall?) -> Bool {
+    let own = target.isNew ? worker.state : state
+    ForwardedClientCert.tell(of: downstream, sourceLocal, to: target, in: &head, worker, state)
+    inboundAdmission = InboundAdmission(target, addressed, in: own)
+    if state.traces || own.traces, let span = worker.beginServerSpan(&head, at: target, of: own) {
+      inboundAdmission?.span = span
+    }
+    return admit(to: target, in: own, filters: own.filters == nil ? nil : SelectedFilters(at: target, in: own))
+  }
+
+  /// For an admitted request that has given up its share of the application's limits while it waited for a connection.
+  func admitAgain() -> Bool {
+    guard let point = inboundAdmission?.point(in: state), inboundAdmission?.limits != nil else { return true }
+    return AdmissionPipeline.admit(self, at: point, through: AdmissionSteps(.applicationLimits))
+  }
+
+  /// The port that a local endpoint is; nil when its workload has left. The choice of a service never weakens the policies of another
+  /// one that the request's host names.
+  @inline(__always) func inboundTarget(of endpoint: Endpoint, for service: Int?) -> InboundTarget? {
+    guard var target = state.target(of: endpoint, for: service, latest: worker.state) else { return nil }
+    if state.hasSharedServices, state.namesAnotherService(head, than: target) { target.isAmbiguous = true }
+    return target
+  }
+}
+
+extension ConnectionSubject {
+  /// The one way of an opaque connection into a workload of this node. `endInboundAdmission` has to follow, also after a refusal.
+  func admit(to target: InboundTarget, by addressed: AddressedCall?) -> Bool {
+    let own = target.isNew ? worker.state : state
+    inboundAdmission = InboundAdmission(target, addressed, in: own)
+    return admit(to: target, in: own, filters: nil)
+  }
+}

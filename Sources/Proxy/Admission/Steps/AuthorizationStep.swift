@@ -1,0 +1,20 @@
+import Traffic
+
+/// Evaluates DENY and ALLOW policies, and for an allowed call AUDIT and dry-run policies.
+enum AuthorizationStep {
+  static func run(_ subject: some AdmissionSubject, _ pipeline: AdmissionPipeline) -> StepResult {
+    guard let policies = pipeline.policies else { return .passed }
+    if let refusal = pipeline.withCall(of: subject, { policies.refusal(of: $0) }) { return .refused(refusal) }
+    if policies.leavesTrace { pipeline.trace(nil, of: subject) }
+    return .passed
+  }
+
+  /// The index of the rules allows most requests before their attributes are gathered.
+  @inline(__always) static func run(request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
+    var peer: PeerIdentity?
+    if !pipeline.point.kind.isBeforeUpstream {
+      peer = request.downstream?.identity ?? request.sourceLocal.map { request.state.localPeers[$0].identity }
+    }
+    return pipeline.policies?.allowsByIndex(request.head, from: peer) == true ? .passed : run(request, pipeline)
+  }
+}

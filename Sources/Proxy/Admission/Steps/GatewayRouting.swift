@@ -1,0 +1,52 @@
+import SnapshotModel
+import Traffic
+
+/// The rules for routing a request whose admission has begun. Gateways that share a port have policies and filters of their own, and the
+/// route says whose apply: a second routing must not lead past them.
+///
+/// The route is chosen before authorizers change the request (Envoy, `clear_route_cache`), and again after a token was verified and
+/// after a filter has changed the head.
+enum GatewayRouting {
+  private static let bypass = Admission.Refusal(.accessDenied(policy: nil))
+
+  /// Routes a request before the first step, unless that step verifies its token. Returns the policies that apply.
+  @inline(__always) static func begin(_ exchange: Exchange, at gateway: Int, isRouted: Bool) -> InboundPolicies? {
+    if !isRouted {
+      if exchange.state.gatewayPolicies[gateway]?.verifiesTokensFirst == true,
+        let policies = exchange.policies(at: gateway, on: nil), policies.steps.contains(.claimRouting)
+      {
+        return policies
+      }
+      exchange.route(at: gateway, claims: nil)
+    }
+    return exchange.policies(atGateway: gateway)
+  }
+
+  static func routeByClaims(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
+    guard case .gateway(let gateway) = pipeline.point.kind, let exchange = request.routedRequest else { return .passed }
+    // Claims that were copied into headers may match a route of another Gateway.
+    guard exchange.policies(at: gateway, on: nil) === pipeline.policies else { return .refused(bypass) }
+    if pipeline.filters != nil { return pipeline.gateway.claims == nil ? .passed : StepResult(routeAgain(exchange, pipeline)) }
+    exchange.routeAgain()
+    let policies = exchange.policies(atGateway: gateway)
+    if policies === pipeline.policies { return .passed }
+    guard policies?.hasAuthenticated(by: pipeline.policies) ?? true else { return .refused(bypass) }
+    pipeline.replacePolicies(with: policies, after: .claimRouting)
+    return .passed
+  }
+
+  /// Routes a request that passes filters again. It is refused when its new route has other policies, or further filters.
+  static func routeAgain(_ exchange: Exchange, _ pipeline: AdmissionPipeline) -> Admission.Refusal? {
+    exchange.filters?.isRouteStale = false
+    let before = exchange.routing.plan.route
+    exchange.routeAgain()
+    guard case .gateway(let gateway) = pipeline.point.kind, let after = exchange.routing.plan.route, after != before else {
+      return nil
+    }
+    let selected = pipeline.filters?.entries ?? []
+    let hasFilters = exchange.clientFilters.entries.allSatisfy { due in
+      selected.contains { $0.key == due.key && $0.phase == due.phase }
+    }
+    return hasFilters && exchange.policies(at: gateway, on: after) === pipeline.policies ? nil : bypass
+  }
+}

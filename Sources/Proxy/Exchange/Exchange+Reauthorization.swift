@@ -1,0 +1,62 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Traffic
+
+extension Exchange: OpenStream {
+  /// Ends the request if the new state's policies would refuse it.
+  func reauthorize(in new: ServingState) {
+    guard new.policyNumber != state.policyNumber, phase != .idle, tunnel == nil, client != nil else { return }
+    // A request that waits for a step has not been admitted yet. The worker comes back to it.
+    guard pipeline?.pending == nil, filters?.holdsRequest != true, let refusal = Reauthorization.refusal(of: self, in: new)
+    else {
+      return
+    }
+    guard phase == .responding || phase == .tunnel else {
+      inboundAdmission?.refuse(with: refusal)
+      return reply(ProxyReply(refusal))
+    }
+    dropUpstream()
+    info.flags.formUnion(refusal.answer.flags)
+    info.details = refusal.answer.details
+    if isGRPC, phase == .responding {
+      // Trailers tell a gRPC client why its stream ends.
+      var trailers = HeaderBlock()
+      trailers.set(Names.grpcStatus, number: UInt64(LocalReply.grpcStatus(forHTTP: refusal.answer.status)))
+      trailers.add(Names.grpcMessage, Array(refusal.answer.body.utf8))
+      return upstreamEnded(trailers: trailers)
+    }
+    finish()
+    client?.abort()
+  }
+
+  var openRequest: RequestHead? { head }
+  var hasUpstream: Bool { phase != .deciding }
+  var isLongLived: Bool { phase == .responding || phase == .tunnel || now - info.began >= ProxyLimits.answerSoon }
+
+  var egressAddress: (service: Int, host: String, port: UInt16)? {
+    guard attempt.endpoint?.mesh == nil, let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster),
+      let service = snapshot.clusters[cluster].service
+    else { return nil }
+    return attempt.endpoint.map { (service, $0.address, $0.port) } ?? (service, head.headers.text(head.host), head.port ?? 80)
+  }
+
+  var requestAtGateway: RequestHead? {
+    if let kept = original.atGateway { return kept.head }
+    var head = head
+    if let target = original.target {
+      let parts = head.headers.copy(target).split(separator: 0x3F, maxSplits: 1, omittingEmptySubsequences: false)
+      head.setTarget(path: Array(parts.first ?? []), query: parts.count > 1 ? Array(parts[1]) : nil)
+    }
+    if let authority = original.authority { head.setAuthority(head.headers.copy(authority)) }
+    return head
+  }
+
+  /// Keeps the head for later policies, before the route or a filter changes fields that they may look at.
+  func keepForGateway() {
+    guard isGateway, original.atGateway == nil, let gateway = caller.gateway(in: state),
+      state.gatewayPolicies[gateway]?.looksAtHeaders ?? false
+    else { return }
+    original.atGateway = requestAtGateway.map(KeptHead.init)
+  }
+}

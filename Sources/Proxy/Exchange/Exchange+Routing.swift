@@ -1,0 +1,72 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+// Routing, and the policies and filters that the route selects.
+extension Exchange {
+  /// The context that a workload's connection gives to its request.
+  var routeContext: RequestContext {
+    let isHTTPS = head.form == .absolute && head.scheme.count == 5
+    var context = RequestContext(port: head.port ?? (isHTTPS ? 443 : 80), isHTTPS: isHTTPS)
+    if let destination = caller.destination {
+      context.port = destination.port
+      if !caller.routesByAuthority { context.host = destination.host }
+    } else if caller.port.isOwn, case .http = ownListener?.role, let port = ownListener?.port {
+      context.port = port
+    }
+    return context
+  }
+
+  func route(at gateway: Int, claims: VerifiedClaims?) {
+    routing.plan = Router.route(
+      head, in: snapshot.gateways, at: gateway, isHTTPS: caller.isTLS, claims, draws: &worker.draws, facts: &routing.facts)
+  }
+
+  func routeAgain() {
+    if isGateway {
+      if let gateway = caller.gateway(in: state) { route(at: gateway, claims: pipeline?.gateway.claims) }
+    } else if let table = routeTable {
+      routing.plan = Router.route(head, routeContext, in: table, draws: &worker.draws, facts: &routing.facts)
+    }
+    if original.additions != nil { routing.facts.changesResponse = true }
+  }
+
+  /// The policies of the Gateway whose route the request takes.
+  func policies(atGateway index: Int) -> InboundPolicies? { policies(at: index, on: routing.plan.route) }
+
+  /// - Parameter route: nil: the one that fits the request now.
+  func policies(at gateway: Int, on route: RouteReference?) -> InboundPolicies? {
+    guard let all = state.gatewayPolicies[gateway] else { return nil }
+    return all.areForAll ? all : all.policies(for: head, on: route, at: snapshot.gateways[gateway], isHTTPS: caller.isTLS)
+  }
+
+  /// Finds the filters of the calling workload or gateway; nil where none applies. Otherwise the request has a route afterwards.
+  func selectClientFilters() -> SelectedFilters? {
+    guard let local = peers.sourceLocal, state.filters?.byWorkload[local].isEmpty == false else { return nil }
+    // The route tells which Gateway of a shared port is passed, and whether the body has to be translated first.
+    if isGateway { routeAgain() }
+    let selected = clientFilters
+    if selected.entries.isEmpty { return nil }
+    if !isGateway { routeAgain() }
+    if case .forward(let cluster, _) = routing.plan.outcome {
+      beginWeb(translatesAllWeb ? .grpcWeb : snapshot.clusters[cluster].protocol)
+    }
+    filters = ExchangeFilters(self)
+    return selected
+  }
+
+  var clientFilters: SelectedFilters {
+    guard let local = peers.sourceLocal else { return SelectedFilters() }
+    guard isGateway, let index = caller.gateway(in: state) else {
+      return SelectedFilters(from: local, port: routeContext.port, passing: [], in: state)
+    }
+    // A copy of the listener would count references to all of its parts.
+    var passed = snapshot.gateways[index].gateways
+    if passed.count > 1, let route = routing.plan.route, let one = snapshot.gateways[index].gateway(of: route) {
+      passed = [passed[one]]
+    }
+    return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passed, in: state)
+  }
+}

@@ -1,0 +1,90 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+// A request at the workload that it is for, when that is one of this node.
+extension Exchange {
+  /// Admits the request to an endpoint. Another node enforces the policies of its own workloads.
+  func enter(_ endpoint: Endpoint, of cluster: ClusterIndex) -> Bool {
+    guard endpoint.isLocal else {
+      // A request that has waited for an application comes back to it once its address is known again.
+      if let call = inboundAdmission?.addressed, attempt.isWoken, call.endpoint == endpoint.key { return true }
+      if inboundAdmission != nil { leaveWorkload() }
+      return state.egressPolicies == nil || endpoint.mesh != nil
+        || admit(toEgress: endpoint.address, endpoint.port, of: cluster)
+    }
+    if let target = inboundTarget(of: endpoint, for: snapshot.clusters[cluster].service) { return enter(target) }
+    attemptFailed(UpstreamFailure(.notProcessed, isSent: false))
+    return false
+  }
+
+  /// False when the workload has refused the request, or a step has paused it.
+  func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
+    // It has waited for a connection, or the one that it was on is gone.
+    if inboundAdmission?.hasPassed == true, inboundAdmission?.target == target { return admitAgain() }
+    leaveWorkload()
+    if peers.inbound == nil {
+      original.clientCertificate = head.headers.joined(.forwardedClientCert)
+      if (target.isNew ? worker.state : state).changesRequests(to: target) { original.head = KeptHead(head) }
+    }
+    if let trace {
+      tell(of: trace, isMesh: true)
+      // The workload's span takes its place.
+      trace.isTold = false
+    }
+    guard admit(to: target, by: addressed) else { return false }
+    inboundAdmission?.hasPassed = true
+    return true
+  }
+
+  /// Undoes the workload's changes of a request that goes on elsewhere.
+  ///
+  /// - Parameter outcome: nil where the attempt has none yet.
+  func leaveWorkload(after outcome: AttemptOutcome? = nil) {
+    guard let target = inboundAdmission?.target else { return }
+    if let outcome, let finished = finished(outcome, inboundAdmission?.refusal ?? []) { countAtWorkload(target, finished) }
+    // It waits for another application now, if at all.
+    if inboundAdmission?.limits != nil { stopWaiting() }
+    filters?.leaveWorkload()
+    endInboundAdmission()
+    original.additions?.atWorkload = []
+    if let before = original.head { head = before.head }
+    original.head = nil
+    guard let before = original.clientCertificate else { return }
+    original.clientCertificate = nil
+    ForwardedClientCert.restore(before, in: &head)
+  }
+
+  /// Counts the request at the workload that it was for, and records the call.
+  func countAtWorkload(_ target: InboundTarget, _ finished: FinishedRequest) {
+    let flow = worker.telemetry.record(target.hop(from: peers.source, caller, in: state), state, finished) {
+      ExchangeAttributes(self)
+    }
+    if let span = inboundAdmission?.span { endServerSpan(span, at: target, finished) }
+    guard let isRefused = inboundAdmission?.isDenied else { return }
+    note(CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), isRefused: isRefused)
+  }
+
+  /// The workload's metrics for an attempt that was not the last; nil where the workload was not there.
+  private func finished(_ outcome: AttemptOutcome, _ refusal: ResponseFlags) -> FinishedRequest? {
+    let (status, flags): (UInt16, ResponseFlags)
+    var grpcStatus: UInt8?
+    switch outcome {
+    case .notProcessed: return nil
+    case .connectFailed: (status, flags) = (503, .upstreamConnectionFailure)
+    case .reset: (status, flags) = (503, .upstreamConnectionTermination)
+    case .overflow: (status, flags) = (503, .upstreamOverflow)
+    case .perTryTimeout: (status, flags) = (0, .downstreamConnectionTermination)
+    case .response(let response):
+      (status, flags) = (response.status, refusal)
+      grpcStatus = response.grpcStatus
+    }
+    return FinishedRequest(
+      status: status, isGRPC: isGRPC, grpcStatus: grpcStatus, flags: flags, duration: now - attempt.began,
+      requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes, responseBytes: 0,
+      requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: 0)
+  }
+}

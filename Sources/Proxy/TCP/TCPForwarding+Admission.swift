@@ -1,0 +1,153 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+// An opaque connection as the subject of its admission pipeline.
+extension TCPForwarding: ConnectionSubject {
+  var downstream: DownstreamConnectionInfo? { caller }
+  var sourceLocal: Int? { routeInput.sourceLocal }
+  var serverName: [UInt8]? { routeInput.request.serverName }
+
+  /// A gateway's policies come before its routes.
+  func passGateway() {
+    if let gateway = caller.gateway(in: state), !admit(atGateway: gateway, by: policies(atGateway: gateway)) { return }
+    start()
+  }
+
+  /// False when the workload has refused the connection, or a step has paused it.
+  func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
+    leaveWorkload()
+    return admit(to: target, by: addressed)
+  }
+
+  /// Connects to an endpoint that is no workload of this node, or to the address that the client has asked for.
+  func connectOutside() {
+    guard let cluster, let clusterState else { return refuse(.noCluster) }
+    guard admitToEgress() else { return }
+    if let endpoint { return connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, nil, state)) }
+    guard count(clusterState, cluster) else { return refuse(.overflow) }
+    connect(EndpointAddress(String(decoding: routeInput.request.host, as: UTF8.self), routeInput.request.port))
+  }
+
+  private func admitToEgress() -> Bool {
+    guard state.egressPolicies != nil, let address = egressAddress else { return true }
+    if let egress, egress.hasPassed, egress.leads(to: address.host, address.port) { return true }
+    egress = EgressAdmission(to: address.service, at: address.host, address.port, in: state)
+    guard let egress else { return true }
+    guard admit(to: egress) else { return false }
+    egress.hasPassed = true
+    return true
+  }
+
+  func send(_ check: PendingCheck) {
+    // The time for connecting begins after the answer.
+    cancel(&timer)
+    check.send(about: self, nil)
+  }
+
+  func admitted(at point: EnforcementPoint.Kind) {
+    switch point {
+    case .gateway, .outbound, .route: start()
+    case .workload: connectToApplication()
+    case .egress(let egress):
+      egress.hasPassed = true
+      connectOutside()
+    }
+  }
+
+  func refused(by refusal: Admission.Refusal, at point: EnforcementPoint.Kind) {
+    let reason = Refusal(refusal)
+    if reason == .denied || reason == .deniedUnlessHTTP { termination = refusal.answer.details }
+    flags.formUnion(refusal.answer.flags.intersection(.unauthorizedExternalService))
+    self.refusal = reason
+    // Another endpoint may have room for it.
+    if endpoint != nil, reason == .overflow { connectFailed(.refused) } else { refuse(reason) }
+  }
+
+  func recordCall(atGateway gateway: Int, isRefused: Bool) {
+    worker.note(connection: worker.entrance(at: gateway, from: caller, .tcp, state), isRefused: isRefused)
+  }
+
+  // MARK: At a workload of this node
+
+  func leaveWorkload() {
+    pipeline?.cancel()
+    let limits = inboundAdmission?.limits
+    endInboundAdmission()
+    worker.wakeNext(of: limits?.load)
+  }
+
+  /// Connects to an application of this node that was called by an address outside the mesh.
+  func pass(into application: AddressedApplication, by outside: EndpointAddress, to address: SocketAddress) {
+    if enter(application.target, by: AddressedCall(application, endpoint?.key, outside, to: address)) { callApplication() }
+  }
+
+  /// Connects once an asynchronous check has passed.
+  private func connectToApplication() {
+    guard let inboundAdmission else { return }
+    if let cluster, let endpoint, endpoint.isLocal {
+      connect(EndpointAddress(endpoint, in: cluster, source: routeInput.sourceLocal, inboundAdmission, state))
+    } else if cluster == nil {
+      connect(EndpointAddress(inboundAdmission, for: caller, in: state))
+    } else {
+      limitConnecting()
+      callApplication()
+    }
+  }
+
+  private func callApplication() {
+    guard let inboundAdmission else { return }
+    if let call = inboundAdmission.addressed, !call.isUsual { return callEnd(call.place, to: call.address) }
+    let place = EndpointAddress(inboundAdmission, in: state)
+    guard let address = SocketAddress(endpoint: place.host, port: place.port) else { return connectFailed(.unreachable) }
+    callEnd(place, to: address)
+  }
+
+  /// Counts a connection that a workload has refused or that did not reach it, before another endpoint is tried.
+  func countFailedAttemptAtWorkload() {
+    guard let workloadHop else { return }
+    let refusal = inboundAdmission?.refusal ?? []
+    let flags = refusal.isEmpty ? .upstreamConnectionFailure : refusal
+    let events = TCPEvents(flags: flags, opened: 1, closed: 1, sent: 0, received: 0)
+    worker.telemetry.record(workloadHop, state, events) { ConnectionAttributes(self) }
+    noteAtWorkload(workloadHop)
+  }
+
+  /// Records the call for `mesh-node policy`.
+  func noteAtWorkload(_ hop: Hop) {
+    guard let inbound = inboundAdmission else { return }
+    let flow = worker.telemetry.flow(hop, state)
+    worker.note(connection: CallRecord.Entrance(flow, port: inbound.target.port, .tcp), isRefused: inbound.isDenied)
+  }
+
+  /// The workload's side for metrics, where that is one of this node.
+  var workloadHop: Hop? {
+    if let inboundAdmission { return inboundAdmission.target.hop(from: routeInput.source, caller, in: state) }
+    guard case .inbound(let target) = routeInput.way else { return nil }
+    return target.hop(from: routeInput.source, caller, in: state)
+  }
+}
+
+extension TCPForwarding: OpenStream {
+  /// The termination details for a connection that cannot go on in the worker's latest state; nil when it can.
+  func reasonToEnd(in new: ServingState) -> String? {
+    if let inboundAdmission, inboundAdmission.localWorkload(in: new) == nil { return "workload_left" }
+    return carriesHTTP ? nil : Reauthorization.refusal(of: self, in: new)?.answer.details
+  }
+
+  var openRequest: RequestHead? { nil }
+  var requestAtGateway: RequestHead? { nil }
+  var hasUpstream: Bool { true }
+  var isLongLived: Bool { true }
+
+  var egressAddress: (service: Int, host: String, port: UInt16)? {
+    guard endpoint?.mesh == nil, let service = cluster?.service else { return nil }
+    if let endpoint { return (service, endpoint.address, endpoint.port) }
+    return (service, String(decoding: routeInput.request.host, as: UTF8.self), routeInput.request.port)
+  }
+
+  func policies(atGateway index: Int) -> InboundPolicies? { state.gatewayPolicies[index] }
+}

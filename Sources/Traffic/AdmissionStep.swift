@@ -1,0 +1,100 @@
+import JOSE
+import SnapshotModel
+
+/// The checks that a request or connection passes, in their order. The order is written here and nowhere else: gateways, workloads and
+/// egress run the steps that they have in this order, which is that of Istio's HTTP filters.
+public enum AdmissionStep: UInt8, CaseIterable, Sendable {
+  /// PeerAuthentication `STRICT`.
+  case peerAuthentication
+  /// AuthorizationPolicy `CUSTOM`.
+  case externalAuthorization
+  /// Plug-ins of the phase `AUTHN`.
+  case authenticationFilters
+  /// RequestAuthentication.
+  case jwt
+  /// A gateway's routes may match the claims that the steps above have verified.
+  case claimRouting
+  /// Plug-ins of the phase `AUTHZ`.
+  case authorizationFilters
+  /// AuthorizationPolicy `DENY`, `ALLOW` and `AUDIT`, and dry runs.
+  case authorization
+  case localRateLimit
+  /// The connection pool of a Sidecar's inbound port.
+  case applicationLimits
+  case globalRateLimit
+  /// A gateway records the call for `mesh-node policy` as its policies saw it.
+  case callRecord
+  case otherFilters
+  /// HTTPRoute `ExternalAuth`, once the route is final.
+  case routeAuthorization
+
+  fileprivate func isConfigured(by access: AccessPolicies, _ local: LocalRateLimit?, _ global: RateLimitPolicy?) -> Bool {
+    switch self {
+    case .peerAuthentication: access.mutualTLS != MutualTLSDemand()
+    case .externalAuthorization: !access.requests.external.isEmpty || !access.connections.external.isEmpty
+    case .jwt, .claimRouting: !access.tokens.isEmpty
+    case .authorization: !access.requests.isEmpty || !access.connections.isEmpty || access.leavesTrace
+    case .localRateLimit: local != nil
+    case .globalRateLimit: global != nil
+    // The port or the route adds these.
+    case .authenticationFilters, .authorizationFilters, .otherFilters, .applicationLimits, .callRecord, .routeAuthorization:
+      false
+    }
+  }
+}
+
+extension InboundPolicies {
+  /// Why a call that earlier policies have admitted may not stay open; nil when it may.
+  public func refusal(ofAdmittedBy old: InboundPolicies?, _ call: () -> InboundCall<some RequestView>) -> Admission.Refusal? {
+    if access.isEmpty || access == old?.access { return nil }
+    let call = call()
+    for step in AdmissionStep.allCases where steps.contains(step) {
+      if let refusal = recheck(step, call, admittedBy: old) { return refusal }
+    }
+    return nil
+  }
+
+  private func recheck(
+    _ step: AdmissionStep, _ call: InboundCall<some RequestView>, admittedBy old: InboundPolicies?
+  ) -> Admission.Refusal? {
+    switch step {
+    case .peerAuthentication: refusal(ofPeer: call)
+    case .externalAuthorization: refusal(ofUnasked: call, admittedBy: old)
+    case .jwt:
+      call.request != nil && lacksRequiredToken(call.facts.claims, admittedBy: old)
+        ? Admission.Refusal(.tokenRefused(.missing)) : nil
+    case .authorization: refusal(of: call)
+    // These act on a call once, when it begins.
+    case .authenticationFilters, .claimRouting, .authorizationFilters, .localRateLimit, .applicationLimits, .globalRateLimit,
+      .callRecord, .otherFilters, .routeAuthorization:
+      nil
+    }
+  }
+}
+
+/// A list of steps as one word. It cannot hold them in another order than that of `AdmissionStep`.
+public struct AdmissionSteps: Sendable, Hashable {
+  @usableFromInline var bits: UInt32 = 0
+
+  @inlinable public init() {}
+
+  @inlinable public init(_ step: AdmissionStep) { bits = 1 &<< UInt32(step.rawValue) }
+
+  init(_ access: AccessPolicies, _ local: LocalRateLimit?, _ global: RateLimitPolicy?) {
+    for step in AdmissionStep.allCases where step.isConfigured(by: access, local, global) { insert(step) }
+  }
+
+  @inlinable public var isEmpty: Bool { bits == 0 }
+
+  @inlinable public var first: AdmissionStep? { AdmissionStep(rawValue: UInt8(truncatingIfNeeded: bits.trailingZeroBitCount)) }
+
+  @inlinable public func contains(_ step: AdmissionStep) -> Bool { bits & Self(step).bits != 0 }
+
+  @inlinable public mutating func insert(_ step: AdmissionStep) { bits |= Self(step).bits }
+
+  @inlinable public mutating func formUnion(_ other: AdmissionSteps) { bits |= other.bits }
+
+  @inlinable public mutating func removeFirst() { bits &= bits &- 1 }
+
+  public mutating func removeAll(through step: AdmissionStep) { bits &= ~(Self(step).bits &<< 1 &- 1) }
+}
