@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 
 /// Handles and reports the end of a link.
