@@ -179,6 +179,34 @@ import Testing
     #expect(origin.requests == ["POST /books.Books/Unary reviews te=trailers"])
   }
 
+  @Test func `a browser's text is decoded although it came while an authorizer was asked`() async throws {
+    let (origin, authorizer) = (Origin(Self.server), Origin.text("yes"))
+    let provider = "{name: own, envoyExtAuthzHttp: {service: auth.default.svc.cluster.local, port: 80}}"
+    let text =
+      "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, "
+      + "data: {mesh: 'extensionProviders: [\(provider)]'}}\n---\n"
+      + ConfiguredMesh.policy("asks", "action: CUSTOM, provider: {name: own}, rules: [{}]", of: "gateway")
+      + ConfiguredMesh.object(
+        "networking.istio.io/v1", "Gateway", "edge",
+        "selector: {app: gateway}, servers: [{port: {number: 8080, name: web, protocol: GRPC-WEB}, hosts: ['*']}]")
+      + ConfiguredMesh.object(
+        "networking.istio.io/v1", "ServiceEntry", "books",
+        "hosts: [books.example], resolution: STATIC, endpoints: [{address: 127.0.0.1}], "
+          + "ports: [{number: 80, name: grpc, protocol: GRPC, targetPort: \(origin.port)}]")
+      + ConfiguredMesh.object(
+        "networking.istio.io/v1", "VirtualService", "edge",
+        "hosts: ['*'], gateways: [edge], http: [{route: [{destination: {host: books.example}}]}]")
+    // One message as two texts, each with its padding.
+    let body = "AAAAAAI=aGk="
+    let response = try await ConfiguredMesh.run(text, [.gateway(), .server("auth", authorizer)]) { mesh in
+      TestClient(port: mesh.gateways[8080] ?? 0).request(
+        "POST /books.Books/Unary HTTP/1.1\r\nHost: books\r\nContent-Type: application/grpc-web-text\r\n"
+          + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
+    }
+    #expect(response?.body.starts(with: Array("AAAAAAJoaQ==".utf8)) == true)
+    #expect(origin.requests.count == 1 && authorizer.requests.count == 1)
+  }
+
   @Test func `an application that speaks gRPC-Web itself gets what the browser sent`() async throws {
     let origin = Origin.serving { request in
       HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/grpc-web+proto")], body: request.body)

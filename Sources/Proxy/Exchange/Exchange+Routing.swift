@@ -50,9 +50,8 @@ extension Exchange {
     let selected = clientFilters
     if selected.entries.isEmpty { return nil }
     if !isGateway { routeAgain() }
-    if case .forward(let cluster, _) = routing.plan.outcome {
-      beginWeb(translatesAllWeb ? .grpcWeb : snapshot.clusters[cluster].protocol)
-    }
+    // No body has been read yet, so none can be malformed.
+    if case .forward = routing.plan.outcome { _ = selectBuiltinFilters() }
     filters = ExchangeFilters(self)
     return selected
   }

@@ -122,11 +122,6 @@ final class Exchange {
     return snapshot.localWorkloads[sourceLocal].listeners.first { $0.bind == bind && $0.port == port }
   }
 
-  /// The gateway's port speaks gRPC-Web, whatever stands behind it (Istio, `port.protocol: GRPC-WEB`).
-  var translatesAllWeb: Bool {
-    isGateway && caller.gateway(in: state).map { snapshot.gateways[$0].translatesGRPCWeb } ?? false
-  }
-
   // MARK: Timers
 
   func cancelTimers() {

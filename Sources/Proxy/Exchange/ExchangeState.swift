@@ -31,6 +31,8 @@ extension Exchange {
     var clusterState: ClusterState?
     /// The field by which the balancer, or the session, finds this client again; for the response.
     var stickyField: [UInt8]?
+    /// Nil where the route selects no built-in filter.
+    var builtins: BuiltinFilterChain?
   }
 
   /// One try to have the request answered (Envoy, "upstream request").
@@ -120,8 +122,7 @@ extension Exchange {
     var isJudgedLater = false
     /// The time limit is the caller's own (`grpc-timeout`).
     var isCallersDeadline = false
-    /// A browser's call, at a gateway.
-    var web: GRPCWeb?
+
   }
 
   /// Fields of the client that the proxy has changed, as they were.

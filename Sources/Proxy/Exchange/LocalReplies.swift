@@ -3,8 +3,8 @@ import Networking
 import Primitives
 import Traffic
 
-// What the proxy answers itself. Once a request has a route, its answer carries what that route says of responses, whoever
-// gives it: a browser shows a page of another origin no error without CORS fields.
+// The proxy's own responses. Once a request has a route, they carry that route's header changes like those of an
+// upstream: a browser shows a page of another origin no error without CORS fields.
 extension Exchange {
   func reply(_ error: ProxyError) { reply(ProxyReply(error)) }
 
@@ -17,15 +17,18 @@ extension Exchange {
     info.flags.formUnion(answer.answer.flags)
     info.details = answer.answer.details
     let close = answer.closes || mustCloseAfter || !client.requestIsComplete && !caller.isHTTP2
-    let (response, body) = render(answer)
+    var response = ResponseHead()
+    let body = render(answer, into: &response)
     if let filters, filters.takesReply { return filters.reply(response, body: body, closing: close) }
-    send(response, body, closing: close, to: client)
+    send(&response, closing: close, to: client)
+    info.responseBodyBytes = UInt64(body.count)
+    if !body.isEmpty { body.withUnsafeBufferPointer { send(body: $0, to: client) } }
+    sendEnd(trailers: nil, to: client)
     finish()
     client.exchangeEnded(keepAlive: !close)
   }
 
-  private func render(_ answer: ProxyReply) -> (ResponseHead, body: [UInt8]) {
-    var response = ResponseHead()
+  private func render(_ answer: ProxyReply, into response: inout ResponseHead) -> [UInt8] {
     let body = answer.write(into: &response, isGRPC: isGRPC, answering: head.method) { headers in
       if answer.takesRouteChanges { applyResponseChanges(&headers) }
     }
@@ -33,16 +36,9 @@ extension Exchange {
     worker.addDate(to: &response.headers)
     if answer.answer.status >= 400 { tellRequestID(&response.headers) }
     grpc?.status = GRPCStatus.read(response.headers)
-    if let web = grpc?.web { response.headers.set(Names.contentType, web.responseType) }
-    info.notes?.answers(with: response.headers, at: now, isUpstreams: false)
-    return (response, body)
-  }
 
-  private func send(_ response: ResponseHead, _ body: [UInt8], closing: Bool, to client: any Downstream) {
-    info.responseHeadBytes = UInt64(client.respond(response, closing: closing))
-    info.responseBodyBytes = UInt64(body.count)
-    if !body.isEmpty { body.withUnsafeBufferPointer { client.write($0) } }
-    client.end(trailers: nil)
+    info.notes?.answers(with: response.headers, at: now, isUpstreams: false)
+    return body
   }
 
   /// Answers bytes that are no request; nothing in them was understood, so nothing is routed or counted for a flow.

@@ -87,25 +87,13 @@ extension Exchange {
     return index
   }
 
-  private var callsGRPC: Bool {
+  var callsGRPC: Bool {
     guard let value = head.headers.value(.contentType) else { return false }
     let bytes = head.headers.bytes
     let type = bytes.span.extracting(value)
     let name = Names.grpc
     return Bytes.hasPrefix(type, name.span)
       && (type.count == name.count || type[name.count] == 0x2B || type[name.count] == 0x3B)
-  }
-
-  /// A browser's gRPC-Web call is gRPC from here on, where the port says that browsers call it so. Others translate for
-  /// themselves, or mean it as it is.
-  func beginWeb(_ protocol: @autoclosure () -> PortProtocol) {
-    guard head.method == .post, !isGRPC, `protocol`() == .grpcWeb, let type = head.headers.value(.contentType),
-      let web = GRPCWeb(contentType: head.headers.copy(type))
-    else { return }
-    grpc = GRPCCall(web: web)
-    head.headers.set(Names.contentType, web.requestType)
-    head.headers.set(Names.te, Names.trailers)
-    head.forgetLength()
   }
 
   // MARK: Normalise
@@ -159,8 +147,7 @@ extension Exchange {
   private func decide() {
     readOverrides()
     if peers.inbound != nil {
-      beginWeb(peers.inbound?.protocol ?? .auto)
-      return beginAttempt()
+      return selectBuiltinFilters() ? beginAttempt() : ()
     }
     let selected = state.filters == nil ? nil : selectClientFilters()
     if isGateway {
@@ -184,7 +171,7 @@ extension Exchange {
       if routing.facts.asksAuthorizers, !admitByRoute() { return }
       routing.cluster = cluster
       routing.clusterState = worker.clusterManager[cluster]
-      beginWeb(translatesAllWeb ? .grpcWeb : snapshot.clusters[cluster].protocol)
+      guard selectBuiltinFilters() else { return }
       guard let delay = routing.plan.fault.delay else { return afterDelay() }
       info.flags.insert(.delayInjected)
       pause(delay, then: .fault)

@@ -7,6 +7,30 @@ import Traffic
 
 /// Sends the request to the upstream: the head, then the body as it comes from the client.
 extension Exchange {
+  /// Starts the built-in filters that the route selects. False when they have refused the part of the body that is there.
+  @inline(__always) func selectBuiltinFilters() -> Bool {
+    guard routing.builtins == nil, !head.wantsUpgrade,
+      let chain = BuiltinFilterChain.select(for: &head, on: SelectedRoute(of: self))
+    else { return true }
+    return start(chain)
+  }
+
+  private func start(_ builtins: BuiltinFilterChain) -> Bool {
+    routing.builtins = builtins
+    if grpc == nil, callsGRPC { grpc = GRPCCall() }
+    // The body has been read meanwhile where an admission step has paused the request.
+    guard body.hasEnded || !body.replay.isEmpty else { return true }
+    let decoded = builtins.decode(body.replay, isLast: body.hasEnded)
+    if let failure = builtins.failure {
+      requestBodyFailed(failure)
+      return false
+    }
+    body.replay = []
+    grpc?.requestMessages = GRPCMessageCounter()
+    decoded.withUnsafeBufferPointer { forwardBody($0) }
+    return true
+  }
+
   /// Hands head and known body bytes to the upstream.
   func send(on upstream: any Upstream) {
     phase = .sending
@@ -64,12 +88,16 @@ extension Exchange {
         if bodyFilters?.takesRequestBody == false { return }
         switch try client.nextBodyEvent() {
         case .data:
-          if grpc?.web?.isMalformed == true { throw MessageError(.malformedBase64) }
+          if let failure = routing.builtins?.failure { throw failure }
         case .needMore:
           attempt.upstream?.flush()
           return
         case .end:
-          if grpc?.web?.isCut == true { throw MessageError(.malformedBase64) }
+          if let builtins = routing.builtins {
+            let last = builtins.decode([], isLast: true)
+            if let failure = builtins.failure { throw failure }
+            last.withUnsafeBufferPointer { takeBody($0) }
+          }
           if let bodyFilters { return bodyFilters.requestEnded(trailers: client.requestTrailers) }
           endRequest()
           if routing.plan.mirrors != 0, body.isReplayable { sendMirrors(body.replay) }
@@ -116,7 +144,7 @@ extension Exchange {
     if let tunnel { return tunnel.received(bytes) }
     info.requestBodyBytes += UInt64(bytes.count)
     client?.touch()
-    if let web = grpc?.web { return web.decode(bytes).withUnsafeBufferPointer { takeBody($0) } }
+    if let builtins = routing.builtins { return builtins.decode(bytes).withUnsafeBufferPointer { takeBody($0) } }
     takeBody(bytes)
   }
 

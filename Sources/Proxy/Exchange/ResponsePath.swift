@@ -59,17 +59,13 @@ extension Exchange: UpstreamObserver {
     info.details = "via_upstream"
     info.upstreamLocalAddress = !worker.state.isLogging ? "" : upstream.localAddressText
     editResponse(&response)
-    if let web = grpc?.web {
-      response.headers.set(Names.contentType, web.responseType)
-      response.forgetLength()
-    }
     if peers.inbound != nil, head.wantsUpgrade, (200..<300).contains(response.status), let name = ResponseFields.notSwitched {
       response.headers.add(name, Names.yes)
     }
     info.closesAfter = mustCloseAfter
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
     if let filters { return filters.respond(response) }
-    info.responseHeadBytes = UInt64(client.respond(response, closing: info.closesAfter))
+    send(&response, closing: info.closesAfter, to: client)
   }
 
   /// Tells the balancer how the endpoint did. A gRPC answer says so in its trailers.
@@ -118,7 +114,7 @@ extension Exchange: UpstreamObserver {
     guard phase == .responding || phase == .tunnel, let client else { return }
     info.responseBodyBytes += UInt64(bytes.count)
     grpc?.responseMessages.pass(bytes)
-    if let web = grpc?.web { web.encode(bytes).withUnsafeBufferPointer { client.write($0) } } else { client.write(bytes) }
+    send(body: bytes, to: client)
     client.touch()
     if client.pendingOutput >= ProxyLimits.outputHighWater { attempt.upstream?.pause() }
   }
@@ -136,12 +132,7 @@ extension Exchange: UpstreamObserver {
     if let trailers, grpc?.status == nil { grpc?.status = GRPCStatus.read(trailers) }
     if grpc?.isJudgedLater == true { settleAttempt(status: grpc?.status.map(GRPCStatus.http) ?? 200) }
     info.notes?.ends(with: trailers, at: now)
-    if let web = grpc?.web, let trailers {
-      web.frame(trailers).withUnsafeBufferPointer { client.write($0) }
-      client.end(trailers: nil)
-    } else {
-      client.end(trailers: trailers)
-    }
+    sendEnd(trailers: trailers, to: client)
     attempt.upstream = nil
     // What the head said holds: a client told to keep the connection may have sent its next request already.
     let keepAlive = !info.closesAfter && phase == .responding

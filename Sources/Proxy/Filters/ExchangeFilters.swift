@@ -251,7 +251,7 @@ final class ExchangeFilters: FilterChainOwner {
     }
     responseFraming = isForHEAD ? BodyFraming.none : head.framing
     exchange.info.notes?.response = head.headers
-    exchange.info.responseHeadBytes = UInt64(client.respond(head, closing: exchange.info.closesAfter))
+    exchange.send(&head, closing: exchange.info.closesAfter, to: client)
     return true
   }
 }

@@ -1,0 +1,28 @@
+import HTTPCodec
+
+// Every final response reaches the client by these, through the built-in filters: an upstream's, a plug-in's and the proxy's own.
+extension Exchange {
+  @inline(__always) func send(_ response: inout ResponseHead, closing: Bool, to client: any Downstream) {
+    if let builtins = routing.builtins {
+      builtins.encode(&response, answering: head.method)
+      info.notes?.response = response.headers
+    }
+    info.responseHeadBytes = UInt64(client.respond(response, closing: closing))
+  }
+
+  @inline(__always) func send(body bytes: UnsafeBufferPointer<UInt8>, to client: any Downstream) {
+    guard let builtins = routing.builtins else { return client.write(bytes) }
+    write(builtins.encode(bytes), to: client)
+  }
+
+  @inline(__always) func sendEnd(trailers: HeaderBlock?, to client: any Downstream) {
+    guard let builtins = routing.builtins else { return client.end(trailers: trailers) }
+    var trailers = trailers
+    write(builtins.endResponse(trailers: &trailers), to: client)
+    client.end(trailers: trailers)
+  }
+
+  private func write(_ encoded: [UInt8], to client: any Downstream) {
+    if !encoded.isEmpty { encoded.withUnsafeBufferPointer { client.write($0) } }
+  }
+}

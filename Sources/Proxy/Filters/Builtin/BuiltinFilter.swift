@@ -1,0 +1,51 @@
+import HTTPCodec
+import SnapshotModel
+import Traffic
+
+/// A transformation of one request and its response that is part of the proxy and that a route selects.
+///
+/// Built-in filters stand next to the client, so plug-ins, retries, mirrors and upstreams all see the decoded messages. They run at once
+/// and never pause a stream. A filter that changes the length of a body takes it out of the head: `forgetLength`, `reframe`.
+protocol BuiltinFilter: AnyObject {
+  /// The filter for a request, whose head it may change; nil where it does not apply. Every request asks, so check cheap things first.
+  static func select(for head: inout RequestHead, on route: SelectedRoute) -> Self?
+
+  /// Changes the next part of the request's body. The last part may be empty.
+  func decode(_ body: inout [UInt8], isLast: Bool) throws(MessageError)
+  /// Changes the head of the response, also of the proxy's own.
+  func encode(_ head: inout ResponseHead)
+  /// Changes the next part of the response's body.
+  func encode(_ body: inout [UInt8])
+  /// Returns the bytes that end the response's body.
+  func endResponse(trailers: inout HeaderBlock?) -> [UInt8]
+}
+
+extension BuiltinFilter {
+  func decode(_ body: inout [UInt8], isLast: Bool) throws(MessageError) {}
+  func encode(_ head: inout ResponseHead) {}
+  func encode(_ body: inout [UInt8]) {}
+  func endResponse(trailers: inout HeaderBlock?) -> [UInt8] { [] }
+}
+
+/// The configuration by which a filter is selected. Each part is looked up only when a filter asks for it.
+struct SelectedRoute {
+  private let exchange: Exchange
+
+  init(of exchange: Exchange) { self.exchange = exchange }
+
+  /// Nil for a request that came for a workload of this node.
+  var route: Route? { exchange.route }
+
+  /// A setting of the gateway's listener; nil for a request that passes none. A copy of the listener would retain all of its parts.
+  @inline(__always) func listener<Value>(_ setting: (borrowing GatewayListener) -> Value) -> Value? {
+    guard exchange.isGateway, let index = exchange.caller.gateway(in: exchange.state) else { return nil }
+    return setting(exchange.snapshot.gateways[index])
+  }
+
+  /// The protocol that the destination's port declares.
+  var portProtocol: PortProtocol {
+    if let inbound = exchange.peers.inbound { return inbound.protocol }
+    guard case .forward(let cluster, _) = exchange.routing.plan.outcome else { return .auto }
+    return exchange.snapshot.clusters[cluster].protocol
+  }
+}
