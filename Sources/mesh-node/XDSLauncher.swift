@@ -64,9 +64,9 @@ final class XDSLauncher {
       )
     }
     guard let proxy = sidecarProxy(registration) else { return written.keys.contains { $0 != Self.grpcFile } }
-    let descriptor = blockingSocket(proxy.ip?.isV6 == true ? AF_INET6 : AF_INET)
-    defer { close(descriptor) }
-    return proxy.withSockaddr { connect(descriptor, $0, $1) } == 0
+    let family = proxy.ip?.isV6 == true ? AF_INET6 : AF_INET
+    guard let connection = try? BlockingConnection(family: family, timeout: .seconds(1)) else { return false }
+    return withExtendedLifetime(connection) { proxy.withSockaddr { connect(connection.descriptor, $0, $1) } == 0 }
   }
 
   /// Variables of the application.
