@@ -22,15 +22,21 @@ struct AdminClient: Sendable {
     self.socketPath = socketPath
   }
 
-  func get<Answer: Decodable>(_ path: String, as type: Answer.Type = Answer.self, timeout: Duration = .seconds(10)) throws
-    -> Answer
-  {
-    try decode(exchange("GET", path, body: [], timeout: timeout))
+  /// - Parameter query: `name=value&…`, escaped.
+  func call<Response: Decodable>(
+    _ route: AdminRoute<NoBody, Response>, query: String = "", timeout: Duration = .seconds(10)
+  ) throws -> Response {
+    try decode(exchange(route.method, route.target(query), body: [], timeout: timeout))
   }
 
-  /// The body of a response that is not JSON.
-  func bytes(_ path: String, timeout: Duration = .seconds(60)) throws -> [UInt8] {
-    let answer = try exchange("GET", path, body: [], timeout: timeout)
+  func call<Request: Encodable, Response: Decodable>(
+    _ route: AdminRoute<Request, Response>, _ body: Request, timeout: Duration = .seconds(10)
+  ) throws -> Response {
+    try decode(exchange(route.method, route.path, body: Array(JSONEncoder().encode(body)), timeout: timeout))
+  }
+
+  func bytes(_ route: AdminRoute<NoBody, RawBody>, query: String = "") throws -> [UInt8] {
+    let answer = try exchange(route.method, route.target(query), body: [], timeout: .seconds(60))
     if answer.status / 100 == 2 { return answer.body }
     if let failure = try? JSONDecoder().decode(AdminFailure.self, from: Data(answer.body)) { throw failure }
     throw CommandFailure("node \(node) answered with status \(answer.status)")
@@ -38,25 +44,21 @@ struct AdminClient: Sendable {
 
   /// Configuration objects, of which there may be very many.
   func objects(_ query: String) throws -> [StoredObjectInfo] {
-    let answer = try bytes("/v1/objects?\(query)")
+    let answer = try bytes(AdminAPI.objects, query: query)
     do { return try StoredObjectInfo.list(parsing: answer) } catch {
       throw CommandFailure("node \(node) answered something this version does not understand: \(error)")
     }
   }
 
-  func post<Answer: Decodable>(
-    _ path: String, _ body: some Encodable, as type: Answer.Type = Answer.self, timeout: Duration = .seconds(10)
-  ) throws -> Answer {
-    try decode(exchange("POST", path, body: Array(JSONEncoder().encode(body)), timeout: timeout))
+  func open<Line>(_ route: AdminRoute<NoBody, JSONLines<Line>>, query: String) throws -> AdminStream<Line> {
+    AdminStream(try send(route.method, route.target(query), body: [], timeout: .seconds(5)))
   }
 
-  /// Sends a request whose response is a stream of JSON lines.
-  func open(_ path: String, _ body: some Encodable) throws -> AdminStream {
-    AdminStream(try send("POST", path, body: Array(JSONEncoder().encode(body)), timeout: .seconds(5)))
+  func open<Request: Encodable, Line>(_ route: AdminRoute<Request, JSONLines<Line>>, _ body: Request) throws -> AdminStream<
+    Line
+  > {
+    AdminStream(try send(route.method, route.path, body: Array(JSONEncoder().encode(body)), timeout: .seconds(5)))
   }
-
-  /// Asks for a stream of JSON lines.
-  func open(_ path: String) throws -> AdminStream { AdminStream(try send("GET", path, body: [], timeout: .seconds(5))) }
 
   /// Whether some process has the socket, answering or not.
   var isListening: Bool { (try? connected(timeout: .seconds(1))) != nil }
@@ -73,7 +75,8 @@ struct AdminClient: Sendable {
       "node \(node) answered with status \(answer.status): \(String(decoding: answer.body.prefix(300), as: UTF8.self))")
   }
 
-  private func exchange(_ method: String, _ path: String, body: [UInt8], timeout: Duration) throws -> HTTPResponse {
+  /// By path, for Envoy's admin socket; routes of a node go through `call`.
+  func exchange(_ method: String, _ path: String, body: [UInt8], timeout: Duration) throws -> HTTPResponse {
     let connection = try send(method, path, body: body, timeout: timeout)
     do {
       let response = try connection.readResponse(bodyBytesMax: CommandLineLimits.answerBytesMax)
@@ -163,4 +166,8 @@ extension AdminClient {
     var status = stat()
     return stat(socketPath, &status) == 0 ? status.st_uid : nil
   }
+}
+
+extension AdminRoute {
+  fileprivate func target(_ query: String) -> String { query.isEmpty ? path : "\(path)?\(query)" }
 }

@@ -1,10 +1,10 @@
+import Nodes
 import FoundationEssentials
 import Glibc
 import HTTPCodec
-import Nodes
 
 /// The open response to a streaming request: one JSON value a line.
-final class AdminStream {
+final class AdminStream<Line: Decodable> {
   private let connection: BlockingConnection
   private var parser = ResponseParser()
   private var head = ResponseHead()
@@ -18,7 +18,7 @@ final class AdminStream {
   var descriptor: Int32 { connection.descriptor }
 
   /// The lines that have arrived, without waiting for more. Throws the node's error if it refused the stream.
-  func readAvailable<Line: Decodable>(_ type: Line.Type) throws -> [Line] {
+  func readAvailable() throws -> [Line] {
     var chunk = [UInt8](repeating: 0, count: 16 * 1024)
     while !hasEnded {
       let count = recv(descriptor, &chunk, chunk.count, Int32(MSG_DONTWAIT))
@@ -36,9 +36,9 @@ final class AdminStream {
   }
 
   /// Waits for lines; none when the stream has ended.
-  func next<Line: Decodable>(_ type: Line.Type) throws -> [Line] {
+  func next() throws -> [Line] {
     while true {
-      let lines = try readAvailable(type)
+      let lines = try readAvailable()
       if !lines.isEmpty || hasEnded { return lines }
       var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
       poll(&entry, 1, -1)

@@ -77,7 +77,7 @@ struct SystemService {
     let client = Self.client(of: try ClusterFile(readingFile: InstalledNode.clusterFile))
     // They may not have heard its address yet.
     for _ in 0..<5 {
-      guard let found = try? client.get("/v1/reachability", as: ReachabilityInfo.self) else { break }
+      guard let found = try? client.call(AdminAPI.reachability) else { break }
       if found.problem != nil || !found.reachedFrom.isEmpty { return found.problem }
       try await Task.sleep(for: .milliseconds(200))
     }
@@ -97,7 +97,7 @@ struct SystemService {
     do { try systemctl("restart") } catch { throw failure("node \(node.name) did not start") }
     let deadline = ContinuousClock.now + timeout
     while ContinuousClock.now < deadline {
-      if let status = try? client.get("/v1/status", as: NodeStatus.self), isDone(status) { return status }
+      if let status = try? client.call(AdminAPI.status), isDone(status) { return status }
       try await Task.sleep(for: .milliseconds(200))
     }
     throw failure("node \(node.name) is no member of the cluster after \(Int(timeout.inSeconds)) s")

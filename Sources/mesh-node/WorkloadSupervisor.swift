@@ -1,6 +1,6 @@
+import Nodes
 import Glibc
 import Networking
-import Nodes
 import Primitives
 
 /// Keeps one workload registered while its command runs; survives restarts of the node.
@@ -12,7 +12,7 @@ final class WorkloadSupervisor {
   private let stopTimeout: Duration
   /// Where the application asks for a certificate.
   private let workloadSocket: String
-  private var stream: AdminStream?
+  private var stream: AdminStream<WorkloadEventLine>?
   private var child: ChildProcess?
   private var registration: WorkloadEventLine?
   /// The proxy address that the application was given.
@@ -87,7 +87,7 @@ final class WorkloadSupervisor {
 
   private func register() throws {
     do {
-      stream = try client.open("/v1/workloads", request)
+      stream = try client.open(AdminAPI.register, request)
       saidNodeIsAway = false
     } catch let error as CommandFailure {
       // The registration would be refused for ever. A running application is not ended for that.
@@ -113,7 +113,7 @@ final class WorkloadSupervisor {
   private func readEvents() throws {
     guard let stream else { return }
     do {
-      for event in try stream.readAvailable(WorkloadEventLine.self) { try handle(event) }
+      for event in try stream.readAvailable() { try handle(event) }
     } catch let failure as AdminFailure {
       // A refusal for a reason of ours ends the command; a node that is starting or stopping is asked again.
       guard failure.code == .unavailable else { throw failure }
@@ -209,7 +209,7 @@ extension AdminClient {
   /// Returns the node's message, once the workload has answered its requests.
   func withdraw(_ workload: String, in namespace: String) throws -> String {
     let body = ["workload": workload, "namespace": namespace]
-    return try post("/v1/workloads/withdraw", body, as: [String: String].self, timeout: .seconds(15))["message"] ?? "withdrawn"
+    return try call(AdminAPI.withdraw, body, timeout: .seconds(15))["message"] ?? "withdrawn"
   }
 
   /// Whether this user may not reach the socket, running node or not.

@@ -1,8 +1,8 @@
+import Nodes
 import Cluster
 import EnvoyAPI
 import Glibc
 import Networking
-import Nodes
 import Primitives
 import SnapshotModel
 
@@ -51,7 +51,7 @@ final class XDSLauncher {
     guard !options.role.isEnvoy, ContinuousClock.now >= nextRenewal else { return }
     defer { nextRenewal = .now + Self.renewalInterval }
     // While the node is away, the files stay as they are.
-    let credentials = try? client.get("/v1/workloads/credentials", as: WorkloadCredentials.self, timeout: Self.renewalInterval)
+    let credentials = try? client.call(AdminAPI.workloadCredentials, timeout: Self.renewalInterval)
     for (name, text) in credentials?.files ?? [:] { try write(name, Array(text.utf8)) }
   }
 
@@ -80,10 +80,12 @@ final class XDSLauncher {
   func drain(within limit: Duration) {
     guard envoy != nil else { return }
     let admin = AdminClient(node: "envoy", socketPath: path(Self.adminSocket))
-    if options.role == .envoyGateway { _ = try? admin.post("/drain_listeners", "", as: String.self, timeout: limit) }
+    if options.role == .envoyGateway { _ = try? admin.exchange("POST", "/drain_listeners", body: [], timeout: limit) }
     let deadline = ContinuousClock.now + limit
-    while ContinuousClock.now < deadline, let page = try? admin.bytes(Self.activeRequests, timeout: limit) {
-      let lines = page.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
+    while ContinuousClock.now < deadline, let page = try? admin.exchange("GET", Self.activeRequests, body: [], timeout: limit),
+      page.status == 200
+    {
+      let lines = page.body.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
       guard lines.contains(where: { $0.contains("_active: ") && !$0.hasSuffix(": 0") }), Signals.pending().isEmpty else {
         return
       }

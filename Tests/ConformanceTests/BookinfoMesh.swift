@@ -1,7 +1,7 @@
+import Nodes
 import FoundationEssentials
 import Glibc
 import MeshObjects
-import Nodes
 import TestSupport
 import Testing
 

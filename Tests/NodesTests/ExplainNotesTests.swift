@@ -24,7 +24,9 @@ extension ProcessTests {
       let request = ExplainRequest(
         from: nil, gatewayPort: 8081, namespace: "default", method: "GET", url: "http://api.example/", headers: [])
       let notes = try await eventually("explain to know the rule") { () async throws -> [String]? in
-        guard let notes = try? await AdminRoutes(node: node).explain(request).notes, !notes.isEmpty else { return nil }
+        guard let notes = try? await RequestExplainer(node: node.services).explain(request).notes, !notes.isEmpty else {
+          return nil
+        }
         return notes
       }
       #expect(notes.count == 1 && notes[0].hasPrefix("VirtualService default/api.example spec.http[0]: "), "\(notes)")

@@ -26,7 +26,7 @@ extension ProcessTests {
         },
         "\(gateway.findings)")
 
-      let routes = AdminRoutes(node: node)
+      let routes = ClusterStatus(node: node.services)
       try await eventually("the node to show the certificate") {
         await routes.certificates().contains {
           $0.kind == "gateway" && $0.name.hasPrefix("shop/entrance/") && $0.state == "expired"

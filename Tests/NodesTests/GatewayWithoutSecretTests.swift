@@ -25,7 +25,7 @@ extension ProcessTests {
         from: nil, gatewayPort: 8443, namespace: "default", method: "GET", url: "https://shop.example/", headers: [])
       try await eventually("explain to say why HTTPS fails") {
         do {
-          _ = try await AdminRoutes(node: node).explain(request)
+          _ = try await RequestExplainer(node: node.services).explain(request)
           return false
         } catch let failure as AdminFailure {
           return failure.message.contains("TLS handshakes") && failure.message.contains("there is no Secret shop")

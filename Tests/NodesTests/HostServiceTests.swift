@@ -1,6 +1,6 @@
+import Nodes
 import Glibc
 import Networking
-import Nodes
 import TestSupport
 import Testing
 

@@ -18,7 +18,7 @@ extension ProcessTests {
       for (node, words) in [(first, "the clock of n2 is "), (second, "the clock of n1 is ")] {
         let direction = node === first ? " s ahead of this node's" : " s behind this node's"
         try await eventually("\(node.node.name) to say that the clocks differ") {
-          let notes = await AdminRoutes(node: node).status().notes
+          let notes = await ClusterStatus(node: node.services).status().notes
           return notes.contains { $0.hasPrefix(words) && $0.contains(direction) && $0.contains("one time server") }
         }
         try await eventually("the log of \(node.node.name) to say so") {

@@ -1,5 +1,5 @@
-import Glibc
 import Nodes
+import Glibc
 import TestSupport
 import Testing
 

@@ -4,8 +4,8 @@ import Glibc
 import TestSupport
 import Testing
 
-@testable import MeshActors
 @testable import Nodes
+@testable import MeshActors
 
 extension ProcessTests {
   @Suite struct SafeStarts {
@@ -79,7 +79,7 @@ extension ProcessTests {
       let release = DispatchSemaphore(value: 0)
       let compilation = Task { await node.snapshots.stall(at: node.cluster.view, until: release) }
       try await eventually("its status to say so") {
-        let status = await AdminRoutes(node: node).status()
+        let status = await ClusterStatus(node: node.services).status()
         return !status.ready && status.notes.contains { $0.contains("the compiler is stuck") }
       }
       release.signal()

@@ -22,7 +22,9 @@ extension ProcessTests {
       let application = try cluster.silentApplication(on: node, port: 9080)
       let outbound = try await cluster.register("details", on: node, port: 9080)
       let client = try hangingRequest(to: "details", through: outbound, of: node)
-      try await eventually("the request to be under way") { await AdminRoutes(node: node).status().requests.total == 1 }
+      try await eventually("the request to be under way") {
+        await ClusterStatus(node: node.services).status().requests.total == 1
+      }
       await cluster.stop(drain: .seconds(1))
       // The client was there to the end.
       client.shutDownSending()
@@ -39,12 +41,14 @@ extension ProcessTests {
       _ = try await cluster.register("details", on: second, port: 9080)
       let outbound = try await cluster.register("caller", on: first, port: 9081)
       try await eventually("n1 to know details") {
-        await AdminRoutes(node: first).services().contains {
+        await ServiceDirectory(node: first.services).services().contains {
           $0.name == "details" && $0.endpoints.contains { $0.health == "healthy" }
         }
       }
       var clients = [try hangingRequest(to: "details", through: outbound, of: first)]
-      try await eventually("the request to be under way") { await AdminRoutes(node: first).status().requests.total == 1 }
+      try await eventually("the request to be under way") {
+        await ClusterStatus(node: first.services).status().requests.total == 1
+      }
       let stopping = Task { await first.stop(drain: .seconds(600)) }
       try await eventually("n1 to take no new client") { (try? RawClient(first.node.address, outbound)) == nil }
 

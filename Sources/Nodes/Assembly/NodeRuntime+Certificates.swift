@@ -2,63 +2,8 @@ import Cluster
 import Consensus
 import MeshActors
 import Networking
-import Primitives
 import Proxy
 import SnapshotModel
-
-/// A certificate that this node shows to somebody, or trusts.
-struct HeldCertificate {
-  enum Kind: String {
-    case node, workload, gateway, ca
-    /// By which a gateway judges its clients.
-    case clientAuthority = "client-ca"
-  }
-  enum State: String {
-    case valid, expiring, expired
-    case notYetValid = "not-yet-valid"
-
-    var isUsable: Bool { self == .valid || self == .expiring }
-  }
-
-  let name: String
-  let kind: Kind
-  let certificate: Certificate
-  /// What to do when it ends soon.
-  let remedy: String
-
-  /// Expiring in the last fifth of its life, at most three months: the nodes renew their own before.
-  func state(at now: Int64) -> State {
-    if now >= certificate.notAfter { return .expired }
-    if now < certificate.notBefore { return .notYetValid }
-    // The mesh back-dates its own, which would make up most of a short life.
-    let backdated = kind == .node || kind == .workload ? TLSLimits.certificateBackdateSeconds : 0
-    let warning = min((certificate.notAfter - certificate.notBefore - backdated) / 5, Self.warningSecondsMax)
-    return certificate.notAfter - now < warning ? .expiring : .valid
-  }
-  private static let warningSecondsMax: Int64 = 90 * 86_400
-
-  /// What to say of it; nil while it is valid for long.
-  func note(at now: Int64) -> String? {
-    let end = AdminRoutes.time(seconds: certificate.notAfter)
-    return switch state(at: now) {
-    case .valid: nil
-    case .expired: "the \(words) expired at \(end): \(remedy)"
-    case .notYetValid:
-      "the \(words) is not valid before \(AdminRoutes.time(seconds: certificate.notBefore)): "
-        + "correct this host's clock if it is behind; otherwise \(remedy)"
-    case .expiring: "the \(words) ends at \(end): \(remedy)"
-    }
-  }
-
-  private var words: String {
-    switch kind {
-    case .node, .workload: "certificate of \(name)"
-    case .gateway: "certificate of Gateway \(name)"
-    case .ca: "authority \(name)"
-    case .clientAuthority: "authority for clients of Gateway \(name)"
-    }
-  }
-}
 
 extension NodeRuntime {
   var certificates: [HeldCertificate] {
@@ -86,6 +31,12 @@ extension NodeRuntime {
       }
       return own + (await snapshots.serving?.snapshot.gatewayCertificates ?? []) + above + authorities
     }
+  }
+
+  /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
+  nonisolated var nodeAuthorities: [Certificate] {
+    let own = parts.authority.certificate
+    return [own] + cluster.view.control.trust.anchors.compactMap { try? Certificate(der: $0.certificate) }.filter { $0 != own }
   }
 
   var certificateSpans: [CertificateSpan] {

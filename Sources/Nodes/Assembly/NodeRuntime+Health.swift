@@ -1,27 +1,17 @@
 import Cluster
 import Consensus
-import HTTPCodec
 import MeshActors
 import Proxy
 import SnapshotModel
 
-/// `/healthz/ready` and `/healthz/live` on the health port.
-struct HealthPage {
-  let node: NodeRuntime
-
-  func answer(_ request: HTTPRequest) async -> HTTPResponse {
-    switch request.path {
-    case "/healthz/ready":
-      let reasons = await node.reasonsNotReady
-      if reasons.isEmpty { return HTTPResponse(status: 200, text: "ready\n") }
-      return HTTPResponse(status: 503, text: reasons.joined(separator: "\n") + "\n")
-    case "/healthz/live": return HTTPResponse(status: 200, text: "alive\n")
-    default: return HTTPResponse(status: 404, text: "health is at /healthz/ready and /healthz/live\n")
-    }
-  }
-}
-
 extension NodeRuntime {
+  /// What keeps this node from storing changes, now or soon; nil while nothing does.
+  nonisolated var storageTrouble: String? {
+    if let failure = cluster.view.failure { return failure }
+    guard let free = DiskSpace(at: parts.directory)?.availableBytes, free < DiskSpace.bytesMin else { return nil }
+    return "the disk of this node is full (\(free >> 20) MiB are free for \(parts.directory))"
+  }
+
   /// What keeps this node from carrying traffic; empty when it is ready.
   var reasonsNotReady: [String] {
     get async {

@@ -1,6 +1,5 @@
 import Cluster
 import Glibc
-import HTTPCodec
 import HTTPServer
 import MeshActors
 import Networking
@@ -19,7 +18,11 @@ extension NodeRuntime {
   // MARK: The process that ends
 
   /// Starts the program that is installed now. When that fails, nothing has changed.
-  func prepareReload(drain: Duration) async throws -> pid_t {
+  func prepareReload(drainSeconds: Double?) async throws -> pid_t {
+    let seconds = drainSeconds ?? ReloadLimits.drain.inSeconds
+    guard (0...ReloadLimits.drainMax.inSeconds).contains(seconds) else {
+      throw AdminFailure(code: .invalid, message: "the drain time of a reload is between 0s and 24h")
+    }
     guard case .idle = reload, !isStopping, !isResuming else {
       throw AdminFailure(code: .conflict, message: "node \(node.name) is starting, stopping or reloading; try again afterwards")
     }
@@ -29,7 +32,7 @@ extension NodeRuntime {
     reload = .preparing
     do {
       let successor = try await Successor(program: program, of: parts)
-      reload = .prepared(successor, drain: drain)
+      reload = .prepared(successor, drain: .seconds(seconds))
       return successor.process
     } catch {
       reload = .idle
@@ -77,7 +80,7 @@ extension NodeRuntime {
 
   /// Commands, health checks and scrapes would wait in the queues of sockets that nobody serves.
   private func refuseRequests(because reason: String) {
-    let response = AdminRoutes.response(to: AdminFailure(code: .unavailable, message: reason))
+    let response = AdminFailure(code: .unavailable, message: reason).response
     for server in servers {
       loop.post { [log] in
         do throws(SystemError) { try server.value.restart { $1.respond(response) } } catch { log.error("\(error)") }

@@ -1,10 +1,7 @@
-import Cluster
 import EnvoyAPI
-import HTTPCodec
 import HTTPServer
 import MeshActors
 import Networking
-import Primitives
 
 // The sockets on which the node itself answers: admin, Workload API, xDS, metrics, health and dashboard.
 extension NodeRuntime {
@@ -15,8 +12,9 @@ extension NodeRuntime {
       if let obstacle = group.obstacle(above: parts.directory) { log.warning(obstacle) }
     }
     try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, isForGroup: file.adminGroup != nil) {
-      [self] request, exchange in
-      await AdminRoutes(node: self, client: exchange.peer).answer(request, exchange)
+      [server = AdminServer(node: services)] request, exchange in
+      // The mode of the socket decides who may connect, and each of these users may do everything.
+      await server.answer(request, exchange, permissions: [.read, .administer])
     }
     serveWorkloadAPI()
     serveXDS()
@@ -36,8 +34,9 @@ extension NodeRuntime {
   /// Nothing that the mesh does needs it.
   private func serveDashboard() {
     do {
-      try serve(dashboard.listen(for: node), bodyBytesMax: DashboardLimits.bodyBytesMax) { [self] request, exchange in
-        exchange.respond(await DashboardServer(node: self).answer(request))
+      try serve(adminState.dashboard.listen(nodeAddress: node.address), bodyBytesMax: DashboardLimits.bodyBytesMax) {
+        [server = DashboardServer(node: services)] request, exchange in
+        exchange.respond(await server.answer(request))
       }
     } catch { log.warning("no dashboard: \(error)") }
   }

@@ -5,7 +5,6 @@ import HTTPClient
 import HTTPServer
 import Membership
 import MeshActors
-import MeshCompiler
 import MeshObjects
 import Networking
 import Primitives
@@ -27,7 +26,7 @@ actor NodeRuntime {
   private nonisolated let actors: [any MeshActor]
   nonisolated let ownTraffic: TrafficRecorder
   nonisolated let meshTraffic: TrafficCollection
-  nonisolated let overview: OverviewCache
+  nonisolated let adminState: AdminState
   nonisolated let discovery: DiscoveryController
   nonisolated let workloads: LocalWorkloads
   nonisolated let identities: CertificateManager
@@ -40,10 +39,8 @@ actor NodeRuntime {
   nonisolated let startedAt = ContinuousClock.now
   private nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
-  nonisolated let gatewayConditions = GatewayConditions()
   nonisolated let kubernetes = KubernetesEndpoint()
   nonisolated let applicationMetrics: ApplicationMetricsReader
-  nonisolated let dashboard = Dashboard()
 
   nonisolated var file: ClusterFile { parts.file }
   nonisolated var node: ClusterFile.Node { parts.node }
@@ -89,7 +86,7 @@ actor NodeRuntime {
 
     ownTraffic = TrafficRecorder(proxy: proxy, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
-    overview = OverviewCache(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
+    adminState = AdminState(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
     modules = parts.modules(system, cluster, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [
@@ -124,7 +121,7 @@ actor NodeRuntime {
   func start() async throws {
     diagnosis = DiagnosisActor(actorSystem: system) { [weak self] part in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
-      return try await NodeReport(self).files(ofPart: part)
+      return try await NodeReport(node: services).files(ofPart: part)
     }
     await workloads.require(certificatesOf: identities)
     if parts.isResuming { await holdListeners() }

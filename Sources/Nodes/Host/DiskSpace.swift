@@ -1,4 +1,3 @@
-import Cluster
 import Glibc
 
 /// The room on the disk of a data directory.
@@ -15,14 +14,5 @@ struct DiskSpace {
     let takesFiles = status.f_flag & UInt(ST_RDONLY) == 0 && (status.f_files == 0 || status.f_favail > 0)
     let (bytes, overflow) = UInt64(status.f_bavail).multipliedReportingOverflow(by: UInt64(status.f_frsize))
     availableBytes = takesFiles ? (overflow ? .max : bytes) : 0
-  }
-}
-
-extension NodeRuntime {
-  /// What keeps this node from storing changes, now or soon; nil while nothing does.
-  nonisolated var storageTrouble: String? {
-    if let failure = cluster.view.failure { return failure }
-    guard let free = DiskSpace(at: parts.directory)?.availableBytes, free < DiskSpace.bytesMin else { return nil }
-    return "the disk of this node is full (\(free >> 20) MiB are free for \(parts.directory))"
   }
 }

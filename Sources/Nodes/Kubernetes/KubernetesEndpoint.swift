@@ -1,17 +1,13 @@
 import Cluster
-import Consensus
 import Glibc
 import HTTPCodec
 import HTTPServer
 import KubernetesAPI
 import Networking
-import Primitives
 import Telemetry
 
 /// The port of a node's Kubernetes API. Until it is opened there is no socket, thread or task.
 actor KubernetesEndpoint {
-  /// In every node's certificate, so that one kubeconfig fits all nodes, tunnels and load balancers.
-  static let serverName = "mesh-node"
 
   private var running: (servers: LoopBound<[SmallHTTPServer]>, address: SocketAddress)?
 

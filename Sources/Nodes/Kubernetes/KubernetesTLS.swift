@@ -21,7 +21,7 @@ final class KubernetesTLS: ServerSecurity {
     if let current, current.use.contains(now), current.trust.version == version { return current.context }
     do {
       let (key, lifetime) = (PrivateKey.generate(), node.file.certificates.node)
-      let subject = NamedSubject.server(name: try DNSLabel(KubernetesEndpoint.serverName), addresses: [host])
+      let subject = NamedSubject.server(name: try DNSLabel(KubernetesAccess.tlsServerName), addresses: [host])
       let chain = try node.parts.authority.issue(to: key.publicKey, subject: subject, now: now, lifetime: lifetime)
       let trust = try TrustBundle(trustDomain: node.file.trustDomain, authorities: node.nodeAuthorities, version: version)
       // A refused client gets a 401 that says what to do, instead of a TLS alert.
@@ -37,13 +37,5 @@ final class KubernetesTLS: ServerSecurity {
 
   func verifiedClient(_ chain: [Certificate]) -> Certificate? {
     try? current?.trust.verifyClient(chain: chain, at: node.parts.clock.seconds)
-  }
-}
-
-extension NodeRuntime {
-  /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
-  nonisolated var nodeAuthorities: [Certificate] {
-    let own = parts.authority.certificate
-    return [own] + cluster.view.control.trust.anchors.compactMap { try? Certificate(der: $0.certificate) }.filter { $0 != own }
   }
 }

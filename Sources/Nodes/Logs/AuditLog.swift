@@ -1,12 +1,11 @@
 import Cluster
-import Glibc
 import Synchronization
 import Telemetry
 
 /// The audit log of a node: one JSON line for each decision that asks for it, and for each change that somebody makes through this node.
 ///
 /// Nobody waits for the disk: a thread of its own writes. What it cannot write in time is dropped and counted.
-final class AuditLog: Sendable {
+final class AuditLog: AuditSink {
   private struct Queue {
     var decisions: [UInt8] = []
     var isWriting = false

@@ -3,8 +3,6 @@ enum LogLimits {
   /// Objects of one revision that are named, and revisions that are told one by one: more come when a node catches up.
   static let objectsNamedMax = 5
   static let revisionsToldMax = 10
-  /// Objects of one change that the audit log names; those of a change of 10,000 would make a line of 1 MB.
-  static let auditedObjectsMax = 100
   /// Bytes of decisions that wait for the audit log's disk: some 2,500 lines.
   static let auditBytesWaitingMax = 1 << 20
   /// Bytes of an audit log that nobody rotates; then no more decisions are written into it.

@@ -9,4 +9,8 @@ enum MetricsLimits {
   static let applicationsBytesMax = 64 << 20
   /// Between two messages to those who are sent the metrics: what Istio's own Prometheus leaves between two scrapes.
   static let pushInterval: Duration = .seconds(15)
+  /// A longer page of metrics, from some 130 series on, is written while it is sent.
+  static let wholePageBytesMax = 8 << 20
+  /// Of such a page: a part stays in the processor's cache until the kernel has it.
+  static let pagePartBytes = 512 << 10
 }

@@ -28,19 +28,19 @@ struct MetricsPage {
       withApplications: request.header("user-agent") != ApplicationMetricsReader.userAgent)
     let isCompressed = format.isCompressed(for: (request.header("accept-encoding") ?? "").utf8)
     let fields = [HTTPField("content-type", format.contentType)] + (isCompressed ? [HTTPField("content-encoding", "gzip")] : [])
-    guard format != .protobuf, Exposition.textBytes(of: families) > AdminLimits.wholePageBytesMax else {
+    guard format != .protobuf, Exposition.textBytes(of: families) > MetricsLimits.wholePageBytesMax else {
       let page = Exposition.page(families, applications: applications, format: format, isCompressed: isCompressed)
       return exchange.respond(HTTPResponse(status: 200, headers: fields, body: page))
     }
     var parts = ExpositionParts(families, applications: applications, format: format, isCompressed: isCompressed)
-    await exchange.respond(inChunksWith: fields) { parts.next(bytesMin: AdminLimits.pagePartBytes) }
+    await exchange.respond(inChunksWith: fields) { parts.next(bytesMin: MetricsLimits.pagePartBytes) }
   }
 
   /// The first part of the page, for a report.
   func beginning() async -> [UInt8] {
     let (families, applications) = await read(withApplications: true)
     var parts = ExpositionParts(families, applications: applications, format: .prometheus)
-    return parts.next(bytesMin: AdminLimits.wholePageBytesMax) ?? []
+    return parts.next(bytesMin: MetricsLimits.wholePageBytesMax) ?? []
   }
 
   private func read(withApplications: Bool) async -> (own: [MetricFamily], applications: [ApplicationFamily]) {
@@ -55,14 +55,15 @@ struct MetricsPage {
   /// Dual-stack nodes are named in the family of the address that Prometheus asked at.
   private func targets(askedAt authority: String) -> HTTPResponse {
     let scraper = NodeHosts((try? SocketAddress(parsing: authority))?.ip?.description ?? node.node.address)
-    let groups = ExpectedNode.all(in: node.cluster.view, listed: node.file.nodes).compactMap { expected in
+    let listed = Dictionary(node.file.nodes.map { ($0.name, $0.hosts) }) { first, _ in first }
+    let groups = ExpectedNode.all(in: node.cluster.view, listed: listed).compactMap { expected in
       expected.hosts.map { hosts in
         ScrapeTargets(
           targets: [AddressForm.hostPort(hosts.reached(from: scraper) ?? hosts.first, node.file.ports.metrics)],
           labels: ["app": "mesh-node", "cluster": node.file.cluster.string, "node": expected.name.string])
       }
     }
-    do { return try AdminRoutes.json(groups) } catch { return HTTPResponse(status: 500, text: "\(error)\n") }
+    do { return try HTTPResponse(json: groups) } catch { return HTTPResponse(status: 500, text: "\(error)\n") }
   }
 }
 

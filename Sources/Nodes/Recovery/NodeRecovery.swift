@@ -1,6 +1,5 @@
 import Cluster
 import Consensus
-import Glibc
 import Primitives
 
 /// Restores clusters from backups, and takes up clusters that have lost their quorum: on a node that does not run.
@@ -43,7 +42,7 @@ public enum NodeRecovery {
       try OfflineRecovery.begin(state, directory: directory, cluster: file.cluster.string, node: node.name)
       return Restored(
         cluster: file.cluster.string, fromCluster: backup.cluster, node: node.name.string,
-        takenAt: AdminRoutes.time(milliseconds: backup.milliseconds), takenBy: backup.node, revision: state.revision.number,
+        takenAt: AdminTime.text(milliseconds: backup.milliseconds), takenBy: backup.node, revision: state.revision.number,
         objects: state.objects.count, revisions: state.revisions.all.count, serviceAddresses: state.addresses.count,
         unopenedSecrets: unopened)
     } catch let error as StartFailure {

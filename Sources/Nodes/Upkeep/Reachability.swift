@@ -4,13 +4,6 @@ import MeshActors
 import Primitives
 import Transport
 
-/// Whether other members can connect to a node, as found just now.
-public struct ReachabilityInfo: Codable, Sendable {
-  public var reachedFrom: [String]
-  /// Names those that could not; nil when all that answered could.
-  public var problem: String?
-}
-
 /// Has other members try this node's mesh port, and words what all nodes have found.
 struct Reachability {
   let cluster: ClusterRuntime

@@ -1,5 +1,5 @@
-import Capture
 import Nodes
+import Capture
 
 /// `run --capture`
 enum CaptureMode: String {

@@ -1,6 +1,6 @@
+import Nodes
 import Capture
 import Glibc
-import Nodes
 
 /// The processes that `run --capture host` has the node capture.
 struct CapturedProcesses {

@@ -6,7 +6,7 @@ enum ClusterChecks {
   static func added(to others: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
     var results = others
     // Earlier versions do not have the route.
-    let found = try? client.get("/v1/reachability", as: ReachabilityInfo.self)
+    let found = try? client.call(AdminAPI.reachability)
     if let problem = found?.problem {
       results.removeAll { $0.finding.hasPrefix("\(client.node) cannot be reached from") }
       results.append(.error(.peers, problem, why: "the other nodes take its workloads for healthy", fix: nil))

@@ -6,8 +6,8 @@ enum NodeChecks {
   private static let netAdminCapability: UInt64 = 1 << 12
 
   static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
-    let status = try client.get("/v1/status", as: NodeStatus.self)
-    let others = try client.get("/v1/members", as: [MemberInfo].self).filter { !$0.isLocal }
+    let status = try client.call(AdminAPI.status)
+    let others = try client.call(AdminAPI.members).filter { !$0.isLocal }
     let peers = others.map {
       NetworkChecks.Peer(name: $0.name, address: node.peerAddress($0.address, second: $0.secondAddress))
     }
@@ -56,15 +56,15 @@ enum NodeChecks {
 
   /// From the peer's report for `diagnose`, which earlier versions give, too.
   private static func version(ofPeer name: String, _ client: AdminClient) -> String? {
-    let path = "/v1/diagnosis?part=state&node=\(name)"
-    let report = try? client.get(path, as: DiagnosisAnswer.self, timeout: CheckLimits.connectTimeout)
+    let query = "part=state&node=\(name)"
+    let report = try? client.call(AdminAPI.diagnosis, query: query, timeout: CheckLimits.connectTimeout)
     let lines = report?.files.first { $0.name == "status.yaml" }?.text.split(separator: "\n")
     let key = "version: "
     return lines?.first { $0.hasPrefix(key) }.map { String($0.dropFirst(key.count)).filter { !"\"'".contains($0) } }
   }
 
   private static func capabilities(_ client: AdminClient) -> CheckResult? {
-    guard let process = try? client.get("/v1/process", as: NodeProcessInfo.self).process,
+    guard let process = try? client.call(AdminAPI.process).process,
       let line = HostFile.lines("/proc/\(process)/status")?.first(where: { $0.hasPrefix("CapEff:") }),
       let mask = line.split(whereSeparator: \.isWhitespace).last.flatMap({ UInt64($0, radix: 16) })
     else { return nil }

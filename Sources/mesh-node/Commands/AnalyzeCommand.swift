@@ -1,7 +1,7 @@
+import Nodes
 import Glibc
 import MeshObjects
 import Networking
-import Nodes
 import Primitives
 
 extension Command {
@@ -112,7 +112,7 @@ private struct Analysis {
     // The findings that admission would report for the files, and has reported for the live objects that stay.
     let changes = ChangeSet(files, defaultNamespace: namespace ?? "default")
     if isLive {
-      let live = try AdminClient(arguments).get("/v1/live", as: LiveConfiguration.self)
+      let live = try AdminClient(arguments).call(AdminAPI.live)
       input.nodesOpenPorts = true
       input.isolatesTenants = live.isolatesTenants == true
       input.use(credentialProblems: live.credentialProblems ?? [:])

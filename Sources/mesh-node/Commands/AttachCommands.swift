@@ -93,7 +93,7 @@ extension Command {
     var options = AttachedUnit.Options()
     options.run = place + (arguments.value("service") == nil ? ["--service=\(unit.name.prefix { $0 != "@" })"] : []) + given
     let request = try WorkloadRequest(Arguments(options.run, for: .run))
-    try request.validate(on: node)
+    try request.validate(nodeAddress: node.address)
     options.withdraw = place + ["--namespace=\(request.namespace)", request.workloadName]
     options.failsClosed = try CaptureOptions(arguments).failsClosed
     try unit.attach(options)

@@ -1,6 +1,6 @@
+import Nodes
 import Cluster
 import FoundationEssentials
-import Nodes
 
 extension Command {
   static let authority = Command(
@@ -16,7 +16,7 @@ extension Command {
     let client = try AdminClient(arguments)
     switch arguments.operands {
     case []:
-      try show(client.get("/v1/ca", as: AuthorityInfo.self), as: arguments.format, table: authorityLines)
+      try show(client.call(AdminAPI.authority), as: arguments.format, table: authorityLines)
       return .done
     case ["built-in"]: return try change(AuthorityRequest(files: nil), client)
     case let words where words.count == 2 && words[0] == "use":
@@ -26,7 +26,7 @@ extension Command {
   }
 
   private static func change(_ request: AuthorityRequest, _ client: AdminClient) throws -> ExitStatus {
-    let answer = try client.post("/v1/ca", request, as: [String: String].self, timeout: .seconds(90))
+    let answer = try client.call(AdminAPI.useAuthority, request, timeout: .seconds(90))
     Terminal.line(answer["message"] ?? "done")
     return .done
   }

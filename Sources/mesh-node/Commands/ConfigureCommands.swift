@@ -35,7 +35,7 @@ extension Command {
       dryRun: arguments.flag("dry-run"),
       strict: arguments.flag("strict"), wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
       namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: arguments.value("namespace") != nil)
-    let report = try AdminClient(arguments).post("/v1/apply", request, as: ApplyReport.self, timeout: timeout + .seconds(5))
+    let report = try AdminClient(arguments).call(AdminAPI.apply, request, timeout: timeout + .seconds(5))
     return try conclude(report, as: arguments.format, dryRun: request.dryRun, waited: request.wait)
   }
 
@@ -72,7 +72,7 @@ extension Command {
       ignoreNotFound: arguments.flag("ignore-not-found"), wait: arguments.flag("wait"),
       timeoutMilliseconds: Int(timeout.inMilliseconds))
     if request.objects.isEmpty && request.sources.isEmpty { return .done }
-    let report = try AdminClient(arguments).post("/v1/delete", request, as: ApplyReport.self, timeout: timeout + .seconds(5))
+    let report = try AdminClient(arguments).call(AdminAPI.delete, request, timeout: timeout + .seconds(5))
     return try conclude(report, as: arguments.format, dryRun: request.dryRun, waited: request.wait)
   }
 

@@ -1,5 +1,5 @@
-import Glibc
 import Nodes
+import Glibc
 import Primitives
 
 extension Command {
@@ -13,7 +13,7 @@ extension Command {
       """,
     options: [.flag("no-browser", "only print the address")]
   ) { arguments in
-    let access = try AdminClient(arguments).post("/v1/dashboard", [String](), as: DashboardAccess.self)
+    let access = try AdminClient(arguments).call(AdminAPI.openDashboard)
     try show(access, as: arguments.format) { access in
       var lines = [access.url, "good for \(access.validSeconds / 60) minutes, once"]
       if getenv("SSH_CONNECTION") != nil {

@@ -1,8 +1,8 @@
+import Nodes
 import Cluster
 import FoundationEssentials
 import Glibc
 import MeshObjects
-import Nodes
 import Primitives
 
 extension Command {
@@ -17,8 +17,8 @@ extension Command {
   ) { arguments in
     guard arguments.operands.count <= 1 else { throw UsageError("say where to: diagnose FILE") }
     let client = try AdminClient(arguments)
-    let members = try client.get("/v1/members", as: [MemberInfo].self)
-    let status = try client.get("/v1/status", as: NodeStatus.self)
+    let members = try client.call(AdminAPI.members)
+    let status = try client.call(AdminAPI.status)
     let name = "mesh-\(status.cluster)-\(timeStamp())"
     let path = arguments.operands.first ?? "\(name).tar.gz"
     let folder = try DiagnosisFolder(name)
@@ -84,7 +84,7 @@ private final class DiagnosisFolder {
       Terminal.errorLine("\(node ?? "all nodes"): \(part)")
       let query = "part=\(part)" + (node.map { "&node=\(queryEscaped($0))" } ?? "")
       do {
-        let answer = try client.get("/v1/diagnosis?\(query)", as: DiagnosisAnswer.self, timeout: .seconds(30))
+        let answer = try client.call(AdminAPI.diagnosis, query: query, timeout: .seconds(30))
         try write(answer, to: node.map { "\(name)/\($0)" } ?? name)
         if let node { nodes.insert(node) }
       } catch {

@@ -1,5 +1,5 @@
-import MeshObjects
 import Nodes
+import MeshObjects
 import Primitives
 
 extension Command {
@@ -43,7 +43,7 @@ extension Command {
         wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
         namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: false)
       do {
-        let report = try client.post("/v1/apply", request, as: ApplyReport.self, timeout: timeout + .seconds(5))
+        let report = try client.call(AdminAPI.apply, request, timeout: timeout + .seconds(5))
         editor.remove()
         return try conclude(report, as: format, dryRun: false, waited: request.wait)
       } catch let refusal as AdminFailure where refusal.code == .invalid {

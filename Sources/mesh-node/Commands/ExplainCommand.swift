@@ -1,6 +1,6 @@
+import Nodes
 import CLinux
 import Cluster
-import Nodes
 import Primitives
 
 extension Command {
@@ -43,7 +43,7 @@ extension Command {
       from: from, gatewayPort: gateway, namespace: arguments.value("namespace") ?? "default",
       method: arguments.operands.count == 2 ? arguments.operands[0] : "GET", url: last,
       headers: try arguments.allValues("header").map(header), caller: caller, token: try arguments.value("token").map(token))
-    let answer = try AdminClient(arguments).post("/v1/explain", request, as: ExplainAnswer.self)
+    let answer = try AdminClient(arguments).call(AdminAPI.explain, request)
     if caller != nil, answer.caller == nil {
       throw CommandFailure("the node is of an earlier version, which does not know --as")
     }
@@ -61,7 +61,7 @@ extension Command {
   }
 
   private static func explain(_ id: String, _ arguments: Arguments) throws -> ExitStatus {
-    let answer = try AdminClient(arguments).get("/v1/request?id=\(queryEscaped(id))", as: PastRequestAnswer.self)
+    let answer = try AdminClient(arguments).call(AdminAPI.pastRequest, query: "id=\(queryEscaped(id))")
     try show(answer, as: arguments.format) { answer in
       answer.text.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map { Terminal.clean(String($0)) }
     }
@@ -71,7 +71,7 @@ extension Command {
 
   private static func listFailures(_ arguments: Arguments) throws -> ExitStatus {
     guard arguments.operands.isEmpty else { throw UsageError("--latest lists requests: it takes no URL") }
-    let answer = try AdminClient(arguments).get("/v1/requests", as: LatestRequestsAnswer.self)
+    let answer = try AdminClient(arguments).call(AdminAPI.latestRequests)
     try show(answer, as: arguments.format) { answer in
       var table = Table("TIME", "STATUS", "TOOK", "CALLER", "SERVICE", "REQUEST", "FLAGS", "ID")
       for one in answer.requests {

@@ -8,7 +8,7 @@ extension Command {
     options: [watchOption]
   ) { arguments in
     try await watching(
-      arguments, "/v1/members", as: [MemberInfo].self,
+      arguments, AdminAPI.members,
       compare: { members in members.map { $0.withoutAge } }, table: memberLines)
   }
 
@@ -25,7 +25,7 @@ extension Command {
     options: [watchOption]
   ) { arguments in
     guard arguments.operands.isEmpty else { return try transferRole(arguments) }
-    return try await watching(arguments, "/v1/roles", as: [RoleInfo].self, table: roleLines)
+    return try await watching(arguments, AdminAPI.roles, table: roleLines)
   }
 
   static let services = Command(
@@ -33,7 +33,7 @@ extension Command {
     options: [watchOption, .value("namespace", short: "n", "NAME", "only this namespace")]
   ) { arguments in
     let namespace = arguments.value("namespace")
-    return try await watching(arguments, "/v1/services", as: [ServiceInfo].self) { services in
+    return try await watching(arguments, AdminAPI.services) { services in
       serviceLines(services.filter { namespace == nil || $0.namespace == namespace })
     }
   }
@@ -42,13 +42,13 @@ extension Command {
     "status", .inspect, summary: "show the state of one node: readiness, consensus, revision, listeners, links",
     options: [watchOption]
   ) { arguments in
-    try await watching(arguments, "/v1/status", as: NodeStatus.self, table: statusLines)
+    try await watching(arguments, AdminAPI.status, table: statusLines)
   }
 
   static let certificates = Command(
     "certificates", .inspect, summary: "list the certificates a node holds and when they expire"
   ) { arguments in
-    let list = try AdminClient(arguments).get("/v1/certificates", as: [CertificateInfo].self)
+    let list = try AdminClient(arguments).call(AdminAPI.certificates)
     try show(list, as: arguments.format, table: certificateLines)
     return .done
   }
@@ -58,18 +58,18 @@ extension Command {
 
   /// Shows the answer once, or with `--watch` whenever what `compare` leaves of it changes.
   private static func watching<Value: Codable & Hashable & Sendable>(
-    _ arguments: Arguments, _ path: String, as type: Value.Type,
+    _ arguments: Arguments, _ route: AdminRoute<NoBody, Value>,
     compare: (Value) -> Value = { $0 }, table: @escaping @Sendable (Value) -> [String]
   ) async throws -> ExitStatus {
     let client = try AdminClient(arguments)
     let format = try arguments.format
     guard arguments.flag("watch") else {
-      try show(client.get(path, as: type), as: format, table: table)
+      try show(client.call(route), as: format, table: table)
       return .done
     }
     var last: Value?
     while true {
-      let value = try client.get(path, as: type)
+      let value = try client.call(route)
       if compare(value) != last {
         if last != nil && format == .table { Terminal.line() }
         try show(value, as: format, table: table)

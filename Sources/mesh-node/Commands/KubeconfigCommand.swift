@@ -32,7 +32,7 @@ extension Command {
     let format = try arguments.format
     let client = try AdminClient(arguments)
     if arguments.flag("off") {
-      let answer = try client.post("/v1/kubernetes/close", [String](), as: [String: String].self)
+      let answer = try client.call(AdminAPI.closeKubernetes)
       try show(answer, as: format) { _ in ["the Kubernetes API of \(client.node) is off"] }
     } else if arguments.flag("credential") {
       Terminal.line(try Kubeconfig(arguments, client).execCredential)
@@ -73,7 +73,7 @@ private struct Kubeconfig {
       publicKey: Base64.encode(key.publicKey.der), user: arguments.value("user"), role: role,
       readsSecrets: arguments.flag("secrets"),
       lifetimeSeconds: lifetime.components.seconds, opensPort: !arguments.flag("credential"))
-    access = try client.post("/v1/kubernetes/access", request)
+    access = try client.call(AdminAPI.kubernetesAccess, request)
   }
 
   /// Another kubeconfig may hold the only keys of other clusters.

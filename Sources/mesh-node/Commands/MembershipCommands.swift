@@ -26,7 +26,7 @@ extension Command {
       let request = TokenRequest(
         ttlSeconds: UInt64(max(0, try arguments.duration("ttl", default: .seconds(3600)).inSeconds)),
         uses: UInt32(try arguments.number("uses", default: 1, in: 1...1000)))
-      let reply = try client.post("/v1/token/create", request, as: TokenReply.self, timeout: .seconds(30))
+      let reply = try client.call(AdminAPI.createToken, request, timeout: .seconds(30))
       try show(reply, as: arguments.format) { reply in
         [
           reply.token, "", "Token \(reply.id), good until \(reply.expires). On the new host, with the token in a file:",
@@ -35,10 +35,10 @@ extension Command {
         ]
       }
     case ("list", 1):
-      try show(client.get("/v1/tokens", as: [TokenInfo].self), as: arguments.format, table: tokenLines)
+      try show(client.call(AdminAPI.tokens), as: arguments.format, table: tokenLines)
     case ("revoke", 2):
-      let answer = try client.post(
-        "/v1/token/revoke", NameRequest(name: arguments.operands[1]), as: [String: String].self, timeout: .seconds(30))
+      let answer = try client.call(
+        AdminAPI.revokeToken, NameRequest(name: arguments.operands[1]), timeout: .seconds(30))
       Terminal.line(answer["message"] ?? "revoked")
     default: throw UsageError("say what to do: token create, token list, or token revoke ID")
     }
@@ -53,13 +53,13 @@ extension Command {
       Without NODE, the node that answers is drained.
       """
   ) { arguments in
-    try about(arguments, "/v1/drain")
+    try about(arguments, AdminAPI.drain)
   }
 
   static let undrain = Command(
     "undrain", .operate, operands: "[NODE]", summary: "put a drained node back into service"
   ) { arguments in
-    try about(arguments, "/v1/undrain")
+    try about(arguments, AdminAPI.undrain)
   }
 
   static let forget = Command(
@@ -77,7 +77,7 @@ extension Command {
       throw UsageError("say which node: forget NODE")
     }
     let request = ForgetRequest(name: name, force: arguments.flag("force") ? true : nil)
-    let answer = try AdminClient(arguments).post("/v1/forget", request, as: [String: String].self, timeout: .seconds(90))
+    let answer = try AdminClient(arguments).call(AdminAPI.forget, request, timeout: .seconds(90))
     Terminal.line(answer["message"] ?? "done")
     return .done
   }
@@ -85,8 +85,8 @@ extension Command {
   static let rotateGossipKey = Command(
     "rotate-gossip-key", .operate, summary: "seal gossip with a new key; the one before it is still accepted"
   ) { arguments in
-    let answer = try AdminClient(arguments).post(
-      "/v1/gossip/rotate", [String](), as: [String: String].self, timeout: .seconds(30))
+    let answer = try AdminClient(arguments).call(
+      AdminAPI.rotateGossipKey, timeout: .seconds(30))
     Terminal.line(answer["message"] ?? "rotated")
     return .done
   }
@@ -98,8 +98,8 @@ extension Command {
       The former secret lets nobody in any more. Keep the new file with your backups: those made from now on need it.
       """
   ) { arguments in
-    let answer = try AdminClient(arguments).post(
-      "/v1/join-secret/rotate", [String](), as: [String: String].self, timeout: .seconds(90))
+    let answer = try AdminClient(arguments).call(
+      AdminAPI.rotateJoinSecret, timeout: .seconds(90))
     Terminal.line(answer["message"] ?? "rotated")
     return .done
   }
@@ -110,17 +110,17 @@ extension Command {
       throw UsageError("say which role goes where: roles transfer ROLE NODE")
     }
     let request = TransferRequest(role: arguments.operands[1], node: arguments.operands[2])
-    let answer = try AdminClient(arguments).post(
-      "/v1/roles/transfer", request, as: [String: String].self, timeout: .seconds(30))
+    let answer = try AdminClient(arguments).call(
+      AdminAPI.transferRole, request, timeout: .seconds(30))
     Terminal.line(answer["message"] ?? "moved")
     return .done
   }
 
-  private static func about(_ arguments: Arguments, _ path: String) throws -> ExitStatus {
+  private static func about(_ arguments: Arguments, _ route: AdminRoute<NameRequest, AdminAPI.Reply>) throws -> ExitStatus {
     guard arguments.operands.count <= 1 else { throw UsageError("name one node") }
     let client = try AdminClient(arguments)
     let name = arguments.operands.first ?? client.node
-    let answer = try client.post(path, NameRequest(name: name), as: [String: String].self, timeout: .seconds(60))
+    let answer = try client.call(route, NameRequest(name: name), timeout: .seconds(60))
     Terminal.line(answer["message"] ?? "done")
     return .done
   }

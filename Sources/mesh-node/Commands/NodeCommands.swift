@@ -87,7 +87,7 @@ extension Command {
       """
   ) { arguments in
     let client = try AdminClient(arguments)
-    let answer = try client.post("/v1/leave", [String](), as: [String: String].self, timeout: .seconds(30))
+    let answer = try client.call(AdminAPI.leave, timeout: .seconds(30))
     Terminal.line(answer["message"] ?? "node \(client.node) leaves")
     return .done
   }
@@ -98,7 +98,7 @@ extension Command {
       var client: VersionInfo
       var node: VersionInfo?
     }
-    let running = try? AdminClient(arguments).get("/v1/version", as: VersionInfo.self)
+    let running = try? AdminClient(arguments).call(AdminAPI.version)
     try show(Versions(client: .current, node: running), as: arguments.format) { versions in
       var lines = ["mesh-node \(versions.client.version)"]
       lines.append("  link protocol \(versions.client.protocolMinimum)–\(versions.client.protocolMaximum)")

@@ -1,5 +1,5 @@
-import MeshObjects
 import Nodes
+import MeshObjects
 import Primitives
 
 extension Command {
@@ -35,10 +35,10 @@ extension Command {
 
   /// Shows events as the node sends them, until it ends.
   private static func watch(_ query: ObjectQuery, _ client: AdminClient) throws -> ExitStatus {
-    let stream = try client.open(query.watchPath)
+    let stream = try client.open(AdminAPI.watch, query: query.parameters)
     var shown = ShownObjects(query)
     while true {
-      let events = try stream.next(ObjectEvent.self)
+      let events = try stream.next()
       if events.isEmpty { throw CommandFailure("node \(client.node) ended the watch; is it shutting down?") }
       for event in events { try shown.show(event) }
     }
@@ -58,7 +58,7 @@ extension Command {
     let namespace = arguments.value("namespace").map { "&namespace=\(queryEscaped($0))" } ?? ""
     let client = try AdminClient(arguments)
     do {
-      let text = try client.bytes("/v1/export?secrets=\(!arguments.flag("without-secrets"))\(namespace)")
+      let text = try client.bytes(AdminAPI.export, query: "secrets=\(!arguments.flag("without-secrets"))\(namespace)")
       Terminal.write(String(decoding: text, as: UTF8.self))
     } catch let failure as AdminFailure where failure.code == .notFound {
       // A node that was started by an earlier version lists its objects.
@@ -73,7 +73,7 @@ extension Command {
     "history", .configure, summary: "show the latest changes of the configuration",
     discussion: "Any revision in the column REVISION or BEFORE can be returned to: mesh-node rollback REVISION"
   ) { arguments in
-    let revisions = try AdminClient(arguments).get("/v1/history", as: [RevisionInfo].self)
+    let revisions = try AdminClient(arguments).call(AdminAPI.history)
     try show(revisions, as: arguments.format) { list in
       guard !list.isEmpty else { return ["No changes yet."] }
       var table = Table("REVISION", "BEFORE", "AUTHOR", "CHANGES")
@@ -103,7 +103,7 @@ extension Command {
     let request = RollbackRequest(
       revision: revision, dryRun: arguments.flag("dry-run"), wait: arguments.flag("wait"),
       timeoutMilliseconds: Int(timeout.inMilliseconds))
-    let report = try AdminClient(arguments).post("/v1/rollback", request, as: ApplyReport.self, timeout: timeout + .seconds(5))
+    let report = try AdminClient(arguments).call(AdminAPI.rollback, request, timeout: timeout + .seconds(5))
     return try conclude(report, as: arguments.format, dryRun: request.dryRun, waited: request.wait)
   }
 
@@ -116,7 +116,7 @@ extension Command {
     let (kind, name) = try described(arguments.operands)
     let namespace = arguments.value("namespace") ?? "default"
     let query = zip(["kind", "name", "namespace"], [kind, name, namespace]).map { "\($0)=\(queryEscaped($1))" }
-    let answer = try AdminClient(arguments).get("/v1/describe?\(query.joined(separator: "&"))", as: DescriptionInfo.self)
+    let answer = try AdminClient(arguments).call(AdminAPI.describe, query: query.joined(separator: "&"))
     try show(answer, as: arguments.format) { description in
       description.sections.flatMap { section in
         [Terminal.styled(Terminal.clean(section.title), .bold)] + section.lines.map { "  " + Terminal.clean($0) }

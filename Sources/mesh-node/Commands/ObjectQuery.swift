@@ -1,5 +1,5 @@
-import MeshObjects
 import Nodes
+import MeshObjects
 import Primitives
 
 /// The objects that `get` asks for, and their output format.
@@ -8,7 +8,7 @@ struct ObjectQuery {
   let names: [Name]
   /// The namespaces that are searched, in words.
   let place: String
-  private let parameters: String
+  let parameters: String
   private let selector: LabelQuery?
   private let format: Format
   private let showsLabels: Bool
@@ -67,8 +67,6 @@ struct ObjectQuery {
     ]
     parameters = pairs.compactMap { key, value in value.map { "\(key)=\(queryEscaped($0))" } }.joined(separator: "&")
   }
-
-  var watchPath: String { "/v1/watch?\(parameters)" }
 
   func selects(_ object: StoredObjectInfo) -> Bool {
     (names.isEmpty || names.contains { $0.means(object) }) && selector?.matches(object.labels) ?? true

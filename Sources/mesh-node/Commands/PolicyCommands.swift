@@ -37,8 +37,7 @@ extension Command {
     }
     var query = ["namespace", "detail"].compactMap { name in arguments.value(name).map { "\(name)=\(queryEscaped($0))" } }
     if arguments.flag("dry-run") { query.append("dryRun=true") }
-    let path = "/v1/policy/suggestion" + (query.isEmpty ? "" : "?\(query.joined(separator: "&"))")
-    let answer = try AdminClient(arguments).get(path, as: SuggestionAnswer.self)
+    let answer = try AdminClient(arguments).call(AdminAPI.suggestPolicies, query: query.joined(separator: "&"))
     try show(answer, as: arguments.format) { answer in
       answer.text.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map { Terminal.clean(String($0)) }
     }
@@ -54,7 +53,7 @@ extension Command {
     guard !paths.isEmpty else { throw UsageError("say which policies: mesh-node policy check -f FILE") }
     let request = PolicyCheckRequest(
       sources: try ConfigSources.read(paths), namespace: arguments.value("namespace") ?? "default")
-    let answer = try AdminClient(arguments).post("/v1/policy/check", request, as: PolicyCheckAnswer.self)
+    let answer = try AdminClient(arguments).call(AdminAPI.checkPolicies, request)
     try show(answer, as: arguments.format, table: lines)
     warn(of: answer.nodes, answer.sharedAccounts ?? [])
     return answer.refused.isEmpty ? .done : .found

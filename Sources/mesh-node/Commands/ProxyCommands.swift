@@ -25,7 +25,7 @@ extension Command {
     let wanted = try ConfigFilter(arguments)
     switch arguments.operands.first {
     case "listeners":
-      let listeners = try client.get("/v1/config/listeners", as: [ListenerConfigInfo].self).filter {
+      let listeners = try client.call(AdminAPI.listenerConfig).filter {
         wanted.admits(port: $0.port)
       }
       try show(listeners, as: format) { list in
@@ -35,7 +35,7 @@ extension Command {
       }
     case "routes":
       let workload = arguments.value("workload")
-      let routes = try client.get("/v1/config/routes", as: [RouteConfigInfo].self).filter { route in
+      let routes = try client.call(AdminAPI.routeConfig).filter { route in
         (workload == nil || route.table.contains(workload ?? "")) && wanted.admits(port: route.port)
           && route.domains.contains { wanted.admits(host: $0) }
       }
@@ -45,7 +45,7 @@ extension Command {
         return table.lines
       }
     case "clusters":
-      let clusters = try client.get("/v1/config/clusters", as: [ClusterConfigInfo].self).filter {
+      let clusters = try client.call(AdminAPI.clusterConfig).filter {
         wanted.admits(host: $0.host) && wanted.admits(port: $0.port) && wanted.admits(subset: $0.subset)
       }
       try show(clusters, as: format) { list in
@@ -59,7 +59,7 @@ extension Command {
         return table.lines
       }
     case "endpoints":
-      let endpoints = try client.get("/v1/config/endpoints", as: [EndpointConfigInfo].self).filter {
+      let endpoints = try client.call(AdminAPI.endpointConfig).filter {
         wanted.admits(cluster: $0.cluster)
       }
       try show(endpoints, as: format) { list in

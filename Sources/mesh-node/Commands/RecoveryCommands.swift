@@ -25,7 +25,7 @@ extension Command {
     }
     let path = arguments.operands[0] == "-" ? "/dev/stdout" : arguments.operands[0]
     let client = try AdminClient(arguments)
-    let bytes = try client.bytes("/v1/backup")
+    let bytes = try client.bytes(AdminAPI.backup)
     let secretPath = try ClusterFile.load(arguments).joinSecretPath
     let hasSecret = access(secretPath, F_OK) == 0 || errno == EACCES
     let advice = "keep it away from the cluster's hosts, with a copy of \(secretPath): its Secrets open with that alone"

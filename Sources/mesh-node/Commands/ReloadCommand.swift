@@ -17,7 +17,7 @@ extension Command {
     let request = ReloadRequest(drainSeconds: try arguments.duration("drain", default: ReloadLimits.drain).inSeconds)
     let reply: ReloadReply
     do {
-      reply = try client.post("/v1/reload", request, timeout: ReloadLimits.total)
+      reply = try client.call(AdminAPI.reload, request, timeout: ReloadLimits.total)
     } catch let failure as AdminFailure where failure.code == .notFound {
       throw CommandFailure("node \(client.node) runs a version that cannot reload: restart it")
     }
@@ -41,7 +41,7 @@ extension AdminClient {
       // systemd keeps the socket of a node that has died, and starts no other before this command has ended.
       let haveEnded = processes.allSatisfy(\.hasEnded)
       do {
-        let answer = try get("/v1/process", as: NodeProcessInfo.self, timeout: .seconds(3))
+        let answer = try call(AdminAPI.process, timeout: .seconds(3))
         if answer.process != reload.previousProcess, !answer.resuming { return answer.process }
       } catch let failure as AdminFailure where failure.code == .unavailable {
         throw failure

@@ -26,12 +26,12 @@ extension Command {
       arguments.value(name).map { "\(name)=\(queryEscaped($0))" }
     }
     let client = try AdminClient(arguments)
-    let stream = try client.open("/v1/tap" + (query.isEmpty ? "" : "?\(query.joined(separator: "&"))"))
+    let stream = try client.open(AdminAPI.tap, query: query.joined(separator: "&"))
     if format == .table { Terminal.line(Terminal.styled(RequestLine.heads, .bold)) }
     var shown: UInt64 = 0
     var width = 0
     while true {
-      let events = try stream.next(TapEvent.self)
+      let events = try stream.next()
       if events.isEmpty { throw CommandFailure("node \(client.node) ended the tap; is it shutting down?") }
       for event in events {
         if let count = event.leftOut { Terminal.errorLine("(\(count) more were left out: narrow it down with an option)") }

@@ -14,11 +14,11 @@ extension Command {
     let client = try AdminClient(arguments)
     let format = try arguments.format
     guard format == .table, Terminal.isInteractive, !arguments.flag("once") else {
-      try show(wanted.part(of: client.get("/v1/traffic", as: TrafficInfo.self)), as: format, table: topLines)
+      try show(wanted.part(of: client.call(AdminAPI.traffic)), as: format, table: topLines)
       return .done
     }
     while true {
-      Terminal.redraw(topLines(try wanted.part(of: client.get("/v1/traffic", as: TrafficInfo.self))))
+      Terminal.redraw(topLines(try wanted.part(of: client.call(AdminAPI.traffic))))
       try await Task.sleep(for: .seconds(2))
     }
   }
@@ -29,7 +29,7 @@ extension Command {
     options: trafficOptions
   ) { arguments in
     let wanted = try TrafficSelection(arguments)
-    let info = try wanted.part(of: AdminClient(arguments).get("/v1/traffic", as: TrafficInfo.self))
+    let info = try wanted.part(of: AdminClient(arguments).call(AdminAPI.traffic))
     try show(info.edges, as: arguments.format, table: edgeLines)
     for (node, reason) in info.missing.sorted(by: { $0.key < $1.key }) {
       Terminal.errorLine(Terminal.styled("warning: ", .yellow) + "the calls of \(node) are missing: \(Terminal.clean(reason))")

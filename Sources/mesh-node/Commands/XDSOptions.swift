@@ -1,5 +1,5 @@
-import Networking
 import Nodes
+import Networking
 import Primitives
 import SnapshotModel
 

@@ -154,10 +154,10 @@ final class DemoCluster {
   func isWhole() throws -> Bool {
     for node in plan.nodes {
       guard let client = client(node.name.string) else { return false }
-      let members: [MemberInfo] = try client.get("/v1/members", timeout: .seconds(2))
-      let roles: [RoleInfo] = try client.get("/v1/roles", timeout: .seconds(2))
-      let services: [ServiceInfo] = try client.get("/v1/services", timeout: .seconds(2))
-      let status: NodeStatus = try client.get("/v1/status", timeout: .seconds(2))
+      let members = try client.call(AdminAPI.members, timeout: .seconds(2))
+      let roles = try client.call(AdminAPI.roles, timeout: .seconds(2))
+      let services = try client.call(AdminAPI.services, timeout: .seconds(2))
+      let status = try client.call(AdminAPI.status, timeout: .seconds(2))
       let healthy = services.flatMap(\.endpoints).filter { $0.health == "healthy" }.count
       guard members.filter({ $0.state == "alive" }).count == plan.nodes.count, roles.count == 3,
         roles.allSatisfy({ $0.holder != nil && $0.holderState == "alive" }), healthy == plan.workloads.count, status.ready,

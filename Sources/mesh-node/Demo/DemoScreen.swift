@@ -17,8 +17,8 @@ struct DemoPicture {
 
   init(_ demo: DemoCluster, _ traffic: TrafficGenerator?) {
     if let client = demo.anyClient {
-      members = (try? client.get("/v1/members", timeout: .seconds(1))) ?? []
-      roles = (try? client.get("/v1/roles", timeout: .seconds(1))) ?? []
+      members = (try? client.call(AdminAPI.members, timeout: .seconds(1))) ?? []
+      roles = (try? client.call(AdminAPI.roles, timeout: .seconds(1))) ?? []
     }
     processes = demo.children.map { child in
       (child.name, child.process.map { "\($0.pid)" } ?? "-", child.process == nil ? "dead" : "alive")

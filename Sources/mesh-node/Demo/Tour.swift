@@ -97,7 +97,7 @@ final class Tour {
     } catch let error as CommandFailure { throw TourFailure(error.message) }
     let request = ApplyRequest(sources: sources, dryRun: false, wait: true, timeoutMilliseconds: 10_000, namespace: "default")
     do {
-      let report = try client(avoiding: node).post("/v1/apply", request, as: ApplyReport.self, timeout: .seconds(15))
+      let report = try client(avoiding: node).call(AdminAPI.apply, request, timeout: .seconds(15))
       try expect(report.lagging.isEmpty, "applied \(files), but \(report.lagging) do not serve revision \(report.revision)")
       return report
     } catch let failure as AdminFailure {

@@ -6,21 +6,21 @@ extension Tour {
     _ = try eventually(
       within: .seconds(90), "the cluster is whole", { try demo.isWhole() ? true : nil }, describe: describeCluster)
     let client = try client()
-    let members: [MemberInfo] = try client.get("/v1/members")
+    let members = try client.call(AdminAPI.members)
     saw("members: " + members.map { "\($0.name) \($0.state)" }.joined(separator: ", "))
     // A role may start beside another while no other node can take it yet; it moves once the cluster has been quiet.
     let roles = try eventually(within: .seconds(60), "three roles on three nodes") { () -> [RoleInfo]? in
-      let roles: [RoleInfo] = try client.get("/v1/roles")
+      let roles = try client.call(AdminAPI.roles)
       return Set(roles.compactMap(\.holder)).count == 3 ? roles : nil
     }
     saw("roles: " + roles.map { "\($0.role) on \($0.holder ?? "-") (epoch \($0.epoch))" }.joined(separator: ", "))
-    let services: [ServiceInfo] = try client.get("/v1/services")
+    let services = try client.call(AdminAPI.services)
     saw("services: " + services.map { "\($0.name) ×\($0.endpoints.count)" }.joined(separator: ", "))
   }
 
   func describeCluster() -> String {
     demo.plan.nodes.map { node in
-      guard let status: NodeStatus = try? demo.client(node.name.string)?.get("/v1/status", timeout: .seconds(1)) else {
+      guard let status: NodeStatus = try? demo.client(node.name.string)?.call(AdminAPI.status, timeout: .seconds(1)) else {
         return "\(node.name) does not answer"
       }
       return
@@ -116,7 +116,7 @@ extension Tour {
 
   func killHolder(of role: String) throws {
     try apply(["reviews-v3.yaml"])
-    let before: [RoleInfo] = try client().get("/v1/roles")
+    let before = try client().call(AdminAPI.roles)
     guard let lost = before.first(where: { $0.role == role }), let victim = lost.holder else {
       throw TourFailure("nobody holds \(role)")
     }
@@ -153,7 +153,7 @@ extension Tour {
     let restarted = ContinuousClock.now
     try demo.restart(victim)
     try restoreAll()
-    let revision: NodeStatus? = try demo.client(victim)?.get("/v1/status")
+    let revision = try demo.client(victim)?.call(AdminAPI.status)
     try expect(
       revision?.servedRevision ?? 0 >= report.revision,
       "\(victim) catches up with revision \(report.revision), but serves \(revision?.servedRevision ?? 0)")
@@ -164,7 +164,7 @@ extension Tour {
 
   /// The roles once none is held by the victim any more and those it held have a higher epoch.
   private func movedRoles(from before: [RoleInfo], victim: String) throws -> [RoleInfo]? {
-    let after: [RoleInfo] = try client(avoiding: victim).get("/v1/roles", timeout: .seconds(1))
+    let after = try client(avoiding: victim).call(AdminAPI.roles, timeout: .seconds(1))
     let moved = before.filter { $0.holder == victim }.allSatisfy { old in
       after.contains { $0.role == old.role && $0.holder != nil && $0.holder != victim && $0.epoch > old.epoch }
     }
@@ -187,7 +187,7 @@ extension Tour {
     let killed = ContinuousClock.now
     demo.killNow(victim.label)
     _ = try eventually(within: .seconds(10), "\(victim.label) is no longer an endpoint") {
-      let services: [ServiceInfo] = try client().get("/v1/services")
+      let services = try client().call(AdminAPI.services)
       let endpoints = services.first { $0.name == victim.service }?.endpoints ?? []
       return endpoints.contains { $0.node == victim.node && $0.health == "healthy" } ? nil : true
     }

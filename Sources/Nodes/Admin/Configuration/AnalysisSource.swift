@@ -3,35 +3,11 @@ import Consensus
 import MeshActors
 import MeshObjects
 import Networking
-import Primitives
 import SnapshotModel
 
-/// The history of the configuration, and the whole of it for analysis.
-extension AdminRoutes {
-  /// Newest first.
-  func history() -> [RevisionInfo] {
-    let control = node.cluster.view.control
-    var exists = Set(control.objects.keys)
-    return control.revisions.all.reversed().map { revision in
-      let changes = revision.changes.map { change in
-        let action = change.before == nil ? "created" : exists.contains(change.key) ? "configured" : "deleted"
-        return RevisionInfo.Change(
-          action: action, kind: change.key.kind, namespace: change.key.namespace, name: change.key.name)
-      }
-      // Back in time: what it created was not there before, what it deleted was.
-      for change in revision.changes {
-        if change.before == nil { exists.remove(change.key) } else { exists.insert(change.key) }
-      }
-      return RevisionInfo(
-        revision: revision.number.number, previous: revision.previous.number, author: revision.author, changes: changes)
-    }
-  }
-
-  func rollback(_ request: RollbackRequest) async throws -> ApplyReport {
-    try await change(
-      ConfigChange(.rollBack(to: request.revision), isDryRun: request.dryRun, author: author),
-      wait: request.wait && !request.dryRun, milliseconds: request.timeoutMilliseconds)
-  }
+/// Gives `analyze` the stored objects, the registered workloads and the state of the credentials.
+struct AnalysisSource {
+  let node: NodeServices
 
   func live() async throws -> LiveConfiguration {
     let objects = node.cluster.view.control.sortedObjects.compactMap { _, stored in
@@ -39,9 +15,9 @@ extension AdminRoutes {
     }
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
-      isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.file.configuration.isolatesTenants,
+      isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
       credentialProblems: credentialProblems(),
-      reachablePorts: await node.snapshots.serving?.reachablePorts(.ofThisHost), sharedAccounts: await sharedAccounts())
+      reachablePorts: await node.snapshots.serving?.reachablePorts(.ofThisHost), sharedAccounts: await node.sharedAccounts())
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.
@@ -57,7 +33,7 @@ extension AdminRoutes {
       guard let object = try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open),
         case .secret(let secret) = object.spec, let chain = secret.certificateChain
       else { continue }
-      problems["\(key.namespace)/\(key.name)"] = Certificate.problem(ofChain: chain, now: node.parts.clock.seconds)
+      problems["\(key.namespace)/\(key.name)"] = Certificate.problem(ofChain: chain, now: node.clock.seconds)
     }
     return problems
   }

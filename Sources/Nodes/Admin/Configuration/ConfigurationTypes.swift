@@ -1,3 +1,5 @@
+import MeshObjects
+
 /// One row of `mesh-node history`.
 public struct RevisionInfo: Codable, Sendable, Hashable {
   public var revision: UInt64
@@ -74,4 +76,107 @@ public struct DescriptionInfo: Codable, Sendable, Hashable {
       self.lines = lines
     }
   }
+}
+
+public struct ApplyRequest: Codable, Sendable {
+  public var sources: [ConfigSource]
+  public var dryRun: Bool
+  /// Refuse the change for a warning, too.
+  public var strict: Bool
+  /// Wait until every live node serves the revision.
+  public var wait: Bool
+  public var timeoutMilliseconds: Int
+  /// Namespace of objects that name none.
+  public var namespace: String
+  /// Refuse objects that name another namespace; nil from programs that do not know this.
+  public var namespaceIsFixed: Bool?
+  public init(
+    sources: [ConfigSource], dryRun: Bool, strict: Bool = false, wait: Bool, timeoutMilliseconds: Int, namespace: String,
+    namespaceIsFixed: Bool = false
+  ) {
+    self.namespaceIsFixed = namespaceIsFixed
+    self.sources = sources
+    self.dryRun = dryRun
+    self.strict = strict
+    self.wait = wait
+    self.timeoutMilliseconds = timeoutMilliseconds
+    self.namespace = namespace
+  }
+}
+
+public struct DeleteRequest: Codable, Sendable {
+  /// Objects to delete, as `kind/name`, in `namespace`.
+  public var objects: [String]
+  /// Or everything that these files name.
+  public var sources: [ConfigSource]
+  public var namespace: String
+  /// Refuse objects of `sources` that name another namespace; nil from programs that do not know this.
+  public var namespaceIsFixed: Bool?
+  public var dryRun: Bool
+  /// Leave out what does not exist.
+  public var ignoreNotFound: Bool
+  public var wait: Bool
+  public var timeoutMilliseconds: Int
+  public init(
+    objects: [String], sources: [ConfigSource], namespace: String, namespaceIsFixed: Bool = false, dryRun: Bool = false,
+    ignoreNotFound: Bool = false, wait: Bool, timeoutMilliseconds: Int
+  ) {
+    self.namespaceIsFixed = namespaceIsFixed
+    self.dryRun = dryRun
+    self.ignoreNotFound = ignoreNotFound
+    self.objects = objects
+    self.sources = sources
+    self.namespace = namespace
+    self.wait = wait
+    self.timeoutMilliseconds = timeoutMilliseconds
+  }
+}
+
+/// The answer to apply and delete.
+public struct ApplyReport: Codable, Sendable, Hashable {
+  /// The revision that holds the change; the current one when nothing changed.
+  public var revision: UInt64
+  public var changes: [ObjectChange]
+  public var findings: [FindingInfo]
+  /// With `wait`: nodes that serve the revision, and those that did not within the time.
+  public var serving: [String]
+  public var lagging: [String]
+  public var elapsedMilliseconds: Double
+  /// With `wait`: why nodes of `lagging` will not serve it soon, and members that nobody waited for.
+  public var unopened: [UnopenedPortInfo]?
+  public var unreached: [UnreachedNode]?
+}
+
+public struct FindingInfo: Codable, Sendable, Hashable {
+  /// error, warning or info.
+  public var level: String
+  /// Istio's analyzer code, or one of ours (`MESH…`).
+  public var code: String
+  public var file: String
+  public var line: Int
+  public var column: Int
+  public var field: String
+  public var message: String
+  public var hint: String?
+}
+
+public struct StoredObjectInfo: Codable, Sendable, Hashable {
+  public var kind: String
+  public var apiVersion: String
+  public var namespace: String
+  public var name: String
+  public var labels: [String: String]
+  /// Raft index of the first accepted write.
+  public var creationIndex: UInt64
+  /// Raft index of the last write.
+  public var resourceVersion: UInt64
+  /// The whole object as YAML.
+  public var yaml: String
+  /// The whole object as JSON text.
+  public var json: String
+  public var enforced: Bool
+  /// Virtual addresses that the mesh gave to a ServiceEntry's hosts.
+  public var addresses: [String]?
+  /// `metadata.generation`; nil from nodes that do not know it, and for kinds without one.
+  public var generation: Int?
 }

@@ -1,26 +1,17 @@
 import Cluster
 import Consensus
-import FoundationEssentials
-import HTTPCodec
 import HTTPServer
 import MeshObjects
-import Primitives
 import SnapshotModel
 
-/// Objects as they come, change and go, told to whoever keeps the connection.
-extension AdminRoutes {
+/// Streams objects as they are added, changed and deleted.
+struct ObjectWatch {
+  let node: NodeServices
+
   /// Sends every object that is asked for as added, then each change as soon as this node has it.
-  func watch(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
-    let filter = try ObjectFilter(QueryParameters(request.query))
-    let (opened, open) = AsyncStream.makeStream(of: Void.self)
-    let watcher = Task {
-      // Events follow the head of the answer.
-      for await _ in opened {}
-      await send(filter, to: exchange)
-      exchange.end()
-    }
-    exchange.openStream { watcher.cancel() }
-    open.finish()
+  func watch(_ query: QueryParameters, on exchange: HTTPExchange) throws {
+    let filter = try ObjectFilter(query)
+    exchange.stream { await send(filter, to: exchange) }
   }
 
   private func send(_ filter: ObjectFilter, to exchange: HTTPExchange) async {
@@ -29,19 +20,12 @@ extension AdminRoutes {
     for await _ in node.cluster.changes() {
       let control = node.cluster.view.control
       guard told.isBehind(control) else { continue }
-      for event in told.catchUp(with: control, filter, await objectStatus()) {
-        guard let line = try? AdminRoutes.line(event) else { continue }
-        exchange.send(line)
+      for event in told.catchUp(with: control, filter, await ConfigurationReader(node: node).objectStatus()) {
+        exchange.send(json: event)
       }
     }
   }
 
-  /// One value of a stream.
-  static func line(_ event: some Encodable) throws -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return Array(try encoder.encode(event))
-  }
 }
 
 /// What a watcher has been told.

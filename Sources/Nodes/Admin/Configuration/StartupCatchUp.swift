@@ -1,9 +1,8 @@
 import MeshActors
-import Primitives
 
 /// Whether this process has ever known all that was decided. What it remembers of an earlier life may lack the last changes (`LastKnownState`
 /// writes now and then, and a voter's log does not say how far it is decided), so what it shows before would go back in time.
-actor StartupCatchUp {
+public actor StartupCatchUp {
   private enum State {
     case going
     case done
@@ -19,8 +18,10 @@ actor StartupCatchUp {
   private var state = State.going
   private var waiters: [CheckedContinuation<Void, Never>] = []
 
+  public init() {}
+
   /// Asks until somebody who leads has said what is decided, and this node has it.
-  func run(_ configuration: ConfigurationClient) async {
+  public func run(_ configuration: ConfigurationClient) async {
     let timer = Task {
       try? await Task.sleep(for: Self.timeout)
       self.become(.late)
@@ -46,7 +47,7 @@ actor StartupCatchUp {
   }
 
   /// True once what this node shows is at least what it ever showed; false when that took too long.
-  func isDone() async -> Bool {
+  public func isDone() async -> Bool {
     if state == .going { await withCheckedContinuation { waiters.append($0) } }
     return state == .done
   }

@@ -1,4 +1,3 @@
-import MeshObjects
 import Primitives
 
 /// Lists of objects are read and written by hand, as `Codable` does it but at a tenth of its cost: there may be tens of thousands.

@@ -5,11 +5,11 @@ import MeshActors
 import Primitives
 
 /// What happened between two views of the cluster, for the record that the dashboard shows.
-enum ClusterEvents {
+public enum ClusterEvents {
   /// - Parameters:
   ///   - isNew: this node was just started: whom it meets now was there before.
   ///   - milliseconds: now, since 1970.
-  static func between(_ old: ClusterView, _ new: ClusterView, isNew: Bool, at milliseconds: UInt64) -> [ClusterEvent] {
+  public static func between(_ old: ClusterView, _ new: ClusterView, isNew: Bool, at milliseconds: UInt64) -> [ClusterEvent] {
     var events: [ClusterEvent] = []
     for member in new.members where member.name != new.raft.local {
       let before = old.member(member.name)?.state
@@ -17,9 +17,8 @@ enum ClusterEvents {
       events.append(.member(member.name.string, is: "\(member.state)", at: milliseconds))
     }
     events += roles(new.control, after: old.control)
-    // More of them are caught up with, not made now.
     let revisions = new.control.revisions.later(than: old.control.revision) ?? []
-    if revisions.count <= LogLimits.revisionsToldMax {
+    if revisions.count <= DashboardLimits.revisionsRecordedMax {
       events += revisions.map { .revision($0.number.number, by: $0.author, at: milliseconds) }
     }
     return events

@@ -1,9 +1,8 @@
 import Networking
-import Primitives
 import Synchronization
 
 /// What one node keeps for its dashboard: who may look, and where the page is.
-final class Dashboard: Sendable {
+public final class Dashboard: Sendable {
   private let sessions = Mutex(DashboardSessions())
   private let place = Mutex<SocketAddress?>(nil)
   let review = ConfigurationReview()
@@ -13,8 +12,8 @@ final class Dashboard: Sendable {
 
   /// Listens for this host alone: on the address of a node that has one of the host's own, as in the demo, else on
   /// 127.0.0.1. A port that is taken, perhaps by another node of the host, is replaced by any free one.
-  func listen(for node: ClusterFile.Node) throws -> Listener {
-    let host = IPAddress(node.address).flatMap { $0.isLoopback ? $0 : nil } ?? .loopback
+  public func listen(nodeAddress: String) throws -> Listener {
+    let host = IPAddress(nodeAddress).flatMap { $0.isLoopback ? $0 : nil } ?? .loopback
     let listener: Listener
     do { listener = try Listener(on: .ip(host, port: DashboardLimits.port)) } catch {
       listener = try Listener(on: .ip(host, port: 0))
@@ -46,19 +45,4 @@ public struct DashboardAccess: Codable, Sendable, Hashable {
   public var address: String
   public var port: UInt16
   public var validSeconds: Int
-}
-
-extension AdminRoutes {
-  /// Whoever may use the admin socket may use the page, and is the author of what is changed there.
-  func openDashboard() throws -> DashboardAccess {
-    guard let client else { throw AdminFailure(code: .invalid, message: "the page is opened through the admin socket only") }
-    guard case .ip(let address, let port)? = node.dashboard.address else {
-      throw AdminFailure(
-        code: .unavailable, message: "node \(node.node.name) could not open a port for the page; its log says why")
-    }
-    let code = node.dashboard.code(for: DashboardViewer(client: AuditedClient(client)))
-    return DashboardAccess(
-      url: "http://\(SocketAddress.ip(address, port: port))/#code=\(code)", address: "\(address)", port: port,
-      validSeconds: Int(DashboardLimits.codeLifetime.inSeconds))
-  }
 }

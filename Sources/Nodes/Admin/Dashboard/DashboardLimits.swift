@@ -1,9 +1,9 @@
 /// Bounds of the dashboard's server.
-enum DashboardLimits {
+public enum DashboardLimits {
   /// Where its page is, unless something else of the host is there.
   static let port: UInt16 = 15022
   /// Bytes of what the page sends: a question with the headers of a request.
-  static let bodyBytesMax = 128 << 10
+  public static let bodyBytesMax = 128 << 10
   /// For whoever copies the address to another machine first.
   static let codeLifetime: Duration = .seconds(600)
   /// Without a request: the page asks every few seconds as long as somebody sees it.
@@ -16,4 +16,6 @@ enum DashboardLimits {
   static let differencesMax = 200
   /// Until every live node serves a change.
   static let changeTimeout: Duration = .seconds(10)
+  /// Revisions of one update that are recorded as events. More than these are caught up with, and were not made now.
+  static let revisionsRecordedMax = 10
 }

@@ -1,31 +1,28 @@
-import FoundationEssentials
 import HTTPCodec
 
-/// What the dashboard's page asks of its node: `api/NAME` is one function, in the extension of its subject.
+/// Hands each request of the dashboard's page, `api/NAME`, to the panel that answers it.
 struct DashboardRoutes {
-  let node: NodeRuntime
-  /// Who asks; changes are theirs.
-  var viewer: DashboardViewer?
-
-  /// The one way into the configuration, in the name of whoever looks at the page.
-  var admin: AdminRoutes { AdminRoutes(node: node, viewer: viewer) }
+  let node: NodeServices
+  let viewer: DashboardViewer
+  private var changes: ChangesPanel { ChangesPanel(node: node, client: viewer.client) }
+  private var configuration: ConfigurationPanel { ConfigurationPanel(node: node) }
 
   func respond(to request: HTTPRequest) async throws -> HTTPResponse {
     let query = QueryParameters(request.query)
     return switch (request.method, request.path.dropFirst("/api/".count)) {
-    case ("GET", "now"): try AdminRoutes.json(await now())
-    case ("GET", "shape"): await shape()
-    case ("GET", "numbers"): await numbers()
-    case ("GET", "recent"): try AdminRoutes.json(await recent())
-    case ("GET", "service"): try AdminRoutes.json(await service(named: query["name"] ?? ""))
-    case ("GET", "nodes"): try AdminRoutes.json(await hosts())
-    case ("GET", "request"): try AdminRoutes.json(await self.request(id: query["id"] ?? ""))
-    case ("GET", "config"): try AdminRoutes.json(await configuration())
-    case ("GET", "object"): try AdminRoutes.json(await object(query["id"] ?? ""))
-    case ("GET", "change"): try AdminRoutes.json(await change(of: UInt64(query["revision"] ?? "") ?? 0))
-    case ("POST", "weights"): try AdminRoutes.json(await shift(AdminRoutes.decode(request)))
-    case ("POST", "rollback"): try AdminRoutes.json(await goBack(AdminRoutes.decode(request)))
-    case ("POST", "explain"): try AdminRoutes.json(await explain(AdminRoutes.decode(request)))
+    case ("GET", "now"): try HTTPResponse(json: await MapPanel(node: node).now())
+    case ("GET", "shape"): await MapPanel(node: node).shape()
+    case ("GET", "numbers"): await MapPanel(node: node).numbers()
+    case ("GET", "recent"): try HTTPResponse(json: await RecentPanel(node: node).recent())
+    case ("GET", "service"): try HTTPResponse(json: await ServicePanel(node: node).service(named: query["name"] ?? ""))
+    case ("GET", "nodes"): try HTTPResponse(json: await NodesPanel(node: node).hosts())
+    case ("GET", "request"): try HTTPResponse(json: await RequestsPanel(node: node).request(id: query["id"] ?? ""))
+    case ("GET", "config"): try HTTPResponse(json: await configuration.configuration())
+    case ("GET", "object"): try HTTPResponse(json: await configuration.object(query["id"] ?? ""))
+    case ("GET", "change"): try HTTPResponse(json: await configuration.change(of: UInt64(query["revision"] ?? "") ?? 0))
+    case ("POST", "weights"): try HTTPResponse(json: await changes.shift(request.decodedJSON()))
+    case ("POST", "rollback"): try HTTPResponse(json: await changes.goBack(request.decodedJSON()))
+    case ("POST", "explain"): try HTTPResponse(json: await ExplainPanel(node: node).explain(request.decodedJSON()))
     default: throw AdminFailure(code: .notFound, message: "the page asks for something that this version does not know")
     }
   }

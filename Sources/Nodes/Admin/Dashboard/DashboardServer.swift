@@ -1,22 +1,36 @@
 import Dashboard
-import FoundationEssentials
 import HTTPCodec
 import Networking
 import Primitives
 
 /// The dashboard's server: the files of the page for everybody who reaches it, and data for sessions.
-struct DashboardServer {
-  let node: NodeRuntime
+public struct DashboardServer: Sendable {
+  let node: NodeServices
 
-  func answer(_ request: HTTPRequest) async -> HTTPResponse {
+  public init(node: NodeServices) { self.node = node }
+
+  public func answer(_ request: HTTPRequest) async -> HTTPResponse {
     var response = await unguarded(request)
     response.headers += Self.guards
     return response
   }
 
+  /// Whoever may use the admin socket may use the page, and is the author of what is changed there.
+  func access(for client: AuditedClient?) throws -> DashboardAccess {
+    guard let client else { throw AdminFailure(code: .invalid, message: "the page is opened through the admin socket only") }
+    guard case .ip(let address, let port)? = node.state.dashboard.address else {
+      throw AdminFailure(
+        code: .unavailable, message: "node \(node.name) could not open a port for the page; its log says why")
+    }
+    let code = node.state.dashboard.code(for: DashboardViewer(client: client))
+    return DashboardAccess(
+      url: "http://\(SocketAddress.ip(address, port: port))/#code=\(code)", address: "\(address)", port: port,
+      validSeconds: Int(DashboardLimits.codeLifetime.inSeconds))
+  }
+
   private func unguarded(_ request: HTTPRequest) async -> HTTPResponse {
     guard Self.isOfThisHost(request.authority) else {
-      let place = node.dashboard.address.map { "http://\($0)/" } ?? "its own address"
+      let place = node.state.dashboard.address.map { "http://\($0)/" } ?? "its own address"
       return HTTPResponse(
         status: 421,
         text: "the dashboard answers at \(place) only; from another machine use ssh -L (docs/reference/monitoring.md)\n")
@@ -76,7 +90,7 @@ struct DashboardServer {
   // MARK: Sessions
 
   /// Browsers keep one set of cookies for all servers of an address, so that each node needs its own.
-  private var cookieName: String { "mesh-\(node.file.cluster)-\(node.node.name)" }
+  private var cookieName: String { "mesh-\(node.settings.cluster)-\(node.name)" }
 
   private func data(_ request: HTTPRequest) async -> HTTPResponse {
     do {
@@ -85,15 +99,15 @@ struct DashboardServer {
         return HTTPResponse(status: 401, text: "{\"command\":\"mesh-node dashboard\"}\n", type: "application/json")
       }
       return try await DashboardRoutes(node: node, viewer: viewer).respond(to: request)
-    } catch { return AdminRoutes.response(to: error) }
+    } catch { return AdminFailure(error).response }
   }
 
   private func openSession(_ request: HTTPRequest) throws -> HTTPResponse {
-    let code: String = try AdminRoutes.decode(request)
-    guard let session = node.dashboard.open(code) else {
+    let code: String = try request.decodedJSON()
+    guard let session = node.state.dashboard.open(code) else {
       return HTTPResponse(status: 401, text: "{\"command\":\"mesh-node dashboard\"}\n", type: "application/json")
     }
-    var response = try AdminRoutes.json(["key": session.key])
+    var response = try HTTPResponse(json: ["key": session.key])
     response.headers.append(
       HTTPField("set-cookie", "\(cookieName)=\(session.cookie); Path=/api; HttpOnly; SameSite=Strict"))
     return response
@@ -103,6 +117,6 @@ struct DashboardServer {
     let cookies = request.headers.filter { $0.name == "cookie" }.flatMap { $0.value.split(separator: ";") }
     let own = cookies.lazy.map { $0.drop { $0 == " " } }.first { $0.hasPrefix("\(cookieName)=") }
     guard let own, let key = request.header("x-mesh-session") else { return nil }
-    return node.dashboard.viewer(cookie: String(own.dropFirst(cookieName.count + 1)), key: key)
+    return node.state.dashboard.viewer(cookie: String(own.dropFirst(cookieName.count + 1)), key: key)
   }
 }

@@ -2,11 +2,13 @@ import MeshActors
 import Primitives
 import SnapshotModel
 
-/// `describe`: what applies to one service or workload, in words.
-extension AdminRoutes {
+/// Answers `describe`: the configuration that applies to one service or workload, in words.
+struct ObjectDescriber {
+  let node: NodeServices
+
   func describe(_ query: QueryParameters) async throws -> DescriptionInfo {
     guard let serving = await node.snapshots.serving else {
-      throw AdminFailure(code: .unavailable, message: "the proxy of node \(node.node.name) has no snapshot yet")
+      throw AdminFailure(code: .unavailable, message: "the proxy of node \(node.name) has no snapshot yet")
     }
     let snapshot = serving.snapshot
     let reachable = serving.reachablePorts(.ofThisHost)
@@ -20,7 +22,7 @@ extension AdminRoutes {
         throw AdminFailure(code: .notFound, message: "there is no service '\(name)' in namespace \(namespace)")
       }
       var description = describe(found, snapshot)
-      let notes = await notes(about: found.host)
+      let notes = await node.notes(about: found.host)
       if !notes.isEmpty { description.sections.append(DescriptionInfo.Section("Not in force", notes)) }
       let behind = snapshot.localWorkloads.filter { local in
         local.services.contains { $0.map { snapshot.services[$0].host == found.host } ?? false }
@@ -33,9 +35,9 @@ extension AdminRoutes {
         throw AdminFailure(code: .notFound, message: "there is no workload '\(name)' in namespace \(namespace)")
       }
       var description = DescriptionInfo(sections: found.flatMap { describe($0, snapshot) })
-      description.note(reachable, of: found.filter { $0.node == node.node.name })
+      description.note(reachable, of: found.filter { $0.node == node.name })
       return description
-    case "authorizationpolicy": return try await describePolicy(namespace: namespace, name)
+    case "authorizationpolicy": return try await PolicyDescriber(node: node).describe(namespace: namespace, name)
     default:
       throw AdminFailure(
         code: .invalid, message: "say what to describe: service NAME, workload NAME or authorizationpolicy NAME")

@@ -5,9 +5,11 @@ import MeshObjects
 import Primitives
 import Proxy
 
-/// `describe authorizationpolicy`: what it does, and how a dry run would have decided.
-extension AdminRoutes {
-  func describePolicy(namespace: String, _ name: String) async throws -> DescriptionInfo {
+/// Answers `describe authorizationpolicy`, with the counts of a dry run.
+struct PolicyDescriber {
+  let node: NodeServices
+
+  func describe(namespace: String, _ name: String) async throws -> DescriptionInfo {
     let key = RecordKey(
       group: ObjectKind.authorizationPolicy.group, kind: ObjectKind.authorizationPolicy.rawValue, namespace: namespace,
       name: name)

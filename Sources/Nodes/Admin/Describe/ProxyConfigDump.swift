@@ -5,25 +5,18 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// What the proxy works from.
-extension AdminRoutes {
-  func snapshot() async throws -> MeshSnapshot {
-    guard let snapshot = await node.snapshots.serving?.snapshot else {
-      throw AdminFailure(code: .unavailable, message: "the proxy of node \(node.node.name) has no snapshot yet")
-    }
-    return snapshot
-  }
-
-  // MARK: Config
+/// Answers `config`: the listeners, routes, clusters and endpoints of the proxy's snapshot.
+struct ProxyConfigDump {
+  let node: NodeServices
 
   func listenerConfig() async throws -> [ListenerConfigInfo] {
     guard let serving = await node.snapshots.serving else { return [] }
-    let own = node.node.hosts.all.flatMap { host in
+    let own = node.settings.hosts.all.flatMap { host in
       [
         ListenerConfigInfo(
-          address: host, port: node.file.ports.link, kind: "cluster", detail: "links (TCP) and gossip (UDP)"),
-        ListenerConfigInfo(address: host, port: node.file.ports.metrics, kind: "metrics", detail: "/metrics"),
-        ListenerConfigInfo(address: host, port: node.file.ports.health, kind: "health", detail: "/healthz/ready"),
+          address: host, port: node.settings.ports.link, kind: "cluster", detail: "links (TCP) and gossip (UDP)"),
+        ListenerConfigInfo(address: host, port: node.settings.ports.metrics, kind: "metrics", detail: "/metrics"),
+        ListenerConfigInfo(address: host, port: node.settings.ports.health, kind: "health", detail: "/healthz/ready"),
       ]
     }
     let traffic = serving.listeners.map { status in
@@ -38,7 +31,7 @@ extension AdminRoutes {
 
   /// - Parameter showsValues: of the headers and query parameters that routes match.
   func routeConfig(showsValues: Bool = true) async throws -> [RouteConfigInfo] {
-    let snapshot = try await snapshot()
+    let snapshot = try await node.snapshot()
     var list: [RouteConfigInfo] = []
     for local in snapshot.localWorkloads where !local.isGateway {
       // A table has its virtual hosts in the order in which they came.
@@ -63,7 +56,7 @@ extension AdminRoutes {
   }
 
   func clusterConfig() async throws -> [ClusterConfigInfo] {
-    let clusters = try await snapshot().clusters
+    let clusters = try await node.snapshot().clusters
     return clusters.indices.map { index in
       let cluster = clusters.peek(index)
       return ClusterConfigInfo(
@@ -76,7 +69,7 @@ extension AdminRoutes {
   }
 
   func endpointConfig() async throws -> [EndpointConfigInfo] {
-    let snapshot = try await snapshot()
+    let snapshot = try await node.snapshot()
     return snapshot.clusters.flatMap { cluster in
       cluster.endpoints.map { endpoint in
         let via =
@@ -109,84 +102,4 @@ extension ListenerInfo {
     case .meshInbound: self.init(kind: "mesh", address: address, detail: "mTLS from other nodes", error: error)
     }
   }
-}
-
-/// Parts of the snapshot in words.
-enum RouteWords {
-  static func match(_ route: Route, showsValues: Bool = true) -> String {
-    guard !route.matches.isEmpty else { return "*" }
-    return route.matches.map { one($0, showsValues) }.joined(separator: " | ")
-  }
-
-  private static func one(_ match: RouteMatch, _ showsValues: Bool) -> String {
-    func field(_ field: FieldMatch) -> String {
-      text(field.name) + (showsValues || field.match == .present ? value(field.match) : "=\(Redaction.mark)")
-    }
-    var parts: [String] = []
-    switch match.path {
-    case .exact(let bytes): parts.append(text(bytes))
-    case .prefix(let bytes), .segmentPrefix(let bytes): parts.append("\(text(bytes))*")
-    case .regex(let pattern): parts.append("~\(pattern.source)")
-    case nil: break
-    }
-    if let method = match.method { parts.append("method\(value(method))") }
-    if let authority = match.authority { parts.append("authority\(value(authority))") }
-    if let scheme = match.scheme { parts.append("scheme\(value(scheme))") }
-    parts += match.headers.map(field)
-    parts += match.withoutHeaders.map { "not \(field($0))" }
-    parts += match.queryParameters.map { "?\(field($0))" }
-    return parts.isEmpty ? "*" : parts.joined(separator: " & ")
-  }
-
-  private static func value(_ match: StringMatch) -> String {
-    switch match {
-    case .exact(let bytes): "=\(text(bytes))"
-    case .prefix(let bytes): "=\(text(bytes))*"
-    case .regex(let pattern): "~\(pattern.source)"
-    case .present: " present"
-    }
-  }
-
-  static func destination(_ route: Route) -> String {
-    switch route.action {
-    case .forward(let destinations):
-      destinations.map { destination in
-        let share = destinations.count > 1 ? " \(destination.weight)" : ""
-        return destination.clusterName + share + (destination.cluster == nil ? " (missing)" : "")
-      }.joined(separator: ", ")
-    case .redirect(let redirect): "redirect \(redirect.status)"
-    case .directResponse(let status, _): "answer \(status)"
-    }
-  }
-
-  static func discovery(_ discovery: Cluster.Discovery) -> String {
-    switch discovery {
-    case .listed: "EDS"
-    case .dns: "STRICT_DNS"
-    case .logicalDNS: "LOGICAL_DNS"
-    case .originalDestination: "ORIGINAL_DST"
-    }
-  }
-
-  static func algorithm(_ algorithm: LoadBalancerPolicy.Algorithm) -> String {
-    switch algorithm {
-    case .leastRequest: "LEAST_REQUEST"
-    case .roundRobin: "ROUND_ROBIN"
-    case .random: "RANDOM"
-    case .passthrough: "PASSTHROUGH"
-    case .consistentHash: "CONSISTENT_HASH"
-    }
-  }
-
-  static func tls(_ tls: UpstreamTLS) -> String {
-    switch tls {
-    case .automatic: "auto"
-    case .disabled: "DISABLE"
-    case .istioMutual: "ISTIO_MUTUAL"
-    case .simple: "SIMPLE"
-    case .mutual: "MUTUAL"
-    }
-  }
-
-  private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 }

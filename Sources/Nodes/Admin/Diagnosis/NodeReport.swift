@@ -7,9 +7,10 @@ import MeshObjects
 import Primitives
 import Proxy
 import Traffic
+import Transport
 
 /// What a node tells of itself for a report about the mesh, in parts that each fit into one remote call.
-struct NodeReport {
+public struct NodeReport {
   enum Part: String, CaseIterable {
     /// Of the node itself.
     case state
@@ -21,44 +22,65 @@ struct NodeReport {
     case configuration
   }
 
-  let node: NodeRuntime
-  private var routes: AdminRoutes { AdminRoutes(node: node) }
+  let node: NodeServices
 
-  init(_ node: NodeRuntime) { self.node = node }
+  public init(node: NodeServices) { self.node = node }
 
   /// - Parameter name: one of `Part`; a newer node may ask for another one.
-  func files(ofPart name: String) async throws -> [DiagnosisPart.File] {
+  public func files(ofPart name: String) async throws -> [DiagnosisPart.File] {
     guard let part = Part(rawValue: name) else {
       throw AdminFailure(code: .notFound, message: "this version has no part '\(name)'")
     }
     switch part {
     case .state:
+      let cluster = ClusterStatus(node: node)
       return [
-        file("status.yaml", await routes.status()), file("members.yaml", await routes.members()),
-        file("roles.yaml", routes.roles()), file("certificates.yaml", await routes.certificates()),
-        file("services.yaml", await routes.services()), text("host.txt", Self.host),
+        file("status.yaml", await cluster.status()), file("members.yaml", await cluster.members()),
+        file("roles.yaml", cluster.roles()), file("certificates.yaml", await cluster.certificates()),
+        file("services.yaml", await ServiceDirectory(node: node).services()), text("host.txt", Self.host),
       ]
     case .proxy:
+      let dump = ProxyConfigDump(node: node)
       return [
-        file("listeners.yaml", try await routes.listenerConfig()),
-        file("routes.yaml", try await routes.routeConfig(showsValues: false)),
-        file("clusters.yaml", try await routes.clusterConfig()), file("endpoints.yaml", try await routes.endpointConfig()),
+        file("listeners.yaml", try await dump.listenerConfig()),
+        file("routes.yaml", try await dump.routeConfig(showsValues: false)),
+        file("clusters.yaml", try await dump.clusterConfig()), file("endpoints.yaml", try await dump.endpointConfig()),
       ]
     case .log:
       let requests = await node.proxy.pastRequests(PastRequestQuestion(isFailed: true, limit: PastRequestLimits.listedMax))
-      return [text("log.txt", node.log.latest), file("failed-requests.yaml", requests.requests.map(Redaction.hidden))]
+      return [text("log.txt", node.control.recentLog), file("failed-requests.yaml", requests.requests.map(Redaction.hidden))]
     case .metrics:
-      return [text("metrics.txt", String(decoding: await MetricsPage(node: node).beginning(), as: UTF8.self))]
+      return [text("metrics.txt", String(decoding: await node.control.metricsText(), as: UTF8.self))]
     case .configuration:
       return [
-        DiagnosisPart.File(name: "objects.yaml", text: objects), file("history.yaml", routes.history()),
-        text("cluster.json", Self.contents(of: node.file.path)),
+        DiagnosisPart.File(name: "objects.yaml", text: objects),
+        file("history.yaml", ConfigurationReader(node: node).history()),
+        text("cluster.json", Self.contents(of: node.settings.clusterFilePath)),
       ]
     }
   }
 
+  /// - Parameter query: `part`, and the `node` that it is of; without: this one.
+  func diagnosis(_ query: QueryParameters) async throws -> DiagnosisAnswer {
+    let part = query["part"] ?? NodeReport.Part.state.rawValue
+    guard let name = query["node"], name != node.name.string else {
+      return DiagnosisAnswer(try await files(ofPart: part))
+    }
+    guard let other = try? NodeName(name), node.cluster.view.member(other) != nil else {
+      throw AdminFailure(code: .notFound, message: "there is no node '\(name)'; see: mesh-node members")
+    }
+    do {
+      let answer = try await RemoteCall.with(timeout: DiagnosisLimits.partTimeout) {
+        try await DiagnosisActor.on(other, using: node.system).part(part)
+      }
+      return DiagnosisAnswer(answer.files)
+    } catch let error as MeshError where error.code == .unknownActor {
+      throw AdminFailure(code: .unavailable, message: "its version gives no report")
+    }
+  }
+
   private static func contents(of path: String) -> String {
-    (try? readFile(path, bytesMax: FileLimits.clusterFileBytesMax)).map { String(decoding: $0, as: UTF8.self) } ?? ""
+    (try? readFile(path, bytesMax: DiagnosisLimits.readBytesMax)).map { String(decoding: $0, as: UTF8.self) } ?? ""
   }
 
   private var objects: String {
@@ -71,7 +93,7 @@ struct NodeReport {
   }
 
   private func file(_ name: String, _ value: some Encodable) -> DiagnosisPart.File {
-    guard let json = try? AdminRoutes.json(value).body else { return text(name, "") }
+    guard let json = try? HTTPResponse(json: value).body else { return text(name, "") }
     let (documents, error) = YAMLParser.parse(json)
     guard let document = documents.first, error == nil else { return text(name, String(decoding: json, as: UTF8.self)) }
     return cut(name, Redaction.hidden(document).yaml)
@@ -108,10 +130,18 @@ struct NodeReport {
   }
 }
 
+extension DiagnosisAnswer {
+  fileprivate init(_ files: [DiagnosisPart.File]) {
+    self.init(files: files.map { File(name: $0.name, text: $0.text) })
+  }
+}
+
 /// Bounds of a report, which people attach to a mail or an issue.
 enum DiagnosisLimits {
   /// Bytes of one file: six of them fit into a remote call (4 MiB), and text of that size is packed to a tenth.
   static let fileBytesMax = 600 << 10
+  /// Bytes that are read of the cluster file, or of a file in /proc.
+  static let readBytesMax = 1 << 20
   /// Time for one part of one node: a busy one writes some MB of text.
   static let partTimeout: Duration = .seconds(20)
 }

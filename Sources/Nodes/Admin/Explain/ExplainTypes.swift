@@ -1,6 +1,5 @@
 import HTTPCodec
 import Primitives
-import SnapshotModel
 import Traffic
 
 /// `mesh-node explain`'s question.

@@ -6,8 +6,10 @@ import Proxy
 import SnapshotModel
 import Traffic
 
-/// Which rate limits of the whole mesh `explain` names.
-extension AdminRoutes {
+/// Finds the global rate limits that an explained request would count against.
+struct RateLimitExplainer {
+  let node: NodeServices
+
   /// Of a gateway, for a request that takes a route there.
   func rateLimits(
     at gateway: GatewayListener, for head: RequestHead, by explanation: Explanation, _ snapshot: MeshSnapshot

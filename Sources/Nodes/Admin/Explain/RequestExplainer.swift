@@ -2,15 +2,17 @@ import Cluster
 import HTTPCodec
 import Inspection
 import MeshActors
-import MeshObjects
 import Primitives
 import SnapshotModel
 import Traffic
 
-/// `explain`: what would happen to a request.
-extension AdminRoutes {
+/// Answers `explain`: the route, endpoints and policies that a request would meet.
+struct RequestExplainer {
+  let node: NodeServices
+  private var limits: RateLimitExplainer { RateLimitExplainer(node: node) }
+
   func explain(_ request: ExplainRequest) async throws -> ExplainAnswer {
-    let snapshot = try await snapshot()
+    let snapshot = try await node.snapshot()
     var target = try ExplainTarget(request)
     var explanation: Explanation
     let caller: ExplainCaller
@@ -26,10 +28,10 @@ extension AdminRoutes {
       explanation = Explanation(target.head, isHTTPS: target.isHTTPS, at: gateway, snapshot, claims: claims)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       explanation.add([entrance], isBeforeRoutes: true)
-      explanation.add(rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
+      explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
       guard !target.isHTTPS else { throw target.isOpaque }
-      caller = try ExplainCaller(request, snapshot, on: node.node.name, trustDomain: node.file.trustDomain)
+      caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
       explanation = Explanation(
         target.head, RequestContext(port: target.port), in: snapshot.outbound[caller.sender.outbound], snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
@@ -39,7 +41,7 @@ extension AdminRoutes {
     explanation.add(places.flatMap(\.limits))
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
     return ExplainAnswer(
-      text: explanation.text, explanation: explanation, notes: await notes(about: host),
+      text: explanation.text, explanation: explanation, notes: await node.notes(about: host),
       caller: request.caller == nil ? nil : "\(caller.identity)")
   }
 
@@ -47,7 +49,7 @@ extension AdminRoutes {
     _ name: String, _ access: AccessPolicies, _ call: InboundCall<RequestHead>
   ) async -> Explanation.Place {
     let keys = await node.snapshots.tokenKeys(for: access.tokens)
-    return Explanation.Place(name, access, keys, call, at: UInt64(max(0, node.parts.clock.seconds)))
+    return Explanation.Place(name, access, keys, call, at: UInt64(max(0, node.clock.seconds)))
   }
 
   /// The workloads that may get the request, each with who may call it.
@@ -67,7 +69,7 @@ extension AdminRoutes {
       let call = target.call(from: caller, to: AddressForm.unbracketed(endpoint.address[..<colon]), port: port)
       if let workload = endpoint.workload, let node = endpoint.node {
         let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: service)
-        places.append((await place(workload, access, call), await rateLimits(of: workload, on: node, call, snapshot)))
+        places.append((await place(workload, access, call), await limits.rateLimits(of: workload, on: node, call, snapshot)))
       } else if let service, let access = snapshot.leaving[service] ?? snapshot.leaving[AccessPolicies.otherServices] {
         places.append((await place(host, access, call), []))
       }
@@ -83,7 +85,7 @@ extension AdminRoutes {
       throw AdminFailure(
         code: .notFound,
         message:
-          "node \(node.node.name) opens no gateway port \(port)\(open.isEmpty ? "" : "; it opens \(open)"); try --node")
+          "node \(node.name) opens no gateway port \(port)\(open.isEmpty ? "" : "; it opens \(open)"); try --node")
     }
     let fitting = all.filter { $0.role.isTLS == target.isHTTPS }
     guard !fitting.isEmpty else {
@@ -112,12 +114,4 @@ extension AdminRoutes {
     return chosen
   }
 
-  /// What of the configuration has no effect on this node, of all that is written for a host.
-  func notes(about host: String?) async -> [String] {
-    guard let host else { return [] }
-    let findings = await node.snapshots.serving?.findings ?? []
-    return findings.filter { $0.hosts.contains(host) }.map {
-      "\($0.object)\($0.path.isEmpty ? "" : " \($0.path)"): \($0.reason)"
-    }
-  }
 }

@@ -5,46 +5,13 @@ import Networking
 import Primitives
 import Telemetry
 
-/// Asks for a user's client certificate.
-public struct KubernetesAccessRequest: Codable, Sendable {
-  public static let roles = APIUser.Role.allCases.map(\.rawValue)
+/// Answers `kubeconfig`: opens the Kubernetes API and issues client certificates for it.
+struct KubernetesCredentials {
+  let node: NodeServices
+  let client: AuditedClient?
 
-  /// DER of the `SubjectPublicKeyInfo`, in base64.
-  public var publicKey: String
-  /// Nil: the host's name of the user who asks.
-  public var user: String?
-  public var role: String
-  public var readsSecrets: Bool
-  public var lifetimeSeconds: Int64
-  /// False for a renewal, which does not undo `kubeconfig --off`.
-  public var opensPort: Bool
-
-  public init(publicKey: String, user: String?, role: String, readsSecrets: Bool, lifetimeSeconds: Int64, opensPort: Bool) {
-    self.publicKey = publicKey
-    self.user = user
-    self.role = role
-    self.readsSecrets = readsSecrets
-    self.lifetimeSeconds = lifetimeSeconds
-    self.opensPort = opensPort
-  }
-}
-
-/// Everything that a kubeconfig holds besides the private key.
-public struct KubernetesAccess: Codable, Sendable {
-  public var cluster: String
-  public var server: String
-  public var serverName: String
-  public var user: String
-  /// PEM.
-  public var authorities: String
-  public var certificate: String
-  /// RFC 3339.
-  public var expires: String
-}
-
-extension AdminRoutes {
-  func grantKubernetesAccess(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
-    guard let client = client.map(AuditedClient.init) else {
+  func grant(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
+    guard let client else {
       throw AdminFailure(code: .invalid, message: "certificates are issued through the admin socket only")
     }
     let user = try Self.user(for: request, of: client)
@@ -55,14 +22,14 @@ extension AdminRoutes {
     guard let key = Base64.decode(request.publicKey).flatMap({ try? PublicKey(der: $0) }) else {
       throw AdminFailure(code: .invalid, message: "publicKey is no public key in DER and base64")
     }
-    guard let address = try await request.opensPort ? node.kubernetes.open(on: node) : node.kubernetes.address else {
+    guard let address = try await node.control.kubernetesAddress(opening: request.opensPort) else {
       throw AdminFailure(
-        code: .unavailable, message: "the Kubernetes API of \(node.node.name) is off; run: mesh-node kubeconfig")
+        code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node kubeconfig")
     }
-    let chain = try node.parts.authority.issue(
-      to: key, subject: .client(urn: user.urn), now: node.parts.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
-    let expires = Self.time(milliseconds: UInt64(chain[0].notAfter) * 1000)
-    node.parts.audit?.note("membership") { line in
+    let chain = try node.authority.issue(
+      to: key, subject: .client(urn: user.urn), now: node.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
+    let expires = AdminTime.text(milliseconds: UInt64(chain[0].notAfter) * 1000)
+    node.audit?.note("membership") { line in
       line.add("action", "issue-user-certificate")
       line.add("name", user.name)
       line.add("role", user.role.rawValue + (user.readsSecrets ? ",secrets" : ""))
@@ -71,14 +38,14 @@ extension AdminRoutes {
     }
     func pem(_ certificates: [Certificate]) -> String { String(decoding: certificates.flatMap(\.pem), as: UTF8.self) }
     return KubernetesAccess(
-      cluster: node.file.cluster.string, server: "https://\(address)", serverName: KubernetesEndpoint.serverName,
+      cluster: node.settings.cluster.string, server: "https://\(address)", serverName: KubernetesAccess.tlsServerName,
       user: user.name,
-      authorities: pem(node.nodeAuthorities), certificate: pem(chain), expires: expires)
+      authorities: pem(node.control.nodeAuthorities), certificate: pem(chain), expires: expires)
   }
 
-  func closeKubernetesAPI() async throws -> [String: String] {
-    try await node.kubernetes.switchOff(on: node)
-    return ["node": node.node.name.string]
+  func closeAPI() async throws -> [String: String] {
+    try await node.control.closeKubernetesAPI()
+    return ["node": node.name.string]
   }
 
   /// Members of `adminGroup` get no more than the admin socket gives them.

@@ -1,23 +1,27 @@
 import Cluster
 import Consensus
-import FoundationEssentials
 import MeshActors
 import MeshObjects
 import Networking
 import Primitives
 
-/// The authority that signs the certificates of nodes and workloads: the nodes' own, or one that an operator brings.
-extension AdminRoutes {
+/// Shows and changes the CA that signs for nodes and workloads: the nodes' own, or an operator's.
+struct CASelection {
+  let node: NodeServices
+  /// Named as the author of a change, and in the audit log.
+  let client: AuditedClient?
+
   private static let timeout: Duration = .seconds(60)
   private var cluster: ClusterRuntime { node.cluster }
+  private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
 
   func authority() -> AuthorityInfo {
-    let operators = node.parts.authority.operatorAuthority
+    let operators = node.authority.operatorAuthority
     let (behind, old) = cluster.view.nodesWithout(operators?.id ?? 0)
     return AuthorityInfo(
       source: operators == nil ? "built-in" : "operator",
-      subject: (operators?.certificate ?? node.parts.authority.certificate).subject,
-      notAfter: operators?.above.map(\.notAfter).min().map { Self.time(seconds: $0) },
+      subject: (operators?.certificate ?? node.authority.certificate).subject,
+      notAfter: operators?.above.map(\.notAfter).min().map { AdminTime.text(seconds: $0) },
       roots: operators?.roots.map(\.subject) ?? [], changing: behind.map(\.string), tooOld: old.map(\.string))
   }
 
@@ -26,7 +30,7 @@ extension AdminRoutes {
     guard let files = request.files else { return try await useBuiltIn() }
     let new: OperatorAuthority
     do throws(FileError) {
-      new = try OperatorAuthority(files: files.mapValues { Array($0) }, now: node.parts.clock.seconds)
+      new = try OperatorAuthority(files: files.mapValues { Array($0) }, now: node.clock.seconds)
     } catch { throw AdminFailure(code: .invalid, message: "the authority cannot be used: \(error)") }
     let old = cluster.view.nodesWithout(new.id).tooOld
     guard old.isEmpty else {
@@ -36,18 +40,18 @@ extension AdminRoutes {
     let key = OperatorAuthority.secret
     let data = files.sorted { $0.key < $1.key }.map { "  \($0.key): \(Base64.encode(Array($0.value)))\n" }.joined()
     let text = "apiVersion: v1\nkind: Secret\nmetadata: { name: \(key.name), namespace: \(key.namespace) }\ndata:\n\(data)"
-    let change = ConfigChange(.apply([ConfigSource(name: key.name, text: text)], isStrict: false), author: author)
-    _ = try await self.change(change, wait: true, milliseconds: 15_000)
+    let change = ConfigChange(.apply([ConfigSource(name: key.name, text: text)], isStrict: false), author: changes.author)
+    _ = try await changes.change(change, wait: true, milliseconds: 15_000)
     try await goOver(to: new.id)
-    let end = new.above.map(\.notAfter).min().map { Self.time(seconds: $0) } ?? "-"
+    let end = new.above.map(\.notAfter).min().map { AdminTime.text(seconds: $0) } ?? "-"
     return ["message": "\(new.certificate.subject) signs all certificates; it ends at \(end)"]
   }
 
   private func useBuiltIn() async throws -> [String: String] {
     let key = OperatorAuthority.secret
     let name = ConfigChange.ObjectName(kind: key.kind, namespace: key.namespace, name: key.name)
-    let change = ConfigChange(.delete([name], heldBy: [], ignoresMissing: true), author: author)
-    _ = try await self.change(change, wait: true, milliseconds: 15_000)
+    let change = ConfigChange(.delete([name], heldBy: [], ignoresMissing: true), author: changes.author)
+    _ = try await changes.change(change, wait: true, milliseconds: 15_000)
     try await goOver(to: 0)
     return ["message": "the nodes' own authorities sign all certificates"]
   }

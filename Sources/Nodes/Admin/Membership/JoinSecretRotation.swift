@@ -5,34 +5,36 @@ import MeshActors
 import Primitives
 import Transport
 
-/// Gives a running cluster another join secret.
-extension AdminRoutes {
+/// Gives a running cluster a new join secret.
+struct JoinSecretRotation {
+  let node: NodeServices
+
   private static let timeout: Duration = .seconds(15)
   private var cluster: ClusterRuntime { node.cluster }
 
   /// Every node that is there has the new secret on its disk before the log says that it counts, so that none has to do without.
-  func rotateJoinSecret() async throws -> [String: String] {
+  func rotate() async throws -> [String: String] {
     let present = try presentSecret()
     let next = JoinSecret.random()
     let name = cluster.local.cluster
     let change =
       present.map { SecretSeal.change(from: $0, to: next, cluster: name) } ?? cluster.secrets.change(to: next, cluster: name)
-    try node.parts.secretFiles.prepare(next)
+    try node.secretFiles.prepare(next)
     _ = cluster.joinSecrets.take(next)
     try await hand(next, knowing: present)
-    switch try await propose(.changeSecret(change)) {
+    switch try await ControlLog(node: node).propose(.changeSecret(change)) {
     case .applied: break
     case .conflict: throw AdminFailure(code: .conflict, message: "another node changes the join secret at the same time")
     case let outcome: throw AdminFailure(code: .invalid, message: "the new join secret was refused: \(outcome)")
     }
-    let problem = node.parts.secretFiles.keep(next, isNew: true)
+    let problem = node.secretFiles.keep(next, isNew: true)
     let late = await nodesWithout(change.check)
     let count = try await sealSecretsAnew()
     // The first gossip key was made from the former secret, and the one before the newest is still accepted.
-    for _ in 0..<ControlLimits.gossipKeysMax { try await rotateGossipKey() }
+    try await GossipKeys(node: node).rotateAll()
     var lines = [
       "the cluster has a new join secret; each running node writes it to its joinSecretFile, or says in its log why it cannot",
-      "keep a copy of \(node.file.joinSecretPath) with the backups that you make from now on",
+      "keep a copy of \(node.settings.joinSecretPath) with the backups that you make from now on",
     ]
     if count > 0 { lines.append("\(count) Secrets were sealed anew") }
     if let problem { lines.append(problem) }
@@ -57,14 +59,14 @@ extension AdminRoutes {
     }
     guard cluster.secrets.isShared else {
       throw AdminFailure(
-        code: .conflict, message: "\(node.node.name) has not been given the present join secret yet; try again")
+        code: .conflict, message: "\(node.name) has not been given the present join secret yet; try again")
     }
     if let secret = cluster.joinSecrets.joinSecret { return secret }
     let behind = view.nodes(belowCommandVersion: ClusterSettings.commandVersion).filter(view.aliveNodes.contains)
     guard behind.isEmpty else {
       throw AdminFailure(
         code: .conflict,
-        message: "\(node.node.name) has no join secret; run this on the host of a node that has one, "
+        message: "\(node.name) has no join secret; run this on the host of a node that has one, "
           + "or first upgrade \(behind.map(\.string).joined(separator: ", "))")
     }
     return nil
@@ -74,7 +76,7 @@ extension AdminRoutes {
     let sealed = present.map { SecretSeal.pack(next, for: $0, cluster: cluster.local.cluster) }
     let (system, view) = (node.system, cluster.view)
     try await withThrowingTaskGroup(of: Void.self) { group in
-      for peer in view.aliveNodes where peer != node.node.name && view.isTrusted(peer) {
+      for peer in view.aliveNodes where peer != node.name && view.isTrusted(peer) {
         group.addTask {
           _ = try await RemoteCall.with(timeout: .seconds(5)) {
             let actor = try JoinSecretActor.on(peer, using: system)

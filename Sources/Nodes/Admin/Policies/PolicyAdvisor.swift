@@ -6,11 +6,13 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-/// `policy`: policies from the calls that the mesh has seen, and what policies would do with them.
-extension AdminRoutes {
+/// Answers `policy`: suggests policies from the recorded calls, and checks policies against them.
+struct PolicyAdvisor {
+  let node: NodeServices
+
   /// - Parameter query: `namespace` of the workloads; `detail`: how finely calls are told apart; `dryRun`.
   func suggestion(_ query: QueryParameters) async throws -> SuggestionAnswer {
-    let snapshot = try await snapshot()
+    let snapshot = try await node.snapshot()
     guard let detail = CallDetail(rawValue: query["detail"] ?? CallDetail.path.rawValue) else {
       throw AdminFailure(code: .invalid, message: "detail is path, method or caller, not '\(query["detail"] ?? "")'")
     }
@@ -22,7 +24,7 @@ extension AdminRoutes {
       return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }
     }
     let admitted = Set(suggestion.policies.flatMap(\.rules).flatMap(\.principals).map { "spiffe://\($0)" })
-    let shared = await sharedAccounts().filter { admitted.contains($0.principal) }
+    let shared = await node.sharedAccounts().filter { admitted.contains($0.principal) }
     return SuggestionAnswer(
       text: suggestion.yaml(Self.remarks(suggestion, nodes, shared), isDryRun: query["dryRun"] == "true"),
       policies: suggestion.policies, nodes: nodes, sharedAccounts: shared)
@@ -73,7 +75,7 @@ extension AdminRoutes {
       case .open(let reason): answer.open.append(PolicyCheckAnswer.Line(call, reason))
       }
     }
-    answer.sharedAccounts = await sharedAccounts().filter { admitted.contains($0.principal) }
+    answer.sharedAccounts = await node.sharedAccounts().filter { admitted.contains($0.principal) }
     return answer
   }
 

@@ -1,4 +1,3 @@
-import MeshActors
 import MeshObjects
 import SnapshotModel
 
@@ -36,11 +35,5 @@ public struct SharedAccount: Codable, Sendable, Hashable {
         namespace: first.namespace, serviceAccount: first.serviceAccount, principal: principal,
         applications: applications.sorted())
     }.sorted { $0.principal < $1.principal }
-  }
-}
-
-extension AdminRoutes {
-  func sharedAccounts() async -> [SharedAccount] {
-    await node.snapshots.serving.map { SharedAccount.all(among: $0.snapshot.workloads) } ?? []
   }
 }

@@ -1,17 +1,19 @@
-import HTTPCodec
-import HTTPServer
 import Inspection
 import MeshActors
 import Primitives
 import Telemetry
 import Traffic
 
-/// `explain` for what has been, and `tap`.
-extension AdminRoutes {
+/// Asks all nodes for requests that have been.
+struct RequestSearch {
+  private let fanOut: ProxyFanOut
+
+  init(node: NodeServices) { fanOut = ProxyFanOut(cluster: node.cluster, system: node.system) }
+
   /// - Parameter query: `id` of the request, or of its trace.
   func pastRequest(_ query: QueryParameters) async throws -> PastRequestAnswer {
     guard let id = query["id"], !id.isEmpty else { throw AdminFailure(code: .invalid, message: "say which request: id=ID") }
-    let (story, missing) = await RequestSearch(node).story(of: id)
+    let (story, missing) = await self.story(of: id)
     guard !story.hops.isEmpty else {
       let gaps = missing.map { "; \($0.name) did not answer: \($0.problem)" }.joined()
       throw AdminFailure(
@@ -27,66 +29,10 @@ extension AdminRoutes {
   func latestRequests(_ query: QueryParameters) async throws -> LatestRequestsAnswer {
     let question = PastRequestQuestion(
       service: query["service"], isFailed: query["all"] != "true", limit: PastRequestLimits.listedMax)
-    let (seen, missing) = await RequestSearch(node).latest(question)
+    let (seen, missing) = await self.latest(question)
     return LatestRequestsAnswer(
       requests: seen.oneForEachCall.prefix(PastRequestLimits.listedMax).map(RequestLine.init), missing: missing)
   }
-
-  /// Sends requests of all nodes as they pass, until the client leaves.
-  func tap(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
-    let question = TapQuestion(number: .random(in: .min ... .max), filter: try TapFilter(QueryParameters(request.query)))
-    let (opened, open) = AsyncStream.makeStream(of: Void.self)
-    let watcher = Task {
-      // Events follow the head of the answer.
-      for await _ in opened {}
-      await send(question, to: exchange)
-      exchange.end()
-    }
-    exchange.openStream { watcher.cancel() }
-    open.finish()
-  }
-
-  private func send(_ question: TapQuestion, to exchange: HTTPExchange) async {
-    let fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
-    var known: [MissingNode] = []
-    while !Task.isCancelled {
-      let outcome = await fanOut.ask(within: .seconds(1), unless: "its version tells no requests") {
-        try await $0.tap(question)
-      }
-      let missing = RequestSearch.list(outcome.missing)
-      for node in missing where !known.contains(node) { Self.send(TapEvent(missing: node), to: exchange) }
-      known = missing
-      let seen = outcome.answers.flatMap { node, report in report.requests.map { SeenRequest($0, on: node.string) } }
-      for one in seen.sorted(by: { $0.request.ended < $1.request.ended }) {
-        Self.send(TapEvent(request: RequestLine(one)), to: exchange)
-      }
-      let leftOut = outcome.answers.values.reduce(0) { $0 &+ $1.missed }
-      if leftOut > 0 { Self.send(TapEvent(leftOut: leftOut), to: exchange) }
-      try? await Task.sleep(for: .milliseconds(250))
-    }
-  }
-
-  private static func send(_ event: TapEvent, to exchange: HTTPExchange) {
-    if let line = try? Self.line(event) { exchange.send(line) }
-  }
-}
-
-extension TapFilter {
-  fileprivate init(_ query: QueryParameters) throws(AdminFailure) {
-    if let status = query["status"], !Self.isStatus(status) {
-      throw AdminFailure(
-        code: .invalid, message: "status is a number such as 503, a class such as 5xx, or 'failed', not '\(status)'")
-    }
-    self.init(
-      service: query["service"], caller: query["caller"], method: query["method"], path: query["path"], status: query["status"])
-  }
-}
-
-/// Asks all nodes for requests that have been.
-struct RequestSearch {
-  private let fanOut: ProxyFanOut
-
-  init(_ node: NodeRuntime) { fanOut = ProxyFanOut(cluster: node.cluster, system: node.system) }
 
   func story(of id: String) async -> (RequestStory, missing: [MissingNode]) {
     let (seen, missing) = await latest(PastRequestQuestion(id: id, limit: PastRequestLimits.toldOfOneMax))

@@ -1,7 +1,6 @@
 import Cluster
 import Consensus
 import EnvoyAPI
-import FoundationEssentials
 import Membership
 import MeshActors
 import MeshObjects
@@ -12,8 +11,10 @@ import SnapshotModel
 import Telemetry
 import Transport
 
-/// Members, roles, status, certificates: what a node knows of its cluster and itself.
-extension AdminRoutes {
+/// Reports the members, roles, certificates and status of the cluster as this node sees them.
+struct ClusterStatus {
+  let node: NodeServices
+
   private var view: ClusterView { node.cluster.view }
 
   func members() async -> [MemberInfo] {
@@ -30,7 +31,7 @@ extension AdminRoutes {
         locality: member.locality, since: (now - member.since).inSeconds, consensus: duty(of: member.name, view),
         roles: view.control.roles.roles(heldBy: member.name).map { "\($0)" },
         workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
-        gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.node.name,
+        gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.name,
         posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))")
     }
   }
@@ -49,7 +50,7 @@ extension AdminRoutes {
       return RoleInfo(
         role: "\(role)", holder: state.holder?.string, epoch: state.epoch.number,
         holderState: state.holder == nil ? "-" : liveness,
-        assignedAt: state.assignedAt == 0 ? nil : Self.time(milliseconds: state.assignedAt), reason: state.reason)
+        assignedAt: state.assignedAt == 0 ? nil : AdminTime.text(milliseconds: state.assignedAt), reason: state.reason)
     }
   }
 
@@ -57,13 +58,14 @@ extension AdminRoutes {
     let view = view
     let serving = await node.snapshots.serving
     let statistics = await node.proxy.statistics()
-    let reasons = await node.reasonsNotReady
+    let reasons = await node.control.reasonsNotReady
     let counts = MemberState.allCases.map { state in view.members.filter { $0.state == state }.count }
     return NodeStatus(
-      cluster: node.file.cluster.string, node: node.node.name.string, version: MeshVersion.version, address: node.node.address,
-      secondAddress: node.node.secondAddress, uptimeSeconds: node.startedAt.duration(to: .now).inSeconds,
+      cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
+      address: node.settings.address,
+      secondAddress: node.settings.secondAddress, uptimeSeconds: node.settings.startedAt.duration(to: .now).inSeconds,
       ready: reasons.isEmpty,
-      notes: reasons + (await notes(view, serving)),
+      notes: reasons + (await node.control.statusNotes) + Self.notes(of: serving),
       consensus: ConsensusInfo(
         state: view.raft.state.rawValue, term: view.raft.term.number, leader: view.raft.leader?.string,
         commitIndex: view.raft.commitIndex.number, voters: view.raft.configuration.voters.map(\.string),
@@ -71,7 +73,7 @@ extension AdminRoutes {
       revision: view.control.revision.number, servedRevision: serving?.snapshot.revision ?? 0,
       registryDigest: hexString(StoredFact.bytes(view.registry.digestHash)),
       trustBundleVersion: view.control.trust.version.number,
-      joinSecretFile: node.cluster.joinSecrets.joinSecret.map { _ in node.file.joinSecretPath },
+      joinSecretFile: node.cluster.joinSecrets.joinSecret.map { _ in node.settings.joinSecretPath },
       members: MemberCount(alive: counts[0], suspect: counts[1], dead: counts[2], left: counts[3]),
       listeners: (serving?.listeners ?? []).map { ListenerInfo($0) }, certificates: await firstToEnd(),
       requests: RequestCount(
@@ -82,58 +84,20 @@ extension AdminRoutes {
     )
   }
 
-  /// Problems that do not keep the node from carrying traffic.
-  private func notes(_ view: ClusterView, _ serving: SnapshotPublisher.Serving?) async -> [String] {
-    var notes: [String] = []
-    if !view.quorum.isReachable { notes.append(view.noQuorum.message) }
-    if let trouble = await node.identities.trouble { notes.append(trouble) }
-    for bundle in await node.bundles.statuses {
-      if let trouble = bundle.trouble { notes.append("the SPIFFE bundle of \(bundle.source): \(trouble)") }
+  private static func notes(of serving: SnapshotPublisher.Serving?) -> [String] {
+    guard let serving else { return [] }
+    return serving.reachablePorts(.ofThisHost).map(\.note) + serving.findings.map { "\($0.object) \($0.path): \($0.reason)" }
+  }
+
+  func certificates() async -> [CertificateInfo] {
+    let now = node.clock.seconds
+    return await node.control.certificates.map { held in
+      let certificate = held.certificate
+      return CertificateInfo(
+        name: held.name, kind: held.kind.rawValue, issuer: certificate.issuer, serial: hexString(certificate.serial),
+        notBefore: AdminTime.text(seconds: certificate.notBefore), notAfter: AdminTime.text(seconds: certificate.notAfter),
+        state: held.state(at: now).rawValue, note: held.note(at: now))
     }
-    for keySet in await node.keySets.statuses {
-      if let trouble = keySet.trouble { notes.append("the key set of \(keySet.source): \(trouble)") }
-    }
-    notes += await node.modules.problems + node.proxy.filterProblems()
-    let lagging = await node.outOfStep
-    if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }
-    for (name, seconds) in view.clockLeads.sorted(by: { $0.key < $1.key }) {
-      notes.append(
-        "the clock of \(name) is \(abs(seconds)) s \(seconds > 0 ? "ahead of" : "behind") this node's; "
-          + "certificates may be refused: let both follow one time server")
-    }
-    for member in view.members where view.control.posture(of: member.name) == .draining {
-      notes.append(
-        "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node undrain \(member.name)")
-    }
-    for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
-      notes.append("\(member.name) and this node have no address family in common: give one of them a secondAddress")
-    }
-    let unreached = await node.cluster.unreachedByUDP.map(\.string).sorted()
-    if !unreached.isEmpty {
-      notes.append(
-        "gossip by UDP gets no answer from \(unreached.joined(separator: ", ")), so news spreads slowly: "
-          + "open UDP \(node.file.ports.link) between the hosts, in both directions")
-    }
-    if view.localHealthScore > 0 {
-      notes.append(
-        "this node is slow to answer (health score \(view.localHealthScore)); it waits longer before it suspects others")
-    }
-    if let warning = OpenFiles.warning { notes.append(warning) }
-    if let trouble = node.parts.audit?.trouble { notes.append(trouble) }
-    notes += await node.certificateNotes(at: node.parts.clock.seconds)
-    if !node.cluster.secrets.isShared {
-      notes.append("no member has given this node the key of the Secrets yet: what needs a Secret is not served")
-    }
-    notes += node.upkeepNotes
-    let check = view.control.identity?.secret.check ?? node.cluster.secrets.check
-    let others = view.nodesWithAnotherSecret(than: check).map(\.string)
-    if !others.isEmpty {
-      notes.append(
-        "the join secret of \(others.joined(separator: ", ")) is another one: the file has to be the same on all hosts")
-    }
-    notes += (serving?.reachablePorts(.ofThisHost) ?? []).map(\.note)
-    for finding in serving?.findings ?? [] { notes.append("\(finding.object) \(finding.path): \(finding.reason)") }
-    return notes
   }
 
   private func firstToEnd() async -> [CertificateInfo] {
@@ -170,11 +134,4 @@ extension AdminRoutes {
     }
   }
 
-  static func time(milliseconds: UInt64) -> String {
-    var bytes: [UInt8] = []
-    UTCTime.append(milliseconds: milliseconds, to: &bytes)
-    return String(decoding: bytes.prefix(19) + [0x5A], as: UTF8.self)
-  }
-
-  static func time(seconds: Int64) -> String { time(milliseconds: UInt64(max(0, seconds)) * 1000) }
 }

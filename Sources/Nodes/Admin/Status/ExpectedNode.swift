@@ -4,22 +4,23 @@ import Membership
 import Primitives
 
 /// A node that belongs to the cluster, running or not: it has neither left for good nor been forgotten.
-struct ExpectedNode {
-  let name: NodeName
+public struct ExpectedNode {
+  public let name: NodeName
   /// nil when nothing tells where it is.
-  let hosts: NodeHosts?
+  public let hosts: NodeHosts?
   /// nil when gossip has not heard of it since this node started, or for a day.
-  let member: Member?
+  public let member: Member?
 
-  /// By name.
-  static func all(in view: ClusterView, listed: [ClusterFile.Node] = []) -> [ExpectedNode] {
+  /// Sorted by name.
+  ///
+  /// - Parameter listed: the addresses that the cluster file gives.
+  public static func all(in view: ClusterView, listed: [NodeName: NodeHosts] = [:]) -> [ExpectedNode] {
     let members = Dictionary(view.members.map { ($0.name, $0) }) { first, _ in first }
-    let written = Dictionary(listed.map { ($0.name, $0.hosts) }) { first, _ in first }
     return Set(view.control.trust.anchors.map(\.node)).union(members.keys).sorted().compactMap { name in
       let member = members[name]
       let hasDeparted = [.leaving, .gone].contains(view.control.posture(of: name)) && (member?.state ?? .left) == .left
       let admitted = view.control.nodes[name].map { NodeHosts($0.address) }
-      return hasDeparted ? nil : ExpectedNode(name: name, hosts: member?.hosts ?? written[name] ?? admitted, member: member)
+      return hasDeparted ? nil : ExpectedNode(name: name, hosts: member?.hosts ?? listed[name] ?? admitted, member: member)
     }
   }
 }

@@ -2,15 +2,17 @@ import Inspection
 import MeshActors
 import Primitives
 
-/// The dashboard's numbers for the terminal.
-extension AdminRoutes {
+/// Gives `top` and `edges` the numbers that the dashboard shows.
+struct TrafficSummary {
+  let node: NodeServices
+
   func traffic() async -> TrafficInfo {
-    let overview = await node.overview.overview()
+    let overview = await node.state.overview.overview()
     let (graph, health) = (overview.graph, overview.health)
     return TrafficInfo(
       problems: health.problems.map { problem in
         ProblemInfo(
-          level: Self.word(problem.level), since: Self.time(milliseconds: problem.since), message: problem.text,
+          level: Self.word(problem.level), since: AdminTime.text(milliseconds: problem.since), message: problem.text,
           service: problem.service)
       },
       services: graph.services.indices.map { index in

@@ -22,7 +22,7 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
   }
 
   func settings(
-    for registration: WorkloadRegistration, from requester: PeerCredentials?, nodePorts: MeshPorts
+    for registration: WorkloadRegistration, from requester: PeerCredentials?, nodePorts: NodeSettings.Ports
   ) throws -> HostCaptureSettings {
     do throws(CaptureError) {
       guard let requester, let address = IPAddress(registration.address) else {

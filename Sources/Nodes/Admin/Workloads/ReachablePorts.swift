@@ -1,6 +1,5 @@
 import MeshActors
 import Networking
-import Primitives
 import Proxy
 import SnapshotModel
 

@@ -11,12 +11,12 @@ struct StartupBarrier {
   private static let rowTimeout: Duration = .seconds(1)
   private static let interval: Duration = .milliseconds(10)
 
-  let node: NodeRuntime
+  let node: NodeServices
 
   func wait(for workload: WorkloadKey) async {
     // The workload's outbound port is closed until then.
-    await wait { await !node.isResuming }
-    let deadline = node.startedAt + Self.peersTimeout
+    await wait { await !node.control.isResuming }
+    let deadline = node.settings.startedAt + Self.peersTimeout
     if ContinuousClock.now < deadline {
       _ = await node.catchingUp.isDone()
       await wait(until: deadline) { hasPeersRows }
@@ -28,12 +28,12 @@ struct StartupBarrier {
   /// The remembered ones lack every endpoint that has come or moved while the node was away.
   private var hasPeersRows: Bool {
     let registry = node.cluster.view.registry
-    return registry.hasSynchronised || registry.ownersWithRows.allSatisfy { $0 == node.node.name }
+    return registry.hasSynchronised || registry.ownersWithRows.allSatisfy { $0 == node.name }
   }
 
   private func isServed(_ workload: WorkloadKey) async -> Bool {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return false }
-    let key = "\(workload)@\(node.node.name)"
+    let key = "\(workload)@\(node.name)"
     return snapshot.localWorkloads.contains { snapshot.workloads[$0.workload].key == key }
   }
 

@@ -1,160 +1,17 @@
-import Capture
-import Cluster
-import Consensus
-import FoundationEssentials
 import Glibc
-import HTTPCodec
-import HTTPServer
 import Membership
 import MeshActors
 import MeshObjects
 import Networking
 import Primitives
 import SnapshotModel
-import Synchronization
-import Telemetry
-
-/// Registration of workloads and the list of services.
-extension AdminRoutes {
-  /// Takes a workload in for as long as the client keeps the connection.
-  func register(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
-    var body: WorkloadRequest
-    do { body = try JSONDecoder().decode(WorkloadRequest.self, from: Data(request.body)) } catch {
-      throw AdminFailure(code: .invalid, message: "the registration cannot be read: \(error)")
-    }
-    if let group = body.group { try fill(&body, from: group) }
-    var asked = try WorkloadRegistration(body, nodeAddress: node.node.address, from: exchange.peer)
-    guard asked.metrics?.port != node.file.ports.metrics || !node.node.hosts.all.contains(asked.address) else {
-      throw AdminFailure(
-        code: .invalid,
-        message: "port \(node.file.ports.metrics) has the node's own metrics: say where the application shows its own")
-    }
-    guard body.network == nil || body.hostCapture == nil else {
-      throw AdminFailure(code: .invalid, message: "a workload has a network of its own or hostCapture, not both")
-    }
-    asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.file.ports)
-    let isCaptured = body.network != nil || body.hostCapture != nil
-    let network = try asked.join(body.network)
-    let registration = asked
-    let name = node.node.name.string
-    let stream = RegistrationStream(exchange)
-    let workloads = node.workloads
-    do {
-      let token = try await workloads.register(registration) { event in
-        stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: isCaptured ? true : nil))
-      }
-      // One that names its port runs already.
-      if registration.outboundPort == nil { await StartupBarrier(node: node).wait(for: registration.key) }
-      try await waitForCapture(of: registration, token: token)
-      exchange.openStream {
-        Task {
-          await workloads.ended(registration.key, token: token)
-          network.map(PrivateNetworks.leave)
-        }
-      }
-    } catch {
-      network.map(PrivateNetworks.leave)
-      throw error
-    }
-    stream.open()
-  }
-
-  private func waitForCapture(of registration: WorkloadRegistration, token: UInt64) async throws {
-    guard let settings = registration.hostCapture else { return }
-    do { try await node.snapshots.hostCapture.waitUntilLoaded(settings) } catch {
-      await node.workloads.ended(registration.key, token: token)
-      throw error
-    }
-  }
-
-  /// Takes from a WorkloadGroup what the request leaves open (Istio, WorkloadGroup).
-  private func fill(_ request: inout WorkloadRequest, from name: String) throws {
-    for (_, stored) in node.cluster.view.control.sortedObjects {
-      guard let object = try? MeshObject.decode(canonical: stored.bytes), object.key.name == name,
-        object.key.namespace == request.namespace, case .workloadGroup(let group) = object.spec
-      else { continue }
-      return try request.fill(from: group)
-    }
-    throw AdminFailure(
-      code: .notFound,
-      message: "there is no WorkloadGroup \(request.namespace)/\(name): apply one, or register without --group")
-  }
-
-  func withdraw(_ body: [String: String]) async throws -> [String: String] {
-    guard let name = body["workload"].flatMap({ try? DNSLabel($0) }),
-      let namespace = try? DNSLabel(body["namespace"] ?? "default")
-    else { throw AdminFailure(code: .invalid, message: "name the workload to withdraw") }
-    try await node.workloads.withdraw(WorkloadKey(namespace: namespace, name: name))
-    return ["message": "withdrawn"]
-  }
-
-  func services() async -> [ServiceInfo] {
-    guard let snapshot = await node.snapshots.serving?.snapshot else { return [] }
-    let addresses = node.cluster.view.control.addresses
-    return snapshot.servicesInOrder.map { index in
-      let service = snapshot.services[index]
-      return ServiceInfo(
-        name: service.name, namespace: service.namespace, host: service.host,
-        ports: service.ports.map { "\($0.number)/\($0.protocol.rawValue)" },
-        address: service.addresses.first ?? addresses[service.host].map { "\($0)" },
-        endpoints: endpoints(of: index, snapshot))
-    }
-  }
-
-  /// Endpoints of every port, each address of a workload once.
-  private func endpoints(of service: Int, _ snapshot: MeshSnapshot) -> [EndpointInfo] {
-    var seen: Set<String> = []
-    var list: [EndpointInfo] = []
-    for cluster in snapshot.clusters where cluster.service == service && cluster.subset == nil {
-      for endpoint in cluster.endpoints {
-        let facts = endpoint.workload.map { snapshot.workloads[$0] }
-        // Applications on loopback addresses of several hosts have the same one.
-        let place = "\(facts?.key ?? "") \(AddressForm.hostPort(endpoint.address, endpoint.port))"
-        guard seen.insert(place).inserted else { continue }
-        list.append(
-          EndpointInfo(
-            workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.node.string ?? "-",
-            address: AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
-            locality: endpoint.locality.description))
-      }
-    }
-    return list.sorted { ($0.workload, $0.node, $0.address) < ($1.workload, $1.node, $1.address) }
-  }
-}
-
-/// Events of a registration, kept until the stream is open.
-private final class RegistrationStream: Sendable {
-  private struct State {
-    var isOpen = false
-    var waiting: [[UInt8]] = []
-  }
-  private let exchange: HTTPExchange
-  private let state = Mutex(State())
-
-  init(_ exchange: HTTPExchange) { self.exchange = exchange }
-
-  func send(_ event: WorkloadEventLine) {
-    guard let line = try? JSONEncoder().encode(event) else { return }
-    state.withLock { state in
-      if state.isOpen { exchange.send(Array(line)) } else { state.waiting.append(Array(line)) }
-    }
-  }
-
-  func open() {
-    state.withLock { state in
-      state.isOpen = true
-      for line in state.waiting { exchange.send(line) }
-      state.waiting = []
-    }
-  }
-}
 
 extension WorkloadRequest {
   public var workloadName: String { name ?? "\(service)-\(version)" }
 
   /// Throws the mistakes for which any node would refuse it.
-  public func validate(on node: ClusterFile.Node) throws {
-    _ = try WorkloadRegistration(self, nodeAddress: node.address, from: nil)
+  public func validate(nodeAddress: String) throws {
+    _ = try WorkloadRegistration(self, nodeAddress: nodeAddress, from: nil)
   }
 }
 
@@ -213,7 +70,7 @@ extension WorkloadRegistration {
 
 extension WorkloadRegistration {
   /// Takes the application's own network over, where it has one; its address is what this node calls that.
-  fileprivate mutating func join(_ name: String?) throws -> PrivateNetwork? {
+  mutating func join(_ name: String?) throws -> PrivateNetwork? {
     guard let name else { return nil }
     guard let process, let application = IPAddress(address) else {
       throw AdminFailure(code: .invalid, message: "the network of an application is registered over the admin socket")

@@ -4,8 +4,12 @@ import MeshActors
 import MeshObjects
 import Primitives
 
-/// Changes from the page: first asked for their difference, then made on the revision for which it was shown, or refused.
-extension DashboardRoutes {
+/// Changes from the page: first shown as a difference, then made on the revision that was shown, or refused.
+struct ChangesPanel {
+  let node: NodeServices
+  let client: AuditedClient
+  private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
+
   struct WeightsRequest: Decodable {
     /// `NAMESPACE/NAME`
     let service: String
@@ -66,8 +70,8 @@ extension DashboardRoutes {
 
   private func submit(_ operation: ConfigChange.Operation, on revision: UInt64?) async throws -> ChangeAnswer {
     let isDryRun = revision == nil
-    let report = try await admin.change(
-      ConfigChange(operation, isDryRun: isDryRun, author: admin.author, expectedRevision: revision), wait: !isDryRun,
+    let report = try await changes.change(
+      ConfigChange(operation, isDryRun: isDryRun, author: changes.author, expectedRevision: revision), wait: !isDryRun,
       milliseconds: Int(DashboardLimits.changeTimeout.inMilliseconds))
     guard isDryRun else {
       return ChangeAnswer(

@@ -3,11 +3,13 @@ import Consensus
 import MeshActors
 import MeshObjects
 
-/// The configuration, what is wrong with it, and how it came to be.
-extension DashboardRoutes {
+/// Shows the configuration with its findings and its history.
+struct ConfigurationPanel {
+  let node: NodeServices
+
   func configuration() async -> ConfigurationView {
     let control = node.cluster.view.control
-    let findings = await node.dashboard.review.findings(in: control, of: admin)
+    let findings = await node.state.dashboard.review.findings(in: control, of: node)
     let times = await times(in: control)
     return ConfigurationView(
       revision: control.revision.number,
@@ -15,7 +17,7 @@ extension DashboardRoutes {
         let id = ShownDifference.id(of: key)
         return ObjectSummary(id: id, findings: (findings[id] ?? []).map(ShownFinding.init))
       },
-      history: admin.history().map { revision in
+      history: ConfigurationReader(node: node).history().map { revision in
         RevisionSummary(
           revision: revision.revision, before: revision.previous, time: times[revision.revision], author: revision.author,
           changes: revision.changes.prefix(2).map { change in
@@ -29,7 +31,7 @@ extension DashboardRoutes {
   func object(_ id: String) async -> ObjectView? {
     let control = node.cluster.view.control
     guard let (key, stored) = control.objects.first(where: { ShownDifference.id(of: $0.key) == id }) else { return nil }
-    let findings = await node.dashboard.review.findings(in: control, of: admin)[id] ?? []
+    let findings = await node.state.dashboard.review.findings(in: control, of: node)[id] ?? []
     let times = await times(in: control)
     let text = StoredDifference.text(key, stored.bytes)
     return ObjectView(
@@ -61,7 +63,7 @@ extension DashboardRoutes {
 
   /// When revisions were made, in milliseconds since 1970: as nodes saw them, or as objects that they left behind say.
   private func times(in control: ControlState) async -> [UInt64: UInt64] {
-    var times = await revisionTimes()
+    var times = await RecentPanel(node: node).revisionTimes()
     var left: [RecordKey: ObjectRecord?] = [:]
     for revision in control.revisions.all.reversed() {
       if times[revision.number.number] == nil {

@@ -10,20 +10,20 @@ actor ConfigurationReview {
   private var latest: (revision: LogIndex, work: Task<Findings, Never>)?
 
   /// By object, as `VirtualService default/reviews`; the lines are those of the object's own YAML.
-  func findings(in control: ControlState, of admin: AdminRoutes) async -> Findings {
+  func findings(in control: ControlState, of node: NodeServices) async -> Findings {
     if let latest, latest.revision == control.revision { return await latest.work.value }
-    let work = Task { await Self.analyze(control, admin) }
+    let work = Task { await Self.analyze(control, node) }
     latest = (control.revision, work)
     return await work.value
   }
 
-  private static func analyze(_ control: ControlState, _ admin: AdminRoutes) async -> Findings {
-    let now = admin.node.parts.clock.seconds
+  private static func analyze(_ control: ControlState, _ node: NodeServices) async -> Findings {
+    let now = node.clock.seconds
     var input = AnalysisInput { Certificate.problem(ofChain: $0, now: now) }
     input.nodesOpenPorts = true
-    input.isolatesTenants = admin.node.file.configuration.isolatesTenants
-    input.use(credentialProblems: admin.credentialProblems())
-    input.add(ConfigSource(name: "", text: await admin.registeredObjects()))
+    input.isolatesTenants = node.settings.isolatesTenants
+    input.use(credentialProblems: AnalysisSource(node: node).credentialProblems())
+    input.add(ConfigSource(name: "", text: await AnalysisSource(node: node).registeredObjects()))
     // Each is a source of its own, so that places are those within it.
     let sources = control.sortedObjects.map { key, stored in
       ConfigSource(name: ShownDifference.id(of: key), text: StoredDifference.text(key, stored.bytes))

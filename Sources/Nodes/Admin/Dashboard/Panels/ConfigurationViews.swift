@@ -1,5 +1,4 @@
 import Consensus
-import MeshActors
 import MeshObjects
 
 /// What the page's view of the configuration is told. Times are milliseconds since 1970, nil where nobody knows them.

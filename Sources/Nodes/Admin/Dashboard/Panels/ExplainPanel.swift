@@ -1,7 +1,9 @@
 import SnapshotModel
 
-/// Questions about requests to come.
-extension DashboardRoutes {
+/// Explains a request that the viewer describes.
+struct ExplainPanel {
+  let node: NodeServices
+
   struct Question: Decodable {
     /// A workload or service of the mesh, perhaps as `NAMESPACE/NAME`, or a gateway; empty: any workload.
     let from: String
@@ -12,7 +14,7 @@ extension DashboardRoutes {
   }
 
   func explain(_ question: Question) async throws -> ExplainAnswer {
-    let snapshot = try await admin.snapshot()
+    let snapshot = try await node.snapshot()
     let parts = question.from.split(separator: "/", maxSplits: 1).map(String.init)
     let (namespace, name) = parts.count == 2 ? (parts[0], parts[1]) : ("default", question.from)
     var request = ExplainRequest(
@@ -25,7 +27,7 @@ extension DashboardRoutes {
       guard let any = local.first else {
         throw AdminFailure(
           code: .notFound,
-          message: "no workload runs on node \(node.node.name), whose routes the request could take; say who sends it")
+          message: "no workload runs on node \(node.name), whose routes the request could take; say who sends it")
       }
       (request.from, request.namespace) = (any.name, any.namespace)
     } else if local.contains(where: { $0.namespace == namespace && ($0.name == name || $0.app == name) }) {
@@ -34,6 +36,6 @@ extension DashboardRoutes {
       // It runs elsewhere: by the routes of a neighbour, in its name.
       request.caller = name
     }
-    return try await admin.explain(request)
+    return try await RequestExplainer(node: node).explain(request)
   }
 }

@@ -28,13 +28,15 @@ struct MeshNow: Encodable {
   var rate: Double
 }
 
-/// The map: who calls whom, and what flows there. All of it is of one moment.
-extension DashboardRoutes {
+/// Shows the map of services and the traffic between them, all from one moment.
+struct MapPanel {
+  let node: NodeServices
+
   func now() async -> MeshNow {
-    let overview = await node.overview.overview()
+    let overview = await node.state.overview.overview()
     let view = node.cluster.view
     return MeshNow(
-      node: node.node.name.string, cluster: node.file.cluster.string, revision: view.control.revision.number,
+      node: node.name.string, cluster: node.settings.cluster.string, revision: view.control.revision.number,
       shape: overview.shape,
       problems: overview.health.problems.map { problem in
         MeshNow.Problem(
@@ -46,7 +48,7 @@ extension DashboardRoutes {
 
   /// `services`: namespace, name, `service`, `gateway` or `outside`, and versions. `calls`: from and to, as indices into them.
   func shape() async -> HTTPResponse {
-    let overview = await node.overview.overview()
+    let overview = await node.state.overview.overview()
     return DashboardTable.answer(
       shape: overview.shape,
       [
@@ -84,7 +86,7 @@ extension DashboardRoutes {
   /// the clear, else 2, and the level. `services`: level, requests a second, percent that fail, p99, endpoints that answer, all, and
   /// percent by version.
   func numbers() async -> HTTPResponse {
-    let overview = await node.overview.overview()
+    let overview = await node.state.overview.overview()
     let (graph, health) = (overview.graph, overview.health)
     return DashboardTable.answer(
       shape: overview.shape,

@@ -2,7 +2,6 @@ import Cluster
 import Consensus
 import MeshActors
 import Primitives
-import Telemetry
 
 struct HostsView: Encodable {
   struct Member: Encodable {
@@ -50,14 +49,16 @@ struct HostsView: Encodable {
   var events: Events
 }
 
-/// The nodes, what happened to them and to the control roles, and their certificates.
-extension DashboardRoutes {
+/// Shows the nodes, their certificates, and the events of members and roles.
+struct NodesPanel {
+  let node: NodeServices
+
   func hosts() async -> HostsView {
     async let held = node.meshTraffic.certificates()
-    let events = await node.overview.overview().traffic.events
+    let events = await node.state.overview.overview().traffic.events
     let view = node.cluster.view
-    let now = node.parts.clock.milliseconds()
-    let members = await AdminRoutes(node: node).members().map { member in
+    let now = node.clock.milliseconds()
+    let members = await ClusterStatus(node: node).members().map { member in
       HostsView.Member(
         name: member.name, address: member.address, locality: member.locality,
         state: member.state == "alive" ? member.posture ?? member.state : member.state,

@@ -52,15 +52,17 @@ struct MeshRecent: Encodable {
   var events: [Event]
 }
 
-/// The last 15 minutes of the whole mesh.
-extension DashboardRoutes {
+/// Shows the last 15 minutes of the whole mesh.
+struct RecentPanel {
+  let node: NodeServices
+
   func recent() async -> MeshRecent {
     async let histories = node.meshTraffic.history(of: "")
-    let events = await node.overview.overview().traffic.events
+    let events = await node.state.overview.overview().traffic.events
     let sums = await histories
     let hasGateways = sums[0].contains { $0.requests > 0 }
     return MeshRecent(
-      series: RecentSeries(hasGateways ? sums[0] : sums[1], failuresOf: sums[1], at: node.parts.clock.milliseconds()),
+      series: RecentSeries(hasGateways ? sums[0] : sums[1], failuresOf: sums[1], at: node.clock.milliseconds()),
       changes: Self.changes(events),
       events: events.compactMap { event in
         guard let node = event.node, let state = event.state else { return nil }
@@ -76,7 +78,7 @@ extension DashboardRoutes {
 
   /// When revisions were made, in milliseconds since 1970, as far as a node remembers it.
   func revisionTimes() async -> [UInt64: UInt64] {
-    let events = await node.overview.overview().traffic.events
+    let events = await node.state.overview.overview().traffic.events
     return Dictionary(events.compactMap { event in event.revision.map { ($0, event.time) } }) { first, _ in first }
   }
 }

@@ -1,12 +1,13 @@
 import Inspection
-import Primitives
 import Traffic
 
-/// Requests that have been, for the page.
-extension DashboardRoutes {
+/// Shows past requests.
+struct RequestsPanel {
+  let node: NodeServices
+
   /// Everything that the mesh knows of one request; nil where no node has kept it.
   func request(id: String) async -> DashboardRequest? {
-    let (story, missing) = await RequestSearch(node).story(of: id)
+    let (story, missing) = await RequestSearch(node: node).story(of: id)
     return DashboardRequest(story, id: id, missing: missing.map { "\($0.name): \($0.problem)" })
   }
 
@@ -27,7 +28,7 @@ extension DashboardRoutes {
     _ question: PastRequestQuestion, _ isMeant: @Sendable (PastRequest) -> Bool
   ) async -> [DashboardFailure] {
     var known: Set<String> = []
-    let requests = await RequestSearch(node).latest(question).0.map(\.request).filter { request in
+    let requests = await RequestSearch(node: node).latest(question).0.map(\.request).filter { request in
       isMeant(request) && !request.id.isEmpty && known.insert(request.id).inserted
     }
     return requests.prefix(Self.failuresShown).map(DashboardFailure.init)

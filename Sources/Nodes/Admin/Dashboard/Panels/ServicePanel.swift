@@ -55,15 +55,17 @@ struct ServiceView: Encodable {
   var failures: [DashboardFailure]
 }
 
-/// One service: how it does, and what decides where its requests go.
-extension DashboardRoutes {
+/// Shows one service: its traffic, endpoints, routes and policies.
+struct ServicePanel {
+  let node: NodeServices
+
   /// - Parameter id: `namespace/name`; nil when there is no such service.
   func service(named id: String) async -> ServiceView? {
-    let overview = await node.overview.overview()
+    let overview = await node.state.overview.overview()
     guard let index = overview.graph.index(of: id) else { return nil }
     async let histories = node.meshTraffic.history(of: id)
     async let rules = node.meshTraffic.rules(of: id)
-    async let latest = failures(of: id)
+    async let latest = RequestsPanel(node: node).failures(of: id)
     let places = overview.endpoints.places[id] ?? []
     async let receivedRequests = node.meshTraffic.received(by: Self.workloads(at: places))
     let service = overview.graph.services[index]
@@ -78,7 +80,7 @@ extension DashboardRoutes {
       id: id, name: service.party.name, kind: "\(service.party.kind)", host: known?.host ?? service.party.name,
       port: known?.ports.first?.number ?? (service.party.kind == .gateway ? snapshot?.gateways.first?.port : nil),
       level: overview.health.services[index].rawValue,
-      series: RecentSeries(ofService: numbers, at: node.parts.clock.milliseconds()),
+      series: RecentSeries(ofService: numbers, at: node.clock.milliseconds()),
       changes: changes(touching: service.party, overview.traffic.events),
       versions: zip(service.versions, shares).map { version, share in
         ServiceView.Version(
@@ -112,7 +114,7 @@ extension DashboardRoutes {
       revision.changes.contains { $0.key.name == party.name && $0.key.namespace == party.namespace }
     }
     let numbers = Set(revisions.map(\.number.number))
-    return Self.changes(events).filter { numbers.contains($0.revision) }
+    return RecentPanel.changes(events).filter { numbers.contains($0.revision) }
   }
 
   private static func policies(of service: Service, _ snapshot: MeshSnapshot) -> [ServiceView.Policy] {

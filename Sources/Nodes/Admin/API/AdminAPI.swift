@@ -1,0 +1,79 @@
+import EnvoyAPI
+
+/// The routes of the admin socket (docs/reference/admin-socket.md). `AdminHandler.all` has the function that answers each.
+public enum AdminAPI {
+  public typealias Route = AdminRoute
+  /// Mostly one `message` for the operator.
+  public typealias Reply = [String: String]
+
+  // MARK: Status
+
+  public static let status = Route<NoBody, NodeStatus>("GET", "/v1/status", .read)
+  public static let members = Route<NoBody, [MemberInfo]>("GET", "/v1/members", .read)
+  public static let roles = Route<NoBody, [RoleInfo]>("GET", "/v1/roles", .read)
+  public static let certificates = Route<NoBody, [CertificateInfo]>("GET", "/v1/certificates", .read)
+  public static let traffic = Route<NoBody, TrafficInfo>("GET", "/v1/traffic", .read)
+  public static let reachability = Route<NoBody, ReachabilityInfo>("GET", "/v1/reachability", .read)
+  public static let diagnosis = Route<NoBody, DiagnosisAnswer>("GET", "/v1/diagnosis", .read)
+
+  // MARK: Configuration
+
+  /// The JSON of `[StoredObjectInfo]`, which has a faster writer and reader than `Codable`.
+  public static let objects = Route<NoBody, RawBody>("GET", "/v1/objects", .read)
+  public static let export = Route<NoBody, RawBody>("GET", "/v1/export", .read)
+  public static let watch = Route<NoBody, JSONLines<ObjectEvent>>("GET", "/v1/watch", .read)
+  public static let history = Route<NoBody, [RevisionInfo]>("GET", "/v1/history", .read)
+  public static let live = Route<NoBody, LiveConfiguration>("GET", "/v1/live", .read)
+  /// A backup holds the keys of gossip and of join tokens.
+  public static let backup = Route<NoBody, RawBody>("GET", "/v1/backup", .administer)
+  public static let apply = Route<ApplyRequest, ApplyReport>("POST", "/v1/apply", .administer)
+  public static let delete = Route<DeleteRequest, ApplyReport>("POST", "/v1/delete", .administer)
+  public static let rollback = Route<RollbackRequest, ApplyReport>("POST", "/v1/rollback", .administer)
+
+  // MARK: The proxy and its requests
+
+  public static let listenerConfig = Route<NoBody, [ListenerConfigInfo]>("GET", "/v1/config/listeners", .read)
+  public static let routeConfig = Route<NoBody, [RouteConfigInfo]>("GET", "/v1/config/routes", .read)
+  public static let clusterConfig = Route<NoBody, [ClusterConfigInfo]>("GET", "/v1/config/clusters", .read)
+  public static let endpointConfig = Route<NoBody, [EndpointConfigInfo]>("GET", "/v1/config/endpoints", .read)
+  public static let describe = Route<NoBody, DescriptionInfo>("GET", "/v1/describe", .read)
+  public static let explain = Route<ExplainRequest, ExplainAnswer>("POST", "/v1/explain", .read)
+  public static let pastRequest = Route<NoBody, PastRequestAnswer>("GET", "/v1/request", .read)
+  public static let latestRequests = Route<NoBody, LatestRequestsAnswer>("GET", "/v1/requests", .read)
+  public static let tap = Route<NoBody, JSONLines<TapEvent>>("GET", "/v1/tap", .read)
+  public static let suggestPolicies = Route<NoBody, SuggestionAnswer>("GET", "/v1/policy/suggestion", .read)
+  public static let checkPolicies = Route<PolicyCheckRequest, PolicyCheckAnswer>("POST", "/v1/policy/check", .read)
+
+  // MARK: Workloads
+
+  public static let services = Route<NoBody, [ServiceInfo]>("GET", "/v1/services", .read)
+  public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .administer)
+  public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .administer)
+  public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .administer)
+
+  // MARK: Membership
+
+  public static let tokens = Route<NoBody, [TokenInfo]>("GET", "/v1/tokens", .read)
+  public static let createToken = Route<TokenRequest, TokenReply>("POST", "/v1/token/create", .administer)
+  public static let revokeToken = Route<NameRequest, Reply>("POST", "/v1/token/revoke", .administer)
+  public static let drain = Route<NameRequest, Reply>("POST", "/v1/drain", .administer)
+  public static let undrain = Route<NameRequest, Reply>("POST", "/v1/undrain", .administer)
+  public static let leave = Route<NoBody, Reply>("POST", "/v1/leave", .administer)
+  public static let forget = Route<ForgetRequest, Reply>("POST", "/v1/forget", .administer)
+  public static let transferRole = Route<TransferRequest, Reply>("POST", "/v1/roles/transfer", .administer)
+  public static let rotateGossipKey = Route<NoBody, Reply>("POST", "/v1/gossip/rotate", .administer)
+  public static let rotateJoinSecret = Route<NoBody, Reply>("POST", "/v1/join-secret/rotate", .administer)
+  public static let authority = Route<NoBody, AuthorityInfo>("GET", "/v1/ca", .read)
+  public static let useAuthority = Route<AuthorityRequest, Reply>("POST", "/v1/ca", .administer)
+
+  // MARK: The process and its other servers
+
+  public static let version = Route<NoBody, VersionInfo>("GET", "/v1/version", .read)
+  public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .read)
+  public static let reload = Route<ReloadRequest, ReloadReply>("POST", "/v1/reload", .administer)
+  /// The page can change the configuration.
+  public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .administer)
+  public static let kubernetesAccess = Route<KubernetesAccessRequest, KubernetesAccess>(
+    "POST", "/v1/kubernetes/access", .administer)
+  public static let closeKubernetes = Route<NoBody, Reply>("POST", "/v1/kubernetes/close", .administer)
+}

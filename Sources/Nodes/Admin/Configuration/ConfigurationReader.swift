@@ -1,0 +1,117 @@
+import Cluster
+import Consensus
+import HTTPCodec
+import Membership
+import MeshActors
+import MeshObjects
+import Networking
+import Primitives
+import SnapshotModel
+import Telemetry
+
+/// Reads the stored objects and their history as this node has applied them.
+struct ConfigurationReader {
+  let node: NodeServices
+
+  private typealias Stored = (key: RecordKey, object: ObjectRecord)
+
+  private static func asked(_ filter: ObjectFilter, in control: ControlState) -> [Stored] {
+    control.objects.inKeyOrder(where: filter.admits)
+  }
+
+  /// Every object as YAML that can be applied again. There may be tens of thousands: each core writes a part of them.
+  func export(_ query: QueryParameters) async throws -> HTTPResponse {
+    let hasSecrets = query["secrets"] != "false"
+    let all = Self.asked(try ObjectFilter(query), in: node.cluster.view.control)
+    let parts = stride(from: 0, to: all.count, by: AdminLimits.exportedAtOnce).map {
+      all[$0..<min($0 + AdminLimits.exportedAtOnce, all.count)]
+    }
+    let texts = await askAll(parts) { Self.yaml($0, hasSecrets: hasSecrets) }.map(\.value)
+    var body = Allocator.room(of: texts.reduce(0) { $0 + $1.count + "---\n".utf8.count })
+    for text in texts where !text.isEmpty {
+      if !body.isEmpty { body += "---\n".utf8 }
+      body += text
+    }
+    return HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/yaml")], body: body)
+  }
+
+  private static func yaml(_ objects: ArraySlice<Stored>, hasSecrets: Bool) -> [UInt8] {
+    var text: [UInt8] = []
+    for (key, stored) in objects {
+      guard let kind = ObjectKind(rawValue: key.kind), hasSecrets || kind != .secret,
+        let document = ShownObject.yaml(canonical: stored.bytes, kind: kind)
+      else { continue }
+      if !text.isEmpty { text += "---\n".utf8 }
+      text += document
+    }
+    return text
+  }
+
+  func objects(_ query: QueryParameters) async throws -> [StoredObjectInfo] {
+    let filter = try ObjectFilter(query)
+    if query["consistent"] == "true" { try await node.configuration.reachDecided(deadline: .now + .seconds(10)) }
+    let control = node.cluster.view.control
+    let asked = Self.asked(filter, in: control)
+    let form = query["form"].flatMap(ObjectForm.init)
+    let hasStatus = form != .row && asked.contains { $0.key.group == GatewayAPI.group }
+    let status = ObjectStatus(gateways: hasStatus ? await gatewayStatus() : nil, addresses: control.addresses)
+    return asked.compactMap { StoredObjectInfo($0.key, $0.object, status, form: form) }
+  }
+
+  /// The status that the mesh adds to written objects.
+  func objectStatus() async -> ObjectStatus {
+    ObjectStatus(gateways: await gatewayStatus(), addresses: node.cluster.view.control.addresses)
+  }
+
+  /// The status of Gateway API objects; nil where there are none.
+  private func gatewayStatus() async -> GatewayAPI.Status? {
+    let control = node.cluster.view.control
+    guard control.objects.keys.contains(where: { $0.group == GatewayAPI.group }) else { return nil }
+    let objects = control.sortedObjects.compactMap { _, stored in
+      (try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open)).map {
+        StoredObject($0, created: stored.created.number)
+      }
+    }
+    let snapshot = await node.snapshots.serving?.snapshot
+    return node.state.gatewayConditions.follow { times in
+      GatewayAPI.Status(
+        objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: node.settings.domain,
+        address: node.settings.address, secondAddress: node.settings.secondAddress,
+        nodes: Set(node.cluster.view.members.flatMap(\.hosts.all) + node.cluster.local.seeds.flatMap(\.hosts.all)),
+        after: times, at: node.clock.seconds)
+    }
+  }
+
+  /// Newest first.
+  func history() -> [RevisionInfo] {
+    let control = node.cluster.view.control
+    var exists = Set(control.objects.keys)
+    return control.revisions.all.reversed().map { revision in
+      let changes = revision.changes.map { change in
+        let action = change.before == nil ? "created" : exists.contains(change.key) ? "configured" : "deleted"
+        return RevisionInfo.Change(
+          action: action, kind: change.key.kind, namespace: change.key.namespace, name: change.key.name)
+      }
+      // Back in time: what it created was not there before, what it deleted was.
+      for change in revision.changes {
+        if change.before == nil { exists.remove(change.key) } else { exists.insert(change.key) }
+      }
+      return RevisionInfo(
+        revision: revision.number.number, previous: revision.previous.number, author: revision.author, changes: changes)
+    }
+  }
+
+  /// The state as this node has applied it: consistent at one revision, on any node.
+  func backup(for client: AuditedClient?) -> HTTPResponse {
+    let backup = Backup(
+      cluster: node.cluster.local.cluster.string, node: node.cluster.local.name.string,
+      milliseconds: node.clock.milliseconds(), version: node.settings.version.version, state: node.cluster.view.control)
+    node.audit?.note("configuration") { line in
+      line.add("action", "backup")
+      line.add("revision", backup.revision)
+      client?.add(to: &line)
+    }
+    return HTTPResponse(
+      status: 200, headers: [HTTPField("content-type", "application/octet-stream")], body: backup.bytes)
+  }
+}

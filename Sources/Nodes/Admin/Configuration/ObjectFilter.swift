@@ -1,0 +1,29 @@
+import Consensus
+import MeshObjects
+import SnapshotModel
+
+/// Which objects are asked for.
+struct ObjectFilter {
+  /// Empty: every kind.
+  private var kinds: Set<String> = []
+  private let name: String?
+  private let namespace: String?
+
+  /// - Parameter query: `kind` takes several, with commas between.
+  init(_ query: QueryParameters) throws {
+    for text in (query["kind"] ?? "").split(separator: ",") {
+      guard let kind = ObjectKind(named: String(text)) else {
+        throw AdminFailure(
+          code: .invalid, message: "there is no kind '\(text)'; \(ObjectKind.hint(forUnknown: String(text)))")
+      }
+      kinds.insert(kind.rawValue)
+    }
+    name = query["name"]
+    namespace = query["namespace"]
+  }
+
+  func admits(_ key: RecordKey) -> Bool {
+    (kinds.isEmpty || kinds.contains(key.kind)) && (name == nil || key.name == name)
+      && (namespace == nil || key.namespace == namespace || key.namespace.isEmpty)
+  }
+}

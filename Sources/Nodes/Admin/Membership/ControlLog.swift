@@ -1,0 +1,38 @@
+import Cluster
+import Consensus
+
+/// Commits an operator's commands to the Raft log, and waits for their effects.
+struct ControlLog {
+  let node: NodeServices
+
+  static let timeout: Duration = .seconds(15)
+  private var cluster: ClusterRuntime { node.cluster }
+
+  /// Puts what an operator wants into the log. That is taken from members only, and a cluster that has just formed may not have written
+  /// down yet that this node is one.
+  func propose(_ command: ControlCommand) async throws -> Outcome {
+    try await eventually("the cluster to take in this node") { view in
+      view.raft.leader == nil || view.control.trust.anchors.contains { $0.node == node.name }
+    }
+    return try await cluster.propose(command, within: Self.timeout)
+  }
+
+  func commit(_ command: ControlCommand) async throws {
+    switch try await propose(command) {
+    case .applied, .unchanged: return
+    case .invalid(let reason): throw AdminFailure(code: .invalid, message: reason.words)
+    case .limit(let limit): throw AdminFailure(code: .tooLarge, message: "the cluster has as many as it may: \(limit)")
+    case .conflict, .staleEpoch: throw AdminFailure(code: .conflict, message: "the cluster changed meanwhile; try again")
+    }
+  }
+
+  func eventually(_ what: String, _ condition: (ClusterView) -> Bool) async throws {
+    let deadline = ContinuousClock.now + Self.timeout
+    while !condition(cluster.view) {
+      guard ContinuousClock.now < deadline else {
+        throw AdminFailure(code: .timeout, message: "waited \(Self.timeout) for \(what); see: mesh-node status")
+      }
+      try await Task.sleep(for: .milliseconds(25))
+    }
+  }
+}

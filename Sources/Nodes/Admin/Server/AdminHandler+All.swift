@@ -1,0 +1,87 @@
+import Glibc
+import HTTPCodec
+import HTTPServer
+
+extension AdminHandler {
+  /// One handler for each route of `AdminAPI`.
+  static let all: [AdminHandler] = [status, configuration, requests, workloads, membership, process].flatMap(\.self)
+
+  private static let status: [AdminHandler] = [
+    AdminHandler(AdminAPI.status) { await ClusterStatus(node: $0.node).status() },
+    AdminHandler(AdminAPI.members) { await ClusterStatus(node: $0.node).members() },
+    AdminHandler(AdminAPI.roles) { ClusterStatus(node: $0.node).roles() },
+    AdminHandler(AdminAPI.certificates) { await ClusterStatus(node: $0.node).certificates() },
+    AdminHandler(AdminAPI.traffic) { await TrafficSummary(node: $0.node).traffic() },
+    AdminHandler(AdminAPI.reachability) { await $0.node.control.surveyReachability() },
+    AdminHandler(AdminAPI.diagnosis) { try await NodeReport(node: $0.node).diagnosis($0.query) },
+  ]
+
+  private static let configuration: [AdminHandler] = [
+    AdminHandler(raw: AdminAPI.objects) { call in
+      let body = StoredObjectInfo.json(try await ConfigurationReader(node: call.node).objects(call.query))
+      return HTTPResponse(status: 200, headers: [HTTPField("content-type", "application/json")], body: body)
+    }.afterCatchUp(),
+    AdminHandler(raw: AdminAPI.export) { try await ConfigurationReader(node: $0.node).export($0.query) }.afterCatchUp(),
+    AdminHandler(streaming: AdminAPI.watch) { try ObjectWatch(node: $0.node).watch($0.query, on: $0.exchange) },
+    AdminHandler(AdminAPI.history) { ConfigurationReader(node: $0.node).history() }.afterCatchUp(),
+    AdminHandler(AdminAPI.live) { try await AnalysisSource(node: $0.node).live() }.afterCatchUp(),
+    AdminHandler(raw: AdminAPI.backup) { ConfigurationReader(node: $0.node).backup(for: $0.client) }.afterCatchUp(),
+    AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) },
+    AdminHandler(AdminAPI.delete) { try await ConfigurationChanges(node: $0.node, client: $0.client).delete($1) },
+    AdminHandler(AdminAPI.rollback) { try await ConfigurationChanges(node: $0.node, client: $0.client).rollback($1) },
+  ]
+
+  private static let requests: [AdminHandler] = [
+    AdminHandler(AdminAPI.listenerConfig) { try await ProxyConfigDump(node: $0.node).listenerConfig() },
+    AdminHandler(AdminAPI.routeConfig) { try await ProxyConfigDump(node: $0.node).routeConfig() },
+    AdminHandler(AdminAPI.clusterConfig) { try await ProxyConfigDump(node: $0.node).clusterConfig() },
+    AdminHandler(AdminAPI.endpointConfig) { try await ProxyConfigDump(node: $0.node).endpointConfig() },
+    AdminHandler(AdminAPI.describe) { try await ObjectDescriber(node: $0.node).describe($0.query) }.afterCatchUp(),
+    AdminHandler(AdminAPI.explain) { try await RequestExplainer(node: $0.node).explain($1) },
+    AdminHandler(AdminAPI.pastRequest) { try await RequestSearch(node: $0.node).pastRequest($0.query) },
+    AdminHandler(AdminAPI.latestRequests) { try await RequestSearch(node: $0.node).latestRequests($0.query) },
+    AdminHandler(streaming: AdminAPI.tap) { try RequestTap(node: $0.node).tap($0.query, on: $0.exchange) },
+    AdminHandler(AdminAPI.suggestPolicies) { try await PolicyAdvisor(node: $0.node).suggestion($0.query) },
+    AdminHandler(AdminAPI.checkPolicies) { try await PolicyAdvisor(node: $0.node).checkPolicies($1) },
+  ]
+
+  private static let workloads: [AdminHandler] = [
+    AdminHandler(AdminAPI.services) { await ServiceDirectory(node: $0.node).services() },
+    AdminHandler(streaming: AdminAPI.register) { try await WorkloadRegistrar(node: $0.node).register($0.request, $0.exchange) },
+    AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node).withdraw($1) },
+    AdminHandler(AdminAPI.workloadCredentials) {
+      try await WorkloadRegistrar(node: $0.node).credentials(for: $0.exchange.peer)
+    },
+  ]
+
+  private static let membership: [AdminHandler] = [
+    AdminHandler(AdminAPI.tokens) { JoinTokens(node: $0.node).tokens() },
+    AdminHandler(AdminAPI.createToken) { try await JoinTokens(node: $0.node).createToken($1) }.audited(as: "create-token"),
+    AdminHandler(AdminAPI.revokeToken) { try await JoinTokens(node: $0.node).revokeToken($1) }.audited(as: "revoke-token"),
+    AdminHandler(AdminAPI.drain) { try await NodeMembership(node: $0.node).drain($1, isDraining: true) }.audited(as: "drain"),
+    AdminHandler(AdminAPI.undrain) { try await NodeMembership(node: $0.node).drain($1, isDraining: false) }
+      .audited(as: "undrain"),
+    AdminHandler(AdminAPI.leave) { await NodeMembership(node: $0.node).depart() }.audited(as: "leave"),
+    AdminHandler(AdminAPI.forget) { try await NodeMembership(node: $0.node).forget($1) }.audited(as: "forget"),
+    AdminHandler(AdminAPI.transferRole) { try await NodeMembership(node: $0.node).transferRole($1) }
+      .audited(as: "transfer-role"),
+    AdminHandler(AdminAPI.rotateGossipKey) { try await GossipKeys(node: $0.node).rotate() }.audited(as: "rotate-gossip-key"),
+    AdminHandler(AdminAPI.rotateJoinSecret) { try await JoinSecretRotation(node: $0.node).rotate() }
+      .audited(as: "rotate-join-secret"),
+    AdminHandler(AdminAPI.authority) { CASelection(node: $0.node, client: nil).authority() },
+    AdminHandler(AdminAPI.useAuthority) { try await CASelection(node: $0.node, client: $0.client).useAuthority($1) }
+      .audited(as: "change-authority"),
+  ]
+
+  private static let process: [AdminHandler] = [
+    AdminHandler(AdminAPI.version) { $0.node.settings.version },
+    AdminHandler(AdminAPI.process) { NodeProcessInfo(process: getpid(), resuming: await $0.node.control.isResuming) },
+    AdminHandler(AdminAPI.reload) { call, request in
+      let successor = try await call.node.control.prepareReload(drainSeconds: request.drainSeconds)
+      return ReloadReply(previousProcess: getpid(), process: successor)
+    },
+    AdminHandler(AdminAPI.openDashboard) { try DashboardServer(node: $0.node).access(for: $0.client) },
+    AdminHandler(AdminAPI.kubernetesAccess) { try await KubernetesCredentials(node: $0.node, client: $0.client).grant($1) },
+    AdminHandler(AdminAPI.closeKubernetes) { try await KubernetesCredentials(node: $0.node, client: nil).closeAPI() },
+  ]
+}

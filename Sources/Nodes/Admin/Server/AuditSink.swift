@@ -1,0 +1,38 @@
+import MeshActors
+import MeshObjects
+import Telemetry
+
+/// The audit log of a node, as far as the admin API writes to it.
+public protocol AuditSink: Sendable {
+  /// - Parameter fill: runs where names of users may be looked up, which can take time.
+  func note(_ event: String, _ fill: @escaping @Sendable (inout AuditLine) -> Void)
+}
+
+extension AuditSink {
+  /// Nothing is written where nothing has changed.
+  ///
+  /// - Parameter tellClient: adds who asked for it.
+  public func note(_ change: ConfigChange, _ reply: ConfigReply, _ tellClient: @escaping @Sendable (inout AuditLine) -> Void) {
+    let changed = reply.changes.filter { !["unchanged", "skipped"].contains($0.action) }
+    guard reply.isAccepted, !changed.isEmpty else { return }
+    let action =
+      switch change.operation {
+      case .apply: "apply"
+      case .delete: "delete"
+      case .rollBack: "rollback"
+      }
+    note("configuration") { line in
+      line.add("action", action)
+      line.add("revision", reply.revision)
+      line.add(
+        "objects",
+        changed.prefix(AdminLimits.auditedObjectsMax).map {
+          ["kind": $0.kind, "namespace": $0.namespace, "name": $0.name, "change": $0.action]
+        })
+      if changed.count > AdminLimits.auditedObjectsMax {
+        line.add("more_objects", changed.count - AdminLimits.auditedObjectsMax)
+      }
+      tellClient(&line)
+    }
+  }
+}

@@ -1,0 +1,32 @@
+import Cluster
+import Consensus
+import Glibc
+import Membership
+import Networking
+
+/// The questions and actions of the admin API that concern the process as a whole. `Nodes` implements them.
+public protocol NodeControl: Sendable {
+  /// Empty when the node can carry traffic.
+  var reasonsNotReady: [String] { get async }
+  /// Problems that do not keep the node from carrying traffic.
+  var statusNotes: [String] { get async }
+  var certificates: [HeldCertificate] { get async }
+  /// The CAs of the nodes, which issue the certificates of the Kubernetes API and of its users.
+  var nodeAuthorities: [Certificate] { get }
+  /// True while the node waits for the workloads of the process that it replaces.
+  var isResuming: Bool { get async }
+  var recentLog: String { get }
+
+  /// The first part of `/metrics`.
+  func metricsText() async -> [UInt8]
+  /// Has other members connect to this node's mesh port.
+  func surveyReachability() async -> ReachabilityInfo
+  func newToken(contacts: [Seed], decided: ClusterSettings) -> JoinTokenText
+  /// Starts the installed program, and returns the id of its process.
+  func prepareReload(drainSeconds: Double?) async throws -> pid_t
+  /// Stops the node, which then starts only with `--rejoin`.
+  func leaveForGood() async
+  /// Returns nil while the Kubernetes API is closed.
+  func kubernetesAddress(opening: Bool) async throws -> SocketAddress?
+  func closeKubernetesAPI() async throws
+}

@@ -1,0 +1,26 @@
+import MeshActors
+import MeshObjects
+import SnapshotModel
+
+// Reads of the snapshot that several features share.
+extension NodeServices {
+  func snapshot() async throws -> MeshSnapshot {
+    guard let snapshot = await snapshots.serving?.snapshot else {
+      throw AdminFailure(code: .unavailable, message: "the proxy of node \(name) has no snapshot yet")
+    }
+    return snapshot
+  }
+
+  /// What of the configuration has no effect on this node, of all that is written for a host.
+  func notes(about host: String?) async -> [String] {
+    guard let host else { return [] }
+    let findings = await snapshots.serving?.findings ?? []
+    return findings.filter { $0.hosts.contains(host) }.map {
+      "\($0.object)\($0.path.isEmpty ? "" : " \($0.path)"): \($0.reason)"
+    }
+  }
+
+  func sharedAccounts() async -> [SharedAccount] {
+    await snapshots.serving.map { SharedAccount.all(among: $0.snapshot.workloads) } ?? []
+  }
+}

@@ -1,0 +1,69 @@
+import Cluster
+import EnvoyAPI
+import MeshActors
+import Primitives
+import Proxy
+import Transport
+
+/// The parts of a running node that the admin API works with.
+public struct NodeServices: Sendable {
+  let settings: NodeSettings
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+  let links: LinkNetwork
+  let proxy: ProxyRuntime
+  let snapshots: SnapshotPublisher
+  let workloads: LocalWorkloads
+  let configuration: ConfigurationClient
+  let serving: RevisionPropagation
+  let xds: XDSServer
+  let meshTraffic: TrafficCollection
+  let authority: NodeAuthority
+  let secretFiles: JoinSecretFiles
+  let catchingUp: StartupCatchUp
+  let clock: WallClock
+  let audit: (any AuditSink)?
+  let state: AdminState
+  let control: any NodeControl
+
+  public init(
+    settings: NodeSettings, cluster: ClusterRuntime, system: SocketActorSystem, links: LinkNetwork, proxy: ProxyRuntime,
+    snapshots: SnapshotPublisher, workloads: LocalWorkloads, configuration: ConfigurationClient, serving: RevisionPropagation,
+    xds: XDSServer, meshTraffic: TrafficCollection, authority: NodeAuthority, secretFiles: JoinSecretFiles,
+    catchingUp: StartupCatchUp, clock: WallClock, audit: (any AuditSink)?, state: AdminState, control: any NodeControl
+  ) {
+    self.settings = settings
+    self.cluster = cluster
+    self.system = system
+    self.links = links
+    self.proxy = proxy
+    self.snapshots = snapshots
+    self.workloads = workloads
+    self.configuration = configuration
+    self.serving = serving
+    self.xds = xds
+    self.meshTraffic = meshTraffic
+    self.authority = authority
+    self.secretFiles = secretFiles
+    self.catchingUp = catchingUp
+    self.clock = clock
+    self.audit = audit
+    self.state = state
+    self.control = control
+  }
+
+  var name: NodeName { settings.name }
+}
+
+/// The caches and sessions that the admin API keeps between requests.
+public struct AdminState: Sendable {
+  public let dashboard = Dashboard()
+  let overview: OverviewCache
+  let gatewayConditions = GatewayConditions()
+
+  public init(
+    _ traffic: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher, clock: WallClock
+  ) {
+    overview = OverviewCache(traffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
+  }
+}

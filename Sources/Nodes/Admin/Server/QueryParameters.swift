@@ -1,0 +1,16 @@
+import Primitives
+
+/// The parameters of a query, percent-decoded; the first of equal names counts.
+struct QueryParameters {
+  private var values: [String: String] = [:]
+
+  init(_ query: String?) {
+    for pair in (query ?? "").split(separator: "&") {
+      let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+      guard let name = parts.first.map(String.init), values[name] == nil else { continue }
+      values[name] = parts.count > 1 ? String(decoding: PercentEscape.decoded(parts[1].utf8), as: UTF8.self) : ""
+    }
+  }
+
+  subscript(_ name: String) -> String? { values[name] }
+}

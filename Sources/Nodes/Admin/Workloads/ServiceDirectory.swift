@@ -1,0 +1,51 @@
+import Cluster
+import Consensus
+import MeshActors
+import Primitives
+import SnapshotModel
+
+/// Lists the services of the mesh with their endpoints.
+struct ServiceDirectory {
+  let node: NodeServices
+
+  func services() async -> [ServiceInfo] {
+    guard let snapshot = await node.snapshots.serving?.snapshot else { return [] }
+    let addresses = node.cluster.view.control.addresses
+    return snapshot.servicesInOrder.map { index in
+      let service = snapshot.services[index]
+      return ServiceInfo(
+        name: service.name, namespace: service.namespace, host: service.host,
+        ports: service.ports.map { "\($0.number)/\($0.protocol.rawValue)" },
+        address: service.addresses.first ?? addresses[service.host].map { "\($0)" },
+        endpoints: endpoints(of: index, snapshot))
+    }
+  }
+
+  /// Endpoints of every port, each address of a workload once.
+  private func endpoints(of service: Int, _ snapshot: MeshSnapshot) -> [EndpointInfo] {
+    var seen: Set<String> = []
+    var list: [EndpointInfo] = []
+    for cluster in snapshot.clusters where cluster.service == service && cluster.subset == nil {
+      for endpoint in cluster.endpoints {
+        let facts = endpoint.workload.map { snapshot.workloads[$0] }
+        // Applications on loopback addresses of several hosts have the same one.
+        let place = "\(facts?.key ?? "") \(AddressForm.hostPort(endpoint.address, endpoint.port))"
+        guard seen.insert(place).inserted else { continue }
+        list.append(
+          EndpointInfo(
+            workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.node.string ?? "-",
+            address: AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
+            locality: endpoint.locality.description))
+      }
+    }
+    return list.sorted { ($0.workload, $0.node, $0.address) < ($1.workload, $1.node, $1.address) }
+  }
+
+  /// Services that nobody would answer for without this node: their healthy instances are all there.
+  func servicesLost(without name: NodeName) async -> [String] {
+    await services().filter { service in
+      let healthy = service.endpoints.filter { $0.health == "healthy" }
+      return !healthy.isEmpty && healthy.allSatisfy { $0.node == name.string }
+    }.map { "\($0.name).\($0.namespace)" }.sorted()
+  }
+}

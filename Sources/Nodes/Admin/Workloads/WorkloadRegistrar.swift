@@ -1,0 +1,126 @@
+import Cluster
+import Consensus
+import EnvoyAPI
+import FoundationEssentials
+import Glibc
+import HTTPCodec
+import HTTPServer
+import Membership
+import MeshActors
+import MeshObjects
+import Networking
+import Primitives
+import SnapshotModel
+import Synchronization
+
+/// Registers and withdraws the workloads of this node.
+struct WorkloadRegistrar {
+  let node: NodeServices
+
+  /// Takes a workload in for as long as the client keeps the connection.
+  func register(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
+    var body: WorkloadRequest
+    do { body = try JSONDecoder().decode(WorkloadRequest.self, from: Data(request.body)) } catch {
+      throw AdminFailure(code: .invalid, message: "the registration cannot be read: \(error)")
+    }
+    if let group = body.group { try fill(&body, from: group) }
+    var asked = try WorkloadRegistration(body, nodeAddress: node.settings.address, from: exchange.peer)
+    guard asked.metrics?.port != node.settings.ports.metrics || !node.settings.hosts.all.contains(asked.address) else {
+      throw AdminFailure(
+        code: .invalid,
+        message: "port \(node.settings.ports.metrics) has the node's own metrics: say where the application shows its own")
+    }
+    guard body.network == nil || body.hostCapture == nil else {
+      throw AdminFailure(code: .invalid, message: "a workload has a network of its own or hostCapture, not both")
+    }
+    asked.hostCapture = try body.hostCapture?.settings(for: asked, from: exchange.peer, nodePorts: node.settings.ports)
+    let isCaptured = body.network != nil || body.hostCapture != nil
+    let network = try asked.join(body.network)
+    let registration = asked
+    let name = node.name.string
+    let stream = RegistrationStream(exchange)
+    let workloads = node.workloads
+    do {
+      let token = try await workloads.register(registration) { event in
+        stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: isCaptured ? true : nil))
+      }
+      // One that names its port runs already.
+      if registration.outboundPort == nil { await StartupBarrier(node: node).wait(for: registration.key) }
+      try await waitForCapture(of: registration, token: token)
+      exchange.openStream {
+        Task {
+          await workloads.ended(registration.key, token: token)
+          network.map(PrivateNetworks.leave)
+        }
+      }
+    } catch {
+      network.map(PrivateNetworks.leave)
+      throw error
+    }
+    stream.open()
+  }
+
+  private func waitForCapture(of registration: WorkloadRegistration, token: UInt64) async throws {
+    guard let settings = registration.hostCapture else { return }
+    do { try await node.snapshots.hostCapture.waitUntilLoaded(settings) } catch {
+      await node.workloads.ended(registration.key, token: token)
+      throw error
+    }
+  }
+
+  /// Takes from a WorkloadGroup what the request leaves open (Istio, WorkloadGroup).
+  private func fill(_ request: inout WorkloadRequest, from name: String) throws {
+    for (_, stored) in node.cluster.view.control.sortedObjects {
+      guard let object = try? MeshObject.decode(canonical: stored.bytes), object.key.name == name,
+        object.key.namespace == request.namespace, case .workloadGroup(let group) = object.spec
+      else { continue }
+      return try request.fill(from: group)
+    }
+    throw AdminFailure(
+      code: .notFound,
+      message: "there is no WorkloadGroup \(request.namespace)/\(name): apply one, or register without --group")
+  }
+
+  func withdraw(_ body: [String: String]) async throws -> [String: String] {
+    guard let name = body["workload"].flatMap({ try? DNSLabel($0) }),
+      let namespace = try? DNSLabel(body["namespace"] ?? "default")
+    else { throw AdminFailure(code: .invalid, message: "name the workload to withdraw") }
+    try await node.workloads.withdraw(WorkloadKey(namespace: namespace, name: name))
+    return ["message": "withdrawn"]
+  }
+
+  /// Only the process that has registered a workload gets its key.
+  func credentials(for peer: PeerCredentials?) async throws -> WorkloadCredentials {
+    guard let process = peer?.process, process > 0, let credentials = await node.xds.credentials(forRegistrar: process) else {
+      throw AdminFailure(code: .notFound, message: "this process has registered no workload, or it has no certificate yet")
+    }
+    return credentials
+  }
+}
+
+/// Events of a registration, kept until the stream is open.
+private final class RegistrationStream: Sendable {
+  private struct State {
+    var isOpen = false
+    var waiting: [[UInt8]] = []
+  }
+  private let exchange: HTTPExchange
+  private let state = Mutex(State())
+
+  init(_ exchange: HTTPExchange) { self.exchange = exchange }
+
+  func send(_ event: WorkloadEventLine) {
+    guard let line = try? JSONEncoder().encode(event) else { return }
+    state.withLock { state in
+      if state.isOpen { exchange.send(Array(line)) } else { state.waiting.append(Array(line)) }
+    }
+  }
+
+  func open() {
+    state.withLock { state in
+      state.isOpen = true
+      for line in state.waiting { exchange.send(line) }
+      state.waiting = []
+    }
+  }
+}

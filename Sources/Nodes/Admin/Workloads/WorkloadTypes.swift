@@ -1,0 +1,100 @@
+/// One service of `mesh-node services`.
+public struct ServiceInfo: Codable, Sendable, Hashable {
+  public var name: String
+  public var namespace: String
+  public var host: String
+  public var ports: [String]
+  public var address: String?
+  public var endpoints: [EndpointInfo]
+}
+
+public struct EndpointInfo: Codable, Sendable, Hashable {
+  public var workload: String
+  public var version: String
+  public var node: String
+  public var address: String
+  public var health: String
+  public var locality: String
+}
+
+/// What `mesh-node run` asks of its node.
+public struct WorkloadRequest: Codable, Sendable, Hashable {
+  public var service: String
+  public var version: String
+  public var port: UInt16
+  public var servicePort: UInt16?
+  public var portName: String?
+  public var namespace: String
+  public var serviceAccount: String?
+  /// http, http2, grpc, tcp, or auto: whatever the first bytes say.
+  public var `protocol`: String
+  /// Where the application listens; the node's address when nil.
+  public var address: String?
+  /// Name of the workload; `<service>-<version>` when nil.
+  public var name: String?
+  public var labels: [String: String]
+  public var weight: UInt32
+  /// HTTP path of the health check, the service to ask for by gRPC (empty: the server as a whole), or a command with its
+  /// arguments; TCP connect when all are nil.
+  public var healthPath: String?
+  public var healthGRPC: String?
+  public var healthCommand: [String]?
+  /// A WorkloadGroup of the namespace: what its template and probe say holds where nothing else is said.
+  public var group: String?
+  /// `region/zone/subzone`; the node's when nil.
+  public var locality: String?
+  /// Further ports on which the application listens, by name.
+  public var otherPorts: [String: UInt16]?
+  public var healthDelaySeconds: Double?
+  public var healthPeriodSeconds: Double?
+  public var healthTimeoutSeconds: Double?
+  public var healthSuccesses: Int?
+  public var healthFailures: Int?
+  /// The outbound port it had before, so that `http_proxy` stays true over a restart of the node.
+  public var outboundPort: UInt16?
+  /// The address that it was told with the port.
+  public var outboundAddress: String?
+  /// The Unix socket of the process that has made a network for it, which hands out sockets inside; the application's calls are captured.
+  public var network: String?
+  public var hostCapture: HostCaptureRequest?
+  /// The user id of the application, where it is not that of the process that registers it.
+  public var user: UInt32?
+  /// Ports that the node opens for it, each leading to a host and port of the mesh.
+  public var forwards: [Forward]?
+  /// Where the application shows metrics in Prometheus' text: `PORT/PATH`.
+  public var metrics: String?
+
+  public struct Forward: Codable, Sendable, Hashable {
+    public var port: UInt16
+    public var host: String
+    public var target: UInt16
+    public init(port: UInt16, host: String, target: UInt16) {
+      self.port = port
+      self.host = host
+      self.target = target
+    }
+  }
+
+  public init(service: String, version: String, port: UInt16, namespace: String, protocol: String) {
+    self.service = service
+    self.version = version
+    self.port = port
+    self.namespace = namespace
+    self.protocol = `protocol`
+    labels = [:]
+    weight = 1
+  }
+}
+
+/// Lines the node sends while a workload's registration lives; the registration ends with the connection.
+public struct WorkloadEventLine: Codable, Sendable, Hashable {
+  /// registered, healthy, unhealthy, withdrawn or failed.
+  public var event: String
+  public var workload: String
+  public var node: String
+  public var detail: String
+  public var outboundAddress: String?
+  public var outboundPort: UInt16?
+  /// Whether the application's calls are captured; nil: it has to use its outbound port.
+  public var isCaptured: Bool?
+}

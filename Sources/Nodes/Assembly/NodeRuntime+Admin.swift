@@ -1,0 +1,44 @@
+import Cluster
+import Consensus
+import Membership
+import Networking
+
+extension NodeRuntime: NodeControl {
+  /// Made on demand: a stored value would hold the node itself.
+  nonisolated var services: NodeServices {
+    let ports = file.ports
+    let settings = NodeSettings(
+      name: node.name, cluster: file.cluster, hosts: node.hosts, address: node.address, secondAddress: node.secondAddress,
+      ports: NodeSettings.Ports(link: ports.link, mesh: ports.mesh, metrics: ports.metrics, health: ports.health),
+      domain: file.domain, trustDomain: file.trustDomain, isolatesTenants: file.configuration.isolatesTenants,
+      clusterFilePath: file.path, joinSecretPath: file.joinSecretPath, version: .current, startedAt: startedAt)
+    return NodeServices(
+      settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
+      workloads: workloads, configuration: configuration, serving: serving, xds: xds, meshTraffic: meshTraffic,
+      authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp, clock: parts.clock,
+      audit: parts.audit, state: adminState, control: self)
+  }
+
+  nonisolated var statusNotes: [String] { get async { await StatusNotes(node: self).all() } }
+  nonisolated var recentLog: String { log.latest }
+
+  nonisolated func metricsText() async -> [UInt8] { await MetricsPage(node: self).beginning() }
+
+  nonisolated func surveyReachability() async -> ReachabilityInfo { await reachability.survey() }
+
+  nonisolated func newToken(contacts: [Seed], decided: ClusterSettings) -> JoinTokenText {
+    file.newToken(contacts: contacts, decided: decided)
+  }
+
+  func leaveForGood() {
+    // Without this mark, a supervisor such as systemd would bring the node back at once.
+    parts.storage.set(StoredFact.departure, [1])
+    askToLeave()
+  }
+
+  nonisolated func kubernetesAddress(opening: Bool) async throws -> SocketAddress? {
+    try await opening ? kubernetes.open(on: self) : kubernetes.address
+  }
+
+  nonisolated func closeKubernetesAPI() async throws { try await kubernetes.switchOff(on: self) }
+}

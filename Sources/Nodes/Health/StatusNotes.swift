@@ -1,0 +1,65 @@
+import Cluster
+import Consensus
+import Membership
+import MeshActors
+import Primitives
+import Proxy
+import SnapshotModel
+import Transport
+
+/// Lists the problems that `status` shows although the node still carries traffic.
+struct StatusNotes {
+  let node: NodeRuntime
+
+  func all() async -> [String] {
+    let view = node.cluster.view
+    var notes: [String] = []
+    if !view.quorum.isReachable { notes.append(view.noQuorum.message) }
+    if let trouble = await node.identities.trouble { notes.append(trouble) }
+    for bundle in await node.bundles.statuses {
+      if let trouble = bundle.trouble { notes.append("the SPIFFE bundle of \(bundle.source): \(trouble)") }
+    }
+    for keySet in await node.keySets.statuses {
+      if let trouble = keySet.trouble { notes.append("the key set of \(keySet.source): \(trouble)") }
+    }
+    notes += await node.modules.problems + node.proxy.filterProblems()
+    let lagging = await node.outOfStep
+    if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }
+    for (name, seconds) in view.clockLeads.sorted(by: { $0.key < $1.key }) {
+      notes.append(
+        "the clock of \(name) is \(abs(seconds)) s \(seconds > 0 ? "ahead of" : "behind") this node's; "
+          + "certificates may be refused: let both follow one time server")
+    }
+    for member in view.members where view.control.posture(of: member.name) == .draining {
+      notes.append(
+        "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node undrain \(member.name)")
+    }
+    for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
+      notes.append("\(member.name) and this node have no address family in common: give one of them a secondAddress")
+    }
+    let unreached = await node.cluster.unreachedByUDP.map(\.string).sorted()
+    if !unreached.isEmpty {
+      notes.append(
+        "gossip by UDP gets no answer from \(unreached.joined(separator: ", ")), so news spreads slowly: "
+          + "open UDP \(node.file.ports.link) between the hosts, in both directions")
+    }
+    if view.localHealthScore > 0 {
+      notes.append(
+        "this node is slow to answer (health score \(view.localHealthScore)); it waits longer before it suspects others")
+    }
+    if let warning = OpenFiles.warning { notes.append(warning) }
+    if let trouble = node.parts.audit?.trouble { notes.append(trouble) }
+    notes += await node.certificateNotes(at: node.parts.clock.seconds)
+    if !node.cluster.secrets.isShared {
+      notes.append("no member has given this node the key of the Secrets yet: what needs a Secret is not served")
+    }
+    notes += node.upkeepNotes
+    let check = view.control.identity?.secret.check ?? node.cluster.secrets.check
+    let others = view.nodesWithAnotherSecret(than: check).map(\.string)
+    if !others.isEmpty {
+      notes.append(
+        "the join secret of \(others.joined(separator: ", ")) is another one: the file has to be the same on all hosts")
+    }
+    return notes
+  }
+}

@@ -1,0 +1,39 @@
+import HTTPServer
+import Networking
+import TestSupport
+import Testing
+
+@testable import Nodes
+
+/// The admin server holds each client to the permission that a route declares.
+@Suite struct AdminPermissionTests {
+  @Test func `a client that may only read is refused every route that administers`() async throws {
+    let cluster = try HostedCluster(nodes: 1)
+    let node = try await cluster.start("n1")
+    let path = "\(cluster.directory)/read.sock"
+    let admin = AdminServer(node: node.services)
+    let made = SmallHTTPServer(loop: node.loop, listener: try Listener(on: .unix(path: path)), bodyBytesMax: 0) {
+      await admin.answer($0, $1, permissions: [.read])
+    }
+    let server = LoopBound(made, on: node.loop)
+    node.loop.post { try? server.value.start() }
+
+    let refused = AdminHandler.all.filter { $0.permission == .administer }
+    #expect(refused.count > 15)
+    for handler in refused {
+      let response = try? RawClient(path: path).request(handler.method, handler.path)
+      #expect(response?.status == 403, "\(handler.method) \(handler.path)")
+      #expect(response?.body.contains("needs the permission to administer") == true, "\(handler.method) \(handler.path)")
+    }
+    #expect((try? RawClient(path: path).request("GET", "/v1/members"))?.status == 200)
+
+    node.loop.post { server.value.stop() }
+    await cluster.stop()
+  }
+
+  @Test func `no route that changes something, or hands out a key, is open to readers`() {
+    let readable = AdminHandler.all.filter { $0.permission == .read }
+    #expect(readable.filter { $0.method != "GET" }.map(\.path).sorted() == ["/v1/explain", "/v1/policy/check"])
+    #expect(Set(readable.map(\.path)).isDisjoint(with: ["/v1/backup", "/v1/workloads/credentials"]))
+  }
+}
