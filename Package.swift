@@ -128,11 +128,18 @@ let package = Package(
         "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors",
       ], swiftSettings: strict + small),
     .target(
+      name: "Admin",
+      dependencies: [
+        "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
+        "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard",
+      ], swiftSettings: strict + small),
+    .target(
       name: "Nodes",
       dependencies: [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
-        "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Capture", "EnvoyAPI",
+        "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "Proxy", "MeshActors", "CLinux",
+        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -140,9 +147,8 @@ let package = Package(
     .executableTarget(
       name: "mesh-node",
       dependencies: [
-        "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Nodes", "BookinfoConfiguration",
-        "CLinux",
-        "Capture", "SnapshotModel", "EnvoyAPI",
+        "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
+        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(
@@ -230,8 +236,8 @@ let package = Package(
     .testTarget(
       name: "NodesTests",
       dependencies: [
-        "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives", "Networking",
-        "Transport", "TestSupport",
+        "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
+        "Networking", "Transport", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -241,8 +247,8 @@ let package = Package(
     .testTarget(
       name: "ConformanceTests",
       dependencies: [
-        "Cluster", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking", "CLinux",
-        "mesh-node", "BookinfoDemo", "TestSupport",
+        "Cluster", "Admin", "Nodes", "HTTPCodec", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives", "Networking",
+        "CLinux", "mesh-node", "BookinfoDemo", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
@@ -256,7 +262,7 @@ let package = Package(
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
-  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Nodes", "TestSupport",
+  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

@@ -1,3 +1,4 @@
+import Admin
 import COpenSSL
 import CSQLite
 import Primitives

@@ -1,3 +1,4 @@
+import Admin
 import CLinux
 import FoundationEssentials
 import Glibc

@@ -1,4 +1,4 @@
-import Nodes
+import Admin
 import FoundationEssentials
 import Glibc
 import HTTPCodec

@@ -1,7 +1,8 @@
-import Nodes
+import Admin
 import Cluster
 import EnvoyAPI
 import Glibc
+import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel

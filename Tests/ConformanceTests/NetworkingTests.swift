@@ -1,3 +1,4 @@
+import Admin
 import Dispatch
 import FoundationEssentials
 import HTTPCodec

@@ -3,6 +3,7 @@ import Networking
 import TestSupport
 import Testing
 
+@testable import Admin
 @testable import Nodes
 
 /// The admin server holds each client to the permission that a route declares.

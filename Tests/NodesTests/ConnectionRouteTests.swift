@@ -1,3 +1,4 @@
+import Admin
 import Nodes
 import TestSupport
 import Testing

@@ -2,7 +2,7 @@ import FoundationEssentials
 import HTTPCodec
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 /// The dashboard's long tables are JSON whatever services are called.
 @Suite struct DashboardTableTests {

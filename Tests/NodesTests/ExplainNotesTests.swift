@@ -5,7 +5,7 @@ import MeshObjects
 import TestSupport
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 extension ProcessTests {
   @Suite struct ExplainNotes {

@@ -1,3 +1,4 @@
+import Admin
 import FoundationEssentials
 import Glibc
 import Networking

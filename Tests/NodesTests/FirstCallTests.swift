@@ -3,6 +3,7 @@ import MeshActors
 import TestSupport
 import Testing
 
+@testable import Admin
 @testable import Nodes
 
 extension ProcessTests {

@@ -5,7 +5,7 @@ import MeshObjects
 import TestSupport
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 extension ProcessTests {
   /// The commonest slip with HTTPS: the Secret is not where the gateway looks for it.

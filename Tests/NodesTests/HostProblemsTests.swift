@@ -2,7 +2,7 @@ import Primitives
 import Telemetry
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 @Suite struct HostProblemsTests {
   /// Leads of the clocks of n1, n2, … as n1 sees them, and how the one sentence begins.

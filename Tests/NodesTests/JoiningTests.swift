@@ -1,4 +1,4 @@
-import Nodes
+import Admin
 import Glibc
 import Networking
 import Primitives

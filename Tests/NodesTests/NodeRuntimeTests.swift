@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 import Transport
 
-@testable import Nodes
+@testable import Admin
 
 extension ProcessTests {
   @Suite struct Hosted {

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Primitives
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 /// Lists of objects mean to `Codable` what they mean to those who write and read them by hand.
 @Suite struct ObjectListTests {

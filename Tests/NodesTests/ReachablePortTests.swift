@@ -3,7 +3,7 @@ import Primitives
 import TestSupport
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 /// Applications that can be called past the node, where a policy says that nobody may.
 @Suite struct ListeningSocketTests {

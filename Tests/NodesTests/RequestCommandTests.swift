@@ -4,7 +4,7 @@ import MeshObjects
 import TestSupport
 import Testing
 
-@testable import Nodes
+@testable import Admin
 
 extension ProcessTests {
   /// Requests that have been, those that pass, and a report, as people ask for them.

@@ -4,7 +4,7 @@ import Glibc
 import TestSupport
 import Testing
 
-@testable import Nodes
+@testable import Admin
 @testable import MeshActors
 
 extension ProcessTests {

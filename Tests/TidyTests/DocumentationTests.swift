@@ -136,11 +136,11 @@ import Testing
       return Set(files.flatMap { $0.lines }.flatMap { line in line.matches(of: pattern).map(\.output.1) })
     }
     let routes = names(
-      #/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "Sources/Nodes/Admin/API/AdminAPI.swift")
+      #/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "Sources/Admin/API/AdminAPI.swift")
     #expect(routes.count > 20)
-    let declared = names(#/static let (\w+) = Route</#, in: "Sources/Nodes/Admin/API/AdminAPI.swift")
+    let declared = names(#/static let (\w+) = Route</#, in: "Sources/Admin/API/AdminAPI.swift")
     #expect(
-      declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Nodes/Admin/Server/AdminHandler+All.swift"), "a route has one handler")
+      declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Admin/Server/AdminHandler+All.swift"), "a route has one handler")
     let socket = Self.contents(of: "docs/reference/admin-socket.md")
     #expect(routes.filter { !socket.contains("`\($0)`") }.sorted() == [])
 

@@ -155,20 +155,26 @@ import Testing
       ]
     ),
     (
+      "Admin",
+      [
+        "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
+        "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials",
+      ]
+    ),
+    (
       "Nodes",
       [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
-        "MeshCompiler", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI",
-        "Proxy", "MeshActors", "Dashboard", "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials",
-        "Capture",
+        "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
+        "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin",
       ]
     ),
     (
       "mesh-node",
       [
-        "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Nodes", "BookinfoConfiguration", "SnapshotModel",
-        "EnvoyAPI",
-        "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials",
+        "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
+        "SnapshotModel", "EnvoyAPI", "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials",
       ]
     ),
     (
@@ -182,7 +188,7 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
-        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
+        "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
         "FoundationEssentials", "TestSupport", "Dispatch",
       ]
     ),

@@ -1,3 +1,4 @@
+import Admin
 import EnvoyAPI
 import HTTPServer
 import MeshActors

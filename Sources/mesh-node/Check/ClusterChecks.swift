@@ -1,4 +1,4 @@
-import Nodes
+import Admin
 
 /// Checks of what the cluster needs from a running node: that it can be called, and that it holds the join secret.
 enum ClusterChecks {

@@ -1,4 +1,4 @@
-import Nodes
+import Admin
 
 /// Checks that policies can tell the mesh's applications apart.
 enum IdentityChecks {

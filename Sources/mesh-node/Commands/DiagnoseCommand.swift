@@ -1,4 +1,4 @@
-import Nodes
+import Admin
 import Cluster
 import FoundationEssentials
 import Glibc

@@ -1,4 +1,4 @@
-import Nodes
+import Admin
 import Primitives
 
 extension Command {

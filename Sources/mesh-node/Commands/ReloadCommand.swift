@@ -1,3 +1,4 @@
+import Admin
 import CLinux
 import Glibc
 import Nodes

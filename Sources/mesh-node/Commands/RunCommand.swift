@@ -1,3 +1,4 @@
+import Admin
 import Capture
 import Glibc
 import Networking

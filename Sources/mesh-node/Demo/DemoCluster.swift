@@ -1,3 +1,4 @@
+import Admin
 import CLinux
 import Cluster
 import Glibc

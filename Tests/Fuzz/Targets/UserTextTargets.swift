@@ -2,9 +2,9 @@ import Consensus
 import Networking
 import Primitives
 
+@testable import Admin
 @testable import Cluster
 @testable import MeshObjects
-@testable import Nodes
 @testable import Telemetry
 
 /// Any text as YAML: a tree is as deep and large as it may be, and its JSON and its YAML are read back alike.
