@@ -1,6 +1,6 @@
 /// Bounds of the admin API.
 public enum AdminLimits {
-  /// Bytes of a request body on the admin socket: what `apply` accepts in one change, as JSON.
+  /// Bytes of a request body on the admin socket: the largest change that `apply` accepts, as JSON.
   public static let bodyBytesMax = 24 << 20
   /// Objects of one change that the audit log names; those of a change of 10,000 would make a line of 1 MB.
   static let auditedObjectsMax = 100

@@ -16,7 +16,7 @@ struct ConnectionShares<Source: Hashable, ID: Hashable> {
     var served: [ID] = []
 
     var count: Int { waiting.count + served.count }
-    /// Of equal shares, the one with the oldest waiting connection gives way.
+    /// Among equal shares, the one with the oldest waiting connection gives way.
     var rank: (Int, UInt64) { (count, .max - (waiting.first?.serial ?? .max)) }
   }
 

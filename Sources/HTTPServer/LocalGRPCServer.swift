@@ -16,7 +16,7 @@ public final class LocalGRPCServer {
     public var streamsRequests = false
     public var connectionsMax = ServerLimits.grpcConnectionsMax
     public var connectionsPerUserMax = ServerLimits.grpcConnectionsPerUserMax
-    /// Of one request message, and of all that wait to be read.
+    /// Bytes of one request message, and of all messages that wait to be read.
     public var requestBytesMax = ServerLimits.grpcRequestBytesMax
     public var outputBytesMax = ServerLimits.grpcOutputBytesMax
     public init() {}
@@ -34,7 +34,7 @@ public final class LocalGRPCServer {
     self.loop = loop
     self.handler = handler
     socket = Acceptor.Box(try Listener(on: .unix(path: path)))
-    // Who calls decides what it gets, not whose it is.
+    // Every user may connect: the handler decides by the calling process, not by the socket's mode.
     guard chmod(path, 0o666) == 0 else { throw SystemError("open \(path) to all users", code: errno) }
   }
 
@@ -152,7 +152,7 @@ private final class GRPCStream {
     messages.append(bytes)
     received += bytes.count
     if options.streamsRequests { return deliverMessages(limit: options.requestBytesMax) }
-    // A request has a few bytes: who sends more is not listened to.
+    // A valid request has only a few bytes.
     if received > options.requestBytesMax + Self.prefixBytes { end(.invalidArgument, "the request is too long") }
   }
   private var received = 0
@@ -263,7 +263,7 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
       switch chunk.withUnsafeMutableBytes({ socket.read(into: $0) }) {
       case .bytes(let count):
         chunk.withUnsafeBufferPointer { bytes in
-          // What is wrong with it is told to the client by the session's last frame.
+          // The session's last frame tells the client of an error.
           isReceiving = true
           try? session.receive(UnsafeBufferPointer(rebasing: bytes[..<count]), now: loop.now)
           isReceiving = false
@@ -303,7 +303,7 @@ private final class GRPCConnection: EventHandler, HTTP2Events {
     ended(self)
   }
 
-  // MARK: What the session tells
+  // MARK: Events of the session
 
   private func call(of stream: HTTP2Stream) -> GRPCStream? { stream.owner as? GRPCStream }
 

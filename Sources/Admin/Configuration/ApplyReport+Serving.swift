@@ -36,7 +36,7 @@ extension ApplyReport {
       outcome.unreached.isEmpty ? nil : outcome.unreached.map { UnreachedNode(node: $0.node.string, state: "\($0.state)") }
   }
 
-  /// For people: who does not serve the change, and why.
+  /// For people: the nodes that do not serve the change, each with the reason.
   public var shortfalls: [String] {
     let closed = Set((unopened ?? []).map(\.node))
     let late = lagging.filter { !closed.contains($0) }

@@ -92,7 +92,7 @@ struct ConfigurationReader {
         return RevisionInfo.Change(
           action: action, kind: change.key.kind, namespace: change.key.namespace, name: change.key.name)
       }
-      // Back in time: what it created was not there before, what it deleted was.
+      // Goes back in time: objects that the revision created did not exist before it, and those that it deleted did.
       for change in revision.changes {
         if change.before == nil { exists.remove(change.key) } else { exists.insert(change.key) }
       }

@@ -55,10 +55,10 @@ public struct LiveConfiguration: Codable, Sendable {
   public var registry: String
   /// Whether tenants are isolated; nil from nodes that do not know this.
   public var isolatesTenants: Bool?
-  /// What is wrong with the certificates of Secrets, whose values are not among the objects, by `namespace/name`; nil from nodes that
-  /// do not say it.
+  /// Problems of the certificates in Secrets, by `namespace/name`: the objects lack their values. nil from nodes that do not
+  /// report them.
   public var credentialProblems: [String: String]?
-  /// Of applications on the node's host; nil from nodes that do not look.
+  /// Ports of applications on the node's host; nil from nodes that do not look.
   public var reachablePorts: [ReachablePort]?
   /// nil from nodes that do not look.
   public var sharedAccounts: [SharedAccount]?

@@ -1,7 +1,7 @@
 import MeshObjects
 import Synchronization
 
-/// What this node has said of the Gateway API's objects, so that a condition keeps its time while it stays as it is.
+/// Remembers the conditions of Gateway API objects, so that an unchanged condition keeps its time.
 final class GatewayConditions: Sendable {
   private let times = Mutex(GatewayAPI.ConditionTimes())
 

@@ -2,7 +2,7 @@ import Consensus
 import MeshObjects
 import SnapshotModel
 
-/// Which objects are asked for.
+/// Selects objects by kind, name and namespace.
 struct ObjectFilter {
   /// Empty: every kind.
   private var kinds: Set<String> = []

@@ -28,7 +28,7 @@ struct ObjectWatch {
 
 }
 
-/// What a watcher has been told.
+/// The objects that a watcher has been sent.
 private struct ToldObjects {
   private var objects: [RecordKey: StoredObjectInfo] = [:]
   private var revision: LogIndex?
@@ -37,8 +37,8 @@ private struct ToldObjects {
 
   func isBehind(_ control: ControlState) -> Bool { revision != control.revision || addresses != control.addresses }
 
-  /// What to tell now: each revision since the last look in its turn, and within one in the order of keys. Who looks late is told
-  /// of what came and went meanwhile, too, as far back as the history goes.
+  /// The events to send now: each revision since the last call in order, and within one revision in the order of keys. A slow
+  /// watcher also hears of objects that came and went meanwhile, as far back as the history goes.
   mutating func catchUp(
     with control: ControlState, _ filter: ObjectFilter, _ status: ObjectStatus
   ) -> [ObjectEvent] {

@@ -1,7 +1,8 @@
 import MeshActors
 
-/// Whether this process has ever known all that was decided. What it remembers of an earlier life may lack the last changes (`LastKnownState`
-/// writes now and then, and a voter's log does not say how far it is decided), so what it shows before would go back in time.
+/// Tracks whether this process has caught up with the log since its start. The state on its disk may lack the last changes
+/// (`LastKnownState` writes now and then, and a voter's log does not say how far it is committed), so responses before that
+/// could go back in time.
 public actor StartupCatchUp {
   private enum State {
     case going

@@ -1,14 +1,14 @@
 import Consensus
 import MeshObjects
 
-/// How objects will be shown: what is not, is not made.
+/// The form in which the client will show objects. The other forms are not made.
 public enum ObjectForm: String, Sendable {
   case row, yaml, json
   /// A row with the addresses that the mesh gave.
   case wide
 }
 
-/// What the mesh says of objects besides what was written: Gateway API conditions, and addresses that were allocated.
+/// The status that the mesh adds to objects: Gateway API conditions and allocated addresses.
 struct ObjectStatus {
   let gateways: GatewayAPI.Status?
   let addresses: AddressTable
@@ -20,7 +20,7 @@ extension StoredObjectInfo {
   /// - Parameter form: nil for whoever takes it in every form.
   init?(_ key: RecordKey, _ stored: ObjectRecord, _ all: ObjectStatus, form: ObjectForm? = nil) {
     guard let kind = ObjectKind(rawValue: key.kind), let shown = ShownObject(canonical: stored.bytes) else { return nil }
-    // Its content is decoded where it decides: for most kinds that would be most of the work.
+    // The object is decoded only where its content matters: for most kinds, decoding would be most of the work.
     let hasAddresses = kind == .serviceEntry && form != .row && !all.addresses.isEmpty
     let object = kind.isAlwaysEnforced && !hasAddresses ? nil : try? MeshObject.decode(canonical: stored.bytes)
     let allocated = object?.allocatedAddresses { all.addresses[$0].map { "\($0)" } } ?? []

@@ -4,7 +4,7 @@ import Membership
 import MeshActors
 import Primitives
 
-/// What happened between two views of the cluster, for the record that the dashboard shows.
+/// Finds the events between two views of the cluster, for the dashboard's record.
 public enum ClusterEvents {
   /// - Parameters:
   ///   - isNew: this node was just started: whom it meets now was there before.

@@ -1,7 +1,7 @@
 import Networking
 import Synchronization
 
-/// What one node keeps for its dashboard: who may look, and where the page is.
+/// The sessions and the address of one node's dashboard.
 public final class Dashboard: Sendable {
   private let sessions = Mutex(DashboardSessions())
   private let place = Mutex<SocketAddress?>(nil)

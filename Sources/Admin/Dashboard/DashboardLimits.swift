@@ -8,7 +8,8 @@ public enum DashboardLimits {
   static let codeLifetime: Duration = .seconds(600)
   /// Without a request: the page asks every few seconds as long as somebody sees it.
   static let idleMax: Duration = .seconds(12 * 3600)
-  /// However often it is used: who has lost the right to the admin socket loses the page within a day.
+  /// Ends a session even while it is in use, so that a user who has lost access to the admin socket loses the page within a
+  /// day.
   static let sessionLifetime: Duration = .seconds(24 * 3600)
   /// Sessions, and codes that wait to be used, of all users of a host; the one that was used last longest ago gives way.
   static let sessionsMax = 64

@@ -15,7 +15,7 @@ public struct DashboardServer: Sendable {
     return response
   }
 
-  /// Whoever may use the admin socket may use the page, and is the author of what is changed there.
+  /// Every user of the admin socket may use the page, and is the author of the changes made there.
   func access(for client: AuditedClient?) throws -> DashboardAccess {
     guard let client else { throw AdminFailure(code: .invalid, message: "the page is opened through the admin socket only") }
     guard case .ip(let address, let port)? = node.state.dashboard.address else {

@@ -7,10 +7,10 @@ struct DashboardViewer: Sendable {
   let client: AuditedClient
 }
 
-/// Who may use the dashboard's page. A one-time code, which only the admin socket gives, opens a session.
+/// The sessions of the dashboard's page. A one-time code, which only the admin socket gives, opens a session.
 ///
-/// A session is proved by two secrets. The browser shows its cookie to every server of the address, whatever its port; the
-/// key is known to the page alone. What is kept of either is its hash, so that a comparison tells nothing of it.
+/// A session is proved by two secrets. The browser shows its cookie to every server of the address, whatever its port; the key
+/// is known to the page alone. Only their hashes are kept, so that the time of a comparison reveals nothing.
 struct DashboardSessions {
   typealias Secret = String
 
@@ -56,7 +56,7 @@ struct DashboardSessions {
     return (cookie, key)
   }
 
-  /// Whose session it is; nil when there is none or it has ended.
+  /// The viewer of a session; nil when there is no such session or it has ended.
   mutating func viewer(cookie: Secret, key: Secret, at now: ContinuousClock.Instant) -> DashboardViewer? {
     let id = Self.hash(cookie)
     guard let session = sessions[id], session.key == Self.hash(key) else { return nil }

@@ -4,7 +4,7 @@ import Membership
 import Primitives
 import SnapshotModel
 
-/// What stands behind the services of the mesh, from the snapshot that the proxy works from.
+/// The endpoints of the mesh's services, from the proxy's snapshot.
 struct ServiceEndpoints {
   /// One instance of an application, whatever ports it has.
   struct Place {
@@ -67,7 +67,7 @@ struct ServiceEndpoints {
 
   private mutating func add(_ party: CallParty, _ places: [Place]) {
     self.places[party.id] = places
-    // What leaves is nobody's loss.
+    // A leaving endpoint does not count as missing.
     let counted = places.filter { $0.health != .leaving }
     let versions = Set(counted.map(\.version)).sorted()
     services.append(

@@ -29,7 +29,7 @@ struct ProxyConfigDump {
     return (own + traffic).sorted { ($0.port, $0.kind) < ($1.port, $1.kind) }
   }
 
-  /// - Parameter showsValues: of the headers and query parameters that routes match.
+  /// - Parameter showsValues: whether to show the values of the headers and query parameters that routes match.
   func routeConfig(showsValues: Bool = true) async throws -> [RouteConfigInfo] {
     let snapshot = try await node.snapshot()
     var list: [RouteConfigInfo] = []

@@ -9,10 +9,10 @@ import Proxy
 import Traffic
 import Transport
 
-/// What a node tells of itself for a report about the mesh, in parts that each fit into one remote call.
+/// One node's share of the report of `diagnose`, in parts that each fit into one remote call.
 public struct NodeReport {
   enum Part: String, CaseIterable {
-    /// Of the node itself.
+    /// The state of the node itself.
     case state
     /// The tables of its proxy.
     case proxy

@@ -38,7 +38,7 @@ enum Redaction {
   /// Names of headers, fields and parameters whose values open something.
   static func isSecretName(_ name: String) -> Bool {
     let plain = String(name.lowercased().filter { $0 != "-" && $0 != "_" && $0 != "." })
-    // What names a secret is none.
+    // A key that only names a secret holds none.
     if ["name", "names", "file", "path", "ref", "type"].contains(where: plain.hasSuffix) { return false }
     return ["authorization", "cookie", "token", "jwt"].contains {
       plain == $0 || plain.hasSuffix("x" + $0) || plain == "set" + $0
@@ -102,7 +102,7 @@ enum Redaction {
     return String(decoding: result, as: UTF8.self)
   }
 
-  /// What lines with secrets have in them, in lower case: of megabytes of metrics none is looked at word by word.
+  /// Lower-case words that a line with a secret contains. They spare megabytes of metrics a search word by word.
   private static let signs = [
     "private key", "bearer", "basic ", "eyj", "@", "authorization", "cookie", "token", "jwt", "passw", "api", "secret",
     "private", "session", "?",

@@ -1,11 +1,11 @@
 import Primitives
 import SnapshotModel
 
-/// Who sends the request that `explain` is asked about.
+/// The sender of the request that `explain` is asked about.
 struct ExplainCaller {
   /// A workload of this node, by whose tables the request goes.
   let sender: LocalWorkload
-  /// What policies know it by.
+  /// The identity that policies see.
   let identity: SPIFFEID
 
   init(_ sender: LocalWorkload, as identity: SPIFFEID? = nil) {
@@ -36,7 +36,7 @@ struct ExplainCaller {
     self.init(near, as: identity)
   }
 
-  /// Of the sender itself; empty where another address would be seen.
+  /// The sender's own address; empty where policies would see another one.
   var address: [UInt8] { identity == sender.identity ? AddressBlock(sender.address)?.address ?? [] : [] }
 
   func words(_ snapshot: MeshSnapshot) -> String {

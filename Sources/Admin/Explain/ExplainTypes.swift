@@ -12,7 +12,7 @@ public struct ExplainRequest: Codable, Sendable, Hashable {
   public var method: String
   public var url: String
   public var headers: [Header]
-  /// Whom policies see as the caller: a workload, `namespace/serviceaccount`, or a SPIFFE id; nil: the sender.
+  /// The caller that policies see: a workload, `namespace/serviceaccount`, or a SPIFFE id; nil: the sender.
   public var caller: String?
   /// A JWT, sent as clients do.
   public var token: String?

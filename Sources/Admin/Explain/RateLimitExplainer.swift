@@ -10,7 +10,7 @@ import Traffic
 struct RateLimitExplainer {
   let node: NodeServices
 
-  /// Of a gateway, for a request that takes a route there.
+  /// The limits of a gateway, for a request that takes a route there.
   func rateLimits(
     at gateway: GatewayListener, for head: RequestHead, by explanation: Explanation, _ snapshot: MeshSnapshot
   ) -> [Explanation.RateLimitView] {
@@ -25,7 +25,7 @@ struct RateLimitExplainer {
       isServed: isServed(policy, snapshot), standing)
   }
 
-  /// Of a workload that may get the request.
+  /// The limits of a workload that may get the request.
   func rateLimits(
     of workload: String, on node: String, _ call: InboundCall<RequestHead>, _ snapshot: MeshSnapshot
   ) async -> [Explanation.RateLimitView] {

@@ -1,8 +1,7 @@
 import FoundationEssentials
 
-/// What the admin socket answers and accepts about tokens, nodes, roles and authorities, as JSON.
 
-/// Who signs the certificates of nodes and workloads.
+/// The CA that signs the certificates of nodes and workloads.
 public struct AuthorityInfo: Codable, Sendable {
   /// built-in or operator.
   public var source: String

@@ -30,7 +30,7 @@ struct PolicyAdvisor {
       policies: suggestion.policies, nodes: nodes, sharedAccounts: shared)
   }
 
-  /// By which a workload is told from others, the most usual first.
+  /// Labels that tell a workload from others, the most usual first.
   private static let selectingLabels = ["app", "app.kubernetes.io/name", "service.istio.io/canonical-name"]
 
   private static func remarks(_ suggestion: PolicySuggestion, _ nodes: [RecordingNode], _ shared: [SharedAccount]) -> [String] {

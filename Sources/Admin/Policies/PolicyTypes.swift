@@ -12,20 +12,20 @@ public struct RecordingNode: Codable, Sendable, Hashable {
   public var missed: UInt64
 }
 
-/// What `mesh-node policy suggest` prints.
+/// The response to `mesh-node policy suggest`.
 public struct SuggestionAnswer: Codable, Sendable, Hashable {
   /// YAML for `apply`.
   public var text: String
   public var policies: [PolicySuggestion.Policy]
   public var nodes: [RecordingNode]
-  /// Those that the policies admit; nil from nodes that do not look.
+  /// The shared accounts that the policies admit; nil from nodes that do not look.
   public var sharedAccounts: [SharedAccount]?
 }
 
 /// `mesh-node policy check`'s question.
 public struct PolicyCheckRequest: Codable, Sendable, Hashable {
   public var sources: [ConfigSource]
-  /// Of objects that name none.
+  /// The namespace of objects that name none.
   public var namespace: String
 
   public init(sources: [ConfigSource], namespace: String) {
@@ -34,16 +34,16 @@ public struct PolicyCheckRequest: Codable, Sendable, Hashable {
   }
 }
 
-/// What the policies would have done with the calls of the record.
+/// The decisions that the policies would have made on the recorded calls.
 public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
   /// Calls that were looked at: those to workloads of now that no policy has refused.
   public var calls: UInt64 = 0
-  /// Of those, with all that are alike in one line.
+  /// The calls that would be refused; equal calls share one line.
   public var refused: [Line] = []
-  /// What the record does not hold decides about these.
+  /// The calls whose decision depends on attributes that the record lacks.
   public var open: [Line] = []
   public var nodes: [RecordingNode]
-  /// Those of callers that the policies admit; nil from nodes that do not look.
+  /// The shared accounts among the admitted callers; nil from nodes that do not look.
   public var sharedAccounts: [SharedAccount]?
 
   public struct Line: Codable, Sendable, Hashable {

@@ -7,7 +7,7 @@ import Telemetry
 /// A process of this host that has asked for something.
 struct AuditedClient: Sendable {
   let credentials: PeerCredentials
-  /// Who has logged in, whoever the process runs as by now (`sudo`); nil where the kernel does not know.
+  /// The user who logged in, even if the process now runs as another (`sudo`); nil where the kernel does not know.
   let login: uid_t?
 
   /// Before the process is answered, and may end.

@@ -11,7 +11,7 @@ extension NodeServices {
     return snapshot
   }
 
-  /// What of the configuration has no effect on this node, of all that is written for a host.
+  /// Notes on the configuration for a host that has no effect on this node.
   func notes(about host: String?) async -> [String] {
     guard let host else { return [] }
     let findings = await snapshots.serving?.findings ?? []

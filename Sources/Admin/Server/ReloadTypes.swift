@@ -14,6 +14,6 @@ public struct ReloadReply: Codable, Sendable {
 /// The process that answers on the admin socket.
 public struct NodeProcessInfo: Codable, Sendable {
   public var process: Int32
-  /// It waits for the workloads of the previous process, and accepts no connection yet.
+  /// The process waits for the workloads of the previous one, and accepts no connection yet.
   public var resuming: Bool
 }

@@ -101,7 +101,7 @@ struct ClusterStatus {
   }
 
   private func firstToEnd() async -> [CertificateInfo] {
-    // One that is not valid yet ends late, and must not hide behind a valid one.
+    // A certificate that is not valid yet ends late, and must not hide behind a valid one.
     func rank(_ info: CertificateInfo) -> String {
       info.state == HeldCertificate.State.notYetValid.rawValue ? "" : info.notAfter
     }

@@ -4,7 +4,7 @@ import Networking
 public struct HeldCertificate: Sendable {
   public enum Kind: String, Sendable {
     case node, workload, gateway, ca
-    /// By which a gateway judges its clients.
+    /// A CA by which a gateway verifies its clients.
     case clientAuthority = "client-ca"
   }
   public enum State: String, Sendable {
@@ -17,7 +17,7 @@ public struct HeldCertificate: Sendable {
   public let name: String
   public let kind: Kind
   public let certificate: Certificate
-  /// What to do when it ends soon.
+  /// The advice for a certificate that ends soon.
   let remedy: String
 
   public init(name: String, kind: Kind, certificate: Certificate, remedy: String) {
@@ -38,7 +38,7 @@ public struct HeldCertificate: Sendable {
   }
   private static let warningSecondsMax: Int64 = 90 * 86_400
 
-  /// What to say of it; nil while it is valid for long.
+  /// A warning with the remedy; nil while the certificate is valid for long.
   public func note(at now: Int64) -> String? {
     let end = AdminTime.text(seconds: certificate.notAfter)
     return switch state(at: now) {

@@ -4,7 +4,7 @@ import EnvoyAPI
 public struct MemberInfo: Codable, Sendable, Hashable {
   public var name: String
   public var address: String
-  /// Of the other family, on a dual-stack host.
+  /// An address of the other family, on a dual-stack host.
   public var secondAddress: String?
   /// alive, suspect, dead or left.
   public var state: String
@@ -44,7 +44,7 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var secondAddress: String?
   public var uptimeSeconds: Double
   public var ready: Bool
-  /// What keeps the node from being ready, or is wrong without stopping it.
+  /// The reasons why the node is not ready, and problems that do not stop it.
   public var notes: [String]
   public var consensus: ConsensusInfo
   public var revision: UInt64
@@ -115,7 +115,7 @@ public struct CertificateInfo: Codable, Sendable, Hashable {
   public var notAfter: String
   /// valid, expiring or expired.
   public var state: String
-  /// What to do, unless it is valid.
+  /// The problem and its remedy; nil for a valid certificate.
   public var note: String?
 }
 

@@ -1,6 +1,6 @@
 /// `mesh-node top` and `mesh-node edges`: the traffic of the last seconds in the whole mesh.
 public struct TrafficInfo: Codable, Sendable, Hashable {
-  /// What is wrong, the cause first.
+  /// Causes come first.
   public var problems: [ProblemInfo]
   public var services: [ServiceTraffic]
   public var edges: [EdgeTraffic]
@@ -34,7 +34,7 @@ public struct ServiceTraffic: Codable, Sendable, Hashable {
   public var endpoints: Int
 }
 
-/// Who calls whom, as the callers' nodes see it.
+/// The traffic from one service to another, as the callers' nodes see it.
 public struct EdgeTraffic: Codable, Sendable, Hashable {
   public var sourceNamespace: String
   public var source: String

@@ -15,7 +15,7 @@ struct ListeningSockets {
     return sockets
   }
 
-  /// Listening sockets come first: what follows may be hundreds of thousands of connections.
+  /// The kernel lists listening sockets first. Hundreds of thousands of connections may follow, and are not read.
   private static func listeners(in path: String) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return [] }
@@ -57,9 +57,10 @@ struct ListeningSockets {
     return IPAddress(bytes: bytes).map { .ip($0.unmapped, port: port) }
   }
 
-  /// Where others reach the application at `address`; nil when only programs of this host do, or nothing listens there.
+  /// The address at which other hosts reach the application at `address`; nil when only programs of this host do, or nothing
+  /// listens there.
   ///
-  /// - Parameter own: what the node itself listens on.
+  /// - Parameter own: the node's own listening addresses.
   func reachable(_ address: IPAddress, port: UInt16, besides own: Set<SocketAddress>) -> SocketAddress? {
     let everywhere = [IPAddress.any, .v6(high: 0, low: 0)].map { SocketAddress.ip($0, port: port) }
     let places = everywhere + (address.isLoopback ? [] : [.ip(address.unmapped, port: port)])

@@ -44,7 +44,7 @@ struct WorkloadRegistrar {
       let token = try await workloads.register(registration) { event in
         stream.send(WorkloadEventLine(event, registration.name.string, name, isCaptured: isCaptured ? true : nil))
       }
-      // One that names its port runs already.
+      // A workload that names its outbound port is running already.
       if registration.outboundPort == nil { await StartupBarrier(node: node).wait(for: registration.key) }
       try await waitForCapture(of: registration, token: token)
       exchange.openStream {

@@ -16,7 +16,7 @@ extension WorkloadRequest {
 }
 
 extension WorkloadRegistration {
-  /// - Parameter peer: who asks for it.
+  /// - Parameter peer: the process that registers the workload.
   init(_ request: WorkloadRequest, nodeAddress: String, from peer: PeerCredentials?) throws {
     func label(_ what: String, _ text: String) throws -> DNSLabel {
       do { return try DNSLabel(text) } catch { throw AdminFailure(code: .invalid, message: "\(what): \(error.description)") }

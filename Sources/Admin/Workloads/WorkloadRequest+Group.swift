@@ -74,7 +74,7 @@ extension Duration {
 }
 
 extension WorkloadRequest {
-  /// What an application speaks on a port of this name, as in Kubernetes: `grpc`, `http-admin`.
+  /// The protocol that a port's name declares, as in Kubernetes: `grpc`, `http-admin`.
   public static func protocolName(ofPortNamed name: String, _ number: UInt16) -> String {
     PortProtocol(portName: name, number: number).rawValue
   }

@@ -17,7 +17,7 @@ public struct EndpointInfo: Codable, Sendable, Hashable {
   public var locality: String
 }
 
-/// What `mesh-node run` asks of its node.
+/// The registration that `mesh-node run` sends to its node.
 public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var service: String
   public var version: String
@@ -39,7 +39,7 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var healthPath: String?
   public var healthGRPC: String?
   public var healthCommand: [String]?
-  /// A WorkloadGroup of the namespace: what its template and probe say holds where nothing else is said.
+  /// A WorkloadGroup of the namespace, whose template and probe fill in the fields that the request leaves open.
   public var group: String?
   /// `region/zone/subzone`; the node's when nil.
   public var locality: String?

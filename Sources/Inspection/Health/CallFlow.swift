@@ -1,6 +1,6 @@
 import Primitives
 
-/// What flows along a line of the map: the calls of all nodes, added up.
+/// The traffic along one edge of the service graph: the calls of all nodes, added up.
 public struct CallFlow: Sendable {
   public private(set) var latest = CallNumbers()
   public private(set) var minute = CallNumbers()
@@ -40,7 +40,7 @@ public struct CallFlow: Sendable {
     failures &+= other.failures
     usual.add(other.usual)
     if let since = other.failingSince, since < failingSince ?? .max { failingSince = since }
-    // That of the call that fails the most.
+    // Keeps the fault of the call that fails most often.
     if let fault = other.fault, self.fault == nil || other.minute.failures > minute.failures / 2 { self.fault = fault }
   }
 

@@ -1,5 +1,5 @@
 extension MeshGraph {
-  /// What stands on the map, without numbers. It is found by names, and so kept for as long as those stay.
+  /// The services and edges of the graph, without numbers. The layout depends only on names, and is kept as long as they stay.
   struct Layout: Sendable {
     /// Where the numbers of one call are added.
     struct Slot {

@@ -4,7 +4,7 @@ import Primitives
 public struct MeshGraph: Sendable {
   public struct Service: Sendable {
     public var party: CallParty
-    /// Those that answer, and all.
+    /// The number of endpoints that answer.
     public var endpointsUp: Int
     public var endpoints: Int
     /// In their order, with endpoints that answer.
@@ -12,7 +12,7 @@ public struct MeshGraph: Sendable {
     /// Indices into `lines`.
     public internal(set) var callers: [Int] = []
     public internal(set) var calls: [Int] = []
-    /// What is asked of it; of one that nobody calls, such as a gateway, what it asks itself.
+    /// The requests that the service receives. For one without callers, such as a gateway, the requests that it sends.
     public fileprivate(set) var flow = CallFlow()
 
     public init(_ party: CallParty, endpointsUp: Int = 0, endpoints: Int = 0, versions: [(name: String, endpointsUp: Int)] = [])
@@ -37,11 +37,11 @@ public struct MeshGraph: Sendable {
   public private(set) var services: [Service]
   public private(set) var lines: [Line]
   private let layout: Layout
-  /// Of the versions of all services.
+  /// Requests by version, for all services.
   private var versionRequests: [(latest: UInt64, minute: UInt64)]
 
   /// - Parameters:
-  ///   - known: what the registry and the configuration know; callers and what is outside come with the calls.
+  ///   - known: the services of the registry and the configuration; callers and external services come from the calls.
   ///   - previous: an earlier graph of the same `known`.
   public init(_ known: [Service], _ calls: MeshCalls, after previous: MeshGraph? = nil) {
     let names = calls.reports.map(\.names)
@@ -72,7 +72,7 @@ public struct MeshGraph: Sendable {
     return layout.places[CallParty(.service, namespace: String(id[..<slash]), name: String(id[id.index(after: slash)...]))]
   }
 
-  /// Percent of a service's requests by version, in the order of its versions. Without requests: of the endpoints that would get them.
+  /// Percent of a service's requests by version, in the order of its versions. Without requests, the percent of its endpoints.
   public func shares(of service: Int) -> [Double] {
     let versions = services[service].versions
     guard versions.count > 1 else { return versions.map { _ in 100 } }
@@ -87,7 +87,7 @@ public struct MeshGraph: Sendable {
     return percent(requests.contains { $0 > 0 } ? requests.map(Double.init) : versions.map { Double($0.endpointsUp) })
   }
 
-  /// What comes into the mesh by gateways; where there is none, what callers ask that nobody calls themselves.
+  /// Requests a second that enter the mesh by gateways. Without a gateway, those of the services that have no caller.
   public var incomingRate: Double {
     let gateways = services.indices.filter { services[$0].party.kind == .gateway && !services[$0].calls.isEmpty }
     let entrances = gateways.isEmpty ? services.indices.filter { services[$0].callers.isEmpty } : gateways

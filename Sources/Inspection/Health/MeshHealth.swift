@@ -1,6 +1,6 @@
 import Primitives
 
-/// What is wrong in the mesh, the cause first. Whoever asks, and whichever node, gets the same judgement of the same facts.
+/// The problems of the mesh, causes first. Every node comes to the same judgement of the same facts.
 public struct MeshHealth: Sendable {
   /// One sentence of what is wrong.
   public struct Problem: Sendable, Hashable, Codable {
@@ -16,7 +16,7 @@ public struct MeshHealth: Sendable {
     fileprivate var key: String { "\(link) \(service ?? "")" }
   }
 
-  /// What calls do not tell.
+  /// Facts that the calls do not show.
   public struct Facts: Sendable {
     public struct Node: Sendable {
       public var name: String
@@ -86,7 +86,7 @@ public struct MeshHealth: Sendable {
     public var openGuards: [(object: String, reason: String)] = []
     /// Oldest first.
     public var changes: [Change] = []
-    /// What was wrong before: where nothing says since when, it is since then.
+    /// The problems of the previous judgement. A problem without a known start keeps the start that it had there.
     public var before: [Problem] = []
 
     public init(now: UInt64) { self.now = now }
@@ -182,7 +182,7 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeEndpoints() {
     for (index, service) in graph.services.enumerated() where service.party.kind == .service && service.endpointsUp == 0 {
-      // Who has no endpoint and no caller is not there yet, or was taken away.
+      // A service without endpoints and callers has not started yet, or was removed.
       guard isCalled(index) || service.endpoints > 0 else { continue }
       // A caller without endpoints is a client that nobody can call.
       if service.callers.isEmpty, !service.calls.isEmpty { continue }
@@ -206,13 +206,13 @@ public struct MeshHealth: Sendable {
     let failing = graph.services.indices.filter { service in
       graph.services[service].callers.contains { lines[$0] == .failing }
     }
-    // Who calls something that fails mostly fails because of it.
+    // A service that calls a failing service mostly fails because of that one.
     let causes = failing.filter { service in !graph.services[service].calls.contains { lines[$0] == .failing } }
     for service in causes + failing.filter({ !causes.contains($0) }) {
       services[service] = .failing
       let party = graph.services[service].party
       if let cause = problems.firstIndex(where: { $0.service == party.id }) {
-        // What was said of it is why it fails.
+        // The problem that was already found for the service is the reason why it fails.
         problems[cause].level = .failing
         continue
       }

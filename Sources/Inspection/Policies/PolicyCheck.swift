@@ -12,7 +12,7 @@ public struct PolicyCheck {
     case allowed
     /// With the policy, or the nearest rule.
     case refused(by: String)
-    /// It depends on what the record does not hold.
+    /// The result depends on attributes that the record lacks.
     case open(because: String)
   }
 
@@ -20,7 +20,7 @@ public struct PolicyCheck {
 
   public init(_ access: AccessPolicies) { self.access = access }
 
-  /// Of a call that may meet one of several.
+  /// Judges a call that may reach any of several workloads, each with its policies.
   public static func answer(to call: RecordedCall, by all: [AccessPolicies]) -> Answer {
     let answers = all.map { PolicyCheck($0).answer(to: call) }
     guard let first = answers.first else { return .allowed }
@@ -58,7 +58,7 @@ public struct PolicyCheck {
   }
 }
 
-/// What the record does not say of a call.
+/// The attributes of a call that the record lacks.
 private struct UnknownAttributes {
   let call: RecordedCall
   init(of call: RecordedCall) { self.call = call }
@@ -149,7 +149,7 @@ private struct RecordedRequest: RequestView {
 
   init(_ call: RecordedCall) {
     methodName = append(call.method)
-    // What follows is more than one segment.
+    // `{**}` stands for more than one segment.
     path = append(call.path.hasSuffix("{**}") ? "\(call.path)/-" : call.path)
     authority = append(call.host)
     let colon = bytes[authority].lastIndex(of: 0x3A)

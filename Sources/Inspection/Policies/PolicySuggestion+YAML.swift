@@ -23,7 +23,7 @@ extension PolicySuggestion {
     lines += ["  action: ALLOW", "  rules:"]
     for rule in policy.rules {
       lines.append("  # \(rule.calls) call\(rule.calls == 1 ? "" : "s"), the last at \(time(rule.last))")
-      // Who has no identity is named by what it lacks.
+      // Callers without an identity are matched by the lack of a principal.
       let source = rule.principals.isEmpty ? "notPrincipals: [\"*\"]" : "principals: \(list(rule.principals))"
       lines += ["  - from:", "    - source:", "        \(source)", "    to:"]
       for operation in rule.operations {

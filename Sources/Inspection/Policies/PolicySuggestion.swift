@@ -34,7 +34,7 @@ public struct PolicySuggestion: Hashable, Sendable {
   public private(set) var callsAtGateways: UInt64 = 0
 
   /// - Parameters:
-  ///   - calls: of the whole mesh. Those that a policy has refused are left out.
+  ///   - calls: the calls of the whole mesh. Calls that a policy has refused are left out.
   ///   - selector: the label by which a workload is found.
   public init(_ calls: [RecordedCall], selector: (RecordedCall) -> [String: String]?) {
     var groups: [Target: [RecordedCall]] = [:]
@@ -103,7 +103,7 @@ public struct PolicySuggestion: Hashable, Sendable {
     for call in calls { methods[call.port, default: [:]][pattern(call.path), default: []].insert(call.method) }
     var operations: [Operation] = []
     for (port, paths) in methods {
-      // One that stands for any method, or any path, stands for the others, too.
+      // An entry for any method, or for any path, covers the narrower entries.
       let needed = paths.filter { path, methods in
         !paths.contains { other, more in
           other != path && covers(other, path) && (more.contains("") || more.isSuperset(of: methods))
@@ -119,8 +119,8 @@ public struct PolicySuggestion: Hashable, Sendable {
     }
   }
 
-  /// The endings of values are no words of policies, and templates have no empty segments but the last: what such a path begins with is
-  /// all that can be said.
+  /// Policies cannot match the ending of a value, and templates have no empty segment but the last. For such a path only its
+  /// prefix can be written.
   private static func pattern(_ path: String) -> String {
     guard path.contains("{") else { return path }
     let segments = path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map { segment in

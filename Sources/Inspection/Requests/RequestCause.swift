@@ -10,7 +10,7 @@ public struct RequestCause: Hashable, Sendable, Codable {
   public var kind: Kind
   public var sentence: String
   public var next: String
-  /// Of the call that decided, its place in the story.
+  /// The index in the story of the call that decided.
   public var hop: Int
 
   /// nil where nothing went wrong.
@@ -300,7 +300,7 @@ private struct CauseWords {
     )
   }
 
-  /// What stands in braces.
+  /// The text between the braces.
   private static func inner(_ details: String) -> String {
     let text = details.drop { $0 != "{" }.dropFirst().prefix { $0 != "}" }
     return text.isEmpty ? details : String(text).replacing("_", with: " ")

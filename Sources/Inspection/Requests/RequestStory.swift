@@ -110,7 +110,7 @@ extension RequestStory.Hop {
   fileprivate func offset(of child: Self) -> UInt64 {
     guard let near = sight(at: child) else { return 0 }
     let inside = child.began > near.request.began ? child.began - near.request.began : 0
-    // What the way between two nodes takes is the same there and back, as far as anybody knows.
+    // Assumes that the way between two nodes takes equally long in both directions.
     let way = request.duration > near.request.duration ? (request.duration - near.request.duration) / 2 : 0
     return inside + way
   }

@@ -1,7 +1,7 @@
 import Primitives
 import Telemetry
 
-/// How long requests took, by the buckets of `istio_request_duration_milliseconds`. What workers, nodes and steps have counted can be
+/// Durations of requests, in the buckets of `istio_request_duration_milliseconds`. Counts of workers, nodes and steps can be
 /// added up; percentiles cannot.
 public struct DurationCounts: Hashable, Sendable {
   /// Inline: a mesh has thousands of these, and each look at it adds them up anew.
@@ -43,7 +43,7 @@ public struct DurationCounts: Hashable, Sendable {
   }
 }
 
-/// What was counted of some requests. Of opaque connections: those that were opened, and those that came to nothing.
+/// The counts of some requests. For TCP, the connections that were opened and those that failed.
 public struct CallNumbers: Hashable, Sendable {
   public var requests: UInt64
   public var failures: UInt64
@@ -67,7 +67,7 @@ public struct CallNumbers: Hashable, Sendable {
     durations.add(other.durations)
   }
 
-  /// Of all, how many failed: 0 to 1.
+  /// The share of requests that failed, from 0 to 1.
   public var failedShare: Double { requests == 0 ? 0 : min(1, Double(failures) / Double(requests)) }
 
   // MARK: Packed

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What was counted by name in the last 15 minutes, in steps of 10 s.
+/// Counts by name for the last 15 minutes, in steps of 10 s.
 ///
 /// Steps are numbered by wall time, so that those of several nodes are the same. A closed step is packed, and names that were not
 /// counted for 15 minutes leave their place to others.
@@ -10,7 +10,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     /// The step in which it was last counted.
     var last: UInt64
     var fault: CallFault?
-    /// Of the step under way.
+    /// The counts of the current step.
     var current: CallNumbers?
   }
   private struct Step: Sendable {
@@ -23,11 +23,11 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   private var free: [Int] = []
   /// Another one whenever a place has another name.
   public private(set) var version: UInt64 = 0
-  /// Those in which anything was counted, oldest first.
+  /// The closed steps in which anything was counted, oldest first.
   private var closed: [Step] = []
   /// The step under way.
   public private(set) var step: UInt64
-  /// What the closed steps say of each place, until there is another one.
+  /// A summary of the closed steps for each place, valid until another step closes.
   private var past: [Past]?
 
   public init(step: UInt64) { self.step = step }
@@ -85,7 +85,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
 
   private static func read(_ step: Step, _ body: (Int, CallNumbers) -> Void) {
     var reader = ByteReader(step.packed)
-    // It was packed here.
+    // This process packed these bytes itself.
     while !reader.isAtEnd, let place = try? reader.count(max: .max), let numbers = try? CallNumbers(from: &reader) {
       body(place, numbers)
     }
@@ -147,7 +147,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
         past.requests &+= numbers.requests
         past.failures &+= numbers.failures
         if numbers.failures > 0 {
-          // What is a minute apart has not begun together.
+          // Failures that are a minute apart do not belong to one outage.
           if past.failingSince == nil || one.number - past.lastFailing > UInt64(CallSeriesSteps.minute) {
             past.failingSince = one.number
           }
@@ -188,7 +188,7 @@ public enum CallSeriesSteps {
   }
 }
 
-/// What the latest failure of a call looked like.
+/// The details of a call's latest failure.
 public struct CallFault: Hashable, Sendable {
   public var flags: ResponseFlags
   public var status: UInt16

@@ -3,14 +3,14 @@ import Telemetry
 
 /// Tells what a worker has counted since the last look. It reads copies, so it costs requests nothing.
 public struct MetricsReader: Sendable {
-  /// What one series grew by.
+  /// The growth of one series.
   public struct Change: Sendable {
     public var flow: Int
     public var outcome: RequestOutcome
     public var numbers: CallNumbers
   }
 
-  /// What the last look saw of a series. Counts wrap around.
+  /// A series at the previous reading. Counts wrap around.
   struct Seen: Sendable {
     var total: UInt64 = 0
     var nanoseconds: UInt64 = 0
@@ -56,7 +56,7 @@ extension MetricsReader.Seen {
       durations: durations)
   }
 
-  /// A connection that failed is counted where it ends: what became of it is not known before.
+  /// A failed connection is counted when it ends, since its outcome is not known before.
   fileprivate mutating func connections(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
     let (opened, closed) = (UInt64(growth(0, to: cells[0])), UInt64(growth(1, to: cells[1])))
     return CallNumbers(requests: opened, failures: outcome.isFailure ? closed : 0)

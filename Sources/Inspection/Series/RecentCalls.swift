@@ -2,7 +2,7 @@ import Primitives
 
 /// The last seconds and minutes of all calls that a node makes, as it tells them to others.
 public struct RecentCalls: Hashable, Sendable {
-  /// That `latest` covers.
+  /// The time that `latest` covers.
   public var seconds: Double
   public var calls: [Call] = []
 
@@ -15,7 +15,7 @@ public struct RecentCalls: Hashable, Sendable {
     /// In 15 minutes.
     public var requests: UInt64 = 0
     public var failures: UInt64 = 0
-    /// Durations in the first half of these 15 minutes: what is slow now, was not there.
+    /// Durations in the first half of the 15 minutes: the baseline against which a call counts as slow.
     public var usual = DurationCounts()
     /// Steps since it began to fail, if it does.
     public var stepsFailing: UInt64?

@@ -1,7 +1,7 @@
 import Primitives
 import Telemetry
 
-/// Who calls, or is called: a box on the map of the mesh. Parties are told apart by namespace and name, as people do.
+/// A caller or callee: a vertex of the service graph. Parties are told apart by namespace and name, as people do.
 public struct CallParty: Hashable, Sendable, Codable, Comparable {
   public enum Kind: UInt8, Sendable, Codable {
     case service, gateway
@@ -38,7 +38,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   }
 }
 
-/// Who calls which version of what, as the caller's node saw it.
+/// A caller with the service and version that it calls, as the caller's node saw them.
 public struct ServiceCall: Hashable, Sendable, Codable {
   public enum Protection: UInt8, Sendable, Codable {
     case none, mutualTLS
@@ -48,7 +48,7 @@ public struct ServiceCall: Hashable, Sendable, Codable {
 
   public var caller: CallParty
   public var called: CallParty
-  /// Of the workload that answered; empty where none did, or it has none.
+  /// The version of the workload that responded; empty where none did, or it has no version.
   public var version: String
   public var protection: Protection
 
@@ -61,8 +61,8 @@ public struct ServiceCall: Hashable, Sendable, Codable {
 }
 
 extension RequestOutcome {
-  /// Whether the caller was let down: by an answer of 5xx, or a status of gRPC that says the same. What the caller did wrong itself
-  /// (4xx, gRPC's NOT_FOUND) is no failure, nor that it left.
+  /// Whether the call failed for the caller: a 5xx response, or a gRPC status that means the same. The caller's own errors
+  /// (4xx, gRPC's NOT_FOUND) and its disconnecting are not failures.
   public var isFailure: Bool {
     switch requestProtocol {
     case .tcp: !flags.isDisjoint(with: Self.failedConnections)

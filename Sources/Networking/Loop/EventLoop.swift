@@ -3,14 +3,13 @@ import Glibc
 import Primitives
 import Synchronization
 
-/// One thread that waits for sockets, timers and posted jobs, and runs whatever concerns them.
+/// One thread that waits for sockets, timers and posted jobs, and runs their handlers.
 ///
 /// The loop is the isolation: handlers, registrations and timers belong to the loop's thread and need no lock. Only
 /// `post`, `enqueue`, `start`, `stop`, `join` and `isOnLoop` may be called from elsewhere. An actor may use a loop as
 /// its executor. A turn is: wait once, sockets, timers, jobs, then the handlers that asked for the end of the turn.
 ///
-/// Unchecked because confinement to the thread is asserted, not expressible: what other threads touch is in `inbox`
-/// and in atomics.
+/// Unchecked because confinement to the thread is asserted, not expressible: other threads touch only `inbox` and atomics.
 public final class EventLoop: SerialExecutor, @unchecked Sendable {
   public let name: String
   /// The monotonic time at which this turn began. On the loop only.

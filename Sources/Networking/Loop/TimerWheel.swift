@@ -100,7 +100,7 @@ struct TimerWheel {
   @inline(__always) private func nextSlot() -> (list: Int, start: UInt64)? {
     for level in 0..<Self.levels where occupied[level] != 0 {
       let shift = UInt64(level * 6)
-      // From the slot after the current one: what the current one holds is a whole revolution away.
+      // Starts at the slot after the current one, whose own timers are a whole revolution away.
       let first = ((elapsed >> shift) + 1) & 63
       let bits = occupied[level]
       let rotated = first == 0 ? bits : bits >> first | bits << (64 - first)

@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// Owners keep their descriptors, and `remove` them before closing. Names have at most 255 printable ASCII characters and no colon.
 public final class DescriptorStore: Sendable {
-  /// It ignores all calls until a node activates it.
+  /// The store ignores all calls until a node activates it.
   public static let shared = DescriptorStore()
 
   private enum Phase { case inactive, active, frozen }

@@ -9,8 +9,8 @@ public enum Allocator {
   /// Call before there are threads. Workers hardly allocate while they serve, so they need no arena each.
   public static func limitArenas(workers: Int) { _ = mallopt(M_ARENA_MAX, Int32(clamping: workers + 1)) }
 
-  /// An empty array for so many bytes that are written at once. Of a long one, page faults would take more time than the writing, so
-  /// that the kernel is asked for huge pages (madvise(2)).
+  /// An empty array with room for bytes that are written at once. For a long array, page faults would take more time than the
+  /// writing, so the kernel is asked for huge pages (madvise(2)).
   public static func room(of bytes: Int) -> [UInt8] {
     var room: [UInt8] = []
     room.reserveCapacity(bytes)

@@ -14,7 +14,7 @@ public struct DatagramSocket: ~Copyable {
   public let descriptor: Int32
   /// Where it is bound, with the port the kernel chose when 0 was asked for.
   public let address: SocketAddress
-  /// Its name in the descriptor store.
+  /// The socket's name in the descriptor store.
   private let storedName: String?
 
   public init(boundTo address: SocketAddress, reusePort: Bool = false) throws(SystemError) {

@@ -16,7 +16,7 @@ public struct Listener: ~Copyable {
   public let descriptor: Int32
   /// Where it listens, with the port the kernel chose when 0 was asked for.
   public let address: SocketAddress
-  /// Its name in the descriptor store.
+  /// The listener's name in the descriptor store.
   private let storedName: String?
 
   /// Listens on an address. `reusePort` lets several listeners share it, the kernel spreading connections (one a worker).

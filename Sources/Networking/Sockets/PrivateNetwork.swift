@@ -27,7 +27,7 @@ public final class PrivateNetwork: Sendable {
     var awaited = 0
   }
 
-  /// By which this process names it.
+  /// The address by which this process names the network.
   public let address: IPAddress
   /// Where the application listens, as it is called inside.
   private let application: IPAddress
@@ -39,8 +39,8 @@ public final class PrivateNetwork: Sendable {
   /// Gets the sockets of a network from the process that has made it.
   ///
   /// - Parameters:
-  ///   - name: of that process's Unix socket.
-  ///   - process: which it has to be.
+  ///   - name: the name of that process's Unix socket.
+  ///   - process: the process that must be behind that socket.
   ///   - application: where the application listens.
   public init(from name: String, of process: Int32, application: IPAddress, at address: IPAddress) throws(SystemError) {
     let operation = "take over the network of process \(process)"

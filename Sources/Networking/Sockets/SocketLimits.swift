@@ -12,8 +12,8 @@ public enum SocketLimits {
   static let hugeRoomBytesMin = 8 * 1024 * 1024
   /// Free bytes of the heap that are not worth giving back: the next burst of traffic needs them again.
   public static let freeHeapBytesKept = 2 * 1024 * 1024
-  /// Sockets that are kept ready for each private network: what a burst of new connections takes until more have come. Each is some
-  /// 2 kB of the kernel's.
+  /// Sockets that are kept ready for each private network: enough for a burst of connections until more sockets arrive. Each
+  /// takes some 2 kB in the kernel.
   static let privateSocketsKept = 32
   /// How long the process that makes them may take. It does nothing else.
   static let privateNetworkTimeout: Duration = .milliseconds(500)

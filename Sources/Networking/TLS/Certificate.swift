@@ -123,7 +123,7 @@ public struct Certificate: Hashable, Sendable {
   public var subject: String { Self.text(X509_get_subject_name(handle.pointer)) }
   public var issuer: String { Self.text(X509_get_issuer_name(handle.pointer)) }
 
-  /// Its key; weak and unknown kinds are refused.
+  /// The subject's key; weak and unknown kinds are refused.
   public var publicKey: PublicKey {
     get throws(CertificateError) {
       guard let pointer = X509_get_pubkey(handle.pointer) else {

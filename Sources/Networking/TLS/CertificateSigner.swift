@@ -108,7 +108,7 @@ extension Certificate {
     return X509_check_issued(other.handle.pointer, handle.pointer) == X509_V_OK
   }
 
-  /// Whether both are roots of one name and key: what either has signed is good under the other.
+  /// Whether both are roots with one name and key, so that a certificate signed by either verifies under the other.
   public func isRenewal(of other: Certificate) -> Bool {
     guard isAuthority, other.isAuthority, isSelfIssued, other.isSelfIssued, subject == other.subject,
       let key = try? publicKey, let otherKey = try? other.publicKey

@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-/// A PKCS #10 request for a certificate (RFC 2986). What it asks for gives no right to it: the signer decides.
+/// A PKCS #10 request for a certificate (RFC 2986). The signer decides on the names, not the request.
 public struct CertificateSigningRequest: Sendable {
   public let der: [UInt8]
   /// The key to certify; the sender of the request holds its private half.

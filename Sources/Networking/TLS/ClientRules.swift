@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-/// Which clients outside the mesh a server accepts (Istio, Gateway `tls`).
+/// The rules by which a server accepts clients from outside the mesh (Istio, Gateway `tls`).
 public struct ClientRules: Sendable {
   public let authorities: [Certificate]
   /// A client without a certificate is refused.

@@ -4,13 +4,14 @@ import Primitives
 
 /// The identity of a peer once the handshake is done.
 public enum PeerVerification: Hashable, Sendable {
-  /// It was not asked for a certificate, or gave none where none was required.
+  /// The peer was not asked for a certificate, or gave none where none was required.
   case anonymous
-  /// It holds the key of a certificate that names this member, under the bundle.
+  /// The peer holds the key of a certificate that names this member and verifies under the bundle.
   case member(SPIFFEID)
-  /// It holds the key of a trusted certificate for an expected name, outside the mesh.
+  /// The peer is outside the mesh, and holds the key of a trusted certificate for an expected name.
   case trusted
-  /// It holds the key of a certificate that verification refuses (`TLSTrust.reported` lets it through, and rules for clients may).
+  /// The peer holds the key of a certificate that fails verification (`TLSTrust.reported` lets it through, and `ClientRules`
+  /// may).
   case unverified(CertificateError)
 }
 

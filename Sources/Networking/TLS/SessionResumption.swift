@@ -50,7 +50,7 @@ extension TLSContext {
 }
 
 extension TLSSession {
-  /// Of which peer's earlier connection a client may go on; nil where any peer will do.
+  /// Names the peer whose earlier session a client may resume; nil where any peer will do.
   static func resumptionKey(_ context: TLSContext, serverName: String?, expecting: ExpectedPeer) -> String? {
     guard context.role == .client, context.options.resumesSessions else { return nil }
     let expected =

@@ -35,7 +35,7 @@ public enum TLSTrust: Sendable {
   case clients(ClientRules)
 }
 
-/// Which peer a connection is for, beyond being trusted.
+/// The identity that a connection expects of its peer, beyond a trusted certificate.
 public enum ExpectedPeer: Sendable {
   /// Any peer that is trusted. For servers, and for `TLSTrust.nobody`.
   case any
@@ -88,11 +88,11 @@ public final class TLSContext: @unchecked Sendable {
   public let protocols: [[UInt8]]
   let minimum: TLSVersion
   let options: TLSOptions
-  /// Of servers this client has talked to.
+  /// Sessions with the servers that this client has talked to.
   let sessions = SessionCache()
   /// For key exchange, best first.
   private(set) var groups = "X25519:P-256:P-384"
-  /// Of this server; nil where nothing is resumed.
+  /// The server's ticket keys; nil where no session is resumed.
   let ticketKeys: TicketKeys?
   /// Tells this context's sessions from all others'.
   let sessionContext = secureRandom(count: 32)

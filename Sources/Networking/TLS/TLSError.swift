@@ -17,7 +17,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
   case notYetValid
   case unknownAuthority
   case badSignature
-  /// Its authority has taken it back.
+  /// The certificate's CA has revoked it.
   case revoked
   case chainTooLong
   /// A certificate authority's certificate was offered as a peer's.
@@ -119,7 +119,7 @@ public enum TLSError: Error, Hashable, Sendable, CustomStringConvertible {
   case alert(String)
   /// The peer broke the protocol, or speaks another one.
   case violation(String)
-  /// The connection ended without the peer's close_notify: what was received may be cut.
+  /// The connection ended without the peer's close_notify, so the received data may be cut short.
   case truncated
   case system(SystemError)
   /// This side's settings do not work.

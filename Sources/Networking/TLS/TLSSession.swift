@@ -27,9 +27,9 @@ public final class TLSSession {
   public private(set) var failure: TLSError?
 
   let ssl: OpaquePointer
-  /// Whose sessions may be continued; nil where none may.
+  /// Names the peer whose sessions may be resumed; nil where none may.
   let resumptionKey: String?
-  /// Of the context the connection began with.
+  /// The ticket keys of the context that the connection began with.
   let ticketKeys: TicketKeys?
   private var requestedName: [UInt8] = []
   /// The context for a client without a server name, where names choose.

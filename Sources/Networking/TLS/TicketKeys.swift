@@ -2,9 +2,8 @@ import COpenSSL
 import Primitives
 import Synchronization
 
-/// The keys of session tickets (RFC 5077 4): one set for all threads, so that a session is resumed whichever of them
-/// takes the connection. A key seals for one lifetime of a session and opens for another; whoever learns it later learns
-/// nothing of older tickets.
+/// The keys of session tickets (RFC 5077 4): one set for all threads, so that a session is resumed whichever of them takes the
+/// connection. A key seals for one lifetime of a session and opens for another; a key that leaks later opens no older ticket.
 public final class TicketKeys: Sendable {
   struct Key: Sendable {
     let name = secureRandom(count: 16)

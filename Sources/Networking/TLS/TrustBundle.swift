@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-/// Which side of a connection a certificate is checked for.
+/// The side of a connection that a certificate is checked for.
 public enum PeerRole: Sendable {
   case server
   case client
@@ -109,7 +109,7 @@ public struct TrustBundle: Sendable, Hashable {
     return leaf
   }
 
-  /// Whom the leaf claims to be decides which authorities count; what they say of it is what is believed.
+  /// The identity that the leaf claims selects the CAs; only their verification makes the claim believed.
   private func store(for leaf: Certificate) throws(CertificateError) -> TrustStore {
     if stores.isEmpty { return store }
     return stores[try leaf.spiffeID().trustDomain] ?? store

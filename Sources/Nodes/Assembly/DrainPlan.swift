@@ -11,7 +11,7 @@ struct DrainPlan {
     clientsEnd = start + (drain - min(drain / 10, Self.farewell))
   }
 
-  /// What is left for requests and connections.
+  /// The time that is left for requests and connections.
   func clients(at now: ContinuousClock.Instant) -> Duration { max(.zero, now.duration(to: clientsEnd)) }
 
   /// Kept for telling the others, and for the disk.

@@ -5,8 +5,9 @@ import Transport
 
 /// Decides which nodes may link to this one, after they have proved who they are, or that they know the join secret or a token.
 ///
-/// A certificate says who a node is, not that it belongs to the cluster: it stays good after its node was forgotten. Neither secret nor
-/// token gives away a name that is in use: whoever holds it could take the place of a dead node.
+/// A certificate identifies a node, but does not show that it belongs to the cluster: it stays good after its node was
+/// forgotten. Neither secret nor token gives away a name that is in use: its holder could otherwise take the place of a dead
+/// node.
 struct LinkAdmission {
   /// Nodes that the cluster file names.
   var listed: Set<NodeName>
@@ -20,7 +21,7 @@ struct LinkAdmission {
     let known = control.trust.anchors.filter { $0.node == node }
     if control.posture(of: node) == .gone {
       guard known.isEmpty else { return "\(node) is being forgotten by the cluster; start it again when that is done" }
-      // It was shut out while it ran: the join secret, which it knows, lets it in no more.
+      // The node was shut out while it ran, so the join secret that it knows no longer admits it.
       switch trust {
       case .token, .ownToken: return nil
       case .bundle, .joinSecret, .laterMember:
@@ -29,7 +30,7 @@ struct LinkAdmission {
     }
     switch trust {
     case .ownToken: return nil
-    // Those that this node knew may all have been replaced. With a leader it hears of the new ones from the log.
+    // The CAs that this node knew may all have been replaced. With a leader, it learns the new ones from the log.
     case .laterMember: return hasLeader ? "\(node) is not known as a member yet" : nil
     case .bundle:
       guard !known.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }

@@ -10,7 +10,7 @@ import Proxy
 import SnapshotModel
 import Transport
 
-/// What a node has before anything runs: what it was told, its disk and its identity. `NodeAssembly` makes the rest from it.
+/// The options, storage and identity of a node before anything runs. `NodeAssembly` builds the rest from them.
 struct NodeParts {
   let file: ClusterFile
   let node: ClusterFile.Node
@@ -23,7 +23,7 @@ struct NodeParts {
   let authority: NodeAuthority
   let identity: NodeIdentity
   let trust: TrustBundle
-  /// Of authorities that an operator has brought, as an earlier life trusted them.
+  /// The roots of an operator's CA that this node trusted before its restart.
   let operatorRoots: [Certificate]
   let incarnation: UInt64
   let remembered: ControlState?
@@ -35,7 +35,7 @@ struct NodeParts {
   let previousWorkers: Int
   var isResuming: Bool { previousWorkers > 0 }
 
-  /// Opens everything that is on the disk. What is wrong is said with the place and the remedy.
+  /// Opens everything on the disk. An error names the file and the remedy.
   init(file: ClusterFile, node: ClusterFile.Node, options: StartOptions, log: NodeLog, clock: WallClock) throws {
     (self.file, self.node, self.options, self.log, self.clock) = (file, node, options, log, clock)
     directory = file.dataDirectory(of: node)
@@ -99,7 +99,7 @@ struct NodeParts {
     return AuditLog(to: output, node: node.name.string) { clock.milliseconds() }
   }
 
-  /// What was trusted in the earlier life, and this node's own authority.
+  /// The CAs that were trusted before the restart, and this node's own.
   private static func initialTrust(
     _ authority: NodeAuthority, _ remembered: ControlState?, _ operatorRoots: [Certificate]
   ) throws -> TrustBundle {
@@ -111,7 +111,7 @@ struct NodeParts {
       nodes: KnownNodes(authorities: authorities, version: version))
   }
 
-  /// Which outbound port belongs to which workload, as an earlier life kept it.
+  /// The workloads' outbound ports, as saved before the restart.
   var outboundPorts: OutboundPorts {
     let first = file.ports.outboundFirst
     do { return OutboundPorts(from: first, saved: try storage.value(StoredFact.outboundPorts)) } catch {

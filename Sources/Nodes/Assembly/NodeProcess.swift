@@ -50,7 +50,7 @@ public struct Departed: Error, CustomStringConvertible {
 public enum NodeProcess {
   /// Stops a node that is started again at once: `RestartKillSignal` of its unit.
   public static let restartSignal = SIGUSR1
-  /// Each look wakes several threads: of nothing that happens at rest there is more.
+  /// Each poll wakes several threads, and is the most frequent work of an idle node.
   private static let pollInterval: Duration = .milliseconds(200)
 
   /// Returns the signals that have arrived since it was last called.

@@ -105,7 +105,8 @@ extension Certificate {
 }
 
 extension MeshSnapshot {
-  /// What servers of Gateways show to clients, and judge them by. Files that cannot be read are among the proxy's `tlsProblems`.
+  /// The certificates that servers of Gateways show, and the CAs by which they verify clients. Files that cannot be read are
+  /// among the proxy's `tlsProblems`.
   var gatewayCertificates: [HeldCertificate] {
     gateways.flatMap { listener -> [HeldCertificate] in
       let tls: ServerTLS

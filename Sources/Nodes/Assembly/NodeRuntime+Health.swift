@@ -5,14 +5,14 @@ import Proxy
 import SnapshotModel
 
 extension NodeRuntime {
-  /// What keeps this node from storing changes, now or soon; nil while nothing does.
+  /// The reason why this node cannot store changes, now or soon; nil without one.
   nonisolated var storageTrouble: String? {
     if let failure = cluster.view.failure { return failure }
     guard let free = DiskSpace(at: parts.directory)?.availableBytes, free < DiskSpace.bytesMin else { return nil }
     return "the disk of this node is full (\(free >> 20) MiB are free for \(parts.directory))"
   }
 
-  /// What keeps this node from carrying traffic; empty when it is ready.
+  /// The reasons why this node cannot carry traffic; empty when it is ready.
   var reasonsNotReady: [String] {
     get async {
       if isStopping { return ["the node is stopping"] }

@@ -145,7 +145,7 @@ actor NodeRuntime {
       throw StartFailure(error, of: node)
     }
     tasks.append(Task { await self.identities.run() })
-    // Below the tasks that answer people: what is compiled now is not what they wait for.
+    // A lower priority than the tasks that answer commands, which do not wait for this compilation.
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
     tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.refreshNow(source) } })
@@ -249,7 +249,7 @@ actor NodeRuntime {
     }
   }
 
-  /// Fetches the SPIFFE bundles that the configuration in force names. What is kept of them lasts until there is one.
+  /// Fetches the SPIFFE bundles that the configuration in force names. Stored bundles stay until there is a configuration.
   private func followBundles() async {
     guard let snapshot = await snapshots.serving?.snapshot, snapshot.revision > 0 else { return }
     await bundles.want(snapshot.settings.workloadTLS.authorities.bundleURLs)

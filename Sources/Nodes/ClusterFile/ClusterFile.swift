@@ -6,7 +6,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// What is wrong with a cluster file: where, what, and what to do.
+/// A problem of a cluster file, with its place and the remedy.
 public struct ClusterFileError: Error, CustomStringConvertible {
   public let description: String
   public init(_ description: String) { self.description = description }
@@ -17,7 +17,7 @@ public struct ClusterFile: Sendable {
   public struct Node: Sendable, Hashable {
     public var name: NodeName
     public var address: String
-    /// Of the other family, on a dual-stack host.
+    /// An address of the other family, on a dual-stack host.
     public var secondAddress: String?
     public var locality: String
     /// Runs a gateway workload (labels `istio: ingressgateway`).
@@ -31,7 +31,7 @@ public struct ClusterFile: Sendable {
   public let directory: String
   public var cluster: DNSLabel
   public var trustDomain = "cluster.local"
-  /// What the names of services end in: `reviews.default.svc.cluster.local`.
+  /// The suffix of the names of services: `reviews.default.svc.cluster.local`.
   public var domain = "cluster.local"
   public var voters = 3
   /// Pattern with `{node}`.
@@ -44,7 +44,7 @@ public struct ClusterFile: Sendable {
   public var certificates = CertificateLifetimes()
   public var configuration = ConfigurationPolicy()
   public var kubernetesAPI = KubernetesSettings()
-  /// What each node may hold and for how long; absent fields leave the defaults.
+  /// The limits of each node's resources and timeouts; absent fields keep the defaults.
   public var limits = NodeLimits()
   /// Hosts whose key sets for tokens may be fetched from any address.
   public var keySetHosts: [String] = []
@@ -176,7 +176,8 @@ extension ClusterFile.Node {
   }
 }
 
-/// What the configuration role accepts beyond what is valid. Equal in the files of all nodes: any of them may hold the role.
+/// The rules that the configuration role applies beyond validation. They must be equal in the files of all nodes, as any node
+/// may hold the role.
 public struct ConfigurationPolicy: Sendable, Hashable {
   /// Objects may not direct what other namespaces send to hosts that are not their own namespace's (ISTIO-SECURITY-2026-002).
   public var isolatesTenants = false

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import Proxy
 
-/// `limits` of the cluster file: what a node's proxy may hold, and for how long. What is absent keeps its default, which follows
+/// `limits` of the cluster file: the resources and timeouts of a node's proxy. An absent field keeps its default, which follows
 /// the host where that makes sense.
 public struct NodeLimits: Sendable, Hashable {
   /// Resident memory at which the node begins to turn clients away (default: the control group's limit, or the host's memory).

@@ -26,7 +26,7 @@ struct AdminGroup {
     }
   }
 
-  /// What keeps the group from the directory, with the remedy; nil when nothing does.
+  /// Names a parent directory that is closed to the group, with the remedy; nil without one.
   func obstacle(above directory: String) -> String? {
     guard let resolved = realpath(directory, nil) else { return nil }
     defer { free(resolved) }

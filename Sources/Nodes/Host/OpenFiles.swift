@@ -1,12 +1,12 @@
 import Glibc
 import Proxy
 
-/// What the limit of open files means for clients.
+/// Judges whether the limit of open files leaves room for enough clients.
 public enum OpenFiles {
   /// Enough for a thousand clients and their upstream connections.
   private static let enough = 4_096
 
-  /// What to say of the limit that is in force; nil when it is high enough.
+  /// A warning about the limit in force; nil when it is high enough.
   public static var warning: String? {
     var files = rlimit()
     guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files) == 0 else { return nil }

@@ -12,7 +12,7 @@ actor KubernetesEndpoint {
 
   private var running: (servers: LoopBound<[SmallHTTPServer]>, address: SocketAddress)?
 
-  /// Its presence keeps the port open across restarts.
+  /// While this file exists, the port is opened again after a restart.
   private static func marker(of node: NodeRuntime) -> String { "\(node.parts.directory)/kubernetes-api" }
 
   func openIfWanted(on node: NodeRuntime) {

@@ -5,7 +5,7 @@ import Telemetry
 
 /// The audit log of a node: one JSON line for each decision that asks for it, and for each change that somebody makes through this node.
 ///
-/// Nobody waits for the disk: a thread of its own writes. What it cannot write in time is dropped and counted.
+/// Nobody waits for the disk: a thread of its own writes. Lines that it cannot write in time are dropped and counted.
 final class AuditLog: AuditSink {
   private struct Queue {
     var decisions: [UInt8] = []
@@ -19,7 +19,7 @@ final class AuditLog: AuditSink {
   private let queue = Mutex(Queue())
   private let written = Atomic<UInt64>(0)
   private let dropped = Atomic<UInt64>(0)
-  /// Of dropped lines, those of which a line has told.
+  /// The dropped lines that a `left-out` line has reported.
   private let told = Atomic<UInt64>(0)
 
   init(to file: NodeLog, node: String, now: @escaping @Sendable () -> UInt64) {
@@ -96,7 +96,7 @@ final class AuditLog: AuditSink {
     (written.load(ordering: .relaxed), dropped.load(ordering: .relaxed))
   }
 
-  /// What keeps lines from being written.
+  /// The reason why lines are not written.
   var trouble: String? {
     guard isFull else { return nil }
     return "the audit log has \(LogLimits.auditFileBytesMax >> 20) MiB, and takes no more decisions until it is rotated"

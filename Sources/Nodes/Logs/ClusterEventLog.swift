@@ -32,7 +32,7 @@ struct ClusterEventLog {
     for line in configurationLines(new.control) { log.info(line) }
   }
 
-  /// What each revision changed, and whose it is.
+  /// The changes and the author of each revision.
   mutating func configurationLines(_ control: ControlState) -> [String] {
     guard control.revision > told else { return [] }
     defer { told = control.revision }

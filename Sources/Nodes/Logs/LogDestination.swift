@@ -2,7 +2,7 @@ import Glibc
 
 /// Whether lines of a log may be written to a path: never into a file that is something else.
 enum LogDestination {
-  /// What is there instead of a log; nil when there is one, or nothing.
+  /// Describes the file at the path if it is not a log; nil for a log, or no file.
   static func other(at path: String) -> String? {
     var status = stat()
     guard stat(path, &status) == 0 else { return nil }

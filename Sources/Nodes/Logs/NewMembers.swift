@@ -8,7 +8,7 @@ import Telemetry
 struct NewMembers {
   private var known: Set<NodeName>
 
-  /// - Parameter remembered: of an earlier life of this node.
+  /// - Parameter remembered: the control state from before the restart.
   init(after remembered: ControlState?) { known = Self.members(remembered) }
 
   mutating func tell(_ view: ClusterView, on node: NodeName, to audit: AuditLog?) {

@@ -57,7 +57,7 @@ public final class NodeLog: Sendable {
 
   /// False when not all of the lines could be written.
   func appendWhole(_ lines: [UInt8]) -> Bool {
-    // What was cut off does not take the next line with it.
+    // A line that was cut off must not swallow the next one.
     let bytes = (isCut.exchange(false, ordering: .relaxed) ? [0x0A] : []) + lines
     var start = 0
     while start < bytes.count {
@@ -74,7 +74,7 @@ public final class NodeLog: Sendable {
     return true
   }
 
-  /// Of the file; 0 of standard output, whatever that is.
+  /// The size of the file; 0 for standard output.
   var size: Int {
     var status = stat()
     return descriptor > STDERR_FILENO && fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
@@ -107,7 +107,7 @@ public final class NodeLog: Sendable {
   }
 }
 
-/// Why a node could not start: what is wrong and what to do.
+/// The reason why a node could not start, with the remedy.
 public struct StartFailure: Error, CustomStringConvertible {
   public let description: String
   public init(_ description: String) { self.description = description }

@@ -7,7 +7,7 @@ import Telemetry
 /// The files that a MeshConfig has requests logged to, each opened once.
 final class RequestLogs: Sendable {
   private let open = Mutex<[String: NodeLog]>([:])
-  /// What was wrong with others: each state asks for them again.
+  /// Errors that are logged already: each new state asks for the failed logs again.
   private let told = Mutex<Set<String>>([])
   private let directory: String
   private let log: NodeLog

@@ -20,7 +20,7 @@ final class ApplicationMetricsReader: Sendable {
 
   struct Answer: Sendable {
     var families: [ApplicationFamily] = []
-    /// Which applications have answered.
+    /// Metrics that say which applications have answered.
     var states: [MetricFamily] = []
   }
 

@@ -7,10 +7,10 @@ enum MetricsLimits {
   /// Bytes of one application's metrics, and of all: some 30,000 series, and those of a host full of them.
   static let applicationBytesMax = 8 << 20
   static let applicationsBytesMax = 64 << 20
-  /// Between two messages to those who are sent the metrics: what Istio's own Prometheus leaves between two scrapes.
+  /// The time between two pushes of the metrics: the scrape interval of Istio's own Prometheus.
   static let pushInterval: Duration = .seconds(15)
   /// A longer page of metrics, from some 130 series on, is written while it is sent.
   static let wholePageBytesMax = 8 << 20
-  /// Of such a page: a part stays in the processor's cache until the kernel has it.
+  /// Bytes of one part of a long page: a part stays in the processor's cache until the kernel has it.
   static let pagePartBytes = 512 << 10
 }

@@ -87,7 +87,7 @@ struct NodeMetrics {
     ]
   }
 
-  /// What receivers of spans and log records were sent; without any nothing is shown.
+  /// The counts of spans and log records sent to receivers; absent without a receiver.
   private func exports(_ statuses: [ExportStatus]) -> [MetricFamily] {
     guard !statuses.isEmpty else { return [] }
     func family(_ name: String, _ help: String, _ count: (ExportCounts) -> UInt64) -> MetricFamily {
@@ -127,7 +127,7 @@ struct NodeMetrics {
     ]
   }
 
-  /// Of the SPIFFE bundles that the configuration names, by URL; of others nothing is shown.
+  /// The state of the SPIFFE bundles that the configuration names, by URL.
   private func bundles(_ statuses: [DocumentStatus<SPIFFEBundle>]) -> [MetricFamily] {
     guard !statuses.isEmpty else { return [] }
     let now = node.parts.clock.seconds

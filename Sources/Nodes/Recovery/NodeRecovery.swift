@@ -5,7 +5,7 @@ import Primitives
 
 /// Restores clusters from backups, and takes up clusters that have lost their quorum: on a node that does not run.
 public enum NodeRecovery {
-  /// What a backup holds, or what came back from it.
+  /// A summary of a backup, or of the state restored from it.
   public struct Restored: Codable, Sendable {
     public var cluster: String
     public var fromCluster: String

@@ -3,7 +3,7 @@ import Networking
 
 /// The process that this one replaces at a reload.
 public struct Predecessor: Sendable {
-  /// Its `ClusterFile.placement`.
+  /// The `ClusterFile.placement` of the previous process.
   let placement: String
   /// Another successor has failed before this one.
   let isFallingBack: Bool

@@ -12,7 +12,8 @@ public enum ReloadLimits {
   static let fallbackBackoff = Backoff(from: .seconds(1), upTo: .seconds(15))
   /// Between two looks for a signal in such a pause.
   static let signalInterval: Duration = .milliseconds(100)
-  /// Bytes that the data directory has to take before a reload begins: what a voter needs to decide again after a full disk.
+  /// Bytes that the data directory must have free before a reload begins: as many as a voter needs to vote again after a full
+  /// disk.
   static let roomBytesMin = 1 << 20
   /// How long the replaced process serves its open connections by default: Envoy's parent shutdown time.
   public static let drain: Duration = .seconds(15 * 60)

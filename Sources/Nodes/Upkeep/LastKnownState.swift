@@ -26,7 +26,7 @@ actor LastKnownState {
     kept = (remembered ?? ControlState()).head
   }
 
-  /// Follows the cluster until cancelled. What people change is kept at once; rows come in storms and may lag a second.
+  /// Follows the cluster until cancelled. An operator's changes are saved at once; rows come in bursts and may lag a second.
   func run() async {
     await withDiscardingTaskGroup { group in
       group.addTask {

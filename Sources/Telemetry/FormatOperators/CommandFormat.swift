@@ -58,7 +58,7 @@ public struct CommandFormat: Hashable, Sendable {
     self.absent = absent
   }
 
-  /// What stands up to the closing `%`; a `%` between brackets does not close.
+  /// The text up to the closing `%`; a `%` between brackets does not close.
   private static func operatorText(_ rest: inout ArraySlice<UInt8>) -> String? {
     var isBracketed = false
     for (index, byte) in zip(rest.indices, rest) {

@@ -59,7 +59,7 @@ public enum CommandOperator: Hashable, Sendable {
   public enum CertificateOwner: Hashable, Sendable { case peer, own }
   case certificate(Side, CertificateOwner, CertificateFact)
 
-  /// What dry-run policies that deny, or allow, would have decided (`DYNAMIC_METADATA` of Envoy's RBAC filters).
+  /// The decision of the dry-run policies that deny, or of those that allow (`DYNAMIC_METADATA` of Envoy's RBAC filters).
   case dryRun(DryRunFact, denies: Bool, ofRequest: Bool)
   public enum DryRunFact: String, Hashable, CaseIterable, Sendable {
     case result = "shadow_engine_result"
@@ -125,7 +125,7 @@ public enum RequestHost: String, CaseIterable, Sendable {
 public enum CertificateFact: Hashable, Sendable {
   case uris, dnsNames, addresses, emails
   case subject, issuer, serial, sha256, sha1
-  /// Of all certificates that the peer has shown.
+  /// Values of all certificates that the peer has shown.
   case chainSerials, chainSHA256, chainSHA1
   /// PEM, escaped as in a URL.
   case pem

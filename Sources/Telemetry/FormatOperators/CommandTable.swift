@@ -110,7 +110,7 @@ extension CommandOperator {
     return all
   }()
 
-  /// Of QUIC, of filters that do not exist here, and of values that are not kept.
+  /// Operators of QUIC, of filters that do not exist here, and of values that are not kept.
   private static let absentNames = [
     "CUSTOM_FLAGS", "DOWNSTREAM_DETECTED_CLOSE_TYPE", "DOWNSTREAM_DECOMPRESSED_HEADER_BYTES_RECEIVED",
     "DOWNSTREAM_DECOMPRESSED_HEADER_BYTES_SENT", "DOWNSTREAM_DIRECT_LOCAL_ADDRESS_ENDPOINT_ID",

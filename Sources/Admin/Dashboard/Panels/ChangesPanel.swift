@@ -27,19 +27,19 @@ struct ChangesPanel {
     let revision: UInt64?
   }
 
-  /// What a change would do, or did.
+  /// The planned or actual effect of a change.
   struct ChangeAnswer: Encodable {
     var diffs: [ShownDifference] = []
     /// Objects whose difference is left out.
     var more = 0
-    /// What `analyze` would say of it.
+    /// The warnings that `analyze` would give.
     var warnings: [String] = []
     /// Services among which an HTTPRoute shares out; nil elsewhere, where they are the versions of one.
     var backends: [String]?
     /// The one it was planned on; of a change that was made, the one that holds it.
     let revision: UInt64
     var served: [String] = []
-    /// Who does not serve it, and why.
+    /// The nodes that do not serve the revision, each with the reason.
     var missing: [String] = []
     /// Milliseconds.
     var after: Double = 0

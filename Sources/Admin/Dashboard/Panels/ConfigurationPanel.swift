@@ -48,7 +48,7 @@ struct ConfigurationPanel {
     let revision = control.revisions.all[index]
     let later = control.revisions.all[(index + 1)...]
     let differences = revision.changes.prefix(DashboardLimits.differencesMax).map { change in
-      // What the next change of it replaced is what this one left.
+      // The object after this revision is the one that its next change replaced.
       let next = later.lazy.compactMap { $0.changes.first { $0.key == change.key } }.first
       let after = next.map(\.before) ?? control.objects[change.key]
       return ShownDifference(

@@ -4,7 +4,7 @@ import MeshActors
 import MeshObjects
 import Networking
 
-/// What `analyze` finds in the configuration in force, worked out once a revision and only for who looks.
+/// The findings of `analyze` for the configuration in force, computed on demand and once a revision.
 actor ConfigurationReview {
   typealias Findings = [String: [Finding]]
   private var latest: (revision: LogIndex, work: Task<Findings, Never>)?

@@ -1,7 +1,7 @@
 import Consensus
 import MeshObjects
 
-/// What the page's view of the configuration is told. Times are milliseconds since 1970, nil where nobody knows them.
+/// The data of the page's configuration view. Times are milliseconds since 1970, nil where unknown.
 struct ConfigurationView: Encodable {
   let revision: UInt64
   let objects: [ObjectSummary]

@@ -33,7 +33,7 @@ struct ExplainPanel {
     } else if local.contains(where: { $0.namespace == namespace && ($0.name == name || $0.app == name) }) {
       request.from = name
     } else {
-      // It runs elsewhere: by the routes of a neighbour, in its name.
+      // The caller runs on another node: the request takes the routes of a local workload, with the caller's identity.
       request.caller = name
     }
     return try await RequestExplainer(node: node).explain(request)

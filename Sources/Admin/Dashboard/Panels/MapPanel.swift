@@ -5,7 +5,7 @@ import Inspection
 import Membership
 import Primitives
 
-/// What is wrong in the mesh: the line on top of each view.
+/// The state of the mesh, for the line on top of each view.
 struct MeshNow: Encodable {
   struct Problem: Encodable {
     var level: Int
@@ -60,7 +60,7 @@ struct MapPanel {
                 row.text(service.party.namespace)
                 row.text(service.party.name)
                 row.text("\(service.party.kind)")
-                // What has no version is still one.
+                // A service without versions is shown with one unnamed version.
                 row.list { list in
                   for version in service.versions.isEmpty ? [""] : service.versions.map(\.name) { list.text(version) }
                 }

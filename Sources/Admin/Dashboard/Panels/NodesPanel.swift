@@ -23,7 +23,7 @@ struct HostsView: Encodable {
     /// Oldest first.
     var list: [Event]
   }
-  /// Of a role, or of a node.
+  /// A change of a role or of a node.
   struct Event: Encodable {
     var time: UInt64
     var role: String?
@@ -66,7 +66,7 @@ struct NodesPanel {
         consensus: ["leader", "voter"].contains(member.consensus) ? member.consensus : "follows", workloads: member.workloads,
         revision: member.revision ?? 0, roles: member.roles)
     }
-    // Who holds the roles now is in force, whoever remembers how that came.
+    // The present holders of roles are shown even if no node remembers the events.
     let story = ClusterEvent.merged([events, ClusterEvents.roles(view.control)]).filter { $0.revision == nil }.map { event in
       HostsView.Event(
         time: event.time, role: event.role, holder: event.holder, epoch: event.epoch, reason: event.reason, node: event.node,

@@ -12,7 +12,7 @@ struct RecentSeries: Encodable {
   var rate: [Double]
   /// Percent.
   var failed: [Double]
-  // Of a service alone. In milliseconds; 0 without requests.
+  // Only for a single service. In milliseconds; 0 without requests.
   var p99: [Double]?
   var p50: [Double]?
   /// Requests under way at once, on average.

@@ -16,7 +16,7 @@ struct RequestsPanel {
   ///
   /// - Parameter service: as `namespace/name`; a gateway by its workload.
   func failures(of service: String) async -> [DashboardFailure] {
-    // What a client asks wrongly is no failure of the service.
+    // A client's own error is not a failure of the service.
     async let failed = latest(PastRequestQuestion(service: service, isFailed: true, limit: 4 * Self.failuresShown)) {
       $0.status >= 500 || $0.status == 0 || !$0.isAnsweredBehind
     }

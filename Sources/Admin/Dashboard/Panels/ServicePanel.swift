@@ -26,13 +26,13 @@ struct ServiceView: Encodable {
     var failed: Double
     var p99: Double?
   }
-  /// What decides how endpoints are called, and the object that says so.
+  /// A traffic policy of the service, with the object that sets it.
   struct Policy: Encodable {
     var name: String
     var value: String
     var object: String?
   }
-  /// What is written for the service and has no effect.
+  /// Configuration of the service that has no effect.
   struct Ignored: Encodable {
     var object: String
     var message: String
