@@ -182,7 +182,7 @@ final class CallSession: Sendable {
 
 /// Why a call has no reply.
 enum CallFailure: Error {
-  /// It was never sent: its link had ended, or another had taken over.
+  /// The call was never sent: its link had ended, or another had taken over.
   case linkEnded
   /// The peer cannot be reached, or answers no more, for this reason.
   case unreachable(String)
@@ -203,7 +203,7 @@ enum CallFailure: Error {
 }
 
 extension MeshError {
-  /// What the caller of `node` is told.
+  /// The error for a failed call to `node`.
   init(_ failure: CallFailure, of node: NodeName) {
     switch failure {
     case .linkEnded: self = .unreachable(node, "the link has ended")

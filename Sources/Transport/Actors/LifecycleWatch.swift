@@ -3,13 +3,13 @@ import Primitives
 
 /// Why a watched actor is gone.
 public enum Termination: Hashable, Sendable {
-  /// It has ended; another may stand under its name by now, in this process of its node or in a later one.
+  /// The actor has ended. Another may have its name by now, in this process of its node or in a later one.
   case ended
   /// No actor of that name lived on its node when the watch arrived.
   case absent
   /// The cluster has given its node up: it is dead, or has left.
   case nodeGone
-  /// Its node watches over as many actors as it may: nothing is known of this one, nor will be.
+  /// The actor's node has as many watches as it may, so this watch will never report.
   case refused
 }
 

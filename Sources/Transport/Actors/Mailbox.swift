@@ -6,13 +6,13 @@ final class InboundCall: Sendable {
   let caller: NodeName
   let id: UInt64
   let order: MeshTarget.Order
-  /// Of its arguments, while it waits.
+  /// The size of the call's arguments, while it waits.
   let bytes: Int
   private let work: @Sendable (InboundCall) async -> Void
   private let state = Mutex(State())
 
   private struct State {
-    /// What runs the call; a runner runs others, too, and is the call's for as long as this says so.
+    /// The task that runs the call. A task runs other calls, too, and belongs to this one only while it is set here.
     var task: Task<Void, Never>?
     var isCancelled = false
   }

@@ -3,7 +3,7 @@ import Primitives
 
 /// One distributed function or property that other nodes may call.
 public struct MeshTarget: Sendable {
-  /// What the wire and the arguments have to agree with.
+  /// The types that a call on the wire has to agree with.
   public struct Signature: Hashable, Sendable {
     /// The identifier the compiler gives the target: its mangled name, so a changed signature is another target.
     public let identifier: String

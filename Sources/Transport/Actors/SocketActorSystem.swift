@@ -130,7 +130,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   private func receive(watch frame: Frame, from peer: LinkPeer) {
-    // What cannot be read is of a newer version, and costs that peer its watch only.
+    // A frame that cannot be read comes from a newer version, and costs that peer only its watch.
     switch frame.kind {
     case .watch:
       if let request = try? WatchRequest(parsing: frame.body) { watches.receivedWatch(frame.id, request, from: peer) }

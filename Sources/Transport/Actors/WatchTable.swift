@@ -110,7 +110,7 @@ final class WatchTable: Sendable {
     guard let watched = state.watched[actor], watched.watchers.isEmpty else { return }
     drop(actor, &state)
     guard let link = watched.link else { return }
-    // One that is lost costs the peer an entry until the link ends.
+    // A lost frame costs the peer an entry until the link ends.
     _ = carrier.send(Frame(kind: .unwatch, lane: .calls, id: watched.number), on: link)
   }
 

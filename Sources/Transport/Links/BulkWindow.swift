@@ -16,7 +16,7 @@ struct BulkWindow: Sendable {
   /// The number of the first of them.
   private var firstMark: UInt64 = 0
 
-  /// Bytes that may still be taken. What is taken may pass it by a part of one frame.
+  /// Bytes that may still be taken. The bytes taken may exceed it by a part of one frame.
   var room: Int { max(0, LinkLimits.bulkWindowBytes - Int(clamping: taken &- read)) }
 
   /// Notes bytes that were taken. Returns the id of the ping to send behind them, when one is due.

@@ -118,7 +118,7 @@ public struct Frame: Hashable, Sendable {
     self.body = body
   }
 
-  /// Whether its receiver may have something to say to it: of who has only been answered, or told something, no word is expected.
+  /// Whether the receiver may reply to this frame. No reply is expected to an answer or a notice.
   var mayBeAnswered: Bool {
     switch kind {
     case .pong, .reply, .goodbye: false

@@ -2,7 +2,7 @@ import Primitives
 
 /// The outcome of sending a message on a link.
 public enum SendResult: Hashable, Sendable {
-  /// It waits in its lane or was written; delivery is not promised.
+  /// The frame waits in its lane or was written; delivery is not promised.
   case queued
   /// The lane holds as many messages or bytes as it may.
   case queueFull

@@ -50,7 +50,7 @@ final class Link: EventHandler, TurnHandler {
   private var isBlocked = false
   /// The link itself has written something, or there is room for more bulk.
   private var isFlushDue = false
-  /// Of the decoder, when it was last looked at.
+  /// The decoder's state at the last check.
   private var isMidMessage = false
 
   private(set) var peer: LinkHandshake.Peer?

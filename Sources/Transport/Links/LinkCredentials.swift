@@ -9,9 +9,9 @@ public struct LinkCredentials: Sendable {
   public var authorities: [Certificate]
   /// The authorities that are trusted now; may be empty at first start.
   public var bundle: TrustBundle
-  /// What nodes that do not trust each other's authority yet prove to each other; nil when this node has none.
+  /// The secret that nodes prove to each other before they trust each other's CA; nil when this node has none.
   public var joinSecret: [UInt8]?
-  /// What else the secret's file could mean: peers may have read it so.
+  /// Other readings of the secret's file, which peers may have used.
   public var otherSecrets: [[UInt8]] = []
   /// The token that this node came with, until it trusts the others and they trust it.
   public var token: LinkToken?
@@ -39,7 +39,7 @@ public struct LinkToken: Hashable, Sendable {
   }
 }
 
-/// What a node says to a token that a stranger came with.
+/// A node's answer to the join token of an unknown peer.
 public enum LinkTokenAnswer: Hashable, Sendable {
   /// The key to check the stranger's proof with.
   case key([UInt8])

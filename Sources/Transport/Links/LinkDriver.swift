@@ -13,7 +13,7 @@ final class LinkDriver: LinkOwner {
   var security: LinkSecurity
   let shared: SharedLinks
   let events: @Sendable (LinkEvent) -> Void
-  /// Which cluster of its name this node belongs to, once it is known.
+  /// Tells this node's cluster from others of the same name, once it is known.
   var clusterID: ClusterID?
   var memberKeys: MemberKeys?
   /// This node is a member: the token that it came with is shown no more, and makes it believe nobody.
@@ -44,7 +44,7 @@ final class LinkDriver: LinkOwner {
     var failures = 0
     var lastFailure = ""
     var incarnation: UInt64 = 0
-    /// Its wall clock was found to be another when a link was opened last.
+    /// The peer's wall clock differed from this node's when the last link was opened.
     var clockDiffers = false
   }
 

@@ -26,15 +26,16 @@ public struct LocalNode: Hashable, Sendable {
 
 /// Why a peer was accepted.
 public enum LinkTrust: Hashable, Sendable {
-  /// Its certificate chains to the trust bundle, or it proved the key of an authority in the bundle.
+  /// The peer's certificate chains to the trust bundle, or it proved the key of an authority in the bundle.
   case bundle
-  /// It proved that it knows the join secret; its certificate chains to the authority it offered.
+  /// The peer proved that it knows the join secret; its certificate chains to the authority it offered.
   case joinSecret
-  /// It proved the join token with that id; its certificate chains to the authority it offered.
+  /// The peer proved the join token with that id; its certificate chains to the authority it offered.
   case token(UInt64)
-  /// It proved that it knows the token that this node came with.
+  /// The peer proved that it knows the token that this node came with.
   case ownToken
-  /// It proved a key that members share, and has a later trust bundle than this node: it may have joined while this node was away.
+  /// The peer proved a key that members share, and has a later trust bundle than this node: it may have joined while this node
+  /// was away.
   case laterMember(trustVersion: UInt64)
 }
 

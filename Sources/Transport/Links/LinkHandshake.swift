@@ -23,9 +23,9 @@ struct LinkHandshake {
     /// Judges a token that the peer says it has.
     var judgeToken: LinkTokenJudge = { _, _, _ in .refused("it knows no join tokens yet") }
     var wallSeconds: () -> UInt64? = { nil }
-    /// Which cluster of its name this side belongs to, when it knows it.
+    /// Tells this side's cluster from others of the same name, when it is known.
     var clusterID: ClusterID?
-    /// What this side proves its membership with, and the bundle that it judges the peer's by.
+    /// The keys that prove this side's membership, and the bundle that verifies the peer's.
     var membership: (keys: MemberKeys, bundle: TrustBundle)?
   }
 
@@ -49,7 +49,7 @@ struct LinkHandshake {
     var version: UInt16
     /// The peer's wall clock less this side's, in seconds; nil when one of them is not known.
     var clockLead: Int64?
-    /// Which cluster of that name it belongs to, as far as it knew.
+    /// The id of the peer's cluster, as far as the peer knew it.
     var clusterID: ClusterID?
   }
 
@@ -58,9 +58,9 @@ struct LinkHandshake {
     var code: LinkRejection
     /// The node the peer claims to be, if it came to that.
     var node: NodeName?
-    /// What follows "n4 at 127.0.0.4:50312 was refused: ".
+    /// The text after "n4 at 127.0.0.4:50312 was refused: ".
     var here: String
-    /// What follows "127.0.0.1:15010 (n1) refused this node: ".
+    /// The text after "127.0.0.1:15010 (n1) refused this node: ".
     var there: String
   }
 
@@ -152,7 +152,7 @@ struct LinkHandshake {
     return [.established(peer)]
   }
 
-  /// What shows, on this connection and in this direction, that this side knows a key.
+  /// A proof, bound to this connection and direction, that this side knows a key.
   private func proof(of key: [UInt8]) -> [UInt8] {
     proof(of: key, by: channel.role, node: local.node.name, authorities: local.authorities)
   }
@@ -178,7 +178,7 @@ struct LinkHandshake {
       guard let refusal = admit(peer) else { return peer }
       refusals.append(refusal)
     }
-    // Who came with a token wants to know what is wrong with that, and not how else it might have come in.
+    // A peer that came with a token is told why the token failed, not how else it might have joined.
     if refusals.last?.code == .declined, let words = judged.tokenRefusal { throw words }
     throw refusals.last
       ?? Refusal(code: .declined, here: "there is no reason to let it in", there: "there is no reason to let this node in")
@@ -206,7 +206,7 @@ struct LinkHandshake {
         isReplacement: hello.isReplacement, version: version, clockLead: clockLead(hello), clusterID: hello.clusterID)
     }
     switch tokenKey {
-    // Whoever came with a token does not know this side's authority yet: the token proves both to each other.
+    // A peer that came with a token does not know this side's authority yet: the token proves both to each other.
     case .success(let key)?: return Judged(peers: peers, answer: proof(of: key))
     case .failure(let refusal)?: return Judged(peers: peers, answer: [], tokenRefusal: refusal)
     case nil: return Judged(peers: peers, answer: [])
@@ -288,7 +288,8 @@ struct LinkHandshake {
     if provesSecret { reasons.append(.joinSecret) }
     if let token = hello.token, case .success? = tokenKey { reasons.append(.token(token.id)) }
     if let version = laterTrustVersion(hello) { reasons.append(.laterMember(trustVersion: version)) }
-    // Its Welcome has to prove the token. A token of its own says nothing: members of earlier versions go on showing theirs.
+    // The peer's Welcome has to prove the token. A token of its own says nothing: members of earlier versions go on showing
+    // theirs.
     if local.token != nil { reasons.append(.ownToken) }
     switch channel.identity {
     case .success(let identity): return (identity, reasons)
@@ -323,7 +324,7 @@ struct LinkHandshake {
     return ([secret] + local.otherSecrets).contains { constantTimeEqual(proof(of: $0, in: hello), hello.proof) }
   }
 
-  /// What to say to a stranger that has not shown that it knows the join secret.
+  /// The refusal for an unknown peer that has not proved the join secret.
   private func unproved(_ hello: LinkHello, _ reason: CertificateError) -> Refusal {
     guard local.joinSecret != nil else {
       return Refusal(
@@ -360,7 +361,7 @@ extension PeerRole {
   fileprivate var other: PeerRole { self == .server ? .client : .server }
 }
 
-/// Which of two links to the same peer carries new frames. Both ends decide alike.
+/// Chooses the link that carries new frames when there are two to the same peer. Both ends decide alike.
 enum LinkPreference {
   struct Candidate: Hashable {
     var dialler: NodeName

@@ -23,7 +23,7 @@ struct LinkHello: Hashable, Sendable {
   var token: TokenProof?
   /// The sender's wall clock in seconds since 1970; nil from versions that do not say it.
   var wallSeconds: UInt64?
-  /// Which cluster of that name the sender belongs to; nil while it does not know it.
+  /// Tells the sender's cluster from others of the same name; nil while the sender does not know it.
   var clusterID: ClusterID?
   /// nil from versions that do not send it.
   var member: MemberProof?
@@ -87,7 +87,7 @@ struct LinkHello: Hashable, Sendable {
     let id = try reader.lengthPrefixed(max: ClusterID.byteCount)
     clusterID = ClusterID(bytes: id)
     guard id.isEmpty || clusterID != nil else { throw .malformed }
-    // One that is absent or cannot be read proves nothing, and the peer may have other reasons to be believed.
+    // An absent or unreadable proof proves nothing, but the peer may have other grounds for trust.
     member = try? MemberProof(from: &reader)
   }
 

@@ -34,7 +34,7 @@ struct LinkKeepalive: Sendable, Equatable {
   /// How long the peer has owed an answer.
   func silence(at now: Instant) -> Duration { unansweredSince.map { now - $0 } ?? .zero }
 
-  /// Whether to ask now. Of two sides that are at rest the one that dialled asks, which also measures the round trip.
+  /// Whether to ping now. When both sides are idle, the side that dialled pings, which also measures the round trip.
   func isDue(at now: Instant, isDialler: Bool) -> Bool {
     guard let askedAt else { return true }
     if let since = unansweredSince { return now - since >= LinkLimits.responseTimeout }

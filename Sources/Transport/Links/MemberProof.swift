@@ -5,7 +5,7 @@ import Primitives
 ///
 /// A node that was away has an old trust bundle, and may have a certificate of an authority that is forgotten by now.
 public struct MemberKeys: Sendable {
-  /// Of the node's own authority, which the cluster knows for as long as the node is a member.
+  /// The key of the node's own CA, which the cluster knows for as long as the node is a member.
   var authority: PrivateKey
   /// Known to all members: the present one, then those before it.
   var shared: [[UInt8]]
@@ -16,9 +16,9 @@ public struct MemberKeys: Sendable {
   }
 }
 
-/// What a Hello shows of `MemberKeys`, bound to one connection and direction.
+/// A Hello's proof of `MemberKeys`, bound to one connection and direction.
 struct MemberProof: Hashable, Sendable {
-  /// Of the sender's trust bundle.
+  /// The version of the sender's trust bundle.
   var trustVersion: UInt64
   var signature: [UInt8]
   /// One for each shared key: the receiver may have missed the latest.

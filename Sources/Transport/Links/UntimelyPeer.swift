@@ -6,7 +6,7 @@ import Primitives
 struct UntimelyPeer {
   let node: NodeName
   private let reason: CertificateError
-  /// Its wall clock less this node's, in seconds, where that is worth a word.
+  /// The peer's wall clock less this node's, in seconds, where the difference is worth a warning.
   private(set) var clockLead: Int64?
 
   /// Nil unless time is all that is wrong with the chain.

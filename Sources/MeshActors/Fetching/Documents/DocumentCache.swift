@@ -69,9 +69,9 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
 
   // MARK: Events
 
-  /// Makes these all the documents there are.
+  /// Replaces the set of wanted documents.
   ///
-  /// - Parameter kept: what the disk has of those that come new, and since when.
+  /// - Parameter kept: the stored copy of a newly wanted document, with its time.
   mutating func want(
     _ sources: [DocumentSource: Duration], kept: [DocumentSource: (document: [UInt8], unixSeconds: Int64)], at moment: Moment
   ) -> [Action] {

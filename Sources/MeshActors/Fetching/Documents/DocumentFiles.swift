@@ -15,7 +15,7 @@ struct DocumentFiles: Sendable {
     self.bytesMax = bytesMax
   }
 
-  /// What there is of a document, and when it was fetched; nil when there is none.
+  /// The stored copy of a document and the time of its fetch; nil without one.
   func load(_ source: DocumentSource) throws(FileError) -> (document: [UInt8], unixSeconds: Int64)? {
     let path = path(of: source)
     var status = stat()

@@ -1,11 +1,11 @@
-/// What holds for all documents of a kind.
+/// The rules that all documents of a kind share.
 struct DocumentKind<Content: Equatable & Sendable>: Sendable {
   /// As people are told of it: "SPIFFE bundle".
   let name: String
-  /// What it means that there is none.
+  /// The effect of a missing document, in words.
   let consequence: String
   let parse: @Sendable ([UInt8]) throws -> Content
-  /// What it holds, in a few words.
+  /// Describes a document's content in a few words.
   let summary: @Sendable (Content) -> String
   /// How often it is asked for that says nothing of it.
   let interval: Duration
@@ -26,7 +26,7 @@ public enum DocumentNews: Hashable, Sendable {
 /// How one document does.
 public struct DocumentStatus<Content: Sendable>: Sendable {
   public let source: DocumentSource
-  /// Of the last good answer; nil before the first.
+  /// The content of the last good response; nil before the first.
   public let content: Content?
   public let fetchedAtUnixSeconds: Int64?
   public let failures: UInt64

@@ -4,7 +4,7 @@ import Primitives
 public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The document's URL as it is written, or the issuer whose key set it is.
   public let name: String
-  /// What is asked first.
+  /// The URL that is requested first.
   let url: HTTPURL
   /// There is another document at `url`, which says where this one is.
   let isDiscovered: Bool

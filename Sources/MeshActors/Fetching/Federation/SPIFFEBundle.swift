@@ -4,19 +4,20 @@ import Primitives
 
 /// The X.509 authorities of a trust domain, as its bundle endpoint tells them (SPIFFE Trust Domain and Bundle, section 4).
 public struct SPIFFEBundle: Hashable, Sendable {
-  /// Who signs for the domain, each once, in the bundle's order; nobody in a bundle without X.509 keys.
+  /// The domain's CAs, each once, in the bundle's order; empty in a bundle without X.509 keys.
   public let authorities: [Certificate]
   /// Keys of its tokens, each a JWK, unchecked.
   public let tokenKeys: [JSONValue]
-  /// Which state of the bundle this is; for people. The one fetched last holds: a domain that was built anew counts from one.
+  /// The bundle's sequence number, only for display. The bundle fetched last counts, since a domain that was built anew starts
+  /// at one.
   public let sequence: UInt64?
   /// How often the domain wants to be asked, unchecked.
   public let refreshHint: Duration?
 
   /// Reads a JWK set.
   ///
-  /// Keys of unknown use, type or form are left out, as the standard wants. What is meant to be an X.509 authority and is none
-  /// refuses the whole: half of a bundle is a bundle that nobody published.
+  /// Keys of unknown use, type or form are left out, as the standard wants. A key that claims to be an X.509 CA and is not
+  /// refuses the whole bundle: half of a bundle is a bundle that nobody published.
   public init(parsing bytes: [UInt8]) throws(SPIFFEBundleError) {
     let document: JSONValue
     do throws(JSONError) {

@@ -19,10 +19,11 @@ public struct TrustedDomains: Sendable {
   public private(set) var domains: [String: Domain] = [:]
 
   /// - Parameters:
-  ///   - trust: what workloads verify certificates with.
+  ///   - trust: the bundle that workloads verify certificates with.
   ///   - signers: authorities of the nodes, which sign the mesh's tokens.
-  ///   - written: what the mesh's configuration adds.
-  ///   - old: of the state before. A set that stays is the same object, by which requests know tokens that were verified with it.
+  ///   - written: the CAs that the mesh's configuration adds.
+  ///   - old: the previous value. A set that stays is the same object, by which requests know tokens that were verified with
+  ///     it.
   init(
     _ trust: TrustBundle, signers: [Certificate], _ written: SnapshotSettings.WorkloadTLS,
     _ bundles: SPIFFEBundleCache.Holdings,

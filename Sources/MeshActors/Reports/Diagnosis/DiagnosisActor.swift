@@ -10,7 +10,7 @@ public distributed actor DiagnosisActor: MeshActor {
 
   private let files: @Sendable (String) async throws -> [DiagnosisPart.File]
 
-  /// - Parameter files: of a part of the report, by its name; without secrets.
+  /// - Parameter files: returns the files of a part of the report by its name, without secrets.
   public init(actorSystem: SocketActorSystem, files: @escaping @Sendable (String) async throws -> [DiagnosisPart.File]) {
     self.files = files
     self.actorSystem = actorSystem

@@ -26,7 +26,7 @@ public struct ClusterEvent: Hashable, Sendable, Codable {
     ClusterEvent(time: time, revision: revision, author: author)
   }
 
-  /// What several nodes have seen, each thing once and when it was seen first; oldest first.
+  /// Merges the events of several nodes: each event once, with its earliest time, oldest first.
   public static func merged(_ records: [[ClusterEvent]]) -> [ClusterEvent] {
     var seen: Set<String> = []
     var states: [String: String] = [:]
@@ -43,7 +43,7 @@ public struct ClusterEvent: Hashable, Sendable, Codable {
 /// The latest events of a node's life.
 struct ClusterRecord {
   private var events: [ClusterEvent] = []
-  /// Those that were forgotten included.
+  /// All events so far, including those that were dropped.
   private(set) var count: UInt64 = 0
   /// Some days of a quiet mesh, or minutes of one that is changed each second; each takes some 200 bytes.
   static let eventsMax = 300
@@ -54,6 +54,6 @@ struct ClusterRecord {
     if events.count > Self.eventsMax { events.removeFirst(events.count - Self.eventsMax) }
   }
 
-  /// What came after so many.
+  /// The events after the first `known`.
   func events(after known: UInt64) -> [ClusterEvent] { events.suffix(Int(clamping: count - min(count, known))) }
 }

@@ -4,10 +4,10 @@ import SnapshotModel
 /// A rule that decides where requests to a service go, in words.
 public struct ServiceRule: Hashable, Sendable, Codable {
   public struct Part: Hashable, Sendable, Codable {
-    /// Of the service; where it has none, the host.
+    /// The version of the service; where it has none, the host.
     public var version: String
     public var percent: Int
-    /// It is not defined.
+    /// The destination is not defined.
     public var missing: Bool
   }
 
@@ -118,7 +118,7 @@ extension WeightedDestination {
     return (parts.count > 3 ? parts[2] : "", parts.last ?? "")
   }
 
-  /// Of the requests of a route. A single destination gets all, whatever its weight.
+  /// This destination's share of a route's requests. A single destination gets all, whatever its weight.
   func percent(of all: [WeightedDestination]) -> Int {
     let total = all.reduce(0) { $0 + Int($1.weight) }
     return all.count > 1 && total > 0 ? Int(weight) * 100 / total : 100

@@ -1,6 +1,6 @@
 import Inspection
 
-/// What a node is asked of its traffic. Parts that are not wanted cost nothing.
+/// A query for a node's traffic. Parts that are not wanted cost nothing.
 public struct TrafficQuestion: Sendable, Codable {
   /// The names that the asker has of this node already.
   public var knownNames: UInt64?
@@ -8,11 +8,11 @@ public struct TrafficQuestion: Sendable, Codable {
   public var recent = false
   /// Workloads whose received requests are wanted, as `namespace/name`. Earlier versions leave it out, and get all with `recent`.
   public var workloads: [String]? = []
-  /// The last 15 minutes of a service, by its id; empty: of the whole mesh.
+  /// Asks for the last 15 minutes of a service, by its id; an empty id stands for the whole mesh.
   public var history: String?
   /// The rules for calls to a service, by its id.
   public var rules: String?
-  /// What the asker has of the node's events already.
+  /// The number of the node's events that the caller has already.
   public var knownEvents: UInt64?
   public var certificates = false
 
@@ -32,17 +32,17 @@ public struct TrafficReport: Sendable, Codable {
   public var missing: [MeshHealth.Facts.MissingDestination]?
   /// Certificates that end soon.
   public var certificateNotes: [CertificateNote]?
-  /// What keeps the node from storing changes.
+  /// The reason why the node cannot store changes.
   public var storageTrouble: String?
   /// Filters that fail there, a safe start, a compiler that is stuck.
   public var problems: [String]?
-  /// Its wall clock, in milliseconds since 1970.
+  /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
   /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.
   public var history: [[UInt8]]?
   /// To be known next time.
   public var eventsVersion: UInt64?
-  /// Those that the asker does not have.
+  /// The events that the caller does not have yet.
   public var events: [ClusterEvent]?
   public var certificates: [CertificateSpan]?
   /// nil where nobody calls the service.
