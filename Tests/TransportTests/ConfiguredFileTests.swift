@@ -28,6 +28,13 @@ import Testing
     #expect(outcomes[1...3].allSatisfy { $0.hasSuffix("is not a regular file") }, "\(outcomes)")
   }
 
+  @Test func `a file is read up to the caller's limit`() throws {
+    let path = "\(root)/own.pem"
+    #expect(try ConfiguredFile.read(path, bytesMax: 4) == Array("text".utf8))
+    let error = #expect(throws: FileReadError.self) { try ConfiguredFile.read(path, bytesMax: 3) }
+    #expect(error?.description == "\(path) has more than 3 bytes")
+  }
+
   @Test func `no way leads to a file of a data directory`() {
     symlink("data/pki", "\(root)/link")
     let descriptor = open("\(root)/data/pki/key.pem", O_RDONLY)

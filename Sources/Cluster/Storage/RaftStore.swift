@@ -166,9 +166,10 @@ final class RaftStore {
 
   /// Whether the next writes will find room: there is some to spare, and a write goes through.
   func hasRoom() throws(StorageError) -> Bool {
-    var status = statvfs()
-    guard statvfs(file, &status) == 0 else { throw .io(file: file, detail: String(cString: strerror(errno))) }
-    let free = UInt64(status.f_bavail).multipliedReportingOverflow(by: UInt64(status.f_frsize)).partialValue
+    let free: UInt64
+    do { free = try DiskSpace(at: file).freeBytes } catch {
+      throw .io(file: file, detail: String(cString: strerror(error.code)))
+    }
     guard free >= ClusterLimits.roomBytesMin else { return false }
     do { try database.transaction { () throws(StorageError) in try write(try loadHardState()) } } catch {
       guard case .full = error else { throw error }

@@ -5,23 +5,8 @@ import Primitives
 /// Files of keys and certificates, bounded, and PEM text in and out of OpenSSL.
 enum PEMFile {
   static func read(_ path: String) throws(CertificateError) -> [UInt8] {
-    try read(path, shownAs: path, bytesMax: TLSLimits.pemBytesMax)
-  }
-
-  static func read(_ file: String, shownAs path: String, bytesMax: Int) throws(CertificateError) -> [UInt8] {
-    // A FIFO without a writer would keep the caller for ever.
-    let descriptor = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)
-    guard descriptor >= 0 else { throw .file(.last("read \(path)")) }
-    defer { close(descriptor) }
-    var bytes: [UInt8] = []
-    var buffer = [UInt8](repeating: 0, count: 16 * 1024)
-    while true {
-      let count = Glibc.read(descriptor, &buffer, buffer.count)
-      if count < 0 && errno == EINTR { continue }
-      guard count >= 0 else { throw .file(.last("read \(path)")) }
-      if count == 0 { return bytes }
-      bytes += buffer[..<count]
-      guard bytes.count <= bytesMax else { throw .tooLarge(path, bytesMax: bytesMax) }
+    do { return try BoundedFile.read(path, shownAs: path, bytesMax: TLSLimits.pemBytesMax) } catch {
+      throw CertificateError(error)
     }
   }
 
@@ -80,5 +65,21 @@ enum PEMFile {
     var start: UnsafeMutablePointer<CChar>?
     let count = cossl_bio_bytes(bio, &start)
     return body(UnsafeRawBufferPointer(start: start, count: max(0, count)))
+  }
+}
+
+extension ConfiguredFile {
+  public static func pem(_ path: String) throws(CertificateError) -> [UInt8] {
+    do { return try read(path, bytesMax: TLSLimits.pemBytesMax) } catch { throw CertificateError(error) }
+  }
+}
+
+extension CertificateError {
+  fileprivate init(_ error: FileReadError) {
+    switch error {
+    case .system(let error): self = .file(error)
+    case .tooLarge(let path, let max): self = .tooLarge(path, bytesMax: max)
+    case .forbidden(let path, let reason): self = .forbiddenFile(path, reason: reason)
+    }
   }
 }

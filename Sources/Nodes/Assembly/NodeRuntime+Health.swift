@@ -8,7 +8,7 @@ extension NodeRuntime {
   /// The reason why this node cannot store changes, now or soon; nil without one.
   nonisolated var storageTrouble: String? {
     if let failure = cluster.view.failure { return failure }
-    guard let free = DiskSpace(at: parts.directory)?.availableBytes, free < DiskSpace.bytesMin else { return nil }
+    guard let free = try? DiskSpace(at: parts.directory).availableBytes, free < DiskSpace.bytesMin else { return nil }
     return "the disk of this node is full (\(free >> 20) MiB are free for \(parts.directory))"
   }
 

@@ -76,7 +76,7 @@ struct NodeMetrics {
   }
 
   private func host(isReady: Bool) -> [MetricFamily] {
-    let free = DiskSpace(at: node.parts.directory).map { [([String](), Double($0.availableBytes))] } ?? []
+    let free = (try? DiskSpace(at: node.parts.directory)).map { [([String](), Double($0.availableBytes))] } ?? []
     return [
       gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
       gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], free),

@@ -1,5 +1,6 @@
 import CLinux
 import Capture
+import Cluster
 import Glibc
 import Nodes
 
@@ -75,11 +76,10 @@ enum HostChecks {
   }
 
   private static func disk(at directory: String) -> CheckResult? {
-    var status = statvfs()
     // The directory may not exist yet.
     let places = [directory] + directory.indices.reversed().filter { directory[$0] == "/" }.map { String(directory[...$0]) }
-    guard places.contains(where: { statvfs($0, &status) == 0 }) else { return nil }
-    let free = Int(status.f_bavail * status.f_frsize / (1 << 20))
+    guard let space = places.lazy.compactMap({ try? DiskSpace(at: $0) }).first else { return nil }
+    let free = Int(space.freeBytes >> 20)
     let finding = "\(free) MiB are free for \(directory)"
     guard free < CheckLimits.diskMebibytesAdvised else { return .ok(.resources, finding) }
     return CheckResult(
