@@ -8,7 +8,7 @@ import Testing
 
   /// The files that open connections for calls, each with the file that admits those calls first.
   static let callers = [
-    "Sources/Proxy/Exchange/Connecting.swift": "Sources/Proxy/Exchange/Exchange+Workload.swift",
+    "Sources/Proxy/Exchange/Exchange+Connecting.swift": "Sources/Proxy/Exchange/Exchange+Workload.swift",
     "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift": "Sources/Proxy/Upstream/ServiceCalls/ClusterCall.swift",
     "Sources/Proxy/TCP/TCPForwarding.swift": "Sources/Proxy/TCP/TCPForwarding+Admission.swift",
   ]
@@ -16,7 +16,7 @@ import Testing
   static let openers = [
     ".openUpstream(": "Sources/Proxy/Upstream/UpstreamPool.swift",
     ".openHTTP2Upstream(": "Sources/Proxy/HTTP2/HTTP2UpstreamPool.swift",
-    ".connectEnd(": "Sources/Proxy/TCP/TCPConnecting.swift",
+    ".connectEnd(": "Sources/Proxy/Upstream/UpstreamConnector+TCP.swift",
   ]
 
   static func code(_ path: String) throws -> [String] {
@@ -24,7 +24,7 @@ import Testing
   }
 
   @Test func `each kind of port is known`() throws {
-    let lines = try Self.code("Sources/Proxy/ProxyState.swift")
+    let lines = try Self.code("Sources/Proxy/State/ProxyState.swift")
     let begin = try #require(lines.firstIndex { $0.contains("enum Kind") })
     let cases = lines[begin...].prefix { $0 != "  }" }.compactMap { (line: String) -> String? in
       guard let at = line.firstRange(of: "case ") else { return nil }
