@@ -55,7 +55,7 @@ public final class ProxyRuntime: Sendable {
       try loop.start()
       loop.post {
         bound.value.install(first)
-        if index == 0 { bound.value.watchMemory() }
+        if index == 0 { bound.value.shedder.watchMemory() }
       }
       workers.append(bound)
     }
@@ -180,7 +180,7 @@ public final class ProxyRuntime: Sendable {
     await withCheckedContinuation { continuation in
       workers[0].loop.post { [worker = workers[0]] in
         let request = ServiceCall.Request(.metrics, metrics, to: receiver)
-        let isCalled = worker.value.call(receiver, request, for: workload) { verdict in
+        let isCalled = worker.value.serviceCalls.call(receiver, request, for: workload) { verdict in
           if case .taken = verdict { continuation.resume(returning: true) } else { continuation.resume(returning: false) }
         }
         if !isCalled { continuation.resume(returning: false) }

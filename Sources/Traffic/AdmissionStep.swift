@@ -41,29 +41,18 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
       false
     }
   }
-}
 
-extension InboundPolicies {
-  /// Why a call that earlier policies have admitted may not stay open; nil when it may.
-  public func refusal(ofAdmittedBy old: InboundPolicies?, _ call: () -> InboundCall<some RequestView>) -> Admission.Refusal? {
-    if access.isEmpty || access == old?.access { return nil }
-    let call = call()
-    for step in AdmissionStep.allCases where steps.contains(step) {
-      if let refusal = recheck(step, call, admittedBy: old) { return refusal }
-    }
-    return nil
-  }
-
-  private func recheck(
-    _ step: AdmissionStep, _ call: InboundCall<some RequestView>, admittedBy old: InboundPolicies?
+  /// Judges a call again that `old` has admitted and that is still open.
+  func recheck(
+    _ call: InboundCall<some RequestView>, by policies: InboundPolicies, admittedBy old: InboundPolicies?
   ) -> Admission.Refusal? {
-    switch step {
-    case .peerAuthentication: refusal(ofPeer: call)
-    case .externalAuthorization: refusal(ofUnasked: call, admittedBy: old)
+    switch self {
+    case .peerAuthentication: policies.refusal(ofPeer: call)
+    case .externalAuthorization: policies.refusal(ofUnasked: call, admittedBy: old)
     case .jwt:
-      call.request != nil && lacksRequiredToken(call.facts.claims, admittedBy: old)
+      call.request != nil && policies.lacksRequiredToken(call.facts.claims, admittedBy: old)
         ? Admission.Refusal(.tokenRefused(.missing)) : nil
-    case .authorization: refusal(of: call)
+    case .authorization: policies.refusal(of: call)
     // These act on a call once, when it begins.
     case .authenticationFilters, .claimRouting, .authorizationFilters, .localRateLimit, .applicationLimits, .globalRateLimit,
       .callRecord, .otherFilters, .routeAuthorization:

@@ -62,7 +62,7 @@ public final class InboundPolicies: Sendable {
   public let looksAtHeaders: Bool
   /// Whether these, or those for some of the calls, want tokens verified.
   private let verifiesSomeTokens: Bool
-  /// Those for some of the calls, where they differ: by the service that is called, or the Gateway whose route is taken; else empty.
+  /// The policies for some of the calls, where they differ: by the called service, or the Gateway whose route is taken; else empty.
   private let variants: [Int: InboundPolicies?]
 
   /// Nil where nothing is asked.
@@ -246,6 +246,16 @@ public final class InboundPolicies: Sendable {
     return claims
   }
 
+  /// Why a call that earlier policies have admitted may not stay open; nil when it may.
+  public func refusal(ofAdmittedBy old: InboundPolicies?, _ call: () -> InboundCall<some RequestView>) -> Admission.Refusal? {
+    if access.isEmpty || access == old?.access { return nil }
+    let call = call()
+    for step in AdmissionStep.allCases where steps.contains(step) {
+      if let refusal = step.recheck(call, by: self, admittedBy: old) { return refusal }
+    }
+    return nil
+  }
+
   /// Ends an open call that a changed authorizer has not been asked about. It is asked when the client comes again.
   func refusal(ofUnasked call: InboundCall<some RequestView>, admittedBy old: InboundPolicies?) -> Admission.Refusal? {
     let authorizer = authorizer(of: call)
@@ -322,7 +332,7 @@ public final class ApplicationLimits: Sendable {
     return hasRoom ? nil : Admission.Refusal(.overflow)
   }
 
-  /// Those of a snapshot's `inbound`, in its order. Ports of one application that are opened for different callers share what they
+  /// The limits of a snapshot's `inbound`, in its order. Ports of one application that are opened for different callers share what they
   /// carry.
   ///
   /// - Parameter old: of the snapshot before; what they have counted goes on.

@@ -14,8 +14,8 @@ import Testing
   ]
   /// The functions that open them, each with its file.
   static let openers = [
-    ".openUpstream(": "Sources/Proxy/Upstream/UpstreamPool.swift",
-    ".openHTTP2Upstream(": "Sources/Proxy/HTTP2/HTTP2UpstreamPool.swift",
+    ".openUpstream(": "Sources/Proxy/Upstream/UpstreamConnector.swift",
+    ".openHTTP2Upstream(": "Sources/Proxy/Upstream/UpstreamConnector.swift",
     ".connectEnd(": "Sources/Proxy/Upstream/UpstreamConnector+TCP.swift",
   ]
 

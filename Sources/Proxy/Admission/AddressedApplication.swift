@@ -16,7 +16,7 @@ final class AddressedCall {
   let endpoint: UInt64?
   let place: EndpointAddress
   let address: SocketAddress
-  /// It goes on as all other calls to the application: plainly, to where its workload was registered.
+  /// The call goes on like all others to the application: in plaintext, to the workload's registered address.
   let isUsual: Bool
 
   init(_ application: AddressedApplication, _ endpoint: UInt64?, _ place: EndpointAddress, to address: SocketAddress) {
@@ -27,26 +27,24 @@ final class AddressedCall {
   }
 }
 
-extension Worker {
-  /// The application of this node that a connection to this address gets to.
-  func application(at address: SocketAddress, in state: ServingState) -> AddressedApplication? {
-    let targets = state.inboundTargets
-    if targets.isEmpty { return nil }
-    if let target = targets.at(address) { return AddressedApplication(target: target, isRegistered: true) }
-    // Most programs listen at all addresses of their host.
-    guard let port = address.port, let target = targets.byPort[port], let ip = address.ip,
-      hostAddresses.contains(ip.unmapped, at: loop.now)
-    else { return nil }
-    return AddressedApplication(target: target, isRegistered: false)
-  }
-}
-
 /// Whether addresses are some of this host, as the kernel has said lately. A list of the interfaces' addresses would not do: routes make
 /// whole networks local, too.
 struct HostAddresses {
   private var known: [IPAddress: (isOwn: Bool, until: Instant)] = [:]
 
-  mutating func contains(_ address: IPAddress, at now: Instant) -> Bool {
+  /// The application of this node that a connection to this address gets to.
+  mutating func application(at address: SocketAddress, in state: ServingState, now: Instant) -> AddressedApplication? {
+    let targets = state.inboundTargets
+    if targets.isEmpty { return nil }
+    if let target = targets.at(address) { return AddressedApplication(target: target, isRegistered: true) }
+    // Most programs listen at all addresses of their host.
+    guard let port = address.port, let target = targets.byPort[port], let ip = address.ip,
+      contains(ip.unmapped, at: now)
+    else { return nil }
+    return AddressedApplication(target: target, isRegistered: false)
+  }
+
+  private mutating func contains(_ address: IPAddress, at now: Instant) -> Bool {
     if let last = known[address], now < last.until { return last.isOwn }
     if known.count >= ProxyLimits.hostAddresses { known.removeAll(keepingCapacity: true) }
     let isOwn = address.isLentToPrograms

@@ -45,7 +45,7 @@ final class AdmissionPipeline {
   var workload = Findings()
   var egress = Findings()
 
-  /// Those of the present point.
+  /// The findings of the present point.
   var findings: Findings {
     get {
       switch point.kind {

@@ -145,7 +145,7 @@ extension RequestSubject {
     let own = target.isNew ? worker.state : state
     ForwardedClientCert.tell(of: downstream, sourceLocal, to: target, in: &head, worker, state)
     inboundAdmission = InboundAdmission(target, addressed, in: own)
-    if state.traces || own.traces, let span = worker.beginServerSpan(&head, at: target, of: own) {
+    if state.traces || own.traces, let span = worker.spans.beginServerSpan(&head, at: target, of: own) {
       inboundAdmission?.span = span
     }
     return admit(to: target, in: own, filters: own.filters == nil ? nil : SelectedFilters(at: target, in: own))

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 
 /// `x-forwarded-client-cert`, by which a workload's side names the caller to its application (Istio, `forwardClientCertDetails`).
-/// What gateways tell of clients outside the mesh is in `GatewayCertificateField`.
+/// `GatewayCertificateField` has the same header for a gateway's clients.
 enum ForwardedClientCert {
   /// - Parameters:
   ///   - caller: from another node; nil where a workload of this node itself calls; or
@@ -63,7 +63,7 @@ extension ServingState {
   /// The caller's identity, proven by a certificate, or by a port that only one workload of this node uses.
   ///
   /// - Parameter source: an index into the snapshot's local workloads.
-  func identity(of caller: DownstreamConnectionInfo?, _ source: Int?) -> SPIFFEID? {
+  fileprivate func identity(of caller: DownstreamConnectionInfo?, _ source: Int?) -> SPIFFEID? {
     caller?.peer?.identity ?? source.map { snapshot.localWorkloads[$0].identity }
   }
 }

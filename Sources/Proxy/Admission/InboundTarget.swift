@@ -44,7 +44,7 @@ struct InboundTargets: Sendable {
   /// By index into the snapshot's `localWorkloads`.
   private var byWorkload: [[InboundTarget]] = []
   private var byAddress: [SocketAddress: InboundTarget] = [:]
-  /// Of applications that were registered with an address of their host. Loopback addresses may stand for hosts of their own.
+  /// The ports of applications that were registered with an address of their host. Loopback addresses may stand for hosts of their own.
   private(set) var byPort: [UInt16: InboundTarget] = [:]
   var isEmpty: Bool { byAddress.isEmpty }
   private let byName: ByteTable<InboundTarget>
@@ -80,7 +80,7 @@ struct InboundTargets: Sendable {
     names = named.map { ($0.key, $0.value.localWorkload) }
   }
 
-  fileprivate static func serverName(_ port: UInt16, _ facts: WorkloadFacts) -> [UInt8] {
+  static func serverName(_ port: UInt16, _ facts: WorkloadFacts) -> [UInt8] {
     Array("\(port).\(facts.name).\(facts.namespace).workload.mesh".utf8)
   }
 
@@ -105,88 +105,5 @@ struct InboundTargets: Sendable {
     return InboundTarget(
       localWorkload: index, port: port, service: nil, protocol: .auto, declared: .auto,
       endpoint: UpstreamKey.endpoint(address, port))
-  }
-}
-
-extension ServingState {
-  /// Those of a workload that this state knows, for calls to the service that the call is for.
-  func policies(at target: InboundTarget) -> InboundPolicies? {
-    // A call that began before its workload came numbers services otherwise.
-    policies[target.localWorkload]?.policies(forService: target.isNew || target.isAmbiguous ? nil : target.service)
-  }
-
-  /// Whether the workload's steps may change a request on its way to the application.
-  func changesRequests(to target: InboundTarget) -> Bool { filters != nil || policies(at: target)?.changesRequests == true }
-
-  /// The port that a server name of the mesh port leads to.
-  func inboundTarget(serverName: [UInt8]) -> InboundTarget? { inboundTargets[serverName] }
-
-  /// The server name of a port of a local workload.
-  func inboundName(of target: InboundTarget) -> [UInt8] {
-    guard snapshot.localWorkloads.indices.contains(target.localWorkload) else { return [] }
-    let index = snapshot.localWorkloads[target.localWorkload].workload
-    guard snapshot.workloads.indices.contains(index) else { return [] }
-    return InboundTargets.serverName(target.port, snapshot.workloads[index])
-  }
-
-  /// The port that an endpoint of this node is; nil when its workload has left.
-  ///
-  /// - Parameter service: the one that the client has called.
-  func target(of endpoint: Endpoint, for service: Int?, latest: @autoclosure () -> ServingState) -> InboundTarget? {
-    guard endpoint.isLocal, let local = endpoint.workload.flatMap({ localWorkload(of: $0) }) else {
-      // The workload came after the call had begun. Services keep the numbers of the call's own state.
-      var target = SocketAddress(endpoint: endpoint.address, port: endpoint.port).flatMap { latest().inboundTargets.at($0) }
-      target?.isNew = true
-      target?.service = service
-      return target
-    }
-    var target = inboundTargets.port(endpoint.port, ofLocal: local, at: endpoint.address)
-    target.service = service
-    target.isAmbiguous = false
-    return target
-  }
-
-  /// The target for a request that says which of several services it is for. That is the peer's word, which must not get it past a
-  /// policy: it counts only for a service in front of this port, and all their policies hold where the request's host names another.
-  func target(_ target: InboundTarget, for head: borrowing RequestHead) -> InboundTarget {
-    guard let value = head.headers.value(.meshService), let service = sharedServices[head.headers.copy(value)] else {
-      return target
-    }
-    let shared = snapshot.localWorkloads[target.localWorkload].sharedPorts[target.port] ?? []
-    guard service == target.service || shared.contains(service) else { return target }
-    var target = target
-    target.service = service
-    target.isAmbiguous = namesAnotherService(head, than: target)
-    return target
-  }
-
-  /// Whether a request's host is that of another service with policies in front of the same port.
-  func namesAnotherService(_ head: borrowing RequestHead, than target: InboundTarget) -> Bool {
-    guard !target.isNew, policies[target.localWorkload]?.areForAll == false,
-      let shared = snapshot.localWorkloads[target.localWorkload].sharedPorts[target.port]
-    else { return false }
-    let host = head.headers.text(head.host)
-    func isNamed(_ index: Int) -> Bool {
-      let service = snapshot.services[index]
-      return service.host == host || service.host.hasPrefix(host + ".") || service.addresses.contains(host)
-    }
-    return target.service.map(isNamed) != true && shared.contains(where: isNamed)
-  }
-
-  /// Where a port leads that a Sidecar opens for others to reach the workload; nil when it is none, or gone.
-  func ownTarget(of port: ListeningPort) -> InboundTarget? {
-    guard let listener = port.own, snapshot.localWorkloads.indices.contains(port.localWorkload) else { return nil }
-    return ownTarget(of: listener, localWorkload: port.localWorkload)
-  }
-
-  func ownTarget(of listener: WorkloadListener, localWorkload: Int) -> InboundTarget? {
-    guard case .inbound(let speaks, let cluster, _) = listener.role, snapshot.inbound.indices.contains(cluster),
-      let endpoint = snapshot.inbound[cluster].endpoints.first
-    else { return nil }
-    let service = snapshot.inbound[cluster].service
-    return InboundTarget(
-      localWorkload: localWorkload, port: listener.port, service: service, protocol: speaks, declared: speaks,
-      endpoint: UpstreamKey.endpoint(endpoint.address, endpoint.port), cluster: cluster,
-      isAmbiguous: service.map(snapshot.sharing.contains) ?? false)
   }
 }

@@ -25,7 +25,7 @@ extension Exchange: RequestSubject {
   /// Enforces the policies of a service outside the mesh.
   func admit(toEgress host: String, _ port: UInt16, of cluster: ClusterIndex?) -> Bool {
     guard state.egressPolicies != nil, let cluster else { return true }
-    // It has waited for a connection, or is tried at the same address again.
+    // The request has waited for a connection, or is tried at the same address again.
     if let known = attempt.egress, known.hasPassed, attempt.isWoken || known.leads(to: host, port) { return true }
     attempt.egress = EgressAdmission(to: snapshot.clusters[cluster].service, at: host, port, in: state)
     guard let egress = attempt.egress else { return true }
@@ -78,8 +78,6 @@ extension Exchange: RequestSubject {
 
   func flush() { client?.flush() }
 
-  func recordCall(atGateway gateway: Int, isRefused: Bool) { noteEntrance(at: gateway, isRefused: isRefused) }
-
   // MARK: Pauses
 
   /// The time that an upstream's steps take counts against the attempt, as that of another node would.
@@ -101,7 +99,7 @@ extension Exchange: RequestSubject {
 
   func send(_ check: PendingCheck) {
     beginPause()
-    if check.bodyBytesWanted == 0 { return check.send(about: self, head, span: span) }
+    if check.bodyBytesWanted == 0 { return check.send(about: self, head, span: tracing.span) }
     if head.expectsContinue, !body.hasEnded {
       // The client waits for this, and the application is not there yet to send it.
       head.headers.remove(.expect)
@@ -123,7 +121,7 @@ extension Exchange: RequestSubject {
     guard let checked = CheckedBody(body.replay, isWhole: isWhole, announced: announced, for: terms) else {
       return check.complete(with: .bodyTooLarge)
     }
-    check.send(about: self, head, body: checked, span: span)
+    check.send(about: self, head, body: checked, span: tracing.span)
   }
 
   func apply(_ changes: CheckResponse.Changes, at point: EnforcementPoint.Kind) {

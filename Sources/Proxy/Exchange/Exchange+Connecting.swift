@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// How a try gets its connection: one that is there, or a new one.
+// How an attempt gets its connection: one that is there, or a new one.
 extension Exchange {
   func connect(to endpoint: Endpoint, in cluster: ClusterIndex) {
     var reach = EndpointReach(
@@ -23,6 +23,16 @@ extension Exchange {
     let target = snapshot.clusters[cluster]
     let address = EndpointAddress(endpoint, in: target, source: peers.sourceLocal, inboundAdmission, state)
     connectAnew(reach.key, address.host, address.port, target, address.security, http2: reach.speaksHTTP2)
+  }
+
+  /// Tries to get the connection that the request has waited for.
+  func endWaiting() {
+    let request = serial
+    beginAttempt()
+    // Still woken: it did not have to wait again.
+    guard serial == request, attempt.isWoken, let queue = attempt.queue else { return }
+    attempt.isWoken = false
+    queue.remove(self)
   }
 
   /// A PROXY header names the client of a connection, which carries requests of this client alone.
@@ -79,7 +89,7 @@ extension Exchange {
     key.allowsReuse = http2 || !head.wantsUpgrade
     attempt.isMesh = key.security == .mesh
     if http2 {
-      guard let place = worker.http2Upstream(key, for: self) else { return false }
+      guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
       attempt.upstream = place
       // Otherwise it tells once it is connected.
       if place.isReady { send(on: place) }
@@ -132,7 +142,7 @@ extension Exchange {
       }
     }
     if cluster != nil, attempt.endpoint?.isLocal != true {
-      if let application = worker.application(at: address, in: state) {
+      if let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now) {
         let place = EndpointAddress(at: address, security, http2: http2)
         let call = AddressedCall(application, attempt.endpoint?.key, place, to: address)
         return enter(application.target, by: call) ? connectToApplication() : ()
@@ -146,10 +156,10 @@ extension Exchange {
     let timeout = key.connectTimeout(written, attempt.endpoint)
     do throws(ProxyError.ConnectFailure) {
       if http2 {
-        attempt.upstream = try worker.openHTTP2Upstream(
+        attempt.upstream = try worker.connector.openHTTP2Upstream(
           key, to: address, security, policy, load, limits, state, within: timeout, preface: attempt.preface, for: self)
       } else {
-        let connection = try worker.openUpstream(
+        let connection = try worker.connector.openUpstream(
           key, to: address, security, policy, load, limits, state, preface: attempt.preface)
         attempt.upstream = connection
         try connection?.open(for: self, within: timeout)

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// What a MeshConfig says of the fields that a proxy writes and believes (Istio, `gatewayTopology` and `proxyHeaders`).
+// The headers that a proxy writes and trusts, as the MeshConfig sets them (Istio, `gatewayTopology` and `proxyHeaders`).
 extension Exchange {
   private var written: ProxyDefaults.Headers { snapshot.settings.proxy.headers }
 
@@ -19,7 +19,7 @@ extension Exchange {
     return head.headers.contains(.forwardedProto)
   }
 
-  /// At gateways.
+  /// Applies at gateways.
   var keepsClientCertificateField: Bool { snapshot.settings.proxy.gatewayClientCertificate == .alwaysForwardOnly }
 
   /// Adds the host that a client asked for to `x-forwarded-host`, where another takes its place (Istio, `xForwardedHost`).
@@ -50,6 +50,12 @@ extension Exchange {
     }
   }
 
+  /// Adds the id by which `mesh-node explain` finds a failed request.
+  func tellRequestID(_ response: inout HeaderBlock) {
+    guard !response.contains(.requestID), let id = head.headers.value(.requestID) else { return }
+    response.add(Names.requestID, head.headers.copy(id))
+  }
+
   /// Sets `server`, or leaves the application's.
   func nameServer(_ headers: inout HeaderBlock) {
     if written.keepsServer { return }
@@ -58,16 +64,6 @@ extension Exchange {
     } else {
       headers.set(peers.inbound != nil || isGateway ? Names.serverIstioEnvoy : Names.serverEnvoy)
     }
-  }
-}
-
-extension ServingState {
-  /// How requests are read of connections that are opened from now on.
-  func requestOptions(at port: ListeningPort) -> RequestParser.Options {
-    var options = RequestParser.Options()
-    options.normalization = PathNormalization(snapshot.settings.pathNormalization)
-    if port.isGateway { options.underscores = RequestParser.UnderscoreAction(snapshot.settings.proxy.underscores) }
-    return options
   }
 }
 

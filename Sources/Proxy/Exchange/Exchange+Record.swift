@@ -30,15 +30,32 @@ extension Exchange {
       status: info.status, isGRPC: isGRPC, grpcStatus: grpc?.status, flags: info.flags, duration: now - info.began,
       requestBytes: UInt64(head.receivedBytes) + info.requestBodyBytes,
       responseBytes: info.responseHeadBytes + info.responseBodyBytes,
-      requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0, traceID: traceID)
+      requestMessages: grpc?.requestMessages.count ?? 0, responseMessages: grpc?.responseMessages.count ?? 0,
+      traceID: tracing.traceID)
     if peers.sourceLocal != nil { worker.telemetry.record(sourceHop, state, finished) { ExchangeAttributes(self) } }
     // The workload's side, where no other node counts it.
     if let target = inboundAdmission?.target ?? peers.inbound {
       countAtWorkload(target, finished)
     }
-    if let trace { endTrace(trace, finished) }
+    if let trace { tracing.endTrace(trace, finished) }
     if state.isLogging { writeLog() }
-    keepIfTelling(isTraced: finished.traceID != nil)
+    pastRequests.keepIfTelling(isTraced: finished.traceID != nil)
+  }
+
+  /// Records a request at a gateway as its policies saw it, before any rewrite.
+  func recordCall(atGateway gateway: Int, isRefused: Bool) {
+    guard state.options.recordsCalls else { return }
+    if let last = caller.lastEntrance, last.generation == state.generation, last.isGRPC == isGRPC {
+      return note(last.entrance, isRefused: isRefused)
+    }
+    let entrance = worker.calls.entrance(at: gateway, from: caller, isGRPC ? .grpc : .http, state)
+    caller.lastEntrance = (state.generation, isGRPC, entrance)
+    note(entrance, isRefused: isRefused)
+  }
+
+  func note(_ entrance: CallRecord.Entrance, isRefused: Bool) {
+    worker.calls.note(
+      entrance, isRefused: isRefused, head.headers.bytes, method: head.methodName, path: head.path, host: head.authority)
   }
 
   /// The client's side.
@@ -69,9 +86,9 @@ extension Exchange {
     if let logs = state.scopedLogs {
       let server = inboundAdmission?.target ?? peers.inbound
       let ends = LoggedEnds(client: peers.sourceLocal, server: server.flatMap { $0.isNew ? nil : $0.localWorkload })
-      worker.log(record, self, ExchangeAttributes(self), by: logs, of: ends, in: state)
+      worker.accessLogs.log(record, self, ExchangeAttributes(self), by: logs, of: ends, in: state)
     } else {
-      worker.log(record, self)
+      worker.accessLogs.log(record, self)
     }
     info.notes = nil
   }

@@ -6,7 +6,7 @@ import Telemetry
 import Traffic
 
 // The life of a request, in order: identify, normalise, route, pick, enter the workload where it is one of this node, connect or
-// reuse, send. Its answer comes back in ResponsePath.swift.
+// reuse, send. Its answer comes back in Exchange+Response.swift.
 extension Exchange {
   /// The head is parsed and canonical; from here on every decision reads those same bytes.
   func begin(at firstByte: Instant) {
@@ -15,12 +15,12 @@ extension Exchange {
     worker.counters.requests += 1
     guard worker.overload.level < .overloaded else { return reply(.overloaded) }
     guard identify() else { return }
-    if head.method == .connect { return openTunnel() }
-    let certificateField = isGateway ? sentCertificateField : nil
+    if head.method == .connect { return ConnectRequest(exchange: self).open() }
+    let certificateField = isGateway ? GatewayCertificateField(exchange: self).sent : nil
     guard normalise() else { return reply(ProxyReply(ForwardingLoop.reply)) }
     let ownID = addRequestID()
-    if isGateway { forwardCertificate(sent: certificateField) }
-    if state.traces { beginTrace(ownID: ownID) }
+    if isGateway { GatewayCertificateField(exchange: self).forward(sent: certificateField) }
+    if state.traces { tracing.beginTrace(ownID: ownID) }
     decide()
   }
 
@@ -52,6 +52,14 @@ extension Exchange {
       peers.source = snapshot.localWorkloads[local].workload
       if caller.port.isOwn { return identifyOwn(local) }
     }
+    return true
+  }
+
+  /// False when the workload has gone since the connection was accepted.
+  private func identifyCapturedInbound() -> Bool {
+    guard let target = state.capturedTarget(of: caller) else { return false }
+    peers.inbound = target
+    peers.destination = snapshot.localWorkloads[target.localWorkload].workload
     return true
   }
 
@@ -104,8 +112,8 @@ extension Exchange {
     head.headers.removeHopByHop(keepingUpgrade: head.wantsUpgrade)
     if head.wantsUpgrade { head.headers.add(Names.connection, Names.upgradeValue) }
     if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, draws: &worker.draws) }
-    if keepsCase { original.spellings = spellingsOfCaller }
-    head.headers.remove(keepsOperation ? Names.neverFromNodes : Names.neverFromClients)
+    if headerCase.isKept { original.spellings = headerCase.spellingsOfCaller }
+    head.headers.remove(tracing.keepsOperation ? Names.neverFromNodes : Names.neverFromClients)
     if isGateway {
       head.headers.removeAll { _, name in Bytes.hasPrefix(lowercase: name, Names.envoyPrefix) }
       head.headers.remove(.requestID)
@@ -145,7 +153,9 @@ extension Exchange {
   // MARK: Route
 
   private func decide() {
-    readOverrides()
+    if !isGateway, head.headers.mayContain(anyOf: Names.overrides) {
+      routing.overrides = RequestOverrides.take(from: &head.headers, of: caller)
+    }
     if peers.inbound != nil {
       return selectBuiltinFilters() ? beginAttempt() : ()
     }
@@ -167,7 +177,7 @@ extension Exchange {
   func follow(isFinal: Bool = false) {
     switch routing.plan.outcome {
     case .forward(let drawn, _):
-      let cluster = routing.facts.hasSession ? joinSession(drawn) : drawn
+      let cluster = routing.facts.hasSession ? session.join(drawn) : drawn
       if routing.facts.asksAuthorizers, !admitByRoute() { return }
       routing.cluster = cluster
       routing.clusterState = worker.clusterManager[cluster]
@@ -204,7 +214,7 @@ extension Exchange {
     phase = .connecting
     attempt.isReady = false
     attempt.began = now
-    if let trace { beginAttemptSpan(of: trace) }
+    if let trace { tracing.beginAttemptSpan(of: trace) }
     retries.attempts += 1
     if let inbound = peers.inbound { return enter(inbound) ? connectToApplication() : () }
     guard let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else {
@@ -241,14 +251,14 @@ extension Exchange {
       load = limits.load
       policy.maxPendingRequests = [policy.maxPendingRequests, limits.pool.maxPendingRequests].compactMap { $0 }.min()
     }
-    guard let load, worker.queue(of: load).add(self, policy) else { return reply(.overflow) }
+    guard let load, worker.connectionQueues.queue(of: load).add(self, policy) else { return reply(.overflow) }
   }
 
   private func pickEndpoint(_ cluster: ClusterIndex, _ clusterState: ClusterState) -> Endpoint? {
     var request = PickRequest(hash: clusterState.balancer.isSticky ? stickyHash(cluster) : nil)
-    let token = routing.facts.hasSession ? sessionToken : nil
+    let token = routing.facts.hasSession ? session.token : nil
     request.preferred = token?.endpoint
-    // It has waited for the application of a workload that has admitted it, and is not to be admitted twice.
+    // The request has waited for the application of a workload that has admitted it, and must not be admitted twice.
     if attempt.isWoken, inboundAdmission?.limits != nil { request.preferred = attempt.endpoint?.key }
     if retries.attempts > 1 {
       let policy = route?.retry
@@ -259,7 +269,7 @@ extension Exchange {
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, draws: &worker.draws) else { return nil }
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket
-    if routing.facts.hasSession { keepSession(token, at: ticket.key) }
+    if routing.facts.hasSession { session.keep(token, at: ticket.key) }
     let endpoints = snapshot.clusters[cluster].endpoints
     if endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key { return endpoints[ticket.index] }
     if let found = endpoints.first(where: { $0.key == ticket.key }) { return found }

@@ -48,8 +48,8 @@ extension Exchange {
     } else if retries.attempts > 1 {
       head.headers.remove(Names.betweenNodes)
     }
-    if let trace, inboundAdmission == nil { tell(of: trace, isMesh: attempt.isMesh) }
-    if keepsCase { spellRequest() }
+    if let trace, inboundAdmission == nil { tracing.tell(of: trace, isMesh: attempt.isMesh) }
+    if headerCase.isKept { headerCase.spellRequest() }
     info.notes?.sends(on: upstream, at: now, isWhole: body.hasEnded)
     upstream.begin(head, for: self)
     if !body.replay.isEmpty { body.replay.withUnsafeBufferPointer { upstream.write($0) } }
@@ -79,7 +79,7 @@ extension Exchange {
   }
 
   private func pumpUntilFull() {
-    // What follows a wish for another protocol belongs to that one, once it is agreed.
+    // Bytes after an upgrade request belong to the new protocol, once that is agreed.
     guard phase != .idle, !body.hasEnded, !head.wantsUpgrade || phase == .tunnel, let client else {
       return
     }

@@ -14,10 +14,10 @@ extension Exchange: UpstreamObserver {
 
   func upstreamInterim(_ interim: inout ResponseHead) {
     guard phase == .sending else { return }
-    let told = keepsCase ? spellings(of: interim.headers) : nil
+    let told = headerCase.isKept ? headerCase.spellings(of: interim.headers) : nil
     interim.headers.removeHopByHop()
     interim.headers.remove(Names.neverToClients)
-    if keepsCase { spell(&interim.headers, as: told) }
+    if headerCase.isKept { headerCase.spell(&interim.headers, as: told) }
     client?.interim(interim)
   }
 
@@ -79,18 +79,18 @@ extension Exchange: UpstreamObserver {
   }
 
   private func editResponse(_ response: inout ResponseHead) {
-    let told = keepsCase ? spellings(of: response.headers) : nil
+    let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
     response.headers.removeHopByHop(keepingUpgrade: false)
     response.headers.remove(Names.neverToClients)
     nameServer(&response.headers)
     if let serviceMilliseconds = info.serviceMilliseconds, !snapshot.settings.proxy.headers.leavesOutDebug {
       response.headers.set(Names.serviceTime, number: serviceMilliseconds)
     }
-    if let stickyField = routing.stickyField { addSticky(stickyField, to: &response.headers) }
+    if let stickyField = routing.stickyField { session.addSticky(stickyField, to: &response.headers) }
     worker.addDate(to: &response.headers)
     if response.status >= 400 { tellRequestID(&response.headers) }
     applyResponseChanges(&response.headers)
-    if keepsCase { spell(&response.headers, as: told) }
+    if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
     grpc?.status = GRPCStatus.read(response.headers)
   }
 
@@ -134,7 +134,7 @@ extension Exchange: UpstreamObserver {
     info.notes?.ends(with: trailers, at: now)
     sendEnd(trailers: trailers, to: client)
     attempt.upstream = nil
-    // What the head said holds: a client told to keep the connection may have sent its next request already.
+    // The head's promise holds: a client told to keep the connection may have sent its next request already.
     let keepAlive = !info.closesAfter && phase == .responding
     finish()
     client.exchangeEnded(keepAlive: keepAlive)
@@ -142,7 +142,7 @@ extension Exchange: UpstreamObserver {
 
   // MARK: Upgrades
 
-  /// What follows is a body without an end of its own, in both directions.
+  /// A body without an end of its own follows, in both directions.
   private func switchProtocols(_ response: inout ResponseHead) {
     guard head.wantsUpgrade, head.headers.asksForUpgrade(of: response.headers), let client else {
       dropUpstream()
@@ -152,12 +152,12 @@ extension Exchange: UpstreamObserver {
     phase = .tunnel
     info.status = 101
     info.details = "via_upstream"
-    let told = keepsCase ? spellings(of: response.headers) : nil
+    let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
     response.headers.removeHopByHop(keepingUpgrade: true)
     response.headers.remove(Names.neverToClients)
     response.headers.add(Names.connection, Names.upgradeValue)
     if !caller.isHTTP2 { WebSocket.completeResponse(&response, to: head) }
-    if keepsCase { spell(&response.headers, as: told) }
+    if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
     info.responseHeadBytes = UInt64(client.respond(response, closing: false))
     body.isReplayable = false
@@ -319,9 +319,9 @@ extension Exchange: UpstreamObserver {
   }
 
   private func leaveAttempt(after outcome: AttemptOutcome) {
-    note(failedAttempt: outcome)
+    pastRequests.note(failedAttempt: outcome)
     dropUpstream()
-    if trace != nil { endAttemptSpan(after: outcome) }
+    if trace != nil { tracing.endAttemptSpan(after: outcome) }
     uncount()
     if peers.inbound == nil { leaveWorkload(after: outcome) }
     worker.loop.cancel(timers.perTry)
@@ -348,7 +348,7 @@ extension Exchange: UpstreamObserver {
   func uncount(wakingOthers: Bool = true) {
     if let limits = inboundAdmission?.limits {
       inboundAdmission?.releaseShare()
-      if wakingOthers { worker.wakeNext(of: limits.load) }
+      if wakingOthers { worker.connectionQueues.wakeNext(of: limits.load) }
     }
     guard attempt.isCounted, let clusterState = routing.clusterState else { return }
     attempt.isCounted = false
@@ -356,7 +356,7 @@ extension Exchange: UpstreamObserver {
     if attempt.isRetryCounted { clusterState.load.endRetry() }
     attempt.isRetryCounted = false
     if let ticket = attempt.ticket { clusterState.balancer.finished(ticket) }
-    if wakingOthers { worker.wakeNext(of: clusterState.load) }
+    if wakingOthers { worker.connectionQueues.wakeNext(of: clusterState.load) }
   }
 
   func stopWaiting() {

@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// What a matched route changes in a request or answers itself.
+// A matched route's changes of a request, and its own responses.
 extension Exchange {
   var chosenDestination: WeightedDestination? {
     guard case .forward(_, let index) = routing.plan.outcome, case .forward(let destinations)? = route?.action,

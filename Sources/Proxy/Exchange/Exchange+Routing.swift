@@ -33,6 +33,20 @@ extension Exchange {
     if original.additions != nil { routing.facts.changesResponse = true }
   }
 
+  /// Routes a request that no rule matches to the service behind a forwarded port; false when it is for no such port.
+  func goesBehindForwardedPort() -> Bool {
+    // Most strangers are asked for by name.
+    guard !isGateway, let table = routeTable, !head.host.isEmpty, case let first = head.headers.bytes[head.host.lowerBound],
+      ASCII.isDigit(first) || first == UInt8(ascii: "["),
+      let address = IPAddress(AddressForm.unbracketed(head.headers.text(head.host))),
+      let target = worker.forwardTarget(at: address.unmapped, port: head.port ?? 80)
+    else { return false }
+    var context = RequestContext(port: target.port)
+    context.host = target.host
+    routing.plan = Router.route(head, context, in: table, draws: &worker.draws, facts: &routing.facts)
+    return true
+  }
+
   /// The policies of the Gateway whose route the request takes.
   func policies(atGateway index: Int) -> InboundPolicies? { policies(at: index, on: routing.plan.route) }
 

@@ -43,30 +43,30 @@ extension Exchange {
     var upstream: (any Upstream)?
     /// The upstream takes the request.
     var isReady = false
-    /// It goes to another node, by mTLS.
+    /// The attempt goes to another node, by mTLS.
     var isMesh = false
     /// The PROXY header of a new connection.
     var preface: [UInt8] = []
-    /// It is counted in the cluster's load, and as a retry.
+    /// The attempt is counted in the cluster's load, and as a retry.
     var isCounted = false
     var isRetryCounted = false
     /// Set where it leaves the mesh for a service that has policies.
     var egress: EgressAdmission?
     /// Where it waits for a connection.
     var queue: ConnectionQueue?
-    /// It waits no longer: it tries at the end of this turn.
+    /// The request waits no longer: it tries at the end of this turn.
     var isWoken = false
   }
 
   struct RetryState {
     /// Tries that have begun.
     var attempts = 0
-    /// Those that count against the policy.
+    /// The attempts that count against the policy.
     var count = 0
     var repicks = 0
     /// The endpoints of those tries.
     var tried: [UInt64] = []
-    /// What became of tries before this one; nil where none has failed.
+    /// The earlier attempts; nil where none has failed.
     var failures: FailedAttempts?
     /// A kept connection failed this request; the next one is new.
     var mustOpenNew = false
@@ -86,7 +86,7 @@ extension Exchange {
     var replay: [UInt8] = []
     var isReplayable = true
     var hasEnded = false
-    /// Of a body that is longer than most.
+    /// Set for a body that is longer than most.
     var place: LongBodyPlace?
 
     init() {}
@@ -135,7 +135,7 @@ extension Exchange {
     var head: KeptHead?
     /// `x-forwarded-client-cert`, as it was before the caller's identity was added for an application of this node.
     var clientCertificate: [UInt8]?
-    /// What authorizers add to the response.
+    /// The headers that authorizers add to the response.
     var additions: ResponseAdditions?
     /// Names as the client wrote them, where the mesh keeps their case and the caller is a node that told them.
     var spellings: [UInt8]?

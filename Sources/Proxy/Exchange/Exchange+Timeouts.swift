@@ -35,7 +35,7 @@ extension Exchange {
     timers.total = worker.loop.schedule(at: timers.deadline, self)
   }
 
-  /// Of a try that begins after the request's end, at once; otherwise `awaitAnswer` does it.
+  /// Arms the timer of an attempt that begins after the request's end; otherwise `awaitAnswer` does it.
   func armPerTryTimer() {
     guard requestHasEnded, timers.perTry == .none, let limit = perTryTimeout else { return }
     timers.perTry = worker.loop.schedule(after: limit, self)
@@ -47,6 +47,15 @@ extension Exchange {
     guard let limit = routing.overrides?.perTryTimeout ?? routing.facts.perTryTimeout, limit > .zero else { return nil }
     if let total = routing.overrides?.timeout ?? routing.facts.timeout, total > .zero, limit >= total { return nil }
     return limit
+  }
+
+  /// The client sends its request's body more slowly than it must, and the upstream is not the reason.
+  var bodyIsTooSlow: Bool {
+    let elapsed = now - info.began
+    guard elapsed > OverloadLimits.bodyGrace, (attempt.upstream?.pendingOutput ?? 0) < ProxyLimits.outputLowWater else {
+      return false
+    }
+    return Double(info.requestBodyBytes) < elapsed.inSeconds * OverloadLimits.bodyBytesPerSecondMin
   }
 
   /// Tells the server how long its answer is waited for.

@@ -23,7 +23,7 @@ extension Exchange {
 
   /// False when the workload has refused the request, or a step has paused it.
   func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
-    // It has waited for a connection, or the one that it was on is gone.
+    // The request has waited for a connection, or the one that it was on is gone.
     if inboundAdmission?.hasPassed == true, inboundAdmission?.target == target { return admitAgain() }
     leaveWorkload()
     if peers.inbound == nil {
@@ -31,7 +31,7 @@ extension Exchange {
       if (target.isNew ? worker.state : state).changesRequests(to: target) { original.head = KeptHead(head) }
     }
     if let trace {
-      tell(of: trace, isMesh: true)
+      tracing.tell(of: trace, isMesh: true)
       // The workload's span takes its place.
       trace.isTold = false
     }
@@ -46,7 +46,7 @@ extension Exchange {
   func leaveWorkload(after outcome: AttemptOutcome? = nil) {
     guard let target = inboundAdmission?.target else { return }
     if let outcome, let finished = finished(outcome, inboundAdmission?.refusal ?? []) { countAtWorkload(target, finished) }
-    // It waits for another application now, if at all.
+    // The request waits for another application now, if at all.
     if inboundAdmission?.limits != nil { stopWaiting() }
     filters?.leaveWorkload()
     endInboundAdmission()
@@ -63,7 +63,7 @@ extension Exchange {
     let flow = worker.telemetry.record(target.hop(from: peers.source, caller, in: state), state, finished) {
       ExchangeAttributes(self)
     }
-    if let span = inboundAdmission?.span { endServerSpan(span, at: target, finished) }
+    if let span = inboundAdmission?.span { tracing.endServerSpan(span, at: target, finished) }
     guard let isRefused = inboundAdmission?.isDenied else { return }
     note(CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), isRefused: isRefused)
   }

@@ -7,7 +7,7 @@ import Traffic
 
 /// One request from its head to its log line. A client's connection or stream owns one and uses it for request after request.
 ///
-/// What happens is in `RequestPath.swift`, in order; how an upstream's answer comes back is in `ResponsePath.swift`.
+/// `Exchange+Request.swift` has the request's way, in order, and `Exchange+Response.swift` that of the response.
 final class Exchange {
   enum Phase {
     case idle
@@ -57,7 +57,7 @@ final class Exchange {
   /// The request was a CONNECT, and what follows it is forwarded as it is.
   var tunnel: TunnelEnd?
 
-  // Of the call under way, not of a request: the next one may begin before it returns.
+  // These belong to the running call of the pump, not to a request: the next request may begin before it returns.
   var isPumping = false
   var mustPumpAgain = false
 
@@ -81,7 +81,9 @@ final class Exchange {
     grpc = nil
     original = OriginalFields()
     info = StreamInfo(began: began)
-    if state.isLogging || state.asksForPast { beginNotes() }
+    guard state.isLogging || state.asksForPast else { return }
+    info.startMilliseconds = wallClockMilliseconds()
+    info.notes = worker.state.asksForPast ? LogNotes() : nil
   }
 
   func adoptIfIdle(_ new: ServingState) {
@@ -93,6 +95,11 @@ final class Exchange {
 
   /// The filters that bodies pass: none after a switch of protocols.
   @inline(__always) var bodyFilters: ExchangeFilters? { filters == nil || phase == .tunnel ? nil : filters }
+
+  var tracing: RequestTracing { RequestTracing(exchange: self) }
+  var pastRequests: PastRequestRecorder { PastRequestRecorder(exchange: self) }
+  var session: StatefulSession { StatefulSession(exchange: self) }
+  var headerCase: HeaderCase { HeaderCase(exchange: self) }
 
   var isGRPC: Bool { grpc != nil }
   var now: Instant { worker.loop.now }

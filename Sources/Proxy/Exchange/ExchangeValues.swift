@@ -58,7 +58,7 @@ struct ExchangeValues: CommandValues {
     }
   }
 
-  /// Of a gRPC call, what it said or else what its answer means in gRPC's terms.
+  /// The status of a gRPC call: the one that it sent, or else its HTTP status in gRPC's terms.
   private var grpcStatus: UInt8? {
     guard exchange.isGRPC else { return nil }
     let told = exchange.grpc?.status ?? trailers.flatMap(GRPCStatus.read) ?? response.flatMap(GRPCStatus.read)

@@ -3,35 +3,37 @@ import Networking
 import Primitives
 import SnapshotModel
 
-// `x-forwarded-client-cert` at gateways (Istio, `gatewayTopology.forwardClientCertDetails`; Envoy, `forward_client_cert_details`).
-extension Exchange {
+/// `x-forwarded-client-cert` at gateways (Istio, `gatewayTopology.forwardClientCertDetails`; Envoy, `forward_client_cert_details`).
+struct GatewayCertificateField {
+  let exchange: Exchange
+
   private var certificateMode: ForwardedClientCertificate {
-    let mode = snapshot.settings.proxy.gatewayClientCertificate ?? .undefined
+    let mode = exchange.snapshot.settings.proxy.gatewayClientCertificate ?? .undefined
     return mode == .undefined ? .sanitizeSet : mode
   }
 
   /// The field as the client has sent it, where that is allowed.
-  var sentCertificateField: [UInt8]? {
+  var sent: [UInt8]? {
     switch certificateMode {
     case .alwaysForwardOnly: break
-    case .forwardOnly, .appendForward: if caller.certificate == nil { return nil }
+    case .forwardOnly, .appendForward: if exchange.caller.certificate == nil { return nil }
     case .sanitize, .sanitizeSet, .undefined: return nil
     }
-    return head.headers.value(.forwardedClientCert).map { head.headers.copy($0) }
+    return exchange.head.headers.value(.forwardedClientCert).map { exchange.head.headers.copy($0) }
   }
 
-  /// Writes what the mode says: nothing, what the client has sent, what it has proved, or both.
-  func forwardCertificate(sent: [UInt8]?) {
+  /// Writes the field by the mode: not at all, as the client has sent it, with its verified certificate, or both.
+  func forward(sent: [UInt8]?) {
     let mode = certificateMode
-    guard sent != nil || caller.certificate != nil, mode != .sanitize else { return }
+    guard sent != nil || exchange.caller.certificate != nil, mode != .sanitize else { return }
     var field = sent ?? []
     if mode == .appendForward || mode == .sanitizeSet,
-      let element = caller.provenElement(snapshot.settings.proxy.headers.certificateDetails)
+      let element = exchange.caller.provenElement(exchange.snapshot.settings.proxy.headers.certificateDetails)
     {
       if !field.isEmpty { field.append(0x2C) }
       field += element
     }
-    if !field.isEmpty { head.headers.set(Names.forwardedClientCert, field) }
+    if !field.isEmpty { exchange.head.headers.set(Names.forwardedClientCert, field) }
   }
 }
 

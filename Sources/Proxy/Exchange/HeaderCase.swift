@@ -2,20 +2,22 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-// The case of field names (Istio, `preserveHttp1HeaderCase`). A node passes HTTP/1 names on as they were written; between two
-// nodes is HTTP/2, so there one tells the other in `x-mesh-header-case`. Only a node is believed: from anybody else that field
-// is taken away unread, and no application or client ever sees it.
-extension Exchange {
-  var keepsCase: Bool { snapshot.settings.proxy.headers.preservesCase }
+/// The case of field names (Istio, `preserveHttp1HeaderCase`). A node passes HTTP/1 names on as they were written. Nodes speak HTTP/2 to
+/// each other, so there one tells the other in `x-mesh-header-case`. Only a node is trusted: from anybody else that field is removed
+/// unread, and no application or client ever sees it.
+struct HeaderCase {
+  let exchange: Exchange
+
+  var isKept: Bool { exchange.snapshot.settings.proxy.headers.preservesCase }
 
   /// The names' case at the client of a calling node; nil where the caller is no node, or its client speaks no HTTP/1.
   var spellingsOfCaller: [UInt8]? {
-    guard caller.port.isMeshInbound, caller.peer != nil, !caller.isInner else { return nil }
-    return Self.told(head.headers)
+    guard exchange.caller.port.isMeshInbound, exchange.caller.peer != nil, !exchange.caller.isInner else { return nil }
+    return Self.told(exchange.head.headers)
   }
 
   /// The names' case at the application of the node that answers; nil where no node answers.
-  func spellings(of answer: HeaderBlock) -> [UInt8]? { attempt.isMesh ? Self.told(answer) : nil }
+  func spellings(of answer: HeaderBlock) -> [UInt8]? { exchange.attempt.isMesh ? Self.told(answer) : nil }
 
   private static func told(_ headers: HeaderBlock) -> [UInt8]? {
     guard let value = headers.value(.headerCase), value.count <= ProxyLimits.spellingsBytesMax else { return nil }
@@ -24,16 +26,16 @@ extension Exchange {
 
   /// Tells the next node of a client's names, or writes them as that client did. An empty list tells that this side can read one.
   func spellRequest() {
-    if caller.isHTTP2, original.spellings == nil { return }
-    let names = original.spellings ?? head.headers.spellings(limit: ProxyLimits.spellingsBytesMax)
-    if attempt.isMesh { head.headers.set(Names.headerCase, names) } else { head.respell(names.span) }
+    if exchange.caller.isHTTP2, exchange.original.spellings == nil { return }
+    let names = exchange.original.spellings ?? exchange.head.headers.spellings(limit: ProxyLimits.spellingsBytesMax)
+    if exchange.attempt.isMesh { exchange.head.headers.set(Names.headerCase, names) } else { exchange.head.respell(names.span) }
   }
 
   /// The same for an answer: to a node that has told its client's names, and to a client.
   func spell(_ answer: inout HeaderBlock, as told: [UInt8]?) {
-    if caller.isHTTP2, original.spellings == nil { return }
+    if exchange.caller.isHTTP2, exchange.original.spellings == nil { return }
     let names = told ?? answer.spellings(limit: ProxyLimits.spellingsBytesMax)
-    if original.spellings == nil {
+    if exchange.original.spellings == nil {
       answer.respell(names.span)
     } else if !names.isEmpty {
       answer.set(Names.headerCase, names)

@@ -10,7 +10,7 @@ struct RequestOverrides {
   var conditions: RetryConditions = []
   /// Sorted.
   var statusCodes: [UInt16] = []
-  /// Of responses that are worth another try.
+  /// The headers that make a response worth another attempt.
   var headerNames: [HeaderName] = []
   var attempts: Int?
   /// Zero: without limit.
@@ -28,40 +28,45 @@ struct RequestOverrides {
   }
 }
 
-extension Exchange {
-  /// Takes the caller's overrides out of the request: they are for this proxy alone.
-  func readOverrides() {
-    guard !isGateway, head.headers.mayContain(anyOf: Names.overrides) else { return }
-    if caller.isInside(forwardedFor: head.headers) {
-      var overrides = RequestOverrides()
-      overrides.conditions = conditions(.retryOn).subtracting(.grpc).union(conditions(.retryGRPCOn).intersection(.grpc))
-      overrides.statusCodes = list(.retriableStatusCodes).compactMap { parseDecimal($0, max: 599).map { UInt16($0) } }.sorted()
-      overrides.headerNames = list(.retriableHeaderNames).compactMap { HeaderName(bytes: $0) }
-      overrides.attempts = number(.maxRetries, max: TrafficLimits.callerRetriesMax).map { Int($0) }
-      overrides.timeout = milliseconds(.upstreamTimeout)
-      overrides.perTryTimeout = milliseconds(.upstreamPerTryTimeout)
-      routing.overrides = overrides
-    }
-    head.headers.remove(Names.overrides)
+extension RequestOverrides {
+  /// Takes the caller's overrides out of a request, as they are for this proxy alone. Nil where the caller may set none.
+  static func take(from headers: inout HeaderBlock, of caller: DownstreamConnectionInfo) -> RequestOverrides? {
+    defer { headers.remove(Names.overrides) }
+    guard caller.isInside(forwardedFor: headers) else { return nil }
+    let fields = OverrideFields(headers: headers)
+    var overrides = RequestOverrides()
+    overrides.conditions = fields.conditions(.retryOn).subtracting(.grpc).union(
+      fields.conditions(.retryGRPCOn).intersection(.grpc))
+    overrides.statusCodes = fields.list(.retriableStatusCodes).compactMap { parseDecimal($0, max: 599).map { UInt16($0) } }
+      .sorted()
+    overrides.headerNames = fields.list(.retriableHeaderNames).compactMap { HeaderName(bytes: $0) }
+    overrides.attempts = fields.number(.maxRetries, max: TrafficLimits.callerRetriesMax).map { Int($0) }
+    overrides.timeout = fields.milliseconds(.upstreamTimeout)
+    overrides.perTryTimeout = fields.milliseconds(.upstreamPerTryTimeout)
+    return overrides
   }
+}
 
-  private func conditions(_ field: KnownHeader) -> RetryConditions {
+private struct OverrideFields {
+  let headers: HeaderBlock
+
+  func conditions(_ field: KnownHeader) -> RetryConditions {
     RetryConditions(words: String(decoding: Array(list(field).joined(separator: [0x2C])), as: UTF8.self))
   }
 
   /// The members of a comma-separated field, without blanks.
-  private func list(_ field: KnownHeader) -> [[UInt8]] {
-    guard let value = head.headers.value(field) else { return [] }
-    return head.headers.copy(value).split(separator: 0x2C, maxSplits: TrafficLimits.callerListMax).prefix(
+  func list(_ field: KnownHeader) -> [[UInt8]] {
+    guard let value = headers.value(field) else { return [] }
+    return headers.copy(value).split(separator: 0x2C, maxSplits: TrafficLimits.callerListMax).prefix(
       TrafficLimits.callerListMax
     ).map { $0.filter { $0 != 0x20 && $0 != 0x09 } }
   }
 
-  private func number(_ field: KnownHeader, max: UInt64) -> UInt64? {
-    head.headers.value(field).flatMap { parseDecimal(head.headers.copy($0), max: .max) }.map { min($0, max) }
+  func number(_ field: KnownHeader, max: UInt64) -> UInt64? {
+    headers.value(field).flatMap { parseDecimal(headers.copy($0), max: .max) }.map { min($0, max) }
   }
 
-  private func milliseconds(_ field: KnownHeader) -> Duration? {
+  func milliseconds(_ field: KnownHeader) -> Duration? {
     number(field, max: TrafficLimits.callerTimeoutMillisecondsMax).map { .milliseconds(Int64($0)) }
   }
 }
@@ -69,7 +74,7 @@ extension Exchange {
 extension DownstreamConnectionInfo {
   /// Whether it is the first and only one to have sent the request, and within the site: what others say for somebody from
   /// outside is not believed (Envoy, "internal requests").
-  func isInside(forwardedFor headers: HeaderBlock) -> Bool {
+  fileprivate func isInside(forwardedFor headers: HeaderBlock) -> Bool {
     guard let value = headers.value(.forwardedFor) else { return address.ip?.isOfSite ?? true }
     return IPAddress(headers.text(value))?.isOfSite ?? false
   }

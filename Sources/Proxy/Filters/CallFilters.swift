@@ -3,7 +3,7 @@ import Telemetry
 import Traffic
 
 /// Passes a request of the mesh itself (a mirror's copy, a filter's call) through the filters of a workload on this node.
-/// They may change or refuse the request; they do not see the response.
+/// The filters may change or refuse the request; they do not see the response.
 final class CallFilters: FilterChainOwner {
   typealias Outcome = Result<(head: RequestHead, body: [UInt8]), Admission.Refusal>
 

@@ -8,7 +8,7 @@ protocol FilterChainOwner: AnyObject {
   func chainAdvanced()
   func chainInterrupted(by interruption: FilterChain.Interruption)
   var attributes: (any CallAttributes)? { get }
-  /// Of the token that the receiving workload, or else the gateway, has verified so far.
+  /// The claims that the receiving workload, or else the gateway, has verified so far.
   func claims(isInbound: Bool) -> VerifiedClaims?
 }
 
@@ -67,6 +67,12 @@ final class FilterChain: TurnHandler {
   subscript(direction: FilterDirection) -> Message {
     @inline(__always) _read { if direction == .request { yield request } else { yield response } }
     @inline(__always) _modify { if direction == .request { yield &request } else { yield &response } }
+  }
+
+  /// One of Envoy's attributes, such as `source.address`.
+  func attribute(_ name: String, on worker: Worker) -> AttributeValue {
+    guard name.utf8.count <= FilterLimits.nameBytes, let attribute = worker.filters.attribute(name) else { return .missing }
+    return attribute.value(ChainAttributes(chain: self))
   }
 
   // MARK: Filters

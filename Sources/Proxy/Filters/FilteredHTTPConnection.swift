@@ -147,12 +147,3 @@ extension SelectedFilters {
     if entries.isEmpty { return nil }
   }
 }
-
-extension DownstreamConnectionInfo {
-  /// The port of a workload that one client's own connection leads to. A connection between nodes is no such: it carries the
-  /// requests and tunnels of many.
-  func ownTarget(in state: ServingState) -> InboundTarget? {
-    if port.isMeshInbound { return isInner ? peer?.target(in: state) : nil }
-    return port.isCapturedInbound ? state.capturedTarget(of: self) : state.ownTarget(of: port)
-  }
-}

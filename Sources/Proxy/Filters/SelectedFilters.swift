@@ -9,14 +9,14 @@ struct SelectedFilters {
 
   init() {}
 
-  /// Those of the receiving workload.
+  /// Selects the filters of the receiving workload.
   init(at target: InboundTarget, in state: ServingState, isNetwork: Bool = false) {
     let service = target.isNew || target.isAmbiguous ? nil : target.service
     self.init(of: target.localWorkload, in: state, isNetwork) { $0.appliesToServer(port: target.port, service: service) }
     isInbound = true
   }
 
-  /// Those of the calling workload or gateway.
+  /// Selects the filters of the calling workload or gateway.
   init(from local: Int, port: UInt16, passing gateways: [String], in state: ServingState, isNetwork: Bool = false) {
     self.init(of: local, in: state, isNetwork) { $0.appliesToClient(port: port, passing: gateways) }
   }

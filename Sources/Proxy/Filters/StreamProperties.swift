@@ -19,14 +19,6 @@ struct StreamProperties {
   }
 }
 
-extension FilterChain {
-  /// One of Envoy's attributes, such as `source.address`.
-  func attribute(_ name: String, on worker: Worker) -> AttributeValue {
-    guard name.utf8.count <= FilterLimits.nameBytes, let attribute = worker.filters.attribute(name) else { return .missing }
-    return attribute.value(ChainAttributes(chain: self))
-  }
-}
-
 /// A stream's attributes, with its headers as filters have changed them.
 struct ChainAttributes: CallAttributes {
   /// nil outside a stream.

@@ -305,7 +305,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     let received = input.map { Array($0.bytes) } ?? []
     letGo()
     releaseInput()
-    worker.detectProtocol(of: stream.handOver(), from: caller, received: received)
+    CapturedOutbound(worker: worker).detectProtocol(of: stream.handOver(), from: caller, received: received)
   }
 
   /// The client speaks HTTP/2: another owner takes the connection with what has been read.

@@ -439,6 +439,6 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     stream.close()
     releaseInput()
-    worker.upstreamClosed(key, terms)
+    worker.connector.upstreamClosed(key, terms)
   }
 }

@@ -334,7 +334,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     stream.close()
-    worker.upstreamClosed(key, terms)
+    worker.connector.upstreamClosed(key, terms)
     end = End(reason: reason, lastReceived: lastReceived, isSilent: isSilent)
     session.connectionLost()
     let requests = waiting + waitingForSettings

@@ -295,7 +295,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   }
 
   func adopt(_ state: ServingState) {}
-  /// It came before the port closed, so it is served.
+  /// The connection came before the port closed, so it is served.
   func drain() {}
 
   func close() {
@@ -304,24 +304,6 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     stream?.close(orderly: false)
     stream = nil
     socket = nil
-  }
-}
-
-extension Worker {
-  /// Takes a connection that is opaque, or whose first bytes have to tell.
-  ///
-  /// - Parameter received: bytes that were read from it already.
-  func forward(
-    _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, received: [UInt8] = []
-  ) {
-    let end = SocketEnd(stream, early: received, address: caller.address, loop: loop)
-    let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: self)
-    do throws(SystemError) {
-      try end.open()
-    } catch {
-      return end.close(abortively: true)
-    }
-    forwarding.open()
   }
 }
 

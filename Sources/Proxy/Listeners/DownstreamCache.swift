@@ -9,13 +9,13 @@ final class DownstreamCache {
   private let address: SocketAddress
   private let localAddress: SocketAddress
 
-  /// Of its last request: what it said of its workload, and which that is in the state of this number.
+  /// The source that the last request named, and its index in the state of this number.
   var lastSource: (generation: UInt64, key: [UInt8], index: WorkloadIndex)?
-  /// Of its last request, whether the host was another server's, in the state of this number.
+  /// Whether the last request's host was another server's, in the state of this number.
   var lastHost: (generation: UInt64, host: [UInt8], isMisdirected: Bool)?
-  /// What policies were told of its last call.
+  /// The policy attributes of the last call.
   var lastFacts: (place: PolicyAttributes.Place, facts: PolicyAttributes)?
-  /// What a gateway says of its certificate.
+  /// A gateway's element of `x-forwarded-client-cert` for the client's certificate.
   var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
   /// Its element of `x-forwarded-client-cert` for a workload of this node, in the state of this number.
   var forwardedCertificate: (generation: UInt64, localWorkload: Int, text: [UInt8])?

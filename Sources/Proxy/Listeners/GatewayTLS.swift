@@ -35,7 +35,7 @@ struct GatewayContexts: Sendable {
     var tls: ServerTLS
     var server: String
     var protocols: [String]
-    /// Of the files named, as they were when they were read.
+    /// The stamps of the named files when they were read.
     var files: [FileStamp]
     /// The workload's own certificate, where it is shown: it changes without a word in the configuration.
     var own: Own?
@@ -50,11 +50,11 @@ struct GatewayContexts: Sendable {
   private(set) var ports: [GatewayPlace: GatewayPort] = [:]
   /// Index into the snapshot's gateways.
   private(set) var listenerByContext: [ObjectIdentifier: Int] = [:]
-  /// Of ports that Sidecars open for others to reach workloads.
+  /// The contexts of ports that Sidecars open for others to reach workloads.
   private(set) var workloads: [ProxyListener.Kind: TLSContext] = [:]
   private var contexts: [Key: Result<TLSContext, TLSError>] = [:]
   private var choosers: [GatewayPlace: Chooser] = [:]
-  /// Of each port, whichever servers it has.
+  /// The session ticket keys of each port, whichever servers it has.
   private var ticketKeys: [GatewayPlace: TicketKeys] = [:]
 
   /// The context that connections to a port begin with: the name asked for decides.

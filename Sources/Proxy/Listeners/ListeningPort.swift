@@ -11,7 +11,7 @@ final class ListeningPort: EventHandler, TimerHandler {
   /// A Sidecar opens it.
   let isOwn: Bool
   let isCapturedInbound: Bool
-  /// Of captured inbound connections: the socket lies in the network of one container.
+  /// For captured inbound connections: the socket lies in the network of one container.
   let isInContainer: Bool
   /// Where it really listens.
   let address: SocketAddress
@@ -147,7 +147,7 @@ final class ListeningPort: EventHandler, TimerHandler {
       balance.ended(on: chosen)
       let client = Socket(adopting: descriptor)
       if let port = other.value.ports[listener] { return other.value.accepted(client, from: peer, on: port) }
-      // It has closed this port, or not opened it yet: the worker that accepted it keeps it.
+      // That worker has closed this port, or not opened it yet: the one that accepted the connection keeps it.
       let descriptor = client.release()
       home.loop.post { home.value.1.accepted(Socket(adopting: descriptor), from: peer, on: home.value.0) }
     }

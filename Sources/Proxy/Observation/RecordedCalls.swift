@@ -4,9 +4,10 @@ import Primitives
 import SnapshotModel
 import Telemetry
 
-// Who called what, from which policies are made (`mesh-node policy`).
+/// Records which client called which workload or gateway. `mesh-node policy` makes policies of the record.
+struct CallRecorder {
+  let worker: Worker
 
-extension Worker {
   /// Writes down a request to a workload of this node, or to a gateway.
   ///
   /// - Parameters:
@@ -15,13 +16,14 @@ extension Worker {
   func note(
     _ entrance: CallRecord.Entrance, isRefused: Bool, _ bytes: [UInt8], method: Range<Int>, path: Range<Int>, host: Range<Int>
   ) {
-    guard state.options.recordsCalls else { return }
-    telemetry.calls.note(
-      entrance, isRefused: isRefused, at: loop.now, method: bytes.span.extracting(method), path: bytes.span.extracting(path),
+    guard worker.state.options.recordsCalls else { return }
+    worker.telemetry.calls.note(
+      entrance, isRefused: isRefused, at: worker.loop.now, method: bytes.span.extracting(method),
+      path: bytes.span.extracting(path),
       host: bytes.span.extracting(host))
   }
 
-  /// The same of an opaque connection.
+  /// Records an opaque connection.
   func note(connection entrance: CallRecord.Entrance, isRefused: Bool) {
     note(entrance, isRefused: isRefused, [], method: 0..<0, path: 0..<0, host: 0..<0)
   }
@@ -33,25 +35,7 @@ extension Worker {
     var hop = Hop(reporter: .destination, isSecure: false)
     hop.destination = state.snapshot.localWorkloads[state.snapshot.gateways[gateway].localWorkload].workload
     let port = caller.localAddress.port ?? state.snapshot.gateways[gateway].port
-    return CallRecord.Entrance(telemetry.flow(hop, state), port: port, requestProtocol, isGateway: true)
-  }
-}
-
-extension Exchange {
-  /// Writes down what a client has asked of a gateway, before any rewrite: its policies have decided by the same.
-  func noteEntrance(at gateway: Int, isRefused: Bool) {
-    guard state.options.recordsCalls else { return }
-    if let last = caller.lastEntrance, last.generation == state.generation, last.isGRPC == isGRPC {
-      return note(last.entrance, isRefused: isRefused)
-    }
-    let entrance = worker.entrance(at: gateway, from: caller, isGRPC ? .grpc : .http, state)
-    caller.lastEntrance = (state.generation, isGRPC, entrance)
-    note(entrance, isRefused: isRefused)
-  }
-
-  func note(_ entrance: CallRecord.Entrance, isRefused: Bool) {
-    worker.note(
-      entrance, isRefused: isRefused, head.headers.bytes, method: head.methodName, path: head.path, host: head.authority)
+    return CallRecord.Entrance(worker.telemetry.flow(hop, state), port: port, requestProtocol, isGateway: true)
   }
 }
 
@@ -68,7 +52,7 @@ extension MeshSnapshot {
 }
 
 extension CallReport {
-  /// What all workers have seen.
+  /// Merges the records of all workers.
   init(
     of workers: [(calls: CallRecord, flows: [FlowLabels])], since: UInt64, now: Instant, milliseconds: UInt64,
     _ serving: ServingState?

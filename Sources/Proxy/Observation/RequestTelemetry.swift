@@ -28,9 +28,9 @@ struct RequestTelemetry {
   /// The flows that were counted last, each in its key's place: most requests find theirs without hashing by the table.
   private var recent = [(key: Key, flow: FlowID)?](repeating: nil, count: 256)
   private var generation: UInt64 = 0
-  /// Of local workloads, by their index and side.
+  /// The metric overrides of local workloads, by their index and side.
   private var overrides: [OverrideKey: ResolvedOverrides] = [:]
-  /// What is asked of each request of a flow that has labels of its own; mostly nothing.
+  /// The expressions for each request of a flow that has labels of its own; mostly none.
   private var tags: [FlowID: [AttributeExpression]] = [:]
 
   private struct OverrideKey: Hashable {
@@ -244,9 +244,9 @@ struct FinishedRequest {
   /// On the wire, heads included.
   var requestBytes: UInt64
   var responseBytes: UInt64
-  /// Of gRPC.
+  /// Counted for gRPC only.
   var requestMessages: UInt64
   var responseMessages: UInt64
-  /// Of a sampled request.
+  /// Set for a sampled request.
   var traceID: TraceID? = nil
 }

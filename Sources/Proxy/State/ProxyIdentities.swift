@@ -71,7 +71,7 @@ enum TLSContent: CaseIterable {
 
 /// The contexts a state needs, made once when it is built.
 struct TLSMaterial: Sendable {
-  /// Of the mesh port: the certificate follows the server name; nil while no local workload has one.
+  /// The mesh port's context: the certificate follows the server name; nil while no local workload has one.
   let inbound: TLSContext?
   private let inboundServers: [(key: [UInt8], value: TLSContext)]
   private let inboundTickets: TicketKeys

@@ -5,18 +5,20 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// CONNECT host:port (RFC 9110 9.3.6): what follows is not HTTP. On a workload's outbound port it opens a connection by the
-// mesh's rules; on the mesh port it is how another node hands over an opaque connection (HBONE).
-extension Exchange {
+/// CONNECT host:port (RFC 9110 9.3.6), after which no HTTP follows. On a workload's outbound port it opens a connection by the mesh's
+/// rules; on the mesh port another node hands over an opaque connection by it (HBONE).
+struct ConnectRequest {
+  let exchange: Exchange
+
   /// Answers a CONNECT request, at once or when the other end is there.
-  func openTunnel() {
+  func open() {
     guard let routeInput = tunnelRouteInput() else { return }
-    guard let client else { return }
+    guard let client = exchange.client else { return }
     // The forwarding counts and logs this connection; as a request it is over.
-    phase = .tunnel
+    exchange.phase = .tunnel
     let end: any TCPEnd
     if let socket = client.giveSocket() {
-      phase = .idle
+      exchange.phase = .idle
       do throws(SystemError) {
         try socket.open()
       } catch {
@@ -24,17 +26,17 @@ extension Exchange {
       }
       end = socket
     } else {
-      let stream = TunnelEnd(self, client)
-      tunnel = stream
+      let stream = TunnelEnd(exchange, client)
+      exchange.tunnel = stream
       end = stream
     }
-    TCPForwarding(end, from: caller, for: routeInput, worker: worker).open()
+    TCPForwarding(end, from: exchange.caller, for: routeInput, worker: exchange.worker).open()
   }
 
   private func tunnelRouteInput() -> TCPRouteInput? {
-    let host = Array(head.headers.bytes[head.host])
-    guard head.form == .authority, let port = head.port, !host.isEmpty else {
-      reply(
+    let host = Array(exchange.head.headers.bytes[exchange.head.host])
+    guard exchange.head.form == .authority, let port = exchange.head.port, !host.isEmpty else {
+      exchange.reply(
         ProxyReply(
           LocalReply(
             status: 400, body: "CONNECT asks for a host and its port: db:3306", flags: .downstreamProtocolError,
@@ -44,13 +46,13 @@ extension Exchange {
     let bare = host.first == 0x5B ? Array(host.dropFirst().dropLast()) : host
     let address = IPAddress(String(decoding: bare, as: UTF8.self))?.unmapped
     var request = TCPRequest(host: bare, port: port, address: address?.bytes ?? [])
-    let authority = Array(head.headers.bytes[head.authority])
-    if caller.port.isMeshInbound {
+    let authority = Array(exchange.head.headers.bytes[exchange.head.authority])
+    if exchange.caller.port.isMeshInbound {
       // Without a server name, the authority chooses the workload (HBONE as ztunnel speaks it).
-      let named = peers.inbound.map { state.tunnelTarget($0, host: bare, port: port) }
-      guard let target = named ?? state.tunnelTarget(host: bare, port: port) else {
+      let named = exchange.peers.inbound.map { exchange.state.tunnelTarget($0, host: bare, port: port) }
+      guard let target = named ?? exchange.state.tunnelTarget(host: bare, port: port) else {
         // Never to an address that is not this workload's (checklist F15).
-        reply(
+        exchange.reply(
           ProxyReply(
             LocalReply(
               status: 404, body: "no port of a workload of this node", flags: .noRouteFound,
@@ -58,57 +60,23 @@ extension Exchange {
         return nil
       }
       return TCPRouteInput(
-        way: .inbound(state.target(target, for: head)), request: request, source: peers.source, authority: authority)
+        way: .inbound(exchange.state.target(target, for: exchange.head)), request: request, source: exchange.peers.source,
+        authority: authority)
     }
-    guard !isGateway else {
-      reply(
+    guard !exchange.isGateway else {
+      exchange.reply(
         ProxyReply(
           LocalReply(
             status: 405, body: "a gateway takes no CONNECT", flags: .downstreamProtocolError, details: "connect_not_configured"),
           closes: true))
       return nil
     }
-    if let target = address.flatMap({ worker.forwardTarget(at: $0, port: port) }) {
+    if let target = address.flatMap({ exchange.worker.forwardTarget(at: $0, port: port) }) {
       request = TCPRequest(host: target.host, port: target.port)
     }
     return TCPRouteInput(
-      way: .mesh, request: request, source: peers.source, sourceLocal: peers.sourceLocal, authority: authority)
-  }
-}
-
-extension ServingState {
-  /// The port of the workload that a mesh connection was made for; nil when the authority names another address or port.
-  func tunnelTarget(_ asked: InboundTarget, host: [UInt8], port: UInt16) -> InboundTarget? {
-    guard snapshot.localWorkloads.indices.contains(asked.localWorkload) else { return nil }
-    let workload = snapshot.localWorkloads[asked.localWorkload]
-    guard workload.address.utf8.elementsEqual(host), snapshot.workloads.indices.contains(workload.workload) else { return nil }
-    let facts = snapshot.workloads[workload.workload]
-    return inboundTarget(serverName: Array("\(port).\(facts.name).\(facts.namespace).workload.mesh".utf8))
-  }
-}
-
-extension ServingState {
-  /// The port of a workload of this node by its own address, or by the name of a service that it stands behind.
-  func tunnelTarget(host: [UInt8], port: UInt16) -> InboundTarget? {
-    let name = String(decoding: host, as: UTF8.self)
-    let address = IPAddress(name)
-    for local in snapshot.localWorkloads where snapshot.workloads.indices.contains(local.workload) {
-      let facts = snapshot.workloads[local.workload]
-      func target(_ port: UInt16) -> InboundTarget? {
-        inboundTarget(serverName: Array("\(port).\(facts.name).\(facts.namespace).workload.mesh".utf8))
-      }
-      if let address {
-        if IPAddress(local.address) == address, let found = target(port) { return found }
-        continue
-      }
-      for (written, service) in zip(local.ports, local.services) where written.servicePort == port {
-        guard let service, snapshot.services.indices.contains(service), snapshot.services[service].host == name else {
-          continue
-        }
-        return target(written.port)
-      }
-    }
-    return nil
+      way: .mesh, request: request, source: exchange.peers.source, sourceLocal: exchange.peers.sourceLocal, authority: authority
+    )
   }
 }
 
@@ -243,7 +211,7 @@ final class TunnelEnd: TCPEnd {
     guard let client else { return }
     detach()
     if abortively { return client.abort() }
-    // Who was accepted and is refused after all would wait for ever.
+    // A client that was accepted and is refused after all would wait for ever.
     if isAccepted, !hasEndedWriting { client.end(trailers: nil) }
     client.exchangeEnded(keepAlive: false)
   }

@@ -68,7 +68,7 @@ extension TCPForwarding: ConnectionSubject {
   }
 
   func recordCall(atGateway gateway: Int, isRefused: Bool) {
-    worker.note(connection: worker.entrance(at: gateway, from: caller, .tcp, state), isRefused: isRefused)
+    worker.calls.note(connection: worker.calls.entrance(at: gateway, from: caller, .tcp, state), isRefused: isRefused)
   }
 
   // MARK: At a workload of this node
@@ -77,7 +77,7 @@ extension TCPForwarding: ConnectionSubject {
     pipeline?.cancel()
     let limits = inboundAdmission?.limits
     endInboundAdmission()
-    worker.wakeNext(of: limits?.load)
+    worker.connectionQueues.wakeNext(of: limits?.load)
   }
 
   /// Connects to an application of this node that was called by an address outside the mesh.
@@ -120,7 +120,7 @@ extension TCPForwarding: ConnectionSubject {
   func noteAtWorkload(_ hop: Hop) {
     guard let inbound = inboundAdmission else { return }
     let flow = worker.telemetry.flow(hop, state)
-    worker.note(connection: CallRecord.Entrance(flow, port: inbound.target.port, .tcp), isRefused: inbound.isDenied)
+    worker.calls.note(connection: CallRecord.Entrance(flow, port: inbound.target.port, .tcp), isRefused: inbound.isDenied)
   }
 
   /// The workload's side for metrics, where that is one of this node.

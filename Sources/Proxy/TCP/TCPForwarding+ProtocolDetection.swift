@@ -74,7 +74,7 @@ extension TCPForwarding {
     }
   }
 
-  /// It has ended before it was known what it speaks.
+  /// The client has ended before its protocol was known.
   private func clientEnded(abruptly: Bool) {
     // A node takes back what it has opened once it finds requests inside: those come by themselves, and are counted then.
     let isTakenBack = abruptly && heard.isEmpty && caller.port.isMeshInbound
@@ -118,7 +118,7 @@ extension TCPForwarding {
     }
   }
 
-  /// It is not HTTP: what was heard goes to the server with all that follows.
+  /// The protocol is not HTTP: the bytes so far go to the server with all that follows.
   private func relayUnread() {
     isListening = false
     cancel(&detectionTimer)

@@ -20,7 +20,7 @@ extension TCPForwarding {
     let events = TCPEvents(flags: flags, opened: opened, closed: closed, sent: sent, received: received)
     if routeInput.sourceLocal != nil { worker.telemetry.record(sourceHop, state, events) { ConnectionAttributes(self) } }
     if let workloadHop { worker.telemetry.record(workloadHop, state, events) { ConnectionAttributes(self) } }
-    if opened &+ closed > 0, worker.kept.isTapped { tellTaps(isEnd: closed > 0) }
+    if opened &+ closed > 0, worker.kept.isTapped { ConnectionTap(forwarding: self).tell(isEnd: closed > 0) }
     guard opened > 0 else { return }
     if let workloadHop { noteAtWorkload(workloadHop) }
     guard let pipeline else { return }
@@ -49,8 +49,8 @@ extension TCPForwarding {
     let record = AccessLogRecord(
       startMilliseconds: startMilliseconds, loggedProtocol: spoken, responseCode: answer?.status ?? 0, flags: flags,
       bytesReceived: bytesFromClient, bytesSent: bytesFromServer, durationMilliseconds: duration)
-    guard let logs = state.scopedLogs else { return worker.log(record, self) }
-    worker.log(record, self, ConnectionAttributes(self), by: logs, of: loggedEnds, in: state)
+    guard let logs = state.scopedLogs else { return worker.accessLogs.log(record, self) }
+    worker.accessLogs.log(record, self, ConnectionAttributes(self), by: logs, of: loggedEnds, in: state)
   }
 
   var loggedEnds: LoggedEnds {

@@ -8,7 +8,7 @@ extension TCPForwarding {
     case deniedUnlessHTTP
     case denied, noRoute, noCluster, blackHole, noEndpoint, overflow, connectFailed
 
-    /// What the workload has said that it was for.
+    /// The reason for an admission step's refusal.
     init(_ refusal: Admission.Refusal) {
       self =
         refusal.answer.flags.contains(.upstreamOverflow) ? .overflow : refusal.mayAdmitRequests ? .deniedUnlessHTTP : .denied

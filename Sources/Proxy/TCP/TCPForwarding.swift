@@ -28,7 +28,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var routeInput: TCPRouteInput
   var phase = Phase.connecting
 
-  // Until it is known what the client speaks (see ProtocolDetection.swift).
+  // Until it is known what the client speaks (see TCPForwarding+ProtocolDetection.swift).
   var isListening = false
   /// The client's first bytes; they go to the server in front of the rest.
   var heard: [UInt8] = []
@@ -234,7 +234,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       // A connection to the proxy's own port, passed through, would come back for ever.
       guard !worker.leadsBack(to: address, from: caller.port) else { return connectFailed(.unreachable) }
     }
-    if cluster != nil, endpoint?.isLocal != true, let application = worker.application(at: address, in: state) {
+    if cluster != nil, endpoint?.isLocal != true,
+      let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)
+    {
       return pass(into: application, by: target, to: address)
     }
     callEnd(target, to: address)
@@ -245,7 +247,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     // The same port would get the same bytes and choose the same route, until no descriptor is left.
     if caller.port.isGateway, address == caller.localAddress { return connectFailed(.unreachable) }
     do throws(ProxyError.ConnectFailure) {
-      let end = try worker.connectEnd(target, to: address, state, for: self)
+      let end = try worker.connector.connectEnd(target, to: address, state, for: self)
       upstreamAddressText = end.addressText
       server = end
     } catch {
@@ -296,7 +298,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard isCounted, let clusterState else { return }
     isCounted = false
     clusterState.load.closedConnection()
-    worker.wakeNext(of: clusterState.load)
+    worker.connectionQueues.wakeNext(of: clusterState.load)
   }
 
   func release() {

@@ -41,31 +41,24 @@ final class ConnectionQueue {
   }
 }
 
-extension Exchange {
-  /// Tries to get the connection that the request has waited for.
-  func endWaiting() {
-    let request = serial
-    beginAttempt()
-    // Still woken: it did not have to wait again.
-    guard serial == request, attempt.isWoken, let queue = attempt.queue else { return }
-    attempt.isWoken = false
-    queue.remove(self)
-  }
-}
+/// One worker's queues, by the `CircuitBreakers` that counts their connections.
+struct ConnectionQueues {
+  private var queues: [ObjectIdentifier: ConnectionQueue] = [:]
 
-extension Worker {
-  /// Where requests wait for one of the connections that `load` counts: those to a cluster, or to an application of this node that
+  /// The queue of requests that wait for one of the connections that `load` counts: those to a cluster, or to an application of this node that
   /// is called within limits.
-  func queue(of load: CircuitBreakers) -> ConnectionQueue {
+  mutating func queue(of load: CircuitBreakers) -> ConnectionQueue {
     let key = ObjectIdentifier(load)
-    if let known = connectionQueues[key] { return known }
+    if let known = queues[key] { return known }
     let queue = ConnectionQueue(load)
-    connectionQueues[key] = queue
+    queues[key] = queue
     return queue
   }
 
   /// One of the connections that `load` counts is free, or closed.
   func wakeNext(of load: CircuitBreakers?) {
-    if !connectionQueues.isEmpty, let load { connectionQueues[ObjectIdentifier(load)]?.wakeNext() }
+    if !queues.isEmpty, let load { queues[ObjectIdentifier(load)]?.wakeNext() }
   }
+
+  mutating func removeEmpty() { queues = queues.filter { !$0.value.isEmpty } }
 }

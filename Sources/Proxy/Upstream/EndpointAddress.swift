@@ -9,7 +9,7 @@ struct EndpointAddress {
   var host: String
   var port: UInt16
   var security: UpstreamSecurity
-  /// It is spoken to by HTTP/2: other nodes always, others by the protocol of their port.
+  /// Other nodes always speak HTTP/2, other endpoints by the protocol of their port.
   var speaksHTTP2: Bool
 
   /// To an application of this node, in the protocol of its port.

@@ -13,15 +13,16 @@ final class Mirror: ClusterCallObserver {
     self.bytes = bytes
   }
 
-  /// What cannot be sent at once is dropped.
+  /// A copy that cannot be sent at once is dropped.
   static func send(_ exchange: Exchange, _ body: [UInt8], to cluster: ClusterIndex) {
     let worker = exchange.worker
-    guard exchange.state === worker.state, worker.beginMirror(body.count) else { return }
+    guard exchange.state === worker.state else { return }
+    guard worker.mirrors.begin(body.count) else { return worker.counters.mirrorsDropped += 1 }
     var head = exchange.original.head?.head ?? exchange.head
     // The field for the request's own workload is not for others.
     if let before = exchange.original.clientCertificate { ForwardedClientCert.restore(before, in: &head) }
     // Istio traces no copies.
-    if let span = exchange.span {
+    if let span = exchange.tracing.span {
       span.context.unsampled.write(to: &head.headers, span.tracer.policy.propagation)
     }
     let source = ClusterCall.Source(
@@ -30,11 +31,30 @@ final class Mirror: ClusterCallObserver {
     let call = ClusterCall(
       head, body: body, requestMessages: exchange.grpc?.requestMessages.count ?? 0, to: cluster, from: source, terms, worker,
       for: Mirror(worker, body.count))
-    guard let call else { return worker.endMirror(body.count) }
+    guard let call else { return worker.mirrors.end(body.count) }
     call.begin()
   }
 
   func callResponded(_ head: borrowing ResponseHead) {}
   func callReceived(_ bytes: UnsafeBufferPointer<UInt8>) {}
-  func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) { worker.endMirror(bytes) }
+  func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) { worker.mirrors.end(bytes) }
+}
+
+/// The copies that one worker has in flight.
+struct MirrorBudget {
+  private var count = 0
+  private var bytes = 0
+
+  /// False when there is no room for a copy with a body of this size.
+  mutating func begin(_ size: Int) -> Bool {
+    guard count < ProxyLimits.mirrorsMax, bytes + size <= ProxyLimits.mirrorBytesMax else { return false }
+    count += 1
+    bytes += size
+    return true
+  }
+
+  mutating func end(_ size: Int) {
+    count -= 1
+    bytes -= size
+  }
 }

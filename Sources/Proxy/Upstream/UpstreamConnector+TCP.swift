@@ -4,7 +4,7 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-extension Worker {
+extension UpstreamConnector {
   /// Begins to connect an opaque connection's other end; the observer hears how it ended.
   func connectEnd(
     _ target: EndpointAddress, to address: SocketAddress, _ state: ServingState, for forwarding: TCPForwarding
@@ -14,7 +14,7 @@ extension Worker {
     }
     let stream = try upstreamStream(
       to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive)
-    let end = SocketEnd(connecting: stream, address: address, loop: loop, for: forwarding)
+    let end = SocketEnd(connecting: stream, address: address, loop: worker.loop, for: forwarding)
     end.preface = forwarding.proxyHeader
     do throws(SystemError) {
       try end.open()
@@ -55,11 +55,11 @@ extension Worker {
   ) throws(ProxyError.ConnectFailure) -> Socket {
     guard let route = way.endpoint.mesh, let source = way.source, let pair = try? Socket.pair() else { throw .unreachable }
     let near = Socket(adopting: pair.0)
-    let far = SocketEnd(ByteStream(Socket(adopting: pair.1)), address: address, loop: loop)
+    let far = SocketEnd(ByteStream(Socket(adopting: pair.1)), address: address, loop: worker.loop)
     let caller = state.snapshot.workloads[state.snapshot.localWorkloads[source].workload].key
     var head = try way.endpoint.connectRequest(from: Array(caller.utf8), forwardedFor: "unknown")
     if let service = way.service, let line = state.serviceLines[service] { head.headers.set(line) }
-    let carrier = TLSCarrier(far, self)
+    let carrier = TLSCarrier(far, worker)
     let tunnel = UpstreamTunnel(head, to: address, for: carrier)
     let key = UpstreamKey(source: state.sourceNumbers[source], endpoint: way.endpoint.key, security: .mesh)
     let limit = key.connectTimeout(state.snapshot.settings.connectTimeout, way.endpoint)

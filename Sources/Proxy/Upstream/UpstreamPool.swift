@@ -29,7 +29,7 @@ struct UpstreamKey: Hashable {
   /// Copies of requests have connections of their own.
   var isMirror = false
 
-  /// What connections to the endpoint are counted by, upgraded ones with the others.
+  /// The key by which connections to the endpoint are counted, upgraded ones with the others.
   fileprivate var counted: UpstreamKey {
     var key = self
     key.allowsReuse = true
@@ -63,13 +63,13 @@ struct UpstreamTerms {
   var requestsMax = Int.max
   var idleTimeout = ProxyLimits.applicationIdle
   var maxDuration: Duration?
-  /// Of an HTTP/2 connection.
+  /// The most streams on an HTTP/2 connection.
   var streamsMax = Int.max
   var keepAlive: HTTP2KeepAlive?
-  /// Of the cluster it belongs to; nil for applications of this node and pass-through.
-  fileprivate let load: CircuitBreakers?
-  /// Of an application of this node that is called within limits.
-  fileprivate let limits: ApplicationLimits?
+  /// The cluster's circuit breakers; nil for applications of this node and pass-through.
+  let load: CircuitBreakers?
+  /// Set for an application of this node that is called within limits.
+  let limits: ApplicationLimits?
 
   init(_ policy: ConnectionPoolPolicy?, _ load: CircuitBreakers?, _ limits: ApplicationLimits?) {
     self.load = policy == nil ? nil : load
@@ -92,57 +92,6 @@ struct UpstreamTerms {
     maxDuration = [maxDuration, other.maxDuration].compactMap { $0 }.min()
     streamsMax = min(streamsMax, other.streamsMax)
     keepAlive = keepAlive ?? other.keepAlive
-  }
-}
-
-extension Worker {
-  /// Begins to connect. Nil when the cluster has all the connections it may have, and this worker has one of them.
-  func openUpstream(
-    _ key: UpstreamKey, to address: SocketAddress, _ security: UpstreamSecurity, _ policy: ConnectionPoolPolicy?,
-    _ load: CircuitBreakers?, _ limits: ApplicationLimits?, _ state: ServingState, preface: [UInt8] = []
-  ) throws(ProxyError.ConnectFailure) -> HTTP1Upstream? {
-    if !mayConnect(key, policy, load, limits) {
-      // One that lies idle, but may not carry this request, makes room.
-      guard let idle = upstreams.takeOldest(key) else { return nil }
-      idle.close()
-      guard mayConnect(key, policy, load, limits) else { return nil }
-    }
-    let terms = UpstreamTerms(policy, load, limits)
-    counters.upstreamConnects += 1
-    counters.upstreamConnections += 1
-    upstreams.opened(key)
-    do throws(ProxyError.ConnectFailure) {
-      let stream = try upstreamStream(to: address, security, state, keepAlive: (policy ?? limits?.pool)?.keepAlive)
-      let connection = HTTP1Upstream(stream, to: address, key: key, terms: terms, worker: self)
-      connection.preface = preface
-      return connection
-    } catch {
-      upstreamClosed(key, terms)
-      throw error
-    }
-  }
-
-  /// Counts a connection wherever there is a limit; false, and nothing counted, when one is reached.
-  func mayConnect(
-    _ key: UpstreamKey, _ policy: ConnectionPoolPolicy?, _ load: CircuitBreakers?, _ limits: ApplicationLimits?
-  ) -> Bool {
-    let isFirst = !upstreams.hasConnections(key)
-    if let policy, let load, !load.openConnection(policy, isFirst: isFirst) { return false }
-    guard let limits, !limits.load.openConnection(limits.pool, isFirst: isFirst) else { return true }
-    if policy != nil { load?.closedConnection() }
-    return false
-  }
-
-  func upstreamClosed(_ key: UpstreamKey, _ terms: UpstreamTerms) {
-    counters.upstreamConnections -= 1
-    upstreams.closed(key)
-    closed(terms.load)
-    closed(terms.limits?.load)
-  }
-
-  private func closed(_ load: CircuitBreakers?) {
-    load?.closedConnection()
-    wakeNext(of: load)
   }
 }
 

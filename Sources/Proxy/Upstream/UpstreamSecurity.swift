@@ -70,7 +70,7 @@ extension UpstreamTLS {
   }
 }
 
-extension Worker {
+extension UpstreamConnector {
   private func connect(to address: SocketAddress, _ security: UpstreamSecurity) throws(ProxyError.ConnectFailure) -> Socket {
     do throws(SystemError) {
       if case .transparent(let client) = security { return try TransparentProxy.connect(to: address, as: client) }

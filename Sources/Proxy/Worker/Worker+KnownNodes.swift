@@ -1,7 +1,7 @@
 import Networking
 
 extension Worker {
-  /// Ends what connects workloads of this node with those of nodes that the cluster has forgotten.
+  /// Ends the connections between workloads of this node and those of nodes that the cluster has forgotten.
   func endConnections(ofAllBut nodes: KnownNodes) {
     for connection in Array(clientConnections) where connection.caller.port.isMeshInbound {
       if let leaf = connection.caller.tls?.peerChain.first, !nodes.admit(leaf) { connection.close() }

@@ -29,7 +29,7 @@ final class Worker: TurnHandler {
   private var connections: [ObjectIdentifier: any ClientConnection] = [:]
   /// Shared by all workers.
   let overload: OverloadManager
-  var evictionAllowedAt = Instant.zero
+  private(set) lazy var shedder = LoadShedder(of: self)
   private var resumed: [any ClientConnection] = []
   private var woken: [(exchange: Exchange, request: UInt64)] = []
   private(set) var isDraining = false
@@ -45,8 +45,8 @@ final class Worker: TurnHandler {
   let upstreams = UpstreamPool()
   var http2Upstreams = HTTP2UpstreamPool()
   var clusterManager = ClusterManager()
-  /// By the `CircuitBreakers` that counts the connections.
-  var connectionQueues: [ObjectIdentifier: ConnectionQueue] = [:]
+  var connectionQueues = ConnectionQueues()
+  var mirrors = MirrorBudget()
   var telemetry: RequestTelemetry
   var dryRuns = DryRunTelemetry()
   private(set) lazy var audit = AuditTrail(of: self)
@@ -56,33 +56,23 @@ final class Worker: TurnHandler {
   var tokens = TokenVerifier()
   let inboundRequest = InboundRequest()
   var hostAddresses = HostAddresses()
-  /// Open ones.
+  /// The open carriers.
   var carriers: [ObjectIdentifier: TLSCarrier] = [:]
   /// Shared by all workers.
   private let budgets: RateLimitBudgets
   private(set) lazy var rateLimiter = RateLimiter(of: self, budgets)
-  private var logWriter: AccessLogWriter
-  /// Something that is told of a request asks for more of it than its end knows.
-  private(set) var keepsLogNotes = false
-  /// Of workloads that have logs of their own.
-  var scopedLines: ScopedLines?
-  /// Tells services of the mesh of requests.
-  var serviceLogs: (any ServiceLogs)?
-  private var logBytes: [UInt8] = []
-  /// Of `otherAccessLogs`.
-  private var otherLogs: [OtherLog] = []
-  private struct OtherLog {
-    var writer: AccessLogWriter
-    var bytes: [UInt8] = []
-
-    mutating func append(_ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts) {
-      writer.append(record, texts, to: &bytes)
-    }
-  }
+  private(set) lazy var accessLogs = AccessLogs(of: self)
   /// For values that are made and copied at once.
   var scratch: [UInt8] = []
   private var isTurnEndAsked = false
   private var clock = HTTPDate()
+  private(set) lazy var serviceCalls = ServiceCalls(of: self)
+  private(set) lazy var exports = Exports(of: self)
+  private(set) lazy var filters = WorkerFilters(of: self)
+
+  var calls: CallRecorder { CallRecorder(worker: self) }
+  var spans: SpanFactory { SpanFactory(worker: self) }
+  var connector: UpstreamConnector { UpstreamConnector(worker: self) }
 
   init(
     loop: EventLoop, index: Int, state: ServingState, resolver: Resolver, overload: OverloadManager, budgets: RateLimitBudgets,
@@ -95,13 +85,9 @@ final class Worker: TurnHandler {
     self.index = index
     self.state = state
     self.resolver = resolver
-    logWriter = AccessLogWriter(state.options.accessLogFormat)
-    keepsLogNotes = state.asksForPast
-    scopedLines = state.scopedLogs.map { ScopedLines($0) }
-    otherLogs = state.options.otherAccessLogs.map { OtherLog(writer: AccessLogWriter($0.format)) }
     draws = SeededGenerator(seed: seed)
     telemetry = RequestTelemetry(seed: draws.next())
-    serviceLogs = exports
+
   }
 
   deinit { relayScratch.deallocate() }
@@ -117,24 +103,14 @@ final class Worker: TurnHandler {
 
   // MARK: State
 
-  /// Serves `state` from now on. Requests under way finish on the state they began with.
+  /// Serves `state` from now on. Requests in flight finish on the state they began with.
   func install(_ new: ServingState) {
-    let formats = [state, new].map { [$0.options.accessLogFormat] + $0.options.otherAccessLogs.map(\.format) }
-    if formats[0] != formats[1] {
-      flushLog()
-      logWriter = AccessLogWriter(new.options.accessLogFormat)
-      otherLogs = new.options.otherAccessLogs.map { OtherLog(writer: AccessLogWriter($0.format)) }
-    }
+    accessLogs.prepare(for: new)
     exports.prepare(for: new)
-    keepsLogNotes = new.asksForPast
-    if scopedLines?.logs !== new.scopedLogs {
-      scopedLines?.flush()
-      scopedLines = new.scopedLogs.map { ScopedLines($0) }
-    }
     let (old, known) = (state, state.knownNodes)
     state = new
     clusterManager.install(new.snapshot, new.loads)
-    connectionQueues = connectionQueues.filter { !$0.value.isEmpty }
+    connectionQueues.removeEmpty()
     telemetry.install(new)
     dryRuns.install(new)
     filters.install(new)
@@ -199,13 +175,25 @@ final class Worker: TurnHandler {
     for listener in Array(ports.keys) + Array(names.keys) { close(listener) }
   }
 
-  /// Whether what came by `port` and is passed through to this address would come back for ever. A gateway of this node has
+  /// Whether a call that came by `port` and is passed through to this address would come back for ever. A gateway of this node has
   /// routes of its own: workloads call it like any other server.
   func leadsBack(to address: SocketAddress, from port: ListeningPort) -> Bool {
     ports.values.contains { own in
       own.address.port == address.port && (own.address.ip == address.ip || own.isOnAnyAddress)
         && (port.isGateway || !own.isGateway)
     }
+  }
+
+  /// The destination of a port that `run --forward` has opened. Programs that follow `http_proxy` ask the mesh for its address like for
+  /// any other, and mean the service behind it.
+  func forwardTarget(at address: IPAddress, port: UInt16) -> DownstreamConnectionInfo.Destination? {
+    for open in ports.values where open.address.port == port {
+      guard case .forward(_, let host, let number) = open.listener.kind, let own = open.address.ip,
+        own == address || own.isUnspecified
+      else { continue }
+      return DownstreamConnectionInfo.Destination(host: Array(host.utf8), port: number)
+    }
+    return nil
   }
 
   /// Ends everything at once.
@@ -228,7 +216,7 @@ final class Worker: TurnHandler {
   // MARK: Connections
 
   func accepted(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
-    guard admits(peer, descriptor: socket.descriptor) else { return }
+    guard shedder.admits(peer, descriptor: socket.descriptor) else { return }
     let local = port.isOnAnyAddress ? socket.localAddress ?? port.address : port.address
     // An outbound port lends its workload's identity: only programs of this host may use it.
     if port.lendsIdentity, !port.isCapturedOutbound, !Self.isOfThisHost(peer, connectedTo: local) {
@@ -240,9 +228,9 @@ final class Worker: TurnHandler {
       let caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
       serveHTTP(ByteStream(socket), from: caller)
     } else if port.isCapturedOutbound {
-      serveCapturedOutbound(socket, from: peer, on: port)
+      CapturedOutbound(worker: self).serve(socket, from: peer, on: port)
     } else if port.isCapturedInbound {
-      serveCapturedInbound(socket, from: peer, on: port)
+      CapturedInbound(worker: self).serve(socket, from: peer, on: port)
     } else {
       let connection = AcceptedConnection(socket, from: peer, connectedTo: local, on: port, worker: self)
       add(connection)
@@ -267,6 +255,22 @@ final class Worker: TurnHandler {
     let connection = HTTP1Downstream(stream, from: caller, worker: self)
     add(connection)
     connection.open(received: received)
+  }
+
+  /// Takes a connection that is opaque, or whose first bytes have to tell.
+  ///
+  /// - Parameter received: bytes that were read from it already.
+  func forward(
+    _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, received: [UInt8] = []
+  ) {
+    let end = SocketEnd(stream, early: received, address: caller.address, loop: loop)
+    let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: self)
+    do throws(SystemError) {
+      try end.open()
+    } catch {
+      return end.close(abortively: true)
+    }
+    forwarding.open()
   }
 
   /// Whether a peer is a program of this host: it has a loopback address, or the one it connected to, or a Unix socket.
@@ -303,53 +307,6 @@ final class Worker: TurnHandler {
     askForTurnEnd()
   }
 
-  private(set) lazy var serviceCalls = ServiceCalls(of: self)
-
-  /// What is told to services of the mesh that watch it.
-  private(set) lazy var exports = Exports(of: self)
-
-  private(set) lazy var filters = WorkerFilters(of: self)
-
-  // MARK: Mirrors
-
-  private var mirrors = 0
-  private var mirrorBytes = 0
-
-  /// Counts a copy of a request; false when there are enough of them under way.
-  func beginMirror(_ bytes: Int) -> Bool {
-    guard mirrors < ProxyLimits.mirrorsMax, mirrorBytes + bytes <= ProxyLimits.mirrorBytesMax else {
-      counters.mirrorsDropped += 1
-      return false
-    }
-    mirrors += 1
-    mirrorBytes += bytes
-    return true
-  }
-
-  func endMirror(_ bytes: Int) {
-    mirrors -= 1
-    mirrorBytes -= bytes
-  }
-
-  // MARK: Log
-
-  /// Appends a line; lines leave together at the end of the turn.
-  func log(_ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts) {
-    logWriter.append(record, texts, to: &logBytes)
-    for index in otherLogs.indices { otherLogs[index].append(record, texts) }
-    if logBytes.count >= ProxyLimits.logBatchBytes { flushLog() } else { askForTurnEnd() }
-  }
-
-  private func flushLog() {
-    guard !logBytes.isEmpty else { return }
-    state.options.accessLog?(logBytes)
-    logBytes.removeAll(keepingCapacity: true)
-    for (index, output) in state.options.otherAccessLogs.enumerated() where otherLogs.indices.contains(index) {
-      output.sink(otherLogs[index].bytes)
-      otherLogs[index].bytes.removeAll(keepingCapacity: true)
-    }
-  }
-
   func noteHandshakeFailure(_ reason: String) { counters.lastHandshakeFailure = reason }
 
   func askForTurnEnd() {
@@ -360,8 +317,7 @@ final class Worker: TurnHandler {
 
   func turnEnded() {
     isTurnEndAsked = false
-    flushLog()
-    scopedLines?.flush()
+    accessLogs.flush()
     audit.flush()
     // Before new requests, which would take the connection from those that have waited for it.
     let exchanges = woken
@@ -373,75 +329,5 @@ final class Worker: TurnHandler {
     let connections = resumed
     resumed = []
     for connection in connections { connection.process() }
-  }
-}
-
-/// Plain counts of one worker; added up over workers for `status` and metrics.
-public struct ProxyCounters: Sendable, Hashable {
-  public var connectionsAccepted: UInt64 = 0
-  /// Closed at once because a worker has all it may have.
-  public var connectionsRefused: UInt64 = 0
-  /// Idle, and closed to make room for others.
-  public var connectionsEvicted: UInt64 = 0
-  public var acceptsExhausted: UInt64 = 0
-  public var handshakeFailures: UInt64 = 0
-  /// TLS handshakes with clients, and those of them that continued an earlier session.
-  public var handshakes: UInt64 = 0
-  public var handshakesResumed: UInt64 = 0
-  public var headerTimeouts: UInt64 = 0
-  public var http2Connections: UInt64 = 0
-  /// Connections whose peer broke HTTP/2.
-  public var http2Errors: UInt64 = 0
-  public var requests: UInt64 = 0
-  public var requestsRefused: UInt64 = 0
-  public var localReplies: UInt64 = 0
-  public var retries: UInt64 = 0
-  /// Copies of requests that were not sent because too many were under way.
-  public var mirrorsDropped: UInt64 = 0
-  public var upstreamConnects: UInt64 = 0
-  public var upstreamConnectFailures: UInt64 = 0
-  /// TLS handshakes with servers and other nodes, and those of them that continued an earlier session.
-  public var upstreamHandshakes: UInt64 = 0
-  public var upstreamHandshakesResumed: UInt64 = 0
-  /// Open now, idle ones included.
-  public var upstreamConnections: Int64 = 0
-  public var lastHandshakeFailure: String?
-
-  /// Counts a handshake with a client; nil without TLS.
-  mutating func shookHands(resumed: Bool?) {
-    guard let resumed else { return }
-    handshakes += 1
-    if resumed { handshakesResumed += 1 }
-  }
-
-  /// Counts a handshake with a server or another node; nil without TLS.
-  mutating func shookHandsUpstream(resumed: Bool?) {
-    guard let resumed else { return }
-    upstreamHandshakes += 1
-    if resumed { upstreamHandshakesResumed += 1 }
-  }
-
-  mutating func add(_ other: ProxyCounters) {
-    connectionsAccepted &+= other.connectionsAccepted
-    connectionsRefused &+= other.connectionsRefused
-    connectionsEvicted &+= other.connectionsEvicted
-    acceptsExhausted &+= other.acceptsExhausted
-    handshakeFailures &+= other.handshakeFailures
-    handshakes &+= other.handshakes
-    handshakesResumed &+= other.handshakesResumed
-    headerTimeouts &+= other.headerTimeouts
-    http2Connections &+= other.http2Connections
-    http2Errors &+= other.http2Errors
-    requests &+= other.requests
-    requestsRefused &+= other.requestsRefused
-    localReplies &+= other.localReplies
-    retries &+= other.retries
-    mirrorsDropped &+= other.mirrorsDropped
-    upstreamConnects &+= other.upstreamConnects
-    upstreamConnectFailures &+= other.upstreamConnectFailures
-    upstreamHandshakes &+= other.upstreamHandshakes
-    upstreamHandshakesResumed &+= other.upstreamHandshakesResumed
-    upstreamConnections &+= other.upstreamConnections
-    lastHandshakeFailure = lastHandshakeFailure ?? other.lastHandshakeFailure
   }
 }

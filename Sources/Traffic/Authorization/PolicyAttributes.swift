@@ -1,6 +1,6 @@
 import Primitives
 
-/// Who is at the other end of a connection, as its certificate proves, in the forms that policies ask for.
+/// The peer of a connection, as its certificate proves, in the forms that policies match.
 public final class PeerIdentity: Sendable {
   /// `trust.domain/ns/namespace/sa/account`: the SPIFFE id without its scheme.
   public let principal: [UInt8]
@@ -19,7 +19,7 @@ public final class PeerIdentity: Sendable {
   }
 }
 
-/// What a verified token says of a request.
+/// The claims of a verified token.
 public final class VerifiedClaims: Sendable {
   let claims: JSONValue
   /// Issuer and subject.
@@ -50,7 +50,7 @@ public final class VerifiedClaims: Sendable {
   private static let alwaysSpaceDelimited = ["scope", "permission"]
 }
 
-/// What a connection to a workload says to its policies; a request adds itself and its token. One for as many calls as say the same.
+/// The attributes of a connection that policies match, with a request's claims. One value serves all calls that have the same.
 public final class PolicyAttributes: Sendable {
   /// nil: the peer has shown no identity.
   public let peer: PeerIdentity?
@@ -59,7 +59,7 @@ public final class PolicyAttributes: Sendable {
   public let remoteAddress: [UInt8]
   public let destinationAddress: [UInt8]
   public let destinationPort: UInt16
-  /// Of the TLS handshake; nil without one.
+  /// The server name of the TLS handshake; nil without one.
   public let serverName: [UInt8]?
   public let claims: VerifiedClaims?
 

@@ -22,13 +22,13 @@ public final class RateLimitBudgets: Sendable {
 
   public func borrow(from lender: any RateLimitLender) { book.withLock { $0.lender = lender } }
 
-  /// What the node has borrowed and not used, for others.
+  /// Returns the tokens that the node has borrowed and not used, for other nodes.
   public func giveBack(_ budget: [UInt8]) -> Int {
     let found = book.withLock { $0.found[budget] }
     return found?.allowance.giveBack(at: EventLoop.monotonicNow()) ?? 0
   }
 
-  /// What this node knows to be left of a budget; nil when it has not had to know lately.
+  /// The rest of a budget as this node knows it; nil when it has not used the budget lately.
   public func standing(of budget: [UInt8]) -> (remaining: Int, resetSeconds: Int)? {
     book.withLock { $0.found[budget] }?.allowance.standing(at: EventLoop.monotonicNow())
   }
@@ -68,7 +68,7 @@ struct Generations<Value> {
   }
 }
 
-/// What the node has borrowed of one budget, and which workers have requests that wait for more.
+/// The node's loan from one budget, and the workers whose requests wait for more.
 final class RateLimitBudget: Sendable {
   let allowance: RateLimitAllowance
   private let lender: any RateLimitLender

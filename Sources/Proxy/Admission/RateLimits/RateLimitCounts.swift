@@ -2,7 +2,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// What became of requests by the rate limits of the whole mesh, as one worker has counted: by domain, under Envoy's names.
+/// One worker's counts of the global rate limits' decisions: by domain, under Envoy's names.
 struct RateLimitCounts {
   private struct Count {
     var ok: UInt64 = 0

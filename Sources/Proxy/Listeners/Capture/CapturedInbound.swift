@@ -3,38 +3,22 @@ import Primitives
 import SnapshotModel
 import Traffic
 
-// Connections to a workload's own port that TPROXY has delivered. Nodes come by the mesh port, so these callers have no identity.
-extension Worker {
-  func serveCapturedInbound(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
+/// Serves connections to a workload's own port that TPROXY has delivered. Nodes come by the mesh port, so these callers have no identity.
+struct CapturedInbound {
+  let worker: Worker
+
+  func serve(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
     guard let original = socket.localAddress else { return }
     let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
-    guard let target = state.capturedTarget(of: caller),
-      state.policies[target.localWorkload]?.demandsMutualTLS(onPort: target.port) != true
+    guard let target = worker.state.capturedTarget(of: caller),
+      worker.state.policies[target.localWorkload]?.demandsMutualTLS(onPort: target.port) != true
     else {
-      counters.connectionsRefused += 1
+      worker.counters.connectionsRefused += 1
       return socket.resetOnClose()
     }
     let request = TCPRequest(host: [], port: target.port)
     let input = TCPRouteInput(way: .inbound(target), request: request, source: nil, sourceLocal: nil)
-    forward(ByteStream(socket), from: caller, for: input)
-  }
-}
-
-extension ServingState {
-  func capturedTarget(of caller: DownstreamConnectionInfo) -> InboundTarget? {
-    guard let port = caller.localAddress.port, let listening = caller.port.address.ip else { return nil }
-    if caller.port.isInContainer { return inboundTargets.at(.ip(listening, port: port)) }
-    return inboundTargets.at(caller.localAddress) ?? inboundTargets.byPort[port]
-  }
-}
-
-extension Exchange {
-  /// False when the workload has gone since the connection was accepted.
-  func identifyCapturedInbound() -> Bool {
-    guard let target = state.capturedTarget(of: caller) else { return false }
-    peers.inbound = target
-    peers.destination = snapshot.localWorkloads[target.localWorkload].workload
-    return true
+    worker.forward(ByteStream(socket), from: caller, for: input)
   }
 }
 

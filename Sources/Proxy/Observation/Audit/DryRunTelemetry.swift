@@ -21,10 +21,10 @@ struct DryRunTelemetry {
   /// Found once for each state, whose policies are objects of their own.
   private var known: [Key: Cells] = [:]
   private var generation: UInt64 = 0
-  /// What the policies said that are counted.
+  /// The rules of the policies that are counted.
   private var rules: [DryRunMetrics.Policy: AuthorizationRules] = [:]
 
-  /// What was counted of a policy that has changed says nothing of the new one.
+  /// Restarts the counts of policies that have changed: they say nothing about the new rules.
   mutating func install(_ state: ServingState) {
     generation = state.generation
     known = [:]

@@ -5,7 +5,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// What one worker tells one receiver in the name of one workload: gathered for some seconds, then sent as one message.
+/// One worker's telemetry for one receiver in the name of one workload: gathered for some seconds, then sent as one message.
 final class Export: TimerHandler {
   struct Key: Hashable {
     var receiver: TelemetryReceiver
@@ -25,7 +25,7 @@ final class Export: TimerHandler {
   private var lines: LogRecordWriter?
   private var queue = ExportQueue()
   private var timer = TimerToken.none
-  /// Of Envoy's access-log service.
+  /// The stream to Envoy's access-log service.
   private var stream: ServiceStream?
 
   init(_ key: Key, resource: [(name: String, value: String)], node: String, _ worker: Worker) {
@@ -115,7 +115,9 @@ final class Export: TimerHandler {
   }
 
   private func call(_ batch: ExportQueue.Batch) {
-    let isCalled = worker.call(key.receiver, request(batch), for: key.workload) { [self] verdict in ended(batch, verdict) }
+    let isCalled = worker.serviceCalls.call(key.receiver, request(batch), for: key.workload) { [self] verdict in
+      ended(batch, verdict)
+    }
     // Nobody knows the receiver's service now.
     if !isCalled { worker.loop.schedule(after: .zero) { [self] in ended(batch, .later(after: nil)) } }
   }
@@ -157,10 +159,10 @@ final class Export: TimerHandler {
     }
     let source = (node: node, cluster: resource.first?.value ?? "", log: key.receiver.logName)
     let message = AccessLogEntry.message(batch.bytes, isTCP: isTCP, source: source)
-    // What is written before the stream is open is not known to have left.
+    // A batch that is written before the stream is open is not known to have left.
     var first: ExportQueue.Batch? = batch
-    let opened = worker.open(
-      "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs", of: key.receiver, message, for: key.workload
+    let opened = ServiceStream.open(
+      "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs", of: key.receiver, message, for: key.workload, on: worker
     ) { [self] isOpen in
       if !isOpen { stream = nil }
       guard let sent = first else { return }

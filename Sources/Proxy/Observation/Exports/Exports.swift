@@ -9,7 +9,7 @@ import Traffic
 ///
 /// Each worker sends its own, in the name of the workload that they are of: no lock, and no order between workers, which receivers do
 /// not ask for. All of them together wait in `TelemetryLimits.exportBytesMax`.
-final class Exports: ServiceLogs {
+final class Exports {
   private unowned let worker: Worker
   private var all: [Export.Key: Export] = [:]
   /// By the tracer that the present state has.
@@ -17,11 +17,11 @@ final class Exports: ServiceLogs {
   private var latestRecorder: SpanRecorder?
   private var logs: [LogPlace: [Export]] = [:]
   private struct LogPlace: Hashable {
-    /// Of the state that knows the workload by this index.
+    /// The generation of the state that knows the workload by this index.
     var generation: UInt64
     var workload: Int
   }
-  /// What those have sent that are gone.
+  /// The counts of exports that are gone.
   private var past: [ExportStatus.Subject: ExportCounts] = [:]
 
   /// From the loop's clock to Unix time, in nanoseconds, and until when that holds.
@@ -111,28 +111,7 @@ final class Exports: ServiceLogs {
   }
 }
 
-extension ServingState {
-  /// Whether the workload is still there, and its receiver still to be told.
-  func tells(_ key: Export.Key) -> Bool {
-    guard let local = localWorkload(key: key.workload), let telemetry = snapshot.localWorkloads[local].telemetry else {
-      return false
-    }
-    return [telemetry.client, telemetry.server].contains { side in
-      guard let format = key.format else { return side.tracing?.receiver == key.receiver }
-      return side.logs?.contains { $0.format == format && $0.output == .service(key.receiver) } ?? false
-    }
-  }
-
-  /// Whether there is a receiver to be seen.
-  fileprivate func reaches(_ key: Export.Key) -> Bool {
-    guard let local = localWorkload(key: key.workload),
-      let cluster = snapshot.localWorkloads[local].calledServices[key.receiver.service]
-    else { return false }
-    return snapshot.clusters[cluster].endpoints.contains { $0.health == .healthy }
-  }
-}
-
-/// What has become of what was sent to a receiver.
+/// The outcome of the exports to one receiver.
 public struct ExportStatus: Sendable, Hashable {
   public struct Subject: Sendable, Hashable {
     /// `host:port`
@@ -143,7 +122,7 @@ public struct ExportStatus: Sendable, Hashable {
   public var subject: Subject
   public var counts: ExportCounts
 
-  /// Those of several workers and workloads, added up.
+  /// Adds up the statuses of several workers and workloads.
   static func sums(_ all: some Sequence<ExportStatus>) -> [ExportStatus] {
     var sums: [Subject: ExportCounts] = [:]
     for status in all { sums[status.subject, default: ExportCounts()].add(status.counts) }

@@ -12,7 +12,7 @@ extension ServiceCall.Request {
   /// - Parameter message: as `OTLPMessage` builds it.
   init?(_ signal: OTLPSignal, _ message: [UInt8], to receiver: TelemetryReceiver) {
     if case .otlpHTTP(let path) = receiver.form {
-      // What is written is the path of traces.
+      // The configured path is that of traces.
       let base = path.hasSuffix(OTLPSignal.traces.path) ? String(path.dropLast(OTLPSignal.traces.path.count)) : nil
       self.init(postTo: base.map { $0 + signal.path } ?? path, of: receiver, message, type: "application/x-protobuf")
     } else {
@@ -72,21 +72,5 @@ extension ExportVerdict {
     self.init(
       grpcStatus: GRPCStatus.read(end) ?? GRPCStatus.read(headers) ?? 14, details: value("grpc-status-details-bin", end),
       message: answer.message ?? [])
-  }
-}
-
-extension Worker {
-  /// Sends a request to a receiver in the name of a workload of this node, by `WorkloadFacts.key`.
-  ///
-  /// - Returns: false, and nobody hears anything, when the mesh has no such service now.
-  func call(
-    _ receiver: TelemetryReceiver, _ request: ServiceCall.Request?, for workload: String,
-    then: @escaping (ExportVerdict) -> Void
-  ) -> Bool {
-    guard let request, let own = state.localWorkload(key: workload) else { return false }
-    let call = serviceCalls.call(receiver.service, request, for: own, in: state) { answer in
-      then(ExportVerdict(answer, isGRPC: request.isGRPC))
-    }
-    return call != nil
   }
 }

@@ -32,11 +32,3 @@ final class LogNotes {
     responseEnded = now
   }
 }
-
-extension Exchange {
-  /// At the beginning of a request that is logged.
-  func beginNotes() {
-    info.startMilliseconds = wallClockMilliseconds()
-    info.notes = worker.keepsLogNotes ? LogNotes() : nil
-  }
-}

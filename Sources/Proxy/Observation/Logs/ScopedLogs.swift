@@ -17,7 +17,7 @@ final class ScopedLogs: Sendable {
     let output: Int
     let filter: AttributeExpression?
   }
-  /// Of one local workload; nil where it logs as the mesh does.
+  /// The logs of one local workload; nil where it logs as the mesh does.
   struct Sides: Sendable {
     var client: [Log]?
     var server: [Log]?
@@ -106,49 +106,4 @@ struct ScopedLines {
 struct LoggedEnds {
   var client: Int?
   var server: Int?
-}
-
-extension Worker {
-  /// Writes down one call in the logs of both its ends, in each of them once.
-  func log(
-    _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, _ attributes: some CallAttributes, by logs: ScopedLogs,
-    of ends: LoggedEnds, in state: ServingState
-  ) {
-    var isMeshs = ends.client == nil && ends.server == nil
-    var done: UInt64 = 0
-    for (local, isClient) in [(ends.client, true), (ends.server, false)] {
-      guard let local, logs.sides.indices.contains(local) else { continue }
-      guard let own = isClient ? logs.sides[local].client : logs.sides[local].server else {
-        isMeshs = true
-        continue
-      }
-      for log in own {
-        let bit: UInt64 = log.output < 64 ? 1 << UInt64(log.output) : 0
-        guard done & bit == 0, log.filter?.holds(for: attributes) ?? true else { continue }
-        done |= bit
-        write(record, texts, to: log.output, of: logs, for: local, in: state)
-      }
-    }
-    if isMeshs, state.options.accessLog != nil { self.log(record, texts) }
-  }
-
-  private func write(
-    _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, to output: Int, of logs: ScopedLogs, for local: Int,
-    in state: ServingState
-  ) {
-    switch logs.outputs[output] {
-    case .nothing: break
-    case .service(let receiver, let format):
-      if case .accessLog(let isTCP) = receiver.form, isTCP != (record.loggedProtocol == .tcp) { return }
-      serviceLogs?.log(record, texts, to: receiver, format: format, of: local, in: state)
-    case .file(let format, let sink):
-      guard scopedLines?.logs === logs else {
-        // The call began under other settings than the worker has now.
-        var (writer, line) = (AccessLogWriter(format), [UInt8]())
-        writer.append(record, texts, to: &line)
-        return sink(line)
-      }
-      if scopedLines?.append(record, texts, to: output) == true { scopedLines?.flush() } else { askForTurnEnd() }
-    }
-  }
 }

@@ -2,7 +2,7 @@ import Primitives
 import Telemetry
 import Traffic
 
-/// What one worker keeps of requests that have ended, and tells those who look at what passes.
+/// One worker's store of requests that have ended, and its taps.
 struct KeptRequests {
   /// Before this moment an ordinary request is not looked at any further.
   private(set) var nextOrdinary = Instant.zero

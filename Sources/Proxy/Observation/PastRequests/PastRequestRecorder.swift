@@ -6,35 +6,43 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// Tries of a request that came to nothing, apart from the exchange: few requests have any.
+/// The failed attempts of a request, apart from the exchange: few requests have any.
 final class FailedAttempts {
   fileprivate(set) var tries: [PastRequest.Try] = []
 }
 
-// What is kept of a request for whoever asks why it failed.
-extension Exchange {
-  /// All that an ordinary request pays for it.
+/// Keeps a request that has ended for `mesh-node explain`, and shows it to taps.
+struct PastRequestRecorder {
+  let exchange: Exchange
+
+  private var worker: Worker { exchange.worker }
+  private var snapshot: MeshSnapshot { exchange.snapshot }
+  private var caller: DownstreamConnectionInfo { exchange.caller }
+  private var now: Instant { exchange.now }
+
+  /// An ordinary request pays for this check alone.
   ///
   /// - Parameter isTraced: as all nodes on its way have decided, which so keep the whole of it.
   @inline(__always) func keepIfTelling(isTraced: Bool) {
     guard
-      isTraced && now >= worker.kept.nextTraced || info.status >= 400 || info.status == 0 || !info.flags.isEmpty
+      isTraced && now >= worker.kept.nextTraced || exchange.info.status >= 400 || exchange.info.status == 0
+        || !exchange.info.flags.isEmpty
         || now >= worker.kept.nextOrdinary
-        || now.nanoseconds &- info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds
-        || isGRPC && grpc?.status ?? 0 != 0
+        || now.nanoseconds &- exchange.info.began.nanoseconds >= PastRequestLimits.slowerThanUsualNanoseconds
+        || exchange.isGRPC && exchange.grpc?.status ?? 0 != 0
     else { return }
     keepOrTell(isTraced: isTraced)
   }
 
   @inline(never) func keepOrTell(isTraced: Bool) {
-    let took = now.nanoseconds &- info.began.nanoseconds
-    let isFailed = info.status >= 400 || info.status == 0 || grpc?.status ?? 0 != 0
+    let took = now.nanoseconds &- exchange.info.began.nanoseconds
+    let isFailed = exchange.info.status >= 400 || exchange.info.status == 0 || exchange.grpc?.status ?? 0 != 0
     if worker.kept.isTapped { tellTaps(took, isFailed: isFailed) }
-    guard head.headers.contains(.requestID) else { return }
-    let place = routing.cluster ?? -1 - (peers.inbound?.localWorkload ?? 0)
+    guard exchange.head.headers.contains(.requestID) else { return }
+    let place = exchange.routing.cluster ?? -1 - (exchange.peers.inbound?.localWorkload ?? 0)
     let workers = worker.workerCount
-    // What follows another protocol lasts as long as both sides like.
-    let time = info.status == 101 ? 0 : took
+    // An upgraded connection lasts as long as both sides like.
+    let time = exchange.info.status == 101 ? 0 : took
     guard
       let interest = worker.kept.interest(
         isFailed: isFailed, took: time, isTraced: isTraced, cluster: place, at: now, workers: workers)
@@ -47,13 +55,16 @@ extension Exchange {
 
   private func tellTaps(_ took: UInt64, isFailed: Bool) {
     // The calling node tells of calls within the mesh.
-    guard peers.inbound == nil || caller.peer == nil else { return }
-    let bytes = head.headers.bytes
-    let names = (source: snapshot.name(ofWorkload: peers.source), service: serviceName, workload: workloadName)
+    guard exchange.peers.inbound == nil || caller.peer == nil else { return }
+    let bytes = exchange.head.headers.bytes
+    let names = (
+      source: snapshot.name(ofWorkload: exchange.peers.source), service: serviceName, workload: workloadName
+    )
     worker.kept.pass(at: now, workers: worker.workerCount) { filter in
       filter.admits(
-        method: bytes.span.extracting(head.methodName), path: bytes.span.extracting(original.target ?? head.path),
-        status: info.status, isFailed: isFailed)
+        method: bytes.span.extracting(exchange.head.methodName),
+        path: bytes.span.extracting(exchange.original.target ?? exchange.head.path),
+        status: exchange.info.status, isFailed: isFailed)
         && filter.admits(caller: names.source, service: names.service, workload: names.workload)
     } _: {
       pastRequest(took)
@@ -62,46 +73,52 @@ extension Exchange {
 
   // MARK: Names
 
-  private var workloadName: String { snapshot.name(ofWorkload: peers.destination ?? attempt.endpoint?.workload) }
+  private var workloadName: String {
+    snapshot.name(ofWorkload: exchange.peers.destination ?? exchange.attempt.endpoint?.workload)
+  }
 
-  /// Also of what was called in vain.
+  /// Also the name of a service that could not be called.
   private var serviceName: String {
-    if let inbound = peers.inbound { return inbound.service.map(snapshot.name(ofService:)) ?? "" }
-    if let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) {
+    if let inbound = exchange.peers.inbound { return inbound.service.map(snapshot.name(ofService:)) ?? "" }
+    if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
       return snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
     }
-    let host = wantedCluster.split(separator: "|").last.map(String.init) ?? head.headers.text(head.host)
+    let host = wantedCluster.split(separator: "|").last.map(String.init) ?? exchange.head.headers.text(exchange.head.host)
     return snapshot.firstService { $0.host == host }.map(snapshot.name(ofService:)) ?? ""
   }
 
   /// The name of the cluster, whether it exists or not.
   private var wantedCluster: String {
-    guard case .noCluster(let index, _) = routing.plan.outcome, case .forward(let destinations)? = route?.action,
+    guard case .noCluster(let index, _) = exchange.routing.plan.outcome,
+      case .forward(let destinations)? = exchange.route?.action,
       destinations.indices.contains(index)
-    else { return clusterName }
+    else { return exchange.clusterName }
     return destinations[index].clusterName
   }
 
   // MARK: The record
 
   private func pastRequest(_ took: UInt64) -> PastRequest {
-    let headers = head.headers
+    let headers = exchange.head.headers
     var request = PastRequest(
-      id: text(headers.value(.requestID)), side: isGateway ? .gateway : peers.sourceLocal != nil ? .caller : .workload,
-      protocol: isGRPC ? "grpc" : "http", began: wallClockMicroseconds() &- took / 1000, duration: took / 1000,
-      source: snapshot.name(ofWorkload: peers.source), revision: snapshot.revision)
+      id: text(headers.value(.requestID)),
+      side: exchange.isGateway ? .gateway : exchange.peers.sourceLocal != nil ? .caller : .workload,
+      protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockMicroseconds() &- took / 1000, duration: took / 1000,
+      source: snapshot.name(ofWorkload: exchange.peers.source), revision: snapshot.revision)
     let told = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
-    request.trace = (traceID ?? told?.traceID)?.text
+    request.trace = (exchange.tracing.traceID ?? told?.traceID)?.text
     (request.workload, request.service) = (workloadName, serviceName)
-    request.method = text(head.methodName)
+    request.method = text(exchange.head.methodName)
     request.path = text(pathAsSent)
-    request.host = text(head.authority)
-    (request.status, request.grpcStatus) = (info.status, grpc?.status)
-    (request.flags, request.details, request.transportFailure) = (info.flags.text, info.details, info.transportFailure)
-    request.requestBytes = UInt64(head.receivedBytes) + info.requestBodyBytes
-    request.responseBytes = info.responseHeadBytes + info.responseBodyBytes
-    request.tries = retries.failures?.tries ?? []
-    if let application = inboundAdmission?.application(in: state) {
+    request.host = text(exchange.head.authority)
+    (request.status, request.grpcStatus) = (exchange.info.status, exchange.grpc?.status)
+    (request.flags, request.details, request.transportFailure) = (
+      exchange.info.flags.text, exchange.info.details, exchange.info.transportFailure
+    )
+    request.requestBytes = UInt64(exchange.head.receivedBytes) + exchange.info.requestBodyBytes
+    request.responseBytes = exchange.info.responseHeadBytes + exchange.info.responseBodyBytes
+    request.tries = exchange.retries.failures?.tries ?? []
+    if let application = exchange.inboundAdmission?.application(in: exchange.state) {
       request.application = AddressForm.hostPort(application.host, application.port)
     }
     return request
@@ -109,64 +126,69 @@ extension Exchange {
 
   /// Before any rewrite, without the query.
   private var pathAsSent: Range<Int> {
-    guard let target = original.target else { return head.path }
-    let end = target.first { head.headers.bytes[$0] == 0x3F } ?? target.upperBound
+    guard let target = exchange.original.target else { return exchange.head.path }
+    let end = target.first { exchange.head.headers.bytes[$0] == 0x3F } ?? target.upperBound
     return target.lowerBound..<end
   }
 
   private func text(_ range: Range<Int>?) -> String {
     guard let range else { return "" }
-    return head.headers.text(range.lowerBound..<min(range.upperBound, range.lowerBound + PastRequestLimits.textBytesMax))
+    return exchange.head.headers.text(
+      range.lowerBound..<min(range.upperBound, range.lowerBound + PastRequestLimits.textBytesMax))
   }
 
-  // MARK: How it was decided
+  // MARK: Decisions
 
   /// Adds rules, endpoints and policies, which takes longer than all the rest.
   private func account(in request: inout PastRequest) {
-    if peers.inbound == nil { request.routing = pastRouting }
-    if let target = inboundAdmission?.target ?? peers.inbound {
-      let own = target.isNew ? worker.state : state
+    if exchange.peers.inbound == nil { request.routing = pastRouting }
+    if let target = exchange.inboundAdmission?.target ?? exchange.peers.inbound {
+      let own = target.isNew ? worker.state : exchange.state
       request.access = own.policies(at: target)?.account(
-        of: state.call(InboundRequest(head), from: caller, peers.sourceLocal, to: target, of: own),
+        of: exchange.state.call(
+          InboundRequest(exchange.head), from: caller, exchange.peers.sourceLocal, to: target, of: own),
         at: own.snapshot.name(ofWorkload: own.snapshot.localWorkloads[target.localWorkload].workload),
-        isDenied: inboundAdmission?.isDenied ?? false)
-    } else if isGateway, let gateway = caller.gateway(in: state) {
-      request.access = policies(at: gateway, on: routing.plan.route)?.account(
-        of: state.gatewayCall(InboundRequest(head), from: caller, pipeline?.gateway.claims), at: "the gateway",
-        isDenied: info.details.hasPrefix("rbac_access_denied"))
+        isDenied: exchange.inboundAdmission?.isDenied ?? false)
+    } else if exchange.isGateway, let gateway = caller.gateway(in: exchange.state) {
+      request.access = exchange.policies(at: gateway, on: exchange.routing.plan.route)?.account(
+        of: exchange.state.gatewayCall(InboundRequest(exchange.head), from: caller, exchange.pipeline?.gateway.claims),
+        at: "the gateway",
+        isDenied: exchange.info.details.hasPrefix("rbac_access_denied"))
     }
   }
 
   private var pastRouting: PastRequest.Routing? {
-    guard let table = routeTable else { return nil }
-    var asked = head
-    if original.target != nil {
-      let query = head.query.map { head.headers.copy($0) }
-      asked.setTarget(path: head.headers.copy(pathAsSent), query: query)
+    guard let table = exchange.routeTable else { return nil }
+    var asked = exchange.head
+    if exchange.original.target != nil {
+      let query = exchange.head.query.map { exchange.head.headers.copy($0) }
+      asked.setTarget(path: exchange.head.headers.copy(pathAsSent), query: query)
     }
-    var context = routeContext
-    if isGateway, let gateway = caller.gateway(in: state) {
+    var context = exchange.routeContext
+    if exchange.isGateway, let gateway = caller.gateway(in: exchange.state) {
       context = RequestContext(port: snapshot.gateways[gateway].port, isHTTPS: caller.isTLS)
     }
     var past = PastRequest.Routing(
-      asked, context, pipeline?.gateway.claims, by: routing.plan, in: table, cluster: wantedCluster)
-    past.timeout = timers.timeLimit.map(milliseconds)
-    if let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) {
+      asked, context, exchange.pipeline?.gateway.claims, by: exchange.routing.plan, in: table, cluster: wantedCluster)
+    past.timeout = exchange.timers.timeLimit.map(exchange.milliseconds)
+    if let cluster = exchange.routing.cluster, snapshot.clusters.indices.contains(cluster) {
       past.add(
-        info.flags.contains(.noHealthyUpstream) ? nil : attempt.endpoint, of: snapshot.clusters[cluster],
-        routing.clusterState?.balancer, tried: retries.failures?.tries.count ?? 0, at: now, snapshot)
+        exchange.info.flags.contains(.noHealthyUpstream) ? nil : exchange.attempt.endpoint,
+        of: snapshot.clusters[cluster],
+        exchange.routing.clusterState?.balancer, tried: exchange.retries.failures?.tries.count ?? 0, at: now,
+        snapshot)
     }
     return past
   }
 
-  /// Before another one begins.
+  /// Called before the next attempt begins.
   func note(failedAttempt outcome: AttemptOutcome) {
-    let failures = retries.failures ?? FailedAttempts()
-    retries.failures = failures
+    let failures = exchange.retries.failures ?? FailedAttempts()
+    exchange.retries.failures = failures
     guard failures.tries.count < PastRequestLimits.triesMax else { return }
     let failure =
       switch outcome {
-      case .connectFailed: info.transportFailure.replacing("_", with: " ")
+      case .connectFailed: exchange.info.transportFailure.replacing("_", with: " ")
       case .notProcessed: "the workload had left its node"
       case .reset: "the connection was closed before an answer"
       case .perTryTimeout: "no answer within the time of one try"
@@ -175,15 +197,9 @@ extension Exchange {
       }
     failures.tries.append(
       PastRequest.Try(
-        endpoint: attempt.endpoint.map { AddressForm.hostPort($0.address, $0.port) } ?? "",
-        workload: snapshot.name(ofWorkload: attempt.endpoint?.workload), failure: failure,
-        duration: (now.nanoseconds &- attempt.began.nanoseconds) / 1000))
-  }
-
-  /// By which whoever has seen it fail asks why: `explain` finds it by this id.
-  func tellRequestID(_ response: inout HeaderBlock) {
-    guard !response.contains(.requestID), let id = head.headers.value(.requestID) else { return }
-    response.add(Names.requestID, head.headers.copy(id))
+        endpoint: exchange.attempt.endpoint.map { AddressForm.hostPort($0.address, $0.port) } ?? "",
+        workload: snapshot.name(ofWorkload: exchange.attempt.endpoint?.workload), failure: failure,
+        duration: (now.nanoseconds &- exchange.attempt.began.nanoseconds) / 1000))
   }
 }
 
@@ -205,30 +221,42 @@ private func wallClockMicroseconds() -> UInt64 {
   return UInt64(max(0, time.tv_sec)) * 1_000_000 + UInt64(max(0, time.tv_nsec)) / 1000
 }
 
-extension TCPForwarding {
+/// Shows an opaque connection to taps.
+struct ConnectionTap {
+  let forwarding: TCPForwarding
+
   /// Tells of an opaque connection when it is open, and when it ends.
-  func tellTaps(isEnd: Bool) {
+  func tell(isEnd: Bool) {
     // One that ends before it was open is told of once, and the calling node tells of those within the mesh.
-    guard isEnd || phase != .closed, routeInput.sourceLocal != nil || caller.peer == nil else { return }
-    let took = now.nanoseconds &- began.nanoseconds
-    let isFailed = isEnd && !flags.isEmpty
-    let target = inboundAdmission?.target
-    let workload = endpoint?.workload ?? target.map { snapshot.localWorkloads[$0.localWorkload].workload }
-    let service = (cluster?.service ?? target?.service).map(snapshot.name(ofService:)) ?? ""
-    let names = (source: snapshot.name(ofWorkload: routeInput.source), workload: snapshot.name(ofWorkload: workload))
+    guard isEnd || forwarding.phase != .closed, forwarding.routeInput.sourceLocal != nil || forwarding.caller.peer == nil else {
+      return
+    }
+    let took = forwarding.now.nanoseconds &- forwarding.began.nanoseconds
+    let isFailed = isEnd && !forwarding.flags.isEmpty
+    let target = forwarding.inboundAdmission?.target
+    let workload = forwarding.endpoint?.workload ?? target.map { forwarding.snapshot.localWorkloads[$0.localWorkload].workload }
+    let service = (forwarding.cluster?.service ?? target?.service).map(forwarding.snapshot.name(ofService:)) ?? ""
+    let names = (
+      source: forwarding.snapshot.name(ofWorkload: forwarding.routeInput.source),
+      workload: forwarding.snapshot.name(ofWorkload: workload)
+    )
     let (method, path) = (Array("TCP".utf8), [UInt8]())
-    worker.kept.pass(at: now, workers: worker.workerCount) { filter in
+    forwarding.worker.kept.pass(at: forwarding.now, workers: forwarding.worker.workerCount) { filter in
       filter.admits(method: method.span, path: path.span, status: 0, isFailed: isFailed)
         && filter.admits(caller: names.source, service: service, workload: names.workload)
     } _: {
       var connection = PastRequest(
-        id: "", side: routeInput.sourceLocal == nil ? .workload : caller.port.isGateway ? .gateway : .caller, protocol: "tcp",
-        began: wallClockMicroseconds() &- took / 1000, duration: took / 1000, source: names.source, revision: snapshot.revision)
+        id: "",
+        side: forwarding.routeInput.sourceLocal == nil ? .workload : forwarding.caller.port.isGateway ? .gateway : .caller,
+        protocol: "tcp",
+        began: wallClockMicroseconds() &- took / 1000, duration: took / 1000, source: names.source,
+        revision: forwarding.snapshot.revision)
       (connection.workload, connection.service, connection.method) = (names.workload, service, "TCP")
-      connection.host = String(decoding: routeInput.request.host, as: UTF8.self) + ":\(routeInput.request.port)"
-      connection.flags = flags.text
-      connection.details = isEnd ? termination.isEmpty ? "closed" : termination : "opened"
-      (connection.requestBytes, connection.responseBytes) = (bytesFromClient, bytesFromServer)
+      connection.host =
+        String(decoding: forwarding.routeInput.request.host, as: UTF8.self) + ":\(forwarding.routeInput.request.port)"
+      connection.flags = forwarding.flags.text
+      connection.details = isEnd ? forwarding.termination.isEmpty ? "closed" : forwarding.termination : "opened"
+      (connection.requestBytes, connection.responseBytes) = (forwarding.bytesFromClient, forwarding.bytesFromServer)
       return connection
     }
   }

@@ -10,7 +10,7 @@ struct SpanSubject {
   var caller: DownstreamConnectionInfo?
   var requestBytes: UInt64
   var responseBytes: UInt64
-  /// What dry-run policies would have decided.
+  /// The decision of dry-run policies.
   var decision: DecisionTrace?
   /// For the values of operators; nil of a call that the mesh itself makes.
   var exchange: Exchange?

@@ -5,7 +5,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// A span that is under way. There are some only of requests that are sampled.
+/// An open span of a sampled request.
 final class TraceSpan {
   let tracer: Tracer
   let context: TraceContext
@@ -26,10 +26,10 @@ final class TraceSpan {
   }
 }
 
-/// What an exchange has of its trace, where the request is sampled and comes from a workload of this node or passes its gateway.
+/// The spans of an exchange, where the request is sampled and comes from a workload of this node or passes its gateway.
 final class RequestTrace {
   let span: TraceSpan
-  /// Of a gateway, the try that is under way.
+  /// At a gateway, the span of the attempt in flight.
   var attempt: TraceSpan?
   /// The request's headers say which span it comes from.
   var isTold = true
@@ -37,17 +37,20 @@ final class RequestTrace {
   init(_ span: TraceSpan) { self.span = span }
 }
 
-extension Worker {
+/// Begins and ends the spans of one worker.
+struct SpanFactory {
+  let worker: Worker
+
   /// Takes a request into its trace, or lets it begin one. The caller writes a span into the headers.
   ///
   /// - Returns: nil where it is not sampled.
   @inline(__always) func beginSpan(
     _ tracer: Tracer, _ kind: SpanWriter.Kind, _ head: inout RequestHead, ownID: RequestID? = nil, at began: Instant
   ) -> TraceSpan? {
-    let start = tracer.sampling.start(head.headers, ownID: ownID, draws: &draws)
+    let start = tracer.sampling.start(head.headers, ownID: ownID, draws: &worker.draws)
     guard start.isSampled, tracer.hasReceiver else {
-      // What was told before holds for the next as well.
-      if start.reason != nil { tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, draws: &draws) }
+      // The next hop has to follow the same decision.
+      if start.reason != nil { tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, draws: &worker.draws) }
       return nil
     }
     return beginSampledSpan(tracer, kind, &head, start, ownID: ownID, at: began)
@@ -60,7 +63,7 @@ extension Worker {
     if let reason = start.reason, tracer.policy.decidesByRequestID, ownID != nil || head.headers.hasMarkableRequestID {
       head.headers.replaceCharacter(at: RequestID.reasonIndex, of: .requestID, with: reason.rawValue)
     }
-    let context = start.parent?.child(using: &draws) ?? TraceContext(using: &draws, isSampled: true)
+    let context = start.parent?.child(using: &worker.draws) ?? TraceContext(using: &worker.draws, isSampled: true)
     return TraceSpan(tracer, context, kind, at: began)
   }
 
@@ -69,7 +72,7 @@ extension Worker {
     let operation = head.headers.value(.decoratorOperation)
     head.headers.remove(.decoratorOperation)
     guard own.tracers.indices.contains(target.localWorkload), let tracer = own.tracers[target.localWorkload]?.server,
-      let span = beginSpan(tracer, .server, &head, at: loop.now)
+      let span = beginSpan(tracer, .server, &head, at: worker.loop.now)
     else { return nil }
     span.write(to: &head.headers)
     span.operation =
@@ -80,7 +83,7 @@ extension Worker {
   func endServerSpan(
     _ span: TraceSpan, at target: InboundTarget, _ head: RequestHead, _ subject: SpanSubject, _ finished: FinishedRequest
   ) {
-    guard let recorder = exports.recorder(of: span.tracer) else { return }
+    guard let recorder = worker.exports.recorder(of: span.tracer) else { return }
     let labels = recorder.labels(for: .inbound(port: target.port)) { (Array("ingress".utf8), "inbound|\(target.port)||") }
     end(span, by: recorder, name: span.operation ?? labels.operation, hasFailed: finished.hasFailed) { writer in
       writer.describe(head, subject, labels, finished, for: span.tracer, scratch: &recorder.scratch)
@@ -97,8 +100,8 @@ extension Worker {
   @inline(__always) func end(
     _ span: TraceSpan, by recorder: SpanRecorder, name: [UInt8], hasFailed: Bool, _ tags: (inout SpanWriter) -> Void
   ) {
-    let offset = exports.unixOffset(at: loop.now)
-    let times = SpanWriter.Times(began: offset &+ span.began.nanoseconds, ended: offset &+ loop.now.nanoseconds)
+    let offset = worker.exports.unixOffset(at: worker.loop.now)
+    let times = SpanWriter.Times(began: offset &+ span.began.nanoseconds, ended: offset &+ worker.loop.now.nanoseconds)
     recorder.export.writeSpan { writer in
       writer.begin(span.context, span.kind, times, origin: span.tracer.origin, name: name)
       writer.add(span.tracer.tags)
@@ -117,7 +120,7 @@ extension HeaderBlock {
 
 extension ServingState {
   /// `host:port/*`, as Istio names what calls a service.
-  func operation(ofService index: Int, _ port: UInt16) -> [UInt8] {
+  fileprivate func operation(ofService index: Int, _ port: UInt16) -> [UInt8] {
     guard snapshot.services.indices.contains(index) else { return Array("ingress".utf8) }
     return Array("\(snapshot.services[index].host):\(port)/*".utf8)
   }

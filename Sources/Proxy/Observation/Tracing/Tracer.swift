@@ -14,7 +14,7 @@ final class Tracer: Sendable {
   /// `WorkloadFacts.key`
   let workload: String
   let form: SpanWriter.Form
-  /// What spans are of, in OpenTelemetry's terms.
+  /// OpenTelemetry's resource attributes of the spans.
   let resource: [(name: String, value: String)]
   /// The same in Zipkin's.
   let origin: [UInt8]
@@ -84,9 +84,9 @@ final class Tracer: Sendable {
 
 /// The tracers of a local workload.
 struct LocalTracers: Sendable {
-  /// Of calls that it makes, or that pass through it as a gateway.
+  /// Traces the calls that the workload makes, or that pass it as a gateway.
   let client: Tracer?
-  /// Of calls that it gets.
+  /// Traces the calls that the workload receives.
   let server: Tracer?
 
   /// Parallel to the snapshot's local workloads; empty where none is traced.

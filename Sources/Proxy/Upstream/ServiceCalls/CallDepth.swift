@@ -6,7 +6,7 @@ struct CallDepth {
   private let count: Int
   private static let name = HeaderName("x-mesh-call-depth")
 
-  /// Of a call that is made about this request; nil is an opaque connection.
+  /// The depth of a call that is made about this request; nil is an opaque connection.
   init(about head: RequestHead?) {
     guard let head, let name = Self.name, let value = head.headers.value(name) else {
       count = 1

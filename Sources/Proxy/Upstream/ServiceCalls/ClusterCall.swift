@@ -5,9 +5,9 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-/// What comes of a `ClusterCall`. All calls come on the worker's thread, and none before `begin` has returned.
+/// Receives the events of a `ClusterCall`. All come on the worker's thread, and none before `begin` has returned.
 protocol ClusterCallObserver: AnyObject {
-  /// Of a call that has no end of its own: what is written from now on goes out.
+  /// A streaming call is open: bytes that are written from now on go out.
   func callOpened()
   func callResponded(_ head: borrowing ResponseHead)
   func callReceived(_ bytes: UnsafeBufferPointer<UInt8>)
@@ -29,7 +29,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   struct Source {
     /// The client whose request is copied; nil: the workload itself calls.
     var caller: DownstreamConnectionInfo?
-    /// Of this node, an index into the state's local workloads.
+    /// The calling workload, an index into the state's local workloads.
     var local: Int?
     var workload: WorkloadIndex?
   }
@@ -148,7 +148,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   /// The address of an endpoint outside the mesh may be that of an application of this node, which admits the call like any other.
   private func connectOutside() {
     guard let endpoint, endpoint.mesh == nil, let address = SocketAddress(endpoint: endpoint.address, port: endpoint.port),
-      let application = worker.application(at: address, in: state)
+      let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)
     else { return connect() }
     let place = EndpointAddress(endpoint, in: state.snapshot.clusters[cluster], source: source.local, nil, state)
     if admit(to: application.target, by: AddressedCall(application, endpoint.key, place, to: address)) { connect() }
@@ -208,7 +208,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     if key.security != .mesh, inboundAdmission == nil { CallDepth.remove(from: &head) }
     // gRPC is HTTP/2, whatever the port is said to speak; a copy goes as its request would.
     let speaksHTTP2 = address.speaksHTTP2 || terms.isGRPC && (target.protocol == .auto || !terms.isMirror)
-    if speaksHTTP2, let place = worker.http2Upstream(key, for: self) {
+    if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) {
       upstream = place
       if place.isReady { upstreamConnected(place) }
       return
@@ -233,11 +233,11 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     let timeout = key.connectTimeout(policy.connectTimeout, endpoint)
     do throws(ProxyError.ConnectFailure) {
       if http2 {
-        upstream = try worker.openHTTP2Upstream(
+        upstream = try worker.connector.openHTTP2Upstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state, within: timeout,
           for: self)
       } else {
-        let connection = try worker.openUpstream(
+        let connection = try worker.connector.openUpstream(
           key, to: target, address.security, policy, clusterState.load, inboundAdmission?.limits, state)
         upstream = connection
         try connection?.open(for: self, within: timeout)
@@ -309,7 +309,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     self.ticket = nil
     clusterState.load.endRequest()
     clusterState.balancer.finished(ticket)
-    worker.wakeNext(of: clusterState.load)
+    worker.connectionQueues.wakeNext(of: clusterState.load)
   }
 
   private func leaveWorkload() {
@@ -317,21 +317,21 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     result.duration = worker.loop.now - began
     result.responseMessages = answeredMessages.count
     let flow = worker.telemetry.record(target.hop(from: source.workload, source.caller, in: state), state, result)
-    worker.note(
+    worker.calls.note(
       CallRecord.Entrance(flow, port: target.port, terms.isGRPC ? .grpc : .http),
       isRefused: inboundAdmission?.isDenied ?? false,
       head.headers.bytes, method: head.methodName, path: head.path, host: head.authority)
     if let span = inboundAdmission?.span { end(span, at: target) }
     let limits = inboundAdmission?.limits
     endInboundAdmission()
-    worker.wakeNext(of: limits?.load)
+    worker.connectionQueues.wakeNext(of: limits?.load)
   }
 
   private func end(_ span: TraceSpan, at target: InboundTarget) {
     let subject = SpanSubject(
       caller: source.caller, requestBytes: UInt64(body.count), responseBytes: result.responseBytes,
       decision: pipeline?.workload.trace)
-    worker.endServerSpan(span, at: target, head, subject, result)
+    worker.spans.endServerSpan(span, at: target, head, subject, result)
   }
 
   // MARK: A stream

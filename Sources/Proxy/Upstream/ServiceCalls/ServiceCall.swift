@@ -3,6 +3,7 @@ import Networking
 import Primitives
 import Protobuf
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// A call to a service that decides something about requests, in the name of a workload of this node.
@@ -149,7 +150,7 @@ final class ServiceCalls {
     let named = route == nil ? snapshot.localWorkloads[own].calledServices[service] : nil
     guard let cluster = named ?? found else { return nil }
     var request = request
-    let end = state.traces ? worker.trace(&request, to: cluster) : nil
+    let end = state.traces ? worker.spans.trace(&request, to: cluster) : nil
     let call = ServiceCall(worker) { answer in
       end?(answer)
       then(answer)
@@ -157,5 +158,19 @@ final class ServiceCalls {
     let workload = snapshot.localWorkloads[own].workload
     call.begin(request, to: cluster, from: ClusterCall.Source(local: own, workload: workload))
     return call
+  }
+
+  /// Sends a request to a receiver in the name of a workload of this node, by `WorkloadFacts.key`.
+  ///
+  /// - Returns: false, and nobody hears anything, when the mesh has no such service now.
+  func call(
+    _ receiver: TelemetryReceiver, _ request: ServiceCall.Request?, for workload: String,
+    then: @escaping (ExportVerdict) -> Void
+  ) -> Bool {
+    guard let request, let own = worker.state.localWorkload(key: workload) else { return false }
+    let call = self.call(receiver.service, request, for: own, in: worker.state) { answer in
+      then(ExportVerdict(answer, isGRPC: request.isGRPC))
+    }
+    return call != nil
   }
 }

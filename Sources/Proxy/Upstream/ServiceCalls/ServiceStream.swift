@@ -56,18 +56,18 @@ final class ServiceStream: ClusterCallObserver {
   }
 }
 
-extension Worker {
+extension ServiceStream {
   /// Opens a stream to a receiver with its first message; nil when the mesh has no such service.
-  func open(
-    _ method: String, of receiver: TelemetryReceiver, _ message: [UInt8], for workload: String,
+  static func open(
+    _ method: String, of receiver: TelemetryReceiver, _ message: [UInt8], for workload: String, on worker: Worker,
     changed: @escaping (Bool) -> Void
   ) -> ServiceStream? {
-    guard let own = state.localWorkload(key: workload),
-      let cluster = state.snapshot.localWorkloads[own].calledServices[receiver.service],
+    guard let own = worker.state.localWorkload(key: workload),
+      let cluster = worker.state.snapshot.localWorkloads[own].calledServices[receiver.service],
       let request = ServiceCall.Request(streamOf: method, to: receiver, message)
     else { return nil }
-    let stream = ServiceStream(self, changed: changed)
-    let source = ClusterCall.Source(local: own, workload: state.snapshot.localWorkloads[own].workload)
+    let stream = ServiceStream(worker, changed: changed)
+    let source = ClusterCall.Source(local: own, workload: worker.state.snapshot.localWorkloads[own].workload)
     return stream.begin(request, to: cluster, from: source) ? stream : nil
   }
 }

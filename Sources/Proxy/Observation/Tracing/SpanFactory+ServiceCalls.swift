@@ -5,7 +5,7 @@ import SnapshotModel
 import Telemetry
 import Traffic
 
-extension Worker {
+extension SpanFactory {
   /// Begins the span of a call to a service that decides about a sampled request, and tells that service. Other calls of the mesh
   /// itself are not sampled.
   ///
@@ -13,12 +13,12 @@ extension Worker {
   func trace(_ request: inout ServiceCall.Request, to cluster: ClusterIndex) -> ((ServiceCall.Answer?) -> Void)? {
     guard let parent = request.parent else {
       if request.head.headers.contains(.traceparent) { return nil }
-      TraceContext(using: &draws, isSampled: false).write(to: &request.head.headers, .w3c)
+      TraceContext(using: &worker.draws, isSampled: false).write(to: &request.head.headers, .w3c)
       return nil
     }
-    let span = TraceSpan(parent.tracer, parent.context.child(using: &draws), .client, at: loop.now)
+    let span = TraceSpan(parent.tracer, parent.context.child(using: &worker.draws), .client, at: worker.loop.now)
     span.write(to: &request.head.headers)
-    let name = state.snapshot.clusters.name(cluster)
+    let name = worker.state.snapshot.clusters.name(cluster)
     let method = String(decoding: request.head.headers.copy(request.head.path).dropFirst(), as: UTF8.self)
     let operation = Array("async \(request.isGRPC ? method.replacing("/", with: ".") : name) egress".utf8)
     let isGRPC = request.isGRPC
@@ -26,7 +26,7 @@ extension Worker {
       let status = answer.map { UInt16(clamping: $0.head.status) } ?? 0
       let grpcStatus = answer.flatMap { $0.trailers.flatMap(GRPCStatus.read) ?? GRPCStatus.read($0.head.headers) }
       let hasFailed = status == 0 || status >= 500 || isGRPC && grpcStatus != 0
-      guard let recorder = exports.recorder(of: span.tracer) else { return }
+      guard let recorder = worker.exports.recorder(of: span.tracer) else { return }
       let labels = SpanLabels((operation, name), span.tracer.form)
       end(span, by: recorder, name: operation, hasFailed: hasFailed) { writer in
         writer.describe(labels, status, answer == nil ? .upstreamRequestTimeout : [])

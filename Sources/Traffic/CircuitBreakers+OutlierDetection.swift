@@ -2,7 +2,6 @@ import Primitives
 import SnapshotModel
 import Synchronization
 
-// Which hosts of a cluster are ejected, by the results of tries of all workers (Envoy, "Outlier detection").
 extension CircuitBreakers {
   var version: UInt64 { changes.load(ordering: .relaxed) }
   func changed() { changes.wrappingAdd(1, ordering: .relaxed) }

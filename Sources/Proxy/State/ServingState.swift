@@ -1,0 +1,168 @@
+import HTTPCodec
+import JOSE
+import Networking
+import Primitives
+import SnapshotModel
+import Synchronization
+import Traffic
+
+/// The state with its lookups made ready; built once, shared by all workers.
+final class ServingState: Sendable {
+  let snapshot: MeshSnapshot
+  let tls: TLSMaterial
+  let options: ProxyOptions
+  /// The logs of workloads that have their own; nil where none has.
+  let scopedLogs: ScopedLogs?
+  /// Requests are written down somewhere.
+  let isLogging: Bool
+  /// Logs, or labels of metrics, need values that have to be kept until a request's end.
+  let asksForPast: Bool
+  let knownNodes: KnownNodes?
+  /// The parts of each cluster that the workers share.
+  let loads: LoadTable
+  /// The limits of local workloads' ports, parallel to `snapshot.inbound`.
+  let applicationLimits: [ApplicationLimits]
+  /// How servers outside the mesh are called by TLS.
+  private let upstreamTLS: Set<UpstreamTLS>
+  /// The policies of each local workload, parallel to `snapshot.localWorkloads`.
+  let policies: [InboundPolicies?]
+  /// The policies of each gateway listener, parallel to `snapshot.gateways`.
+  let gatewayPolicies: [InboundPolicies?]
+  /// The policies of services, for calls that leave the mesh from this node.
+  let egressPolicies: InboundPolicies?
+  let filters: FilterTable?
+  private let tokenKeys: TokenKeys
+  /// Parallel to `snapshot.localWorkloads`.
+  let localPeers: [LocalPeer]
+  /// Parallel to `snapshot.localWorkloads`, or empty.
+  let tracers: [LocalTracers?]
+  /// Whether any of them is traced.
+  let traces: Bool
+  /// Requests under way to each local workload, parallel to `snapshot.localWorkloads`.
+  let activity: [WorkloadActivity]
+  /// Stays the same for as long as policies do: what was admitted under another number is looked at again.
+  let policyNumber: UInt64
+  /// Counts published states; what workers cache by index is valid for one number.
+  let generation: UInt64
+  /// A number for each local workload, by index into `snapshot.localWorkloads`, that stays the same over states and changes
+  /// with its identity: connections to other nodes are shared by it.
+  let sourceNumbers: [Int32]
+  /// How requests of each local workload name it to other nodes, by index into `snapshot.localWorkloads`.
+  let sourceLines: [HeaderLine?]
+  /// How requests for a service whose workloads stand behind others, too, name it to other nodes: by index into
+  /// `snapshot.services`.
+  let serviceLines: [Int: HeaderLine]
+  let hasSharedServices: Bool
+  let sharedServices: ByteTable<Int>
+  /// Index into `snapshot.localWorkloads` by `WorkloadFacts.key`.
+  private let localByKey: ByteTable<Int>
+  let inboundTargets: InboundTargets
+  /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
+  /// made before may lead past one of them.
+  let outsideSource: Int32
+  /// Index into `snapshot.localWorkloads` by index into `snapshot.workloads`.
+  private let localByWorkload: [WorkloadIndex: Int]
+
+  /// - Parameter old: the state before this one; what is counted of things that stay goes on.
+  init(_ state: ProxyState, generation: UInt64, after old: ServingState? = nil, now: Instant = EventLoop.monotonicNow()) {
+    snapshot = state.snapshot
+    let isNext = old.map { state.snapshot.changes?.follows($0.snapshot.changes) ?? false } ?? false
+    let changed = isNext ? state.snapshot.changes?.clusters : nil
+    loads = LoadTable(state.snapshot.clusters, after: old?.loads, changed: changed, now: now)
+    upstreamTLS = Self.upstreamTLS(state.snapshot, after: old, changed: changed)
+    applicationLimits = ApplicationLimits.of(state.snapshot.inbound, after: old?.applicationLimits ?? [])
+    let before = state.snapshot.localWorkloads.map { local in
+      state.snapshot.workloads.indices.contains(local.workload)
+        ? old?.localWorkload(key: state.snapshot.workloads[local.workload].key) : nil
+    }
+    activity = before.map { $0.flatMap { old?.activity[$0] } ?? WorkloadActivity() }
+    let keys = TokenKeys(for: state.snapshot.tokenRules, fetched: state.keySets, after: old?.tokenKeys)
+    tokenKeys = keys
+    policies = zip(before, state.snapshot.localWorkloads).map { before, local in
+      InboundPolicies(local, keys, after: before.flatMap { old?.policies[$0] })
+    }
+    let own = policies
+    gatewayPolicies = state.snapshot.gateways.map { gateway in
+      InboundPolicies(gateway, keys, of: own.indices.contains(gateway.localWorkload) ? own[gateway.localWorkload] : nil)
+    }
+    egressPolicies = InboundPolicies(leaving: state.snapshot.leaving, keys)
+    filters = FilterTable(state.snapshot)
+    localPeers = state.snapshot.localWorkloads.map(LocalPeer.init)
+    tracers = LocalTracers.of(state.snapshot)
+    traces = !tracers.isEmpty
+    options = state.options
+    scopedLogs = ScopedLogs.of(state.snapshot, state.options.openLog, after: old?.scopedLogs)
+    isLogging = state.options.accessLog != nil || scopedLogs != nil
+    asksForPast =
+      state.options.logsAskForPast || scopedLogs?.asksForPast ?? false
+      || state.snapshot.localWorkloads.contains { $0.telemetry?.labelsAskForPast ?? false }
+    knownNodes = state.identities.nodes
+    self.generation = generation
+    policyNumber = old.flatMap { state.snapshot.hasSamePolicies(as: $0.snapshot) ? $0.policyNumber : nil } ?? generation
+    sourceLines = state.snapshot.localWorkloads.map { local in
+      guard state.snapshot.workloads.indices.contains(local.workload) else { return nil }
+      return HeaderLine(Names.meshSource, Array(state.snapshot.workloads[local.workload].key.utf8))
+    }
+    let shared = state.snapshot.sharing.filter { state.snapshot.services.indices.contains($0) }.map { index in
+      (key: Array("\(state.snapshot.services[index].namespace)/\(state.snapshot.services[index].host)".utf8), value: index)
+    }
+    sharedServices = ByteTable(shared)
+    hasSharedServices = !shared.isEmpty
+    serviceLines = Dictionary(
+      uniqueKeysWithValues: shared.compactMap { name in HeaderLine(Names.meshService, name.key).map { (name.value, $0) } })
+    var local: [(key: [UInt8], value: Int)] = []
+    var byWorkload: [WorkloadIndex: Int] = [:]
+    for (index, workload) in snapshot.localWorkloads.enumerated()
+    where snapshot.workloads.indices.contains(workload.workload) {
+      local.append((Array(snapshot.workloads[workload.workload].key.utf8), index))
+      byWorkload[workload.workload] = index
+    }
+    sourceNumbers = snapshot.localWorkloads.map { SourceNumbers.number($0, in: state.snapshot) }
+    localByKey = ByteTable(local)
+    let targets = InboundTargets(state.snapshot)
+    inboundTargets = targets
+    outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
+    tls = TLSMaterial(
+      state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, after: old?.tls)
+    localByWorkload = byWorkload
+  }
+
+  private static func upstreamTLS(
+    _ snapshot: MeshSnapshot, after old: ServingState?, changed: [ClusterIndex]?
+  ) -> Set<UpstreamTLS> {
+    if let old, let changed {
+      let visited = changed + old.snapshot.clusters.indices.dropFirst(snapshot.clusters.count)
+      func originates(_ clusters: ClusterTable) -> Bool {
+        visited.contains { $0 < clusters.count && clusters.ifInUse($0)?.tls.originates == true }
+      }
+      if !originates(snapshot.clusters) && !originates(old.snapshot.clusters) { return old.upstreamTLS }
+    }
+    // Clusters with TLS of their own are compiled with the snapshot.
+    return Set(snapshot.clusters.indices.lazy.compactMap { snapshot.clusters.ifInUse($0)?.tls }.filter(\.originates))
+  }
+
+  func localWorkload(key: String) -> Int? { localByKey[Array(key.utf8)] }
+  func localWorkload(of workload: WorkloadIndex) -> Int? { localByWorkload[workload] }
+
+  /// The parser's options for connections that are opened from now on.
+  func requestOptions(at port: ListeningPort) -> RequestParser.Options {
+    var options = RequestParser.Options()
+    options.normalization = PathNormalization(snapshot.settings.pathNormalization)
+    if port.isGateway { options.underscores = RequestParser.UnderscoreAction(snapshot.settings.proxy.underscores) }
+    return options
+  }
+
+  /// The header that names a cluster's service to other nodes; nil where they know it.
+  func serviceLine(of cluster: ClusterIndex) -> HeaderLine? {
+    guard snapshot.clusters.indices.contains(cluster), let service = snapshot.clusters[cluster].service else { return nil }
+    return serviceLines[service]
+  }
+}
+
+/// Requests that a workload of this node has to answer, and opaque connections that it has, counted by all workers.
+final class WorkloadActivity: Sendable {
+  private let requests = Atomic<Int>(0)
+  func began() { requests.wrappingAdd(1, ordering: .relaxed) }
+  func ended() { requests.wrappingSubtract(1, ordering: .relaxed) }
+  var count: Int { requests.load(ordering: .relaxed) }
+}

@@ -1,0 +1,29 @@
+import SnapshotModel
+import Telemetry
+import Traffic
+
+extension TCPForwarding: FilteredConnection {
+  var attributes: any CallAttributes { ConnectionAttributes(self) }
+
+  func filtersEnded(_ details: String) {
+    termination = details
+    close()
+  }
+
+  func startNetworkFilters() -> [StreamFilter] {
+    var filters: [StreamFilter] = []
+    if let local = routeInput.sourceLocal {
+      let port = routeInput.request.port
+      let gateways = snapshot.gateways.filter { $0.localWorkload == local && $0.port == port }.flatMap(\.gateways)
+      var selected = SelectedFilters(from: local, port: port, passing: gateways, in: state, isNetwork: true)
+      filters = selected.start(through: .admitted, on: worker)
+    }
+    guard let target = inboundAdmission?.target, let own = inboundAdmission?.point(in: state).state else { return filters }
+    // The application might understand as a request what the proxy does not, and its HTTP filters would not have seen it.
+    if target.declared.isHTTP, !SelectedFilters(at: target, in: own).entries.isEmpty {
+      return [UnavailableFilter(.close, Admission.Refusal(status: 403, details: "filters_need_http"))]
+    }
+    var selected = SelectedFilters(at: target, in: own, isNetwork: true)
+    return filters + selected.start(through: .admitted, on: worker)
+  }
+}

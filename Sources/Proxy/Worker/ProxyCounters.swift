@@ -1,0 +1,69 @@
+/// Plain counts of one worker; added up over workers for `status` and metrics.
+public struct ProxyCounters: Sendable, Hashable {
+  public var connectionsAccepted: UInt64 = 0
+  /// Closed at once because a worker has all it may have.
+  public var connectionsRefused: UInt64 = 0
+  /// Idle, and closed to make room for others.
+  public var connectionsEvicted: UInt64 = 0
+  public var acceptsExhausted: UInt64 = 0
+  public var handshakeFailures: UInt64 = 0
+  /// TLS handshakes with clients, and those of them that continued an earlier session.
+  public var handshakes: UInt64 = 0
+  public var handshakesResumed: UInt64 = 0
+  public var headerTimeouts: UInt64 = 0
+  public var http2Connections: UInt64 = 0
+  /// Connections whose peer broke HTTP/2.
+  public var http2Errors: UInt64 = 0
+  public var requests: UInt64 = 0
+  public var requestsRefused: UInt64 = 0
+  public var localReplies: UInt64 = 0
+  public var retries: UInt64 = 0
+  /// Copies of requests that were not sent because too many were under way.
+  public var mirrorsDropped: UInt64 = 0
+  public var upstreamConnects: UInt64 = 0
+  public var upstreamConnectFailures: UInt64 = 0
+  /// TLS handshakes with servers and other nodes, and those of them that continued an earlier session.
+  public var upstreamHandshakes: UInt64 = 0
+  public var upstreamHandshakesResumed: UInt64 = 0
+  /// Open now, idle ones included.
+  public var upstreamConnections: Int64 = 0
+  public var lastHandshakeFailure: String?
+
+  /// Counts a handshake with a client; nil without TLS.
+  mutating func shookHands(resumed: Bool?) {
+    guard let resumed else { return }
+    handshakes += 1
+    if resumed { handshakesResumed += 1 }
+  }
+
+  /// Counts a handshake with a server or another node; nil without TLS.
+  mutating func shookHandsUpstream(resumed: Bool?) {
+    guard let resumed else { return }
+    upstreamHandshakes += 1
+    if resumed { upstreamHandshakesResumed += 1 }
+  }
+
+  mutating func add(_ other: ProxyCounters) {
+    connectionsAccepted &+= other.connectionsAccepted
+    connectionsRefused &+= other.connectionsRefused
+    connectionsEvicted &+= other.connectionsEvicted
+    acceptsExhausted &+= other.acceptsExhausted
+    handshakeFailures &+= other.handshakeFailures
+    handshakes &+= other.handshakes
+    handshakesResumed &+= other.handshakesResumed
+    headerTimeouts &+= other.headerTimeouts
+    http2Connections &+= other.http2Connections
+    http2Errors &+= other.http2Errors
+    requests &+= other.requests
+    requestsRefused &+= other.requestsRefused
+    localReplies &+= other.localReplies
+    retries &+= other.retries
+    mirrorsDropped &+= other.mirrorsDropped
+    upstreamConnects &+= other.upstreamConnects
+    upstreamConnectFailures &+= other.upstreamConnectFailures
+    upstreamHandshakes &+= other.upstreamHandshakes
+    upstreamHandshakesResumed &+= other.upstreamHandshakesResumed
+    upstreamConnections &+= other.upstreamConnections
+    lastHandshakeFailure = lastHandshakeFailure ?? other.lastHandshakeFailure
+  }
+}

@@ -1,0 +1,30 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+
+extension VerifiedClaims {
+  func claim(_ names: some Collection<String>, matches values: [ValueMatch]) -> Bool {
+    claim(names) { text in
+      for value in values where value.matches(text) { return true }
+      return false
+    }
+  }
+
+  /// Whether a claim, or an item of it where it is a list, is one that is meant.
+  func claim(_ names: some Collection<String>, _ isMeant: (Span<UInt8>) -> Bool) -> Bool {
+    var claim = claims
+    for name in names {
+      guard let member = claim[name] else { return false }
+      claim = member
+    }
+    switch claim {
+    case .string(let text):
+      if names.count == 1, let name = names.first, spaceDelimited.contains(name) {
+        return text.utf8.split(separator: 0x20).contains { isMeant(Array($0).span) }
+      }
+      return isMeant(Array(text.utf8).span)
+    case .array(let items): return items.contains { $0.string.map { isMeant(Array($0.utf8).span) } ?? false }
+    default: return false
+    }
+  }
+}
