@@ -2,6 +2,7 @@ import Primitives
 import SnapshotModel
 import Synchronization
 
+// Ejects hosts of a cluster by the results of all workers' attempts (Envoy, "Outlier detection").
 extension CircuitBreakers {
   var version: UInt64 { changes.load(ordering: .relaxed) }
   func changed() { changes.wrappingAdd(1, ordering: .relaxed) }
