@@ -44,14 +44,14 @@ import Testing
   // MARK: Configuration
 
   private static let secret = Array("a secret of thirty-two bytes here".utf8)
-  private static let token: String = {
+  static let token: String = {
     let parts = [#"{"alg":"HS256"}"#, #"{"iss":"issuer","exp":4102444800}"#]
     let signed = parts.map { Base64.encode(Array($0.utf8), .url) }.joined(separator: ".")
     return "\(signed).\(Base64.encode(HMACSHA256.authenticate(Array(signed.utf8), key: secret), .url))"
   }()
 
   /// The objects that put a step on a way. It refuses requests that ask for it, and all connections.
-  private static func objects(of step: Step, on way: Way, isTCP: Bool) -> String {
+  static func objects(of step: Step, on way: Way, isTCP: Bool) -> String {
     func filter(_ phase: String) -> String {
       let code =
         "function envoy_on_request(h) if h:headers():get(\"x-refuse-\(step.rawValue)\") then "

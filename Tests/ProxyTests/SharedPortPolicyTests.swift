@@ -52,6 +52,24 @@ import Testing
     #expect(try await Self.ask(text, ["x/a", "x/b", "x/c"]) == [200, 403, 404])
   }
 
+  @Test func `a route that claims have chosen has the policies of its Gateway`() async throws {
+    let istio = ConfiguredMesh.object(
+      "networking.istio.io/v1", "Gateway", "edge",
+      "selector: {app: gateway}, servers: [{port: {number: 8080, name: http, protocol: HTTP}, hosts: [b.example]}]")
+    let match = "match: [{headers: {'@request.auth.claims.iss': {exact: issuer}}}]"
+    let rules = ConfiguredMesh.object(
+      "networking.istio.io/v1", "VirtualService", "edge",
+      "hosts: [b.example], gateways: [edge], http: [{\(match), route: [{destination: {host: reviews}}]}]")
+    let text =
+      istio + rules + Self.gateway("a", host: "a.example") + Self.route("a", of: "a")
+      + Self.policy("a", "action: DENY, rules: [{}]") + AdmissionTableTests.objects(of: .jwt, on: .gateway, isTCP: false)
+      + ConfiguredMesh.policy("closed", "action: DENY, rules: [{to: [{operation: {paths: [/closed]}}]}]", of: "gateway")
+    let requests = [("b", "/"), ("b", "/closed"), ("a", "/")].map { host, path in
+      "GET \(path) HTTP/1.1\r\nHost: \(host).example\r\nAuthorization: Bearer \(AdmissionTableTests.token)\r\n"
+    }
+    #expect(try await Self.ask(text, requests + ["b.example/"]) == [200, 403, 403, 404])
+  }
+
   @Test func `Istio's Gateway is not the Gateway API's of the same name`() async throws {
     let istio = ConfiguredMesh.object(
       "networking.istio.io/v1", "Gateway", "a",

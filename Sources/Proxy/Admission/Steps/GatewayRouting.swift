@@ -30,7 +30,8 @@ enum GatewayRouting {
     exchange.routeAgain()
     let policies = exchange.policies(atGateway: gateway)
     if policies === pipeline.policies { return .passed }
-    guard policies?.hasAuthenticated(by: pipeline.policies) ?? true else { return .refused(bypass) }
+    guard policies?.accepts(pipeline.gateway.claims, authenticatedBy: pipeline.policies) ?? (pipeline.gateway.claims == nil)
+    else { return .refused(bypass) }
     pipeline.replacePolicies(with: policies, after: .claimRouting)
     return .passed
   }
