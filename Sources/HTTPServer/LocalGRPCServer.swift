@@ -1,10 +1,10 @@
 import Glibc
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 import Protobuf
 import Synchronization
-import Networking
 
 /// Serves gRPC over a Unix socket to programs of this host, whoever runs them. Confined to its loop.
 public final class LocalGRPCServer {

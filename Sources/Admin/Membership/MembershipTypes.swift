@@ -1,6 +1,5 @@
 import FoundationEssentials
 
-
 /// The CA that signs the certificates of nodes and workloads.
 public struct AuthorityInfo: Codable, Sendable {
   /// built-in or operator.
