@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import Nodes
 
 extension ProcessTests {
   @Suite struct ExplainNotes {

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Admin
+@testable import Nodes
 
 extension ProcessTests {
   /// The commonest slip with HTTPS: the Secret is not where the gateway looks for it.

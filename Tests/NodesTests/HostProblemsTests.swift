@@ -1,3 +1,4 @@
+import Inspection
 import Primitives
 import Telemetry
 import Testing

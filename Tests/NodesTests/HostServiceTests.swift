@@ -1,6 +1,7 @@
 import Admin
 import Glibc
 import Networking
+import Nodes
 import TestSupport
 import Testing
 

@@ -8,6 +8,7 @@ import Testing
 import Transport
 
 @testable import Admin
+@testable import Nodes
 
 extension ProcessTests {
   @Suite struct Hosted {

@@ -6,6 +6,7 @@ import Testing
 
 @testable import Admin
 @testable import MeshActors
+@testable import Nodes
 
 extension ProcessTests {
   @Suite struct SafeStarts {
