@@ -237,7 +237,7 @@ let package = Package(
       name: "NodesTests",
       dependencies: [
         "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Networking", "Transport", "TestSupport",
+        "Inspection", "Networking", "Transport", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(

@@ -1,7 +1,8 @@
 import Admin
-import Nodes
 import TestSupport
 import Testing
+
+@testable import Nodes
 
 extension ProcessTests {
   /// TCPRoutes and TLSRoutes of the mesh, with connections (Gateway API, GAMMA).

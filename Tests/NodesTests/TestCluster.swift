@@ -1,6 +1,7 @@
 import Admin
-import Nodes
 import TestSupport
+
+@testable import Nodes
 
 /// A mesh of processes with Bookinfo's services, a gateway on every node, and the answers of nodes as values.
 final class TestCluster: ProcessCluster {
