@@ -125,6 +125,7 @@ class Lab(contextlib.ExitStack):
             ip address add {OUTSIDE}/24 dev hosts; ip address add {OUTSIDE_V6}/64 dev hosts nodad""")
         self.spawn(f"dnsmasq -k -C /dev/null --pid-file= --no-resolv --no-hosts --local=/#/ --host-record=www.outside.test,{OUTSIDE}")
         self.spawn(shlex.join([sys.executable, f"{PROGRAMS}/app.py", "outside", "80"]))
+        eventually(lambda: shell(f"{CURL} www.outside.test", check=False).returncode == 0, "the outside host has its name and answers", 60)
 
     def add_host(self, name, address, v6):
         host = self.enter_context(Host(name, debian.swift_libraries(self.program)))

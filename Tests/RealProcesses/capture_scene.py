@@ -51,5 +51,5 @@ def attach_running_services(lab):
     lab.n1.register("batch", "--port 7 --capture host --user www-data --exclude 81")
     lab.n1.await_service("api", 2)
     lab.n2.await_service("web", 2)
-    lab.api_address = dig(lab, "+short api").strip()
+    lab.api_address = eventually(lambda: dig(lab, "+short api").strip(), "api has an address")
     lab.n1.run("systemd-analyze verify web.service mesh-workload@web.service mesh-withdraw@web.service")
