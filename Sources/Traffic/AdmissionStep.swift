@@ -85,5 +85,4 @@ public struct AdmissionSteps: Sendable, Hashable {
 
   @inlinable public mutating func removeFirst() { bits &= bits &- 1 }
 
-  public mutating func removeAll(through step: AdmissionStep) { bits &= ~(Self(step).bits &<< 1 &- 1) }
 }

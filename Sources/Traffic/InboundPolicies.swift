@@ -142,14 +142,6 @@ public final class InboundPolicies: Sendable {
   /// Whether a gateway may wait with routing until it knows the claims.
   public var verifiesTokensFirst: Bool { verifiesSomeTokens && !hasExternalAuthorization }
 
-  /// Whether a request that `other` has authenticated has met all authorizers and token rules of these policies, and has no claims that
-  /// they would not have accepted.
-  public func accepts(_ claims: VerifiedClaims?, authenticatedBy other: InboundPolicies?) -> Bool {
-    access.tokens.allSatisfy { other?.access.tokens.contains($0) == true }
-      && access.requests.external.allSatisfy { other?.access.requests.external.contains($0) == true }
-      && trusted(claims) === claims
-  }
-
   /// Refuses a caller without an identity at a port that demands one.
   public func refusal(ofPeer call: InboundCall<some RequestView>) -> Admission.Refusal? {
     guard call.facts.peer == nil, mutualTLS.holds(forPort: call.facts.destinationPort) else { return nil }

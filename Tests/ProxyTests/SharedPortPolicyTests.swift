@@ -52,22 +52,18 @@ import Testing
     #expect(try await Self.ask(text, ["x/a", "x/b", "x/c"]) == [200, 403, 404])
   }
 
-  @Test func `a route that claims have chosen has the policies of its Gateway`() async throws {
-    let istio = ConfiguredMesh.object(
-      "networking.istio.io/v1", "Gateway", "edge",
-      "selector: {app: gateway}, servers: [{port: {number: 8080, name: http, protocol: HTTP}, hosts: [b.example]}]")
-    let match = "match: [{headers: {'@request.auth.claims.iss': {exact: issuer}}}]"
-    let rules = ConfiguredMesh.object(
-      "networking.istio.io/v1", "VirtualService", "edge",
-      "hosts: [b.example], gateways: [edge], http: [{\(match), route: [{destination: {host: reviews}}]}]")
-    let text =
-      istio + rules + Self.gateway("a", host: "a.example") + Self.route("a", of: "a")
-      + Self.policy("a", "action: DENY, rules: [{}]") + AdmissionTableTests.objects(of: .jwt, on: .gateway, isTCP: false)
-      + ConfiguredMesh.policy("closed", "action: DENY, rules: [{to: [{operation: {paths: [/closed]}}]}]", of: "gateway")
-    let requests = [("b", "/"), ("b", "/closed"), ("a", "/")].map { host, path in
-      "GET \(path) HTTP/1.1\r\nHost: \(host).example\r\nAuthorization: Bearer \(AdmissionTableTests.token)\r\n"
-    }
-    #expect(try await Self.ask(text, requests + ["b.example/"]) == [200, 403, 403, 404])
+  @Test func `a claim that one Gateway copies into a header leads to no route of another`() async throws {
+    let tokens = AdmissionTableTests.objects(of: .jwt, on: .gateway, isTCP: false)
+      .replacing(
+        AdmissionTableTests.Way.gateway.selector,
+        with: "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]"
+      )
+      .replacing("issuer: issuer,", with: "issuer: issuer, outputClaimToHeaders: [{header: x-who, claim: iss}],")
+    let byHeader = Self.route("b", of: "b").replacing("value: /}", with: "value: /}, headers: [{name: x-who, value: issuer}]")
+    let text = Self.gateway("a") + Self.gateway("b") + Self.route("a", of: "a") + tokens
+    let request = "GET / HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer \(AdmissionTableTests.token)\r\n"
+    #expect(try await Self.ask(text, [request]) == [200])
+    #expect(try await Self.ask(text + byHeader, ["x/", request]) == [200, 403])
   }
 
   @Test func `Istio's Gateway is not the Gateway API's of the same name`() async throws {

@@ -50,9 +50,7 @@ import Testing
     var steps = try #require(InboundPolicies(try Self.workload(Self.limit(1)), after: nil)).steps
     #expect(steps == AdmissionSteps(.localRateLimit))
     for step in AdmissionStep.allCases.reversed() { steps.insert(step) }
-    var rest = steps
-    rest.removeAll(through: .jwt)
-    #expect(rest.first == .claimRouting)
+
     for step in AdmissionStep.allCases {
       #expect(steps.first == step)
       steps.removeFirst()
@@ -88,19 +86,6 @@ import Testing
     limits.load.endRequest()
     limits.load.closedConnection()
     #expect(limits.load.current == ClusterLoad())
-  }
-
-  @Test func `a request changes its Gateway only with an authentication that the new one accepts`() throws {
-    func policies(_ issuers: String...) throws -> InboundPolicies {
-      var workload = try Self.workload(nil)
-      workload.access.tokens = issuers.map { TokenRule(issuer: $0, keys: .inline(Array(#"{"keys":[]}"#.utf8))) }
-      return try #require(InboundPolicies(workload, TokenKeys(for: workload.access.tokens), after: nil))
-    }
-    func claims(_ issuer: String) -> VerifiedClaims { VerifiedClaims(.object(["iss": .string(issuer)])) }
-    let (one, both) = (try policies("a"), try policies("a", "b"))
-    #expect(one.accepts(claims("a"), authenticatedBy: both) && one.accepts(nil, authenticatedBy: both))
-    #expect(!one.accepts(claims("b"), authenticatedBy: both))
-    #expect(!both.accepts(claims("a"), authenticatedBy: one))
   }
 
   @Test func `what an application carries stays with it when others come and go`() {

@@ -113,16 +113,6 @@ final class AdmissionPipeline {
     if advance(subject) { subject.admitted(at: point.kind) }
   }
 
-  /// The steps after `step` become those of other policies.
-  func replacePolicies(with new: InboundPolicies?, after step: AdmissionStep) {
-    var steps = new?.steps ?? AdmissionSteps()
-    steps.formUnion(filters?.steps ?? AdmissionSteps())
-    steps.insert(.callRecord)
-    steps.removeAll(through: step)
-    steps.insert(step)
-    (policies, cursor.steps) = (new, steps)
-  }
-
   // MARK: Pauses
 
   private func ask(_ question: PendingCheck.Question, about subject: some AdmissionSubject) {

@@ -28,12 +28,7 @@ enum GatewayRouting {
     guard exchange.policies(at: gateway, on: nil) === pipeline.policies else { return .refused(bypass) }
     if pipeline.filters != nil { return pipeline.gateway.claims == nil ? .passed : StepResult(routeAgain(exchange, pipeline)) }
     exchange.routeAgain()
-    let policies = exchange.policies(atGateway: gateway)
-    if policies === pipeline.policies { return .passed }
-    guard policies?.accepts(pipeline.gateway.claims, authenticatedBy: pipeline.policies) ?? (pipeline.gateway.claims == nil)
-    else { return .refused(bypass) }
-    pipeline.replacePolicies(with: policies, after: .claimRouting)
-    return .passed
+    return exchange.policies(atGateway: gateway) === pipeline.policies ? .passed : .refused(bypass)
   }
 
   /// Routes a request that passes filters again. It is refused when its new route has other policies, or further filters.
