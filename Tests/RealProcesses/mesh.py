@@ -40,7 +40,7 @@ class Mesh:
     def __enter__(self):
         return self
 
-    def __exit__(self, _kind, error, _traceback):
+    def __exit__(self, _kind=None, error=None, _traceback=None):
         if isinstance(error, Exception):
             print(self.logs())
         for process in reversed(list(self.processes.values())):
