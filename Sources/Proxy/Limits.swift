@@ -170,7 +170,7 @@ public enum ProxyLimits {
   static let nameQueriesPerTurn = 128
   static let nameConnectionIdle: Duration = .seconds(30)
   /// How long one of the host's name servers may take until the next one is asked. Programs wait for 5 s in all.
-  static let nameServerPatience: Duration = .seconds(2)
+  static let nameServerTimeout: Duration = .seconds(2)
   /// Names the resolver remembers; addresses kept of one answer.
   static let resolvedNames = 4096
   static let addressesPerName = 32

@@ -11,10 +11,10 @@ struct EDFScheduler {
   private var heap: [Turn] = []
   private let weights: [Double]
 
-  /// - Parameter draws: places the first turns within their period, so that workers do not march in step.
-  init(weights: [UInt64], draws: inout SeededGenerator) {
+  /// - Parameter random: places the first turns within their period, so that workers do not march in step.
+  init(weights: [UInt64], random: inout SeededGenerator) {
     self.weights = weights.map { Double(max(1, $0)) }
-    for (member, weight) in self.weights.enumerated() { heap.append(Turn(deadline: draws.unit() / weight, member: member)) }
+    for (member, weight) in self.weights.enumerated() { heap.append(Turn(deadline: random.unit() / weight, member: member)) }
     for index in stride(from: heap.count / 2 - 1, through: 0, by: -1) { sink(index) }
   }
 

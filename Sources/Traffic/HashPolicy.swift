@@ -20,7 +20,7 @@ public enum HashPolicy: Hashable, Sendable {
 
   /// - Parameter sourceAddress: the client's IP address without port, in bytes.
   public init(
-    _ request: some RequestView, _ key: LoadBalancerPolicy.HashKey, sourceAddress: [UInt8], draws: inout SeededGenerator
+    _ request: some RequestView, _ key: LoadBalancerPolicy.HashKey, sourceAddress: [UInt8], random: inout SeededGenerator
   ) {
     switch key {
     case .sourceAddress: self = .hash(StableHash.hash(sourceAddress.span))
@@ -39,7 +39,7 @@ public enum HashPolicy: Hashable, Sendable {
       if let hash = Self.cookieHash(name, of: request) {
         self = .hash(hash)
       } else if let ttl {
-        self = Self.cookie(name: name, path: path, ttl: ttl, attributes, draws: &draws)
+        self = Self.cookie(name: name, path: path, ttl: ttl, attributes, random: &random)
       } else {
         self = .absent
       }
@@ -81,10 +81,10 @@ public enum HashPolicy: Hashable, Sendable {
   }
 
   private static func cookie(
-    name: [UInt8], path: String, ttl: Duration, _ attributes: [String], draws: inout SeededGenerator
+    name: [UInt8], path: String, ttl: Duration, _ attributes: [String], random: inout SeededGenerator
   ) -> HashPolicy {
     var value: [UInt8] = []
-    value.appendHex(draws.next() | 1 << 63)
+    value.appendHex(random.next() | 1 << 63)
     var cookie = name
     cookie.append(contentsOf: "=\"".utf8)
     cookie.append(contentsOf: value)

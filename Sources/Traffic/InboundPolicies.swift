@@ -186,8 +186,8 @@ public final class InboundPolicies: Sendable {
   }
 
   /// Counts a request against the local rate limit.
-  public func takeToken(at now: Instant, draws: inout SeededGenerator) -> Admission.Refusal? {
-    guard let rateLimit, !rateLimit.admits(at: now, draws: &draws) else { return nil }
+  public func takeToken(at now: Instant, random: inout SeededGenerator) -> Admission.Refusal? {
+    guard let rateLimit, !rateLimit.admits(at: now, random: &random) else { return nil }
     return Admission.Refusal(rateLimit, at: now)
   }
 

@@ -92,7 +92,7 @@ public final class LoadBalancer {
 
   // MARK: Choosing
 
-  public func pick(_ request: PickRequest, now: Instant, draws: inout SeededGenerator) -> Pick {
+  public func pick(_ request: PickRequest, now: Instant, random: inout SeededGenerator) -> Pick {
     if discovery == .originalDestination || hosts.isEmpty && policy.algorithm == .passthrough { return .originalDestination }
     refresh(at: now)
     guard !levels.levels.isEmpty else { return .none }
@@ -102,12 +102,12 @@ public final class LoadBalancer {
     let sticky = hashing == nil ? nil : request.hash
     var level = 0
     if levels.levels.count > 1 {
-      level = levels.level(taking: Int(sticky.map { $0 % 100 } ?? draws.below(100)))
+      level = levels.level(taking: Int(sticky.map { $0 % 100 } ?? random.below(100)))
       if request.prefersRemote, !request.tried.isEmpty { level = min(level + 1, levels.levels.count - 1) }
     }
     if let sticky, let host = stickyHost(sticky, level: level) { return ticket(host) }
-    var host = choose(in: level, &draws)
-    if !request.tried.isEmpty { host = avoid(request.tried, host, level: level, &draws) }
+    var host = choose(in: level, &random)
+    if !request.tried.isEmpty { host = avoid(request.tried, host, level: level, &random) }
     return ticket(host)
   }
 
@@ -132,25 +132,25 @@ public final class LoadBalancer {
     }
   }
 
-  private func choose(in level: Int, _ draws: inout SeededGenerator) -> Int {
+  private func choose(in level: Int, _ random: inout SeededGenerator) -> Int {
     let count = levels.levels[level].members.count
     guard count > 1 else { return levels.levels[level].members[0] }
     let chosen =
       switch policy.algorithm {
-      case .leastRequest: leastRequest(levels.levels[level], &draws)
-      case .roundRobin: levels.levels[level].nextTurn(&draws)
+      case .leastRequest: leastRequest(levels.levels[level], &random)
+      case .roundRobin: levels.levels[level].nextTurn(&random)
       case .random, .passthrough, .consistentHash:
-        levels.levels[level].member(at: draws.below(levels.levels[level].totalWeight))
+        levels.levels[level].member(at: random.below(levels.levels[level].totalWeight))
       }
     return levels.levels[level].members[chosen]
   }
 
   /// The power of two choices (Mitzenmacher 1996): of two different endpoints drawn by weight, the one with fewer requests a
   /// unit of weight (Envoy's weight / active at a bias of 1); the first of equals, so that an idle cluster is shared by weight.
-  private func leastRequest(_ level: PriorityLevels.Level, _ draws: inout SeededGenerator) -> Int {
-    let first = level.member(at: draws.below(level.totalWeight))
+  private func leastRequest(_ level: PriorityLevels.Level, _ random: inout SeededGenerator) -> Int {
+    let first = level.member(at: random.below(level.totalWeight))
     let firstWeight = level.weight(at: first)
-    var point = draws.below(level.totalWeight - firstWeight)
+    var point = random.below(level.totalWeight - firstWeight)
     if point >= level.start(at: first) { point += firstWeight }
     let second = level.member(at: point)
     let a = UInt64(hosts[level.members[first]].active) &* level.weight(at: second)
@@ -159,11 +159,11 @@ public final class LoadBalancer {
   }
 
   /// Another host than those tried: a few more draws, then whichever is left, nearest priority first; else the one at hand.
-  private func avoid(_ tried: [UInt64], _ drawn: Int, level: Int, _ draws: inout SeededGenerator) -> Int {
+  private func avoid(_ tried: [UInt64], _ drawn: Int, level: Int, _ random: inout SeededGenerator) -> Int {
     var host = drawn
     for _ in 0..<TrafficLimits.reselectionsMax {
       if !tried.contains(hosts[host].key) { return host }
-      host = choose(in: level, &draws)
+      host = choose(in: level, &random)
     }
     if !tried.contains(hosts[host].key) { return host }
     for candidate in levels.levels[level].members where !tried.contains(hosts[candidate].key) { return candidate }
@@ -203,12 +203,12 @@ public final class LoadBalancer {
 
 extension PriorityLevels.Level {
   /// Turn by turn; by weight when weights differ.
-  fileprivate mutating func nextTurn(_ draws: inout SeededGenerator) -> Int {
+  fileprivate mutating func nextTurn(_ random: inout SeededGenerator) -> Int {
     guard cumulativeWeights.isEmpty else {
-      if schedule == nil { schedule = EDFScheduler(weights: members.indices.map(weight), draws: &draws) }
+      if schedule == nil { schedule = EDFScheduler(weights: members.indices.map(weight), random: &random) }
       return schedule?.next() ?? 0
     }
-    let now = turn ?? draws.next()
+    let now = turn ?? random.next()
     turn = now &+ 1
     return Int(now % UInt64(members.count))
   }

@@ -97,11 +97,11 @@ public enum RetryDecision: Hashable, Sendable {
   /// Decides by three classes, stricter than Istio (which replays what may have been processed):
   /// never sent or provably not processed → any method; sent → idempotent methods, or when the user's own `retryOn` names
   /// the condition; otherwise never.
-  public init(_ input: RetryInput, draws: inout SeededGenerator) {
-    self = Self.decide(input, draws: &draws)
+  public init(_ input: RetryInput, random: inout SeededGenerator) {
+    self = Self.decide(input, random: &random)
   }
 
-  private static func decide(_ input: RetryInput, draws: inout SeededGenerator) -> RetryDecision {
+  private static func decide(_ input: RetryInput, random: inout SeededGenerator) -> RetryDecision {
     if input.hasResponseBegun { return .giveUp(.responseBegun) }
     if input.outcome == .overflow { return .giveUp(.overflow) }
     if input.outcome == .notProcessed, input.repicksDone < TrafficLimits.repicksMax {
@@ -123,14 +123,14 @@ public enum RetryDecision: Hashable, Sendable {
       return .giveUp(.overBudget)
     }
     // A pause that passes the request's time limit ends with it.
-    let jitter = backoff(base: policy.backoff, retry: input.retriesDone, draws: &draws)
+    let jitter = backoff(base: policy.backoff, retry: input.retriesDone, random: &random)
     return .retry(after: input.waitsAtLeastBackoff ? policy.backoff + jitter : jitter)
   }
 
   /// Full jitter: uniform in [0, base × (2^(retry + 1) − 1)], at most ten times the base (Envoy, "exponential backoff").
-  public static func backoff(base: Duration, retry: Int, draws: inout SeededGenerator) -> Duration {
+  public static func backoff(base: Duration, retry: Int, random: inout SeededGenerator) -> Duration {
     let factor = min((1 << min(max(0, retry) + 1, 16)) - 1, TrafficLimits.backoffMaxFactor)
-    return draws.duration(in: .zero...max(.zero, base * factor))
+    return random.duration(in: .zero...max(.zero, base * factor))
   }
 }
 

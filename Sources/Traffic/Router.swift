@@ -2,31 +2,31 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// The routing decision: (request, table, draws) → plan. Same inputs, same plan.
+/// The routing decision: (request, table, random numbers) → plan. Same inputs, same plan.
 public enum Router {
   /// Routes a request by a table of the snapshot it started with.
   ///
-  /// - Parameter draws: decides splits, faults and mirrors. Draws happen in this order: delay, abort, destination, mirrors.
+  /// - Parameter random: decides splits, faults and mirrors. Draws happen in this order: delay, abort, destination, mirrors.
   public static func route(
     _ request: some RequestView, _ context: RequestContext, in table: RouteTable,
-    draws: inout SeededGenerator
+    random: inout SeededGenerator
   ) -> RoutePlan {
     var facts = RouteFacts.none
-    return route(request, context, in: table, draws: &draws, facts: &facts)
+    return route(request, context, in: table, random: &random, facts: &facts)
   }
 
   /// - Parameter facts: becomes what the data plane asks of the route.
   @specialized(where Request == RequestHead)
   public static func route<Request: RequestView>(
     _ request: Request, _ context: RequestContext, in table: RouteTable,
-    draws: inout SeededGenerator, facts: inout RouteFacts
+    random: inout SeededGenerator, facts: inout RouteFacts
   ) -> RoutePlan {
     facts = .none
     guard let found = find(request, context, in: table) else {
       return RoutePlan(route: nil, outcome: outcome(of: table.fallback))
     }
     guard let reference = found.route else { return RoutePlan(route: nil, outcome: .notFound) }
-    let plan = plan(for: request, found.host.routes, reference, draws: &draws)
+    let plan = plan(for: request, found.host.routes, reference, random: &random)
     facts = found.host.facts(ofRoute: reference.route, plan)
     return plan
   }
@@ -35,7 +35,7 @@ public enum Router {
   @specialized(where Request == RequestHead)
   public static func route<Request: RequestView>(
     _ request: Request, in gateways: [GatewayListener], at index: Int, isHTTPS: Bool, _ claims: VerifiedClaims? = nil,
-    draws: inout SeededGenerator, facts: inout RouteFacts
+    random: inout SeededGenerator, facts: inout RouteFacts
   ) -> RoutePlan {
     facts = .none
     if !isHTTPS, !gateways[index].redirectHosts.isEmpty, mustUseHTTPS(request, gateways[index].redirectHosts) {
@@ -43,7 +43,7 @@ public enum Router {
     }
     var context = RequestContext(port: gateways[index].port, isHTTPS: isHTTPS)
     context.claims = claims
-    return route(request, context, in: gateways[index].table, draws: &draws, facts: &facts)
+    return route(request, context, in: gateways[index].table, random: &random, facts: &facts)
   }
 
   /// The Gateway whose route a request takes at a listener that several share, an index into `GatewayListener.gateways`; nil: there is
@@ -134,7 +134,7 @@ public enum Router {
 
   /// Reads single fields of the route: copying the whole of it would count references to all of its parts.
   private static func plan(
-    for request: some RequestView, _ routes: [Route], _ reference: RouteReference, draws: inout SeededGenerator
+    for request: some RequestView, _ routes: [Route], _ reference: RouteReference, random: inout SeededGenerator
   ) -> RoutePlan {
     let index = reference.route
     var plan = RoutePlan(route: reference, outcome: .redirect)
@@ -144,7 +144,7 @@ public enum Router {
       plan.outcome = .directResponse
       return plan
     case .forward(let destinations):
-      if let fault = routes[index].fault { plan.fault = FaultPlan(fault, draws: &draws) }
+      if let fault = routes[index].fault { plan.fault = FaultPlan(fault, random: &random) }
       if let cors = routes[index].cors {
         switch CORS.check(request, cors) {
         case .notCrossOrigin: break
@@ -157,16 +157,16 @@ public enum Router {
           }
         }
       }
-      plan.outcome = forward(to: destinations, origin: routes[index].origin, draws: &draws)
-      plan.mirrors = mirrors(routes[index].mirrors, draws: &draws)
+      plan.outcome = forward(to: destinations, origin: routes[index].origin, random: &random)
+      plan.mirrors = mirrors(routes[index].mirrors, random: &random)
       return plan
     }
   }
 
   private static func forward(
-    to destinations: [WeightedDestination], origin: RouteOrigin?, draws: inout SeededGenerator
+    to destinations: [WeightedDestination], origin: RouteOrigin?, random: inout SeededGenerator
   ) -> RouteOutcome {
-    let chosen = destinations.isEmpty ? 0 : destination(among: destinations, draws: &draws)
+    let chosen = destinations.isEmpty ? 0 : destination(among: destinations, random: &random)
     guard !destinations.isEmpty, let cluster = destinations[chosen].cluster else {
       return .noCluster(destination: chosen, isGatewayAPI: origin?.isGatewayAPI ?? false)
     }
@@ -174,11 +174,11 @@ public enum Router {
   }
 
   /// A lone destination gets everything, whatever its weight.
-  private static func destination(among destinations: [WeightedDestination], draws: inout SeededGenerator) -> Int {
+  private static func destination(among destinations: [WeightedDestination], random: inout SeededGenerator) -> Int {
     guard destinations.count > 1 else { return 0 }
     var total: UInt64 = 0
     for destination in destinations { total += UInt64(destination.weight) }
-    var draw = draws.below(total)
+    var draw = random.below(total)
     for index in destinations.indices {
       let weight = UInt64(destinations[index].weight)
       if draw < weight { return index }
@@ -187,10 +187,10 @@ public enum Router {
     return destinations.count - 1
   }
 
-  private static func mirrors(_ mirrors: [MirrorPolicy], draws: inout SeededGenerator) -> UInt32 {
+  private static func mirrors(_ mirrors: [MirrorPolicy], random: inout SeededGenerator) -> UInt32 {
     var chosen: UInt32 = 0
     for index in mirrors.indices.prefix(TrafficLimits.mirrorsMax) {
-      if mirrors[index].cluster != nil, Dice.roll(mirrors[index].partsPerMillion, &draws) { chosen |= 1 << UInt32(index) }
+      if mirrors[index].cluster != nil, Dice.roll(mirrors[index].partsPerMillion, &random) { chosen |= 1 << UInt32(index) }
     }
     return chosen
   }
@@ -231,17 +231,17 @@ extension RouteTable {
 /// Percentages with a grain of 0.0001 %, as parts per million.
 enum Dice {
   /// True with probability `partsPerMillion` / 1,000,000. 0 and 1,000,000 draw nothing.
-  static func roll(_ partsPerMillion: UInt32, _ draws: inout SeededGenerator) -> Bool {
+  static func roll(_ partsPerMillion: UInt32, _ random: inout SeededGenerator) -> Bool {
     if partsPerMillion == 0 { return false }
     if partsPerMillion >= 1_000_000 { return true }
-    return draws.below(1_000_000) < UInt64(partsPerMillion)
+    return random.below(1_000_000) < UInt64(partsPerMillion)
   }
 }
 
 extension FaultPlan {
   /// Rolls both dice independently.
-  init(_ policy: FaultPolicy, draws: inout SeededGenerator) {
-    delay = policy.delayDuration != nil && Dice.roll(policy.delayPartsPerMillion, &draws) ? policy.delayDuration : nil
-    abort = policy.abort != nil && Dice.roll(policy.abortPartsPerMillion, &draws) ? policy.abort : nil
+  init(_ policy: FaultPolicy, random: inout SeededGenerator) {
+    delay = policy.delayDuration != nil && Dice.roll(policy.delayPartsPerMillion, &random) ? policy.delayDuration : nil
+    abort = policy.abort != nil && Dice.roll(policy.abortPartsPerMillion, &random) ? policy.abort : nil
   }
 }

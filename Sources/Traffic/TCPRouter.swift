@@ -52,33 +52,33 @@ public enum TCPRouter {
 
   /// For a client of the mesh: its rules by server name, those of the service, and at last what is done with strangers.
   public static func route(
-    _ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, draws: inout SeededGenerator
+    _ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, random: inout SeededGenerator
   ) -> TCPPlan {
     guard let port = table.port(request.port) else { return stranger(fallback) }
     let found = port.service(host: request.host, address: request.address)
     if let name = request.serverName {
       let own = found.map { port.services[$0].serverNames }
       if let route = first(own ?? [], name, request.address) ?? first(port.serverNames, name, request.address) {
-        return plan(route, &draws)
+        return plan(route, &random)
       }
     }
     guard let found else { return stranger(fallback) }
     let service = port.services[found]
     let address = request.address.isEmpty ? service.address : request.address
     guard let route = service.routes.first(where: { $0.admits(address) }) else { return stranger(fallback) }
-    return plan(route, &draws)
+    return plan(route, &random)
   }
 
   /// At a gateway that ends TLS, or speaks none.
-  public static func route(_ routes: [TCPRoute], address: [UInt8], draws: inout SeededGenerator) -> TCPPlan {
-    routes.first { $0.admits(address) }.map { plan($0, &draws) } ?? .noRoute
+  public static func route(_ routes: [TCPRoute], address: [UInt8], random: inout SeededGenerator) -> TCPPlan {
+    routes.first { $0.admits(address) }.map { plan($0, &random) } ?? .noRoute
   }
 
   /// At a gateway that passes TLS through.
   public static func route(
-    _ routes: [ServerNameRoute], serverName: [UInt8], address: [UInt8], draws: inout SeededGenerator
+    _ routes: [ServerNameRoute], serverName: [UInt8], address: [UInt8], random: inout SeededGenerator
   ) -> TCPPlan {
-    first(routes, serverName, address).map { plan($0, &draws) } ?? .noRoute
+    first(routes, serverName, address).map { plan($0, &random) } ?? .noRoute
   }
 
   /// The routes stand from the most specific name to the least; the first pattern that has a fitting rule decides.
@@ -94,10 +94,10 @@ public enum TCPRouter {
     }
   }
 
-  private static func plan(_ route: TCPRoute, _ draws: inout SeededGenerator) -> TCPPlan {
+  private static func plan(_ route: TCPRoute, _ random: inout SeededGenerator) -> TCPPlan {
     var chosen = route.destinations.first
     if route.destinations.count > 1 {
-      var point = draws.below(route.destinations.reduce(UInt64(0)) { $0 + UInt64($1.weight) })
+      var point = random.below(route.destinations.reduce(UInt64(0)) { $0 + UInt64($1.weight) })
       chosen = route.destinations.first { destination in
         if point < UInt64(destination.weight) { return true }
         point -= UInt64(destination.weight)

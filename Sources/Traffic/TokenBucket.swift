@@ -52,19 +52,19 @@ public final class SharedTokenBucket: Sendable {
   }
 
   /// Whether a request may pass; takes a token if so. Only `enforced` refusals concern the request.
-  public func admits(at now: Instant, draws: inout SeededGenerator) -> Bool {
-    guard Self.isChosen(policy.enabledPartsPerMillion, &draws) else { return true }
+  public func admits(at now: Instant, random: inout SeededGenerator) -> Bool {
+    guard Self.isChosen(policy.enabledPartsPerMillion, &random) else { return true }
     var state = fullAt.load(ordering: .relaxed)
     while let next = bucket.take(from: state, at: now) {
       let (exchanged, original) = fullAt.compareExchange(expected: state, desired: next, ordering: .relaxed)
       if exchanged { return true }
       state = original
     }
-    return !Self.isChosen(policy.enforcedPartsPerMillion, &draws)
+    return !Self.isChosen(policy.enforcedPartsPerMillion, &random)
   }
 
-  private static func isChosen(_ partsPerMillion: UInt32, _ draws: inout SeededGenerator) -> Bool {
-    partsPerMillion >= 1_000_000 || draws.below(1_000_000) < UInt64(partsPerMillion)
+  private static func isChosen(_ partsPerMillion: UInt32, _ random: inout SeededGenerator) -> Bool {
+    partsPerMillion >= 1_000_000 || random.below(1_000_000) < UInt64(partsPerMillion)
   }
 
   /// For `x-ratelimit-remaining` and `x-ratelimit-reset` (draft-polli-ratelimit-headers-03).

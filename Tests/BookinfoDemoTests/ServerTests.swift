@@ -135,7 +135,7 @@ import Testing
       server.stop()
       stopped.signal()
     }
-    #expect(stopped.wait(timeout: .patience) == .success)
+    #expect(stopped.wait(timeout: .testTimeout) == .success)
   }
 
   @Test func `a port in use is an error that says so`() throws {

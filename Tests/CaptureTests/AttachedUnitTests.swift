@@ -32,10 +32,10 @@ import Testing
   }
 
   @Test func `any hosts line ends up with DNS, and other lines stay`() {
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     let words = ["resolve", "files", "dns", "[", "]", "[NOTFOUND=return]", "#", "\t", "é"]
     for _ in 0..<1_000 {
-      let rest = (0..<draws.index(below: 6)).map { _ in words[draws.index(below: words.count)] }.joined(separator: " ")
+      let rest = (0..<random.index(below: 6)).map { _ in words[random.index(below: words.count)] }.joined(separator: " ")
       let replaced = NameServiceSwitch.replacingResolved(in: "hosts: resolve \(rest)\npasswd: sss") ?? ""
       #expect(replaced.contains(" dns") && replaced.hasSuffix("\npasswd: sss"), "\(rest)")
     }

@@ -46,10 +46,10 @@ import Testing
 
   @Test(.enabled(if: hasKernelSupport, "no network namespace with nftables can be made here"))
   func `the kernel takes every exclusion that is accepted`() throws {
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     let pieces = ["10.1.2.3", "fd00::", "::", "ffff:", "/", "/0", "/8", "/33", "0", "53", "65536", ",", ";", "\"", "}", "\n"]
     let texts = (0..<2_000).map { _ in
-      (0...draws.index(below: 3)).map { _ in pieces[draws.index(below: pieces.count)] }.joined()
+      (0...random.index(below: 3)).map { _ in pieces[random.index(below: pieces.count)] }.joined()
     }
     let accepted = Set(texts).sorted().filter { (try? Exclusion.parse([$0])) != nil }
     #expect(accepted.count > 20)

@@ -58,12 +58,12 @@ struct AddressFamilyTests {
   }
 
   @Test func `addresses are read and written as the C library does`() {
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     let octets = ["0", "1", "25", "255", "199", "7", "256", "00", "01", "", "a", "1000"]
     for _ in 0..<3_000 {
-      let v4 = (0..<3 + draws.below(3)).map { _ in octets[draws.index(below: octets.count)] }.joined(separator: ".")
+      let v4 = (0..<3 + random.below(3)).map { _ in octets[random.index(below: octets.count)] }.joined(separator: ".")
       #expect(AddressForm.parse(v4) == IPAddress(v4)?.bytes, "\(v4)")
-      let groups = (0..<8).map { _ in ["0", "0", "00A", "FFFF"][draws.index(below: 4)] }
+      let groups = (0..<8).map { _ in ["0", "0", "00A", "FFFF"][random.index(below: 4)] }
       // The library writes the deprecated IPv4-compatible addresses with dots.
       if groups.prefix(6).allSatisfy({ $0 == "0" }) { continue }
       let v6 = groups.joined(separator: ":")

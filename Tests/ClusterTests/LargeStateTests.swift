@@ -87,9 +87,9 @@ struct LargeStateTests {
   }
 
   @Test func `objects are listed in the order of their keys`() {
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     let fields = ["", "\0", "a", "a\0", "abcdefg", "abcdefgh", "abcdefghi", "\u{E9}", "e\u{301}", "\u{10FFFF}"]
-    func field() -> String { fields[draws.index(below: fields.count)] }
+    func field() -> String { fields[random.index(below: fields.count)] }
     var table = ObjectTable()
     for _ in 0..<2_000 {
       table[RecordKey(group: field(), kind: field(), namespace: field(), name: field())] = ObjectRecord(

@@ -13,11 +13,11 @@ import Testing
   @Test func `every revision that is kept can be seen as it was`() throws {
     var bench = try ready()
     var states: [(LogIndex, [RecordKey: [UInt8]])] = [(bench.state.revision, [:])]
-    var draws = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: 5)
     for request in 1...60 {
-      let name = "v\(draws.below(5))"
+      let name = "v\(random.below(5))"
       let command =
-        draws.below(4) == 0
+        random.below(4) == 0
         ? change(deletes: [name], request: UInt64(request)) : change([name: "\(request)"], request: UInt64(request))
       _ = try bench.apply(command)
       if bench.state.revision != states.last?.0 {

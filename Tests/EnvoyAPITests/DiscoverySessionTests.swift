@@ -158,12 +158,12 @@ import Testing
     delta.node.userAgentName = "envoy"
     let stream = Stream(isDelta: isDelta)
     stream.set(.cluster, ["a": 1])
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     var refused = 0
     for _ in 0..<2_000 {
       var bytes = isDelta ? delta.encoded : full.encoded
-      let position = Int(draws.below(UInt64(bytes.count)))
-      bytes[position] = UInt8(truncatingIfNeeded: draws.next())
+      let position = Int(random.below(UInt64(bytes.count)))
+      bytes[position] = UInt8(truncatingIfNeeded: random.next())
       guard let request = try? DiscoveryRequest(parsing: bytes, isDelta: isDelta) else {
         refused += 1
         continue

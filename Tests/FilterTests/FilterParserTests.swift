@@ -8,26 +8,26 @@ import Testing
 
 /// The parsers for the bytes of plug-ins, processors and registries.
 @Suite struct FilterParserTests {
-  private static func bytes(upTo count: Int, _ draws: inout SeededGenerator) -> [UInt8] {
-    (0..<draws.index(below: count)).map { _ in UInt8(truncatingIfNeeded: draws.next()) }
+  private static func bytes(upTo count: Int, _ random: inout SeededGenerator) -> [UInt8] {
+    (0..<random.index(below: count)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
   }
 
   /// With one byte changed, and half of them cut.
-  private static func damaged(_ whole: [UInt8], count: Int, _ draws: inout SeededGenerator) -> [[UInt8]] {
+  private static func damaged(_ whole: [UInt8], count: Int, _ random: inout SeededGenerator) -> [[UInt8]] {
     (0..<count).map { round in
       var bytes = whole
-      bytes[draws.index(below: whole.count)] = UInt8(truncatingIfNeeded: draws.next())
-      return round.isMultiple(of: 2) ? bytes : Array(bytes.prefix(draws.index(below: whole.count)))
+      bytes[random.index(below: whole.count)] = UInt8(truncatingIfNeeded: random.next())
+      return round.isMultiple(of: 2) ? bytes : Array(bytes.prefix(random.index(below: whole.count)))
     }
   }
 
   @Test func `pairs are read as they were written, and damaged ones never yield more than they hold`() throws {
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     for count in 0..<20 {
-      let pairs: [HeaderPair] = (0..<count).map { _ in (Self.bytes(upTo: 9, &draws), Self.bytes(upTo: 9, &draws)) }
+      let pairs: [HeaderPair] = (0..<count).map { _ in (Self.bytes(upTo: 9, &random), Self.bytes(upTo: 9, &random)) }
       let encoded = WasmPairs.encode(pairs)
       #expect(try WasmPairs.decode(encoded).map { [$0.name, $0.value] } == pairs.map { [$0.name, $0.value] })
-      for bytes in Self.damaged(encoded, count: 100, &draws) {
+      for bytes in Self.damaged(encoded, count: 100, &random) {
         if let read = try? WasmPairs.decode(bytes), !read.isEmpty { #expect(WasmPairs.encode(read).count <= bytes.count) }
       }
     }
@@ -47,8 +47,8 @@ import Testing
       return map.pairs
     }
     #expect(try headers(after: writer.bytes).map(\.name) == [Array("x-added".utf8)])
-    var draws = SeededGenerator(seed: 2)
-    for bytes in Self.damaged(writer.bytes, count: 4_000, &draws) {
+    var random = SeededGenerator(seed: 2)
+    for bytes in Self.damaged(writer.bytes, count: 4_000, &random) {
       let pairs = (try? headers(after: bytes)) ?? []
       #expect(pairs.first(named: "content-length") == nil && pairs.first(named: "transfer-encoding") == nil)
       #expect(Set(pairs.flatMap { $0.name + $0.value }).isDisjoint(with: "\r\n\0".utf8))
@@ -61,10 +61,10 @@ import Testing
     tar.replaceSubrange(0..<11, with: "plugin.wasm".utf8)
     tar.replaceSubrange(124..<135, with: "00000000010".utf8)
     let gzip = try #require(Base64.decode("H4sIAAAAAAACA2NILM5lZGBgAADOM0scCAAAAA=="))
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     for whole in [tar, gzip] {
       #expect(try ModuleArchive.unpack(whole) == module)
-      for bytes in Self.damaged(whole, count: 2_000, &draws) {
+      for bytes in Self.damaged(whole, count: 2_000, &random) {
         if let found = try? ModuleArchive.unpack(bytes) { #expect(found.starts(with: module.prefix(4))) }
       }
     }

@@ -22,22 +22,22 @@ import Testing
     return writer.bytes
   }
 
-  private static func flipped(_ bytes: [UInt8], _ draws: inout SeededGenerator) -> [UInt8] {
+  private static func flipped(_ bytes: [UInt8], _ random: inout SeededGenerator) -> [UInt8] {
     var bytes = bytes
-    bytes[draws.index(below: bytes.count)] ^= 1 << UInt8(draws.index(below: 8))
+    bytes[random.index(below: bytes.count)] ^= 1 << UInt8(random.index(below: 8))
     return bytes
   }
 
   @Test func `what was compressed comes back, cut data never, and damaged data is survived`() throws {
-    var draws = SeededGenerator(seed: 4)
+    var random = SeededGenerator(seed: 4)
     for count in [0, 1, 100, 65_536, 70_000] {
-      let text = (0..<count).map { _ in UInt8(draws.index(below: 4)) }
+      let text = (0..<count).map { _ in UInt8(random.index(below: 4)) }
       let packed = try ForeignFunctions.compress(text)
       #expect(try ForeignFunctions.uncompress(packed) == text)
       for _ in 0..<100 {
         // zlib's checksum lets some damage pass.
-        _ = try? ForeignFunctions.uncompress(Self.flipped(packed, &draws))
-        let cut = Array(packed.prefix(draws.index(below: packed.count)))
+        _ = try? ForeignFunctions.uncompress(Self.flipped(packed, &random))
+        let cut = Array(packed.prefix(random.index(below: packed.count)))
         #expect(throws: WasmStatus.serializationFailure) { try ForeignFunctions.uncompress(cut) }
       }
     }
@@ -56,12 +56,12 @@ import Testing
       (try? MessageFields(ForeignFunctions.verifySignature(arguments)[...]).unsigned(1)) == 1
     }
     #expect(isValid(arguments(signature, text)))
-    var draws = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: 5)
     for _ in 0..<300 {
-      #expect(!isValid(arguments(Self.flipped(signature, &draws), text)))
-      #expect(!isValid(arguments(signature, Self.flipped(text, &draws))))
-      _ = isValid(Self.flipped(arguments(signature, text), &draws))
-      _ = try? ForeignFunctions.sign(Self.flipped(signing, &draws))
+      #expect(!isValid(arguments(Self.flipped(signature, &random), text)))
+      #expect(!isValid(arguments(signature, Self.flipped(text, &random))))
+      _ = isValid(Self.flipped(arguments(signature, text), &random))
+      _ = try? ForeignFunctions.sign(Self.flipped(signing, &random))
     }
   }
 

@@ -47,17 +47,17 @@ import Testing
   }
 
   @Test func `what the encoder writes, the decoder reads`() throws {
-    var draws = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: 5)
     for _ in 0..<200 {
       var body: [UInt8] = []
       var wire: [UInt8] = []
-      for _ in 0..<draws.index(below: 6) {
-        let chunk = (0..<(1 + draws.index(below: 40))).map { _ in UInt8(draws.below(256)) }
+      for _ in 0..<random.index(below: 6) {
+        let chunk = (0..<(1 + random.index(below: 40))).map { _ in UInt8(random.below(256)) }
         body += chunk
         ChunkedEncoder.write(chunk.span, into: &wire)
       }
       ChunkedEncoder.writeEnd(trailers: nil, into: &wire)
-      let found = try #require(try decode(.chunked, wire, step: 1 + draws.index(below: 9)))
+      let found = try #require(try decode(.chunked, wire, step: 1 + random.index(below: 9)))
       #expect(found.body == body)
       #expect(found.used == wire.count)
     }
@@ -75,10 +75,10 @@ import Testing
   }
 
   @Test func `random bytes never trap`() {
-    var draws = SeededGenerator(seed: 9)
+    var random = SeededGenerator(seed: 9)
     for _ in 0..<20_000 {
-      let bytes = (0..<draws.index(below: 60)).map { _ in "0123456789abcdef;\r\n: x".utf8.randomByte(&draws) }
-      _ = try? decode(.chunked, bytes, step: 1 + draws.index(below: 7))
+      let bytes = (0..<random.index(below: 60)).map { _ in "0123456789abcdef;\r\n: x".utf8.randomByte(&random) }
+      _ = try? decode(.chunked, bytes, step: 1 + random.index(below: 7))
     }
   }
 
@@ -105,7 +105,7 @@ import Testing
 }
 
 extension String.UTF8View {
-  fileprivate func randomByte(_ draws: inout SeededGenerator) -> UInt8 {
-    self[index(startIndex, offsetBy: draws.index(below: count))]
+  fileprivate func randomByte(_ random: inout SeededGenerator) -> UInt8 {
+    self[index(startIndex, offsetBy: random.index(below: count))]
   }
 }

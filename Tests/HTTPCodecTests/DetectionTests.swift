@@ -116,12 +116,12 @@ struct HelloDraft {
   }
 
   @Test func `arbitrary bytes never trap`() {
-    var draws = SeededGenerator(seed: 11)
+    var random = SeededGenerator(seed: 11)
     let valid = HelloDraft.example("reviews.example.com").records(of: 40)
     for _ in 0..<20_000 {
       var bytes = valid
-      for _ in 0..<(1 + draws.below(4)) {
-        bytes[Int(draws.below(UInt64(bytes.count)))] = UInt8(truncatingIfNeeded: draws.next())
+      for _ in 0..<(1 + random.below(4)) {
+        bytes[Int(random.below(UInt64(bytes.count)))] = UInt8(truncatingIfNeeded: random.next())
       }
       _ = read(bytes)
     }

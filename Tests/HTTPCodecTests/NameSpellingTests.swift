@@ -76,9 +76,9 @@ import Testing
   /// A head of HTTP/1, carried in lower case with what is told of it, is written as it was.
   @Test(arguments: 0..<50)
   func `names come through any hop as they were`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
-    let names = (0..<Int.random(in: 0...40, using: &draws)).map { index in
-      "x-\(index)-" + String((0..<8).map { _ in "abABzZ-".randomElement(using: &draws) ?? "a" })
+    var random = SeededGenerator(seed: seed)
+    let names = (0..<Int.random(in: 0...40, using: &random)).map { index in
+      "x-\(index)-" + String((0..<8).map { _ in "abABzZ-".randomElement(using: &random) ?? "a" })
     }
     let sent = try Self.head("Host: a\r\n" + names.map { "\($0): 1\r\n" }.joined())
     var received = try Self.decoded(names.map { $0.lowercased() })

@@ -115,11 +115,11 @@ import Testing
   }
 
   @Test func `arbitrary bytes never trap`() {
-    var draws = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: 5)
     for base in Self.headers.map(\.1) {
       for _ in 0..<3_000 {
         var bytes = base
-        bytes[Int(draws.below(UInt64(bytes.count)))] = UInt8(truncatingIfNeeded: draws.next())
+        bytes[Int(random.below(UInt64(bytes.count)))] = UInt8(truncatingIfNeeded: random.next())
         _ = read(bytes)
       }
     }

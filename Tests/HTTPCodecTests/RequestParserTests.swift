@@ -193,14 +193,14 @@ func parseRequest(
   }
 
   @Test func `random bytes, and damaged requests, never trap`() {
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     let seed = Array("POST http://a/b?c HTTP/1.1\r\nHost: a:1\r\nTransfer-Encoding: chunked\r\nConnection: x, te\r\n\r\n".utf8)
     for round in 0..<20_000 {
       var bytes = seed
-      if round % 4 == 0 { bytes = (0..<draws.index(below: 80)).map { _ in UInt8(draws.below(256)) } }
-      for _ in 0..<(1 + draws.index(below: 3)) where !bytes.isEmpty {
-        let at = draws.index(below: bytes.count)
-        if draws.chance(0.5) { bytes[at] = UInt8(draws.below(256)) } else { bytes.remove(at: at) }
+      if round % 4 == 0 { bytes = (0..<random.index(below: 80)).map { _ in UInt8(random.below(256)) } }
+      for _ in 0..<(1 + random.index(below: 3)) where !bytes.isEmpty {
+        let at = random.index(below: bytes.count)
+        if random.chance(0.5) { bytes[at] = UInt8(random.below(256)) } else { bytes.remove(at: at) }
       }
       if let (head, used) = try? parseRequest(bytes) {
         #expect(used <= bytes.count)

@@ -87,12 +87,12 @@ import Testing
   }
 
   @Test(arguments: 1...20) func `over any lives an application that runs keeps its port`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let node = Node()
     var told: [String: UInt16] = [:]
     for _ in 0..<300 {
-      let name = "w\(draws.below(40))"
-      switch draws.below(10) {
+      let name = "w\(random.below(40))"
+      switch random.below(10) {
       case 0: node.restart()
       case 1...3: if let port = told.removeValue(forKey: name) { node.end(port) }
       default:

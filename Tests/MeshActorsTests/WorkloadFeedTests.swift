@@ -121,24 +121,24 @@ import Testing
   }
 
   @Test(arguments: 1...5) func `following changes gives what reading everything gives`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     var mesh = try Mesh()
     let local = try NodeName("n1")
     var feed = WorkloadFeed(local: local)
     var held = Held()
     for step in 0..<200 {
-      for _ in 0...draws.below(3) {
-        let (index, name) = (Int(draws.below(3)), "w\(draws.below(12))")
+      for _ in 0...random.below(3) {
+        let (index, name) = (Int(random.below(3)), "w\(random.below(12))")
         let node = mesh.registries[index].owner
-        switch draws.below(8) {
+        switch random.below(8) {
         case 0: try mesh.withdraw(name, on: index)
-        case 1: try mesh.publish(node: index, port: 15008 + UInt16(draws.below(2)))
+        case 1: try mesh.publish(node: index, port: 15008 + UInt16(random.below(2)))
         case 2: mesh.surround { if $0.live.remove(node) == nil { $0.live.insert(node) } }
-        case 3: mesh.surround { $0.addresses[node] = "10.0.\(index).\(draws.below(2))" }
+        case 3: mesh.surround { $0.addresses[node] = "10.0.\(index).\(random.below(2))" }
         case 4:
           let key = WorkloadKey(namespace: try DNSLabel("default"), name: try DNSLabel(name))
-          mesh.surround { $0.outboundPorts[key] = draws.below(2) == 0 ? nil : 15_100 }
-        default: try mesh.publish(name, on: index, health: draws.below(2) == 0 ? .healthy : .unhealthy)
+          mesh.surround { $0.outboundPorts[key] = random.below(2) == 0 ? nil : 15_100 }
+        default: try mesh.publish(name, on: index, health: random.below(2) == 0 ? .healthy : .unhealthy)
         }
       }
       held.take(feed.change(to: mesh.followed, in: mesh.surroundings))

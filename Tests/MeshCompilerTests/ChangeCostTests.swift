@@ -144,13 +144,13 @@ import Testing
   }
 
   @Test(arguments: 1...3) func `any sequence of them gives what a full compilation gives`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     var mesh = try Mesh(services: 4)
     for step in 0..<100 {
-      for _ in 0...draws.below(2) {
-        let change = Change.allCases[draws.index(below: Change.allCases.count)]
-        let key = try mesh.put(change.text(draws.index(below: 4), target: draws.index(below: 5)))
-        guard draws.below(5) == 0 else { continue }
+      for _ in 0...random.below(2) {
+        let change = Change.allCases[random.index(below: Change.allCases.count)]
+        let key = try mesh.put(change.text(random.index(below: 4), target: random.index(below: 5)))
+        guard random.below(5) == 0 else { continue }
         mesh.objects[key] = nil
         mesh.compiler.remove(key)
       }

@@ -43,7 +43,7 @@ import Testing
   }
 
   @Test(arguments: 1...6) func `any sequence of edits gives what a full compilation gives`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let settings = try Fixture.settings()
     var compiler = SnapshotCompiler(settings: settings)
     var state = State()
@@ -52,21 +52,21 @@ import Testing
       try Fixture.workload(nil, "gw", namespace: "default", labels: ["istio": "ingressgateway"], isGateway: true), &compiler)
     var last: MeshSnapshot?
     for step in 0..<40 {
-      for _ in 0...draws.below(3) { try edit(&state, &compiler, &draws) }
+      for _ in 0...random.below(3) { try edit(&state, &compiler, &random) }
       let (snapshot, findings) = compiler.compile(revision: state.revision, registryVersion: 1)
       let expected = state.full(settings)
       #expect(Rendering(snapshot).lines == Rendering(expected.snapshot).lines, "seed \(seed), step \(step)")
       #expect(Set(findings) == Set(expected.findings), "seed \(seed), step \(step)")
       if let last, !state.beganAnew { checkChanges(from: last, to: snapshot) }
       state.beganAnew = false
-      call(snapshot, &draws)
+      call(snapshot, &random)
       last = snapshot
     }
   }
 
   /// Single changes take the short way, which compiles the named hosts again and nothing else.
   @Test(arguments: 1...3) func `rules changed one at a time give what a full compilation gives`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let settings = try Fixture.settings()
     var compiler = SnapshotCompiler(settings: settings)
     var state = State()
@@ -77,7 +77,7 @@ import Testing
             "Service", "s\(index)", namespace: namespace,
             spec: "selector: {app: s\(index)}\nports: [{name: http, port: 80, targetPort: 9080}]"), &compiler)
       }
-      try state.put(destinationRule(UInt64(index), "default", &draws), &compiler)
+      try state.put(destinationRule(UInt64(index), "default", &random), &compiler)
     }
     try state.put(
       Fixture.object(
@@ -93,22 +93,22 @@ import Testing
     _ = compiler.compile(revision: state.revision, registryVersion: 1)
     var short = 0
     for step in 0..<60 {
-      let namespace = ["default", "other"][Int(draws.below(2))]
+      let namespace = ["default", "other"][Int(random.below(2))]
       let rules = state.objects.keys.filter { $0.kind == .virtualService }.sorted()
-      if draws.below(4) == 0, !rules.isEmpty {
-        let key = rules[Int(draws.below(UInt64(rules.count)))]
+      if random.below(4) == 0, !rules.isEmpty {
+        let key = rules[Int(random.below(UInt64(rules.count)))]
         state.objects[key] = nil
         state.revision += 1
         compiler.remove(key)
       } else {
-        try state.put(virtualService(draws.below(6), namespace, &draws), &compiler)
+        try state.put(virtualService(random.below(6), namespace, &random), &compiler)
       }
       let (snapshot, findings) = compiler.compile(revision: state.revision, registryVersion: 1)
       let expected = state.full(settings)
       #expect(Rendering(snapshot).lines == Rendering(expected.snapshot).lines, "seed \(seed), step \(step)")
       #expect(Set(findings) == Set(expected.findings), "seed \(seed), step \(step)")
       if compiler.work.destinationQueries < 20 { short += 1 }
-      call(snapshot, &draws)
+      call(snapshot, &random)
     }
     #expect(short > 5, "the short way was hardly taken")
   }
@@ -117,13 +117,13 @@ import Testing
   @Test(arguments: 1...Self.drawnSequences) func `any single change of any kind gives what a full compilation gives`(
     seed: UInt64
   ) throws {
-    try follow(DrawnObjects(draws: SeededGenerator(seed: seed), usesGatewayAPI: seed % 4 == 0), seed: seed)
+    try follow(DrawnObjects(random: SeededGenerator(seed: seed), usesGatewayAPI: seed % 4 == 0), seed: seed)
   }
 
   @Test(arguments: 1...Self.drawnSequences) func `services that come and go give what a full compilation gives`(seed: UInt64)
     throws
   {
-    try follow(DrawnObjects(draws: SeededGenerator(seed: seed), prefersServices: true), seed: seed)
+    try follow(DrawnObjects(random: SeededGenerator(seed: seed), prefersServices: true), seed: seed)
   }
 
   /// The older object has the host, whether it has rules for connections or not.
@@ -157,8 +157,8 @@ import Testing
     var last: MeshSnapshot?
     for step in 0..<50 {
       var changes = ""
-      for _ in 0...(objects.draws.below(4) == 0 ? 2 : 0) { changes += try change(&state, &compiler, &objects) }
-      if let host = last?.hostsAwaitingAddress.min(), state.allocated[host] == nil, objects.draws.below(3) == 0 {
+      for _ in 0...(objects.random.below(4) == 0 ? 2 : 0) { changes += try change(&state, &compiler, &objects) }
+      if let host = last?.hostsAwaitingAddress.min(), state.allocated[host] == nil, objects.random.below(3) == 0 {
         let address = "240.240.0.\(state.allocated.count + 1)"
         state.allocated[host] = address
         compiler.use(allocated: [host: address])
@@ -173,7 +173,7 @@ import Testing
         return
       }
       if let last { checkChanges(from: last, to: snapshot) }
-      call(snapshot, &objects.draws)
+      call(snapshot, &objects.random)
       last = snapshot
     }
   }
@@ -185,8 +185,8 @@ import Testing
   /// Returns what was changed.
   private func change(_ state: inout State, _ compiler: inout SnapshotCompiler, _ objects: inout DrawnObjects) throws -> String
   {
-    let removes = objects.draws.below(5) == 0
-    if objects.draws.below(6) == 0 {
+    let removes = objects.random.below(5) == 0
+    if objects.random.below(6) == 0 {
       let keys = state.workloads.keys.sorted()
       guard removes, !keys.isEmpty else {
         let workload = try objects.workload()
@@ -204,7 +204,7 @@ import Testing
       try state.put(text, &compiler)
       return text
     }
-    let key = keys[Int(objects.draws.below(UInt64(keys.count)))]
+    let key = keys[Int(objects.random.below(UInt64(keys.count)))]
     state.objects[key] = nil
     state.revision += 1
     compiler.remove(key)
@@ -212,10 +212,10 @@ import Testing
   }
 
   /// Some of what there is, as requests would.
-  private func call(_ snapshot: MeshSnapshot, _ draws: inout SeededGenerator) {
-    for index in snapshot.clusters.indices where draws.below(4) == 0 { _ = snapshot.clusters[index].endpoints }
+  private func call(_ snapshot: MeshSnapshot, _ random: inout SeededGenerator) {
+    for index in snapshot.clusters.indices where random.below(4) == 0 { _ = snapshot.clusters[index].endpoints }
     for table in snapshot.outbound + snapshot.gateways.map(\.table) {
-      for host in table.ports.flatMap(\.virtualHosts) where draws.below(4) == 0 { _ = host.compiled }
+      for host in table.ports.flatMap(\.virtualHosts) where random.below(4) == 0 { _ = host.compiled }
     }
   }
 
@@ -234,19 +234,19 @@ import Testing
     }
   }
 
-  private func edit(_ state: inout State, _ compiler: inout SnapshotCompiler, _ draws: inout SeededGenerator) throws {
-    let index = draws.below(6)
-    let namespace = ["default", "other"][Int(draws.below(2))]
-    switch draws.below(14) {
+  private func edit(_ state: inout State, _ compiler: inout SnapshotCompiler, _ random: inout SeededGenerator) throws {
+    let index = random.below(6)
+    let namespace = ["default", "other"][Int(random.below(2))]
+    switch random.below(14) {
     case 0:
-      let type = ["http", "tcp", "grpc"][Int(draws.below(3))]
+      let type = ["http", "tcp", "grpc"][Int(random.below(3))]
       try state.put(
         Fixture.object(
           "Service", "s\(index)", namespace: namespace,
-          spec: "selector: {app: s\(index)}\nports: [{name: \(type), port: \(80 + draws.below(2)), targetPort: 9080}]"),
+          spec: "selector: {app: s\(index)}\nports: [{name: \(type), port: \(80 + random.below(2)), targetPort: 9080}]"),
         &compiler)
-    case 1...2: try state.put(virtualService(index, namespace, &draws), &compiler)
-    case 3: try state.put(destinationRule(index, namespace, &draws), &compiler)
+    case 1...2: try state.put(virtualService(index, namespace, &random), &compiler)
+    case 3: try state.put(destinationRule(index, namespace, &random), &compiler)
     case 4:
       try state.put(
         Fixture.object(
@@ -268,69 +268,69 @@ import Testing
     case 6:
       let keys = state.objects.keys.sorted()
       guard !keys.isEmpty else { return }
-      let key = keys[Int(draws.below(UInt64(keys.count)))]
+      let key = keys[Int(random.below(UInt64(keys.count)))]
       state.objects[key] = nil
       state.revision += 1
       compiler.remove(key)
       if key == MeshConfiguration.key { state.beganAnew = true }
     case 12:
-      let label = draws.below(2) == 0 ? "mesh: 'yes'" : "mesh: 'no'"
+      let label = random.below(2) == 0 ? "mesh: 'yes'" : "mesh: 'no'"
       try state.put("apiVersion: v1\nkind: Namespace\nmetadata: {name: \(namespace), labels: {\(label)}}\n", &compiler)
     case 13:
       let selectors = [
         "[]", "[{matchLabels: {mesh: 'yes'}}]", "[{matchExpressions: [{key: mesh, operator: NotIn, values: ['no']}]}]",
         "[{matchLabels: {kubernetes.io/metadata.name: default}}]",
-      ][Int(draws.below(4))]
+      ][Int(random.below(4))]
       try state.put(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: istio, namespace: istio-system}\ndata:\n  mesh: |\n    discoverySelectors: \(selectors)\n",
         &compiler)
     case 7:
       let keys = state.workloads.keys.sorted()
       guard !keys.isEmpty else { return }
-      let key = keys[Int(draws.below(UInt64(keys.count)))]
+      let key = keys[Int(random.below(UInt64(keys.count)))]
       state.workloads[key] = nil
       compiler.removeWorkload(key)
     default:
-      let node = "n\(draws.below(3) + 1)"
+      let node = "n\(random.below(3) + 1)"
       var workload = try Fixture.workload(
-        draws.below(5) == 0 ? nil : "s\(index)", "v\(draws.below(3))", node: node, namespace: namespace,
-        port: 9080 + UInt16(draws.below(8) == 0 ? 1 : 0), locality: "local/\(["a", "b"][Int(draws.below(2))])/1")
-      workload.health = draws.below(3) == 0 ? .unhealthy : .healthy
-      if draws.below(20) == 0 { workload.serviceAccount = "no account" }
+        random.below(5) == 0 ? nil : "s\(index)", "v\(random.below(3))", node: node, namespace: namespace,
+        port: 9080 + UInt16(random.below(8) == 0 ? 1 : 0), locality: "local/\(["a", "b"][Int(random.below(2))])/1")
+      workload.health = random.below(3) == 0 ? .unhealthy : .healthy
+      if random.below(20) == 0 { workload.serviceAccount = "no account" }
       state.put(workload, &compiler)
     }
   }
 
-  private func virtualService(_ index: UInt64, _ namespace: String, _ draws: inout SeededGenerator) -> String {
-    let host = ["s\(index)", "e\(index).example.com", "*.example.com", "unknown.org"][Int(draws.below(4))]
-    let gateways = ["[mesh]", "[default/g0]", "[mesh, default/g1]"][Int(draws.below(3))]
-    let source = draws.below(3) == 0 ? "\n  - sourceLabels: {app: s0}" : "\n  - uri: {prefix: /a\(draws.below(3))}"
+  private func virtualService(_ index: UInt64, _ namespace: String, _ random: inout SeededGenerator) -> String {
+    let host = ["s\(index)", "e\(index).example.com", "*.example.com", "unknown.org"][Int(random.below(4))]
+    let gateways = ["[mesh]", "[default/g0]", "[mesh, default/g1]"][Int(random.below(3))]
+    let source = random.below(3) == 0 ? "\n  - sourceLabels: {app: s0}" : "\n  - uri: {prefix: /a\(random.below(3))}"
     return Fixture.object(
-      "VirtualService", "v\(draws.below(4))", namespace: namespace,
+      "VirtualService", "v\(random.below(4))", namespace: namespace,
       spec: """
         hosts: ['\(host)']
         gateways: \(gateways)
         http:
         - match:\(source)
           route:
-          - destination: {host: s\(draws.below(6)), subset: v\(draws.below(3))}
+          - destination: {host: s\(random.below(6)), subset: v\(random.below(3))}
         - route:
-          - destination: {host: s\(draws.below(6)).default.svc.cluster.local}
+          - destination: {host: s\(random.below(6)).default.svc.cluster.local}
         """)
   }
 
-  private func destinationRule(_ index: UInt64, _ namespace: String, _ draws: inout SeededGenerator) -> String {
-    let host = ["s\(index)", "*.default.svc.cluster.local", "e\(index).example.com"][Int(draws.below(3))]
-    let selector = draws.below(4) == 0 ? "workloadSelector: {matchLabels: {app: s0}}" : "exportTo: ['*']"
+  private func destinationRule(_ index: UInt64, _ namespace: String, _ random: inout SeededGenerator) -> String {
+    let host = ["s\(index)", "*.default.svc.cluster.local", "e\(index).example.com"][Int(random.below(3))]
+    let selector = random.below(4) == 0 ? "workloadSelector: {matchLabels: {app: s0}}" : "exportTo: ['*']"
     return Fixture.object(
-      "DestinationRule", "d\(draws.below(4))", namespace: namespace,
+      "DestinationRule", "d\(random.below(4))", namespace: namespace,
       spec: """
         host: '\(host)'
         \(selector)
         trafficPolicy:
-          outlierDetection: {consecutive5xxErrors: \(draws.below(5) + 1)}
+          outlierDetection: {consecutive5xxErrors: \(random.below(5) + 1)}
         subsets:
-        - {name: v\(draws.below(3)), labels: {version: v\(draws.below(3))}}
+        - {name: v\(random.below(3)), labels: {version: v\(random.below(3))}}
         """)
   }
 }

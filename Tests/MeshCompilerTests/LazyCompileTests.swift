@@ -69,12 +69,12 @@ import Testing
     ).snapshot
     let made = Mutex<[Set<ObjectIdentifier>]>(Array(repeating: [], count: 1_000))
     DispatchQueue.concurrentPerform(iterations: 4) { thread in
-      var draws = SeededGenerator(seed: seed &* 10 &+ UInt64(thread))
+      var random = SeededGenerator(seed: seed &* 10 &+ UInt64(thread))
       var clusters = Array(called.clusters.indices)
-      draws.shuffle(&clusters)
+      random.shuffle(&clusters)
       for index in clusters { _ = called.clusters[index].endpoints }
       var hosts = Array(called.outbound[0].ports.flatMap(\.virtualHosts).enumerated())
-      draws.shuffle(&hosts)
+      random.shuffle(&hosts)
       for (index, host) in hosts {
         let routes = host.compiled
         made.withLock { _ = $0[index].insert(ObjectIdentifier(routes)) }

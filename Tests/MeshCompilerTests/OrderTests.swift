@@ -10,7 +10,7 @@ import Testing
 @Suite struct OrderTests {
   @Test(arguments: 1...24) func `objects of one age come to the same in any order`(seed: UInt64) throws {
     let settings = try Fixture.settings()
-    var objects = DrawnObjects(draws: SeededGenerator(seed: seed))
+    var objects = DrawnObjects(random: SeededGenerator(seed: seed))
     var text = ""
     for _ in 0..<50 { text += objects.object() }
     for _ in 0..<12 { text += Self.kubernetes(&objects) }
@@ -18,7 +18,7 @@ import Testing
     // Each by itself: drawn names meet.
     for document in text.split(separator: "---\n") {
       for object in Fixture.changeSet(String(document)).objects {
-        latest[object.key] = StoredObject(object, created: 1 + objects.draws.below(2))
+        latest[object.key] = StoredObject(object, created: 1 + objects.random.below(2))
       }
     }
     var workloads = [
@@ -34,14 +34,14 @@ import Testing
     let wanted = Rendering(expected.snapshot).lines
     for round in 0..<4 {
       var compiler = SnapshotCompiler(settings: settings)
-      for workload in Self.shuffled(workloads, &objects.draws) { compiler.put(workload) }
-      let shuffled = Self.shuffled(sorted, &objects.draws)
+      for workload in Self.shuffled(workloads, &objects.random) { compiler.put(workload) }
+      let shuffled = Self.shuffled(sorted, &objects.random)
       if round % 2 == 0 {
         compiler.replace(objects: shuffled)
       } else {
         for object in shuffled {
           compiler.put(object)
-          if objects.draws.below(8) == 0 { _ = compiler.compile(revision: 1, registryVersion: 1) }
+          if objects.random.below(8) == 0 { _ = compiler.compile(revision: 1, registryVersion: 1) }
         }
       }
       let (snapshot, findings) = compiler.compile(revision: 1, registryVersion: 1)
@@ -55,9 +55,9 @@ import Testing
     }
   }
 
-  private static func shuffled<Item>(_ items: [Item], _ draws: inout SeededGenerator) -> [Item] {
+  private static func shuffled<Item>(_ items: [Item], _ random: inout SeededGenerator) -> [Item] {
     var result = items
-    for index in result.indices.reversed() { result.swapAt(index, Int(draws.below(UInt64(index + 1)))) }
+    for index in result.indices.reversed() { result.swapAt(index, Int(random.below(UInt64(index + 1)))) }
     return result
   }
 
@@ -65,27 +65,27 @@ import Testing
   private static func kubernetes(_ objects: inout DrawnObjects) -> String {
     let namespace = objects.one(of: DrawnObjects.namespaces)
     let head = "apiVersion: gateway.networking.k8s.io/v1\n"
-    if objects.draws.below(3) == 0 {
+    if objects.random.below(3) == 0 {
       return head + """
         kind: Gateway
-        metadata: {name: k\(objects.draws.below(2)), namespace: \(namespace)}
+        metadata: {name: k\(objects.random.below(2)), namespace: \(namespace)}
         spec:
           gatewayClassName: istio
-          listeners: [{name: web, port: \(8090 + objects.draws.below(2)), protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]
+          listeners: [{name: web, port: \(8090 + objects.random.below(2)), protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]
         ---
 
         """
     }
     let parent = objects.one(of: [
-      "{name: k\(objects.draws.below(2)), namespace: \(objects.one(of: DrawnObjects.namespaces))}",
-      "{group: '', kind: Service, name: s\(objects.draws.below(3))}",
+      "{name: k\(objects.random.below(2)), namespace: \(objects.one(of: DrawnObjects.namespaces))}",
+      "{group: '', kind: Service, name: s\(objects.random.below(3))}",
     ])
     return head + """
       kind: HTTPRoute
-      metadata: {name: h\(objects.draws.below(5)), namespace: \(namespace)}
+      metadata: {name: h\(objects.random.below(5)), namespace: \(namespace)}
       spec:
         parentRefs: [\(parent)]
-        rules: [{matches: [{path: {type: PathPrefix, value: /p}}], backendRefs: [{name: s\(objects.draws.below(4)), port: 80}]}]
+        rules: [{matches: [{path: {type: PathPrefix, value: /p}}], backendRefs: [{name: s\(objects.random.below(4)), port: 80}]}]
       ---
 
       """

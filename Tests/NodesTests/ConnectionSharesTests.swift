@@ -56,13 +56,13 @@ import Testing
   }
 
   @Test func `a new source always gets in, and the limit holds`() {
-    var (server, draws) = (Server(), SeededGenerator(seed: 27))
+    var (server, random) = (Server(), SeededGenerator(seed: 27))
     for _ in 0..<2_000 {
-      let source = draws.index(below: 6)
+      let source = random.index(below: 6)
       let isNew = !server.open.values.contains(source)
-      let admitted = server.connect(from: source, asks: draws.index(below: 2) == 0)
+      let admitted = server.connect(from: source, asks: random.index(below: 2) == 0)
       #expect((admitted != nil || !isNew) && server.open.count <= 16)
-      if draws.index(below: 3) == 0 { server.close(server.open.keys.sorted()[draws.index(below: server.open.count)]) }
+      if random.index(below: 3) == 0 { server.close(server.open.keys.sorted()[random.index(below: server.open.count)]) }
     }
   }
 }

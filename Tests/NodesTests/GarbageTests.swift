@@ -53,11 +53,11 @@ extension ProcessTests {
       }
 
       private func connect(_ port: UInt16?) -> RawClient? {
-        let patience = Duration.milliseconds(20)
+        let testTimeout = Duration.milliseconds(20)
         guard let port else {
-          return try? RawClient(path: "\(cluster.directory)/.mesh/\(node)/admin.sock", timeout: patience)
+          return try? RawClient(path: "\(cluster.directory)/.mesh/\(node)/admin.sock", timeout: testTimeout)
         }
-        return try? RawClient(address, port, timeout: patience)
+        return try? RawClient(address, port, timeout: testTimeout)
       }
 
       func attack(seed: UInt64) {

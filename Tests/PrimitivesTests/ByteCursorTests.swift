@@ -9,8 +9,8 @@ import Testing
   }
 
   @Test func `numbers are written as the standard library writes them`() {
-    var draws = SeededGenerator(seed: 1)
-    for value in [0, 9, 10, UInt64.max] + (0..<1000).map({ draws.next() >> UInt64($0 % 64) }) {
+    var random = SeededGenerator(seed: 1)
+    for value in [0, 9, 10, UInt64.max] + (0..<1000).map({ random.next() >> UInt64($0 % 64) }) {
       let hex = String(value, radix: 16)
       #expect(written { $0.write(decimal: value) } == "=\(value)")
       #expect(written { $0.write(hex: value) } == "=" + String(repeating: "0", count: 16 - hex.count) + hex)

@@ -44,20 +44,20 @@ import Testing
   }
 
   @Test func readsBackWhatItWroteAndStopsAtAnyBytes() throws {
-    var draws = SeededGenerator(seed: 11)
+    var random = SeededGenerator(seed: 11)
     for _ in 0..<2_000 {
-      let numbers = (0..<Int.random(in: 0..<6, using: &draws)).map { _ in
+      let numbers = (0..<Int.random(in: 0..<6, using: &random)).map { _ in
         (
-          Int.random(in: 1..<1 << 29, using: &draws),
-          UInt64.random(in: 1...(.max), using: &draws) >> UInt64.random(in: 0..<63, using: &draws) | 1
+          Int.random(in: 1..<1 << 29, using: &random),
+          UInt64.random(in: 1...(.max), using: &random) >> UInt64.random(in: 0..<63, using: &random) | 1
         )
       }
       var message = ProtobufWriter()
       for (field, value) in numbers { message.write(field, value) }
       #expect(try fields(message.bytes) == numbers.map { "\($0)=\($1)" })
       var broken = message.bytes
-      for index in broken.indices where Int.random(in: 0..<4, using: &draws) == 0 {
-        broken[index] = .random(in: 0...255, using: &draws)
+      for index in broken.indices where Int.random(in: 0..<4, using: &random) == 0 {
+        broken[index] = .random(in: 0...255, using: &random)
       }
       _ = try? fields(broken)
     }

@@ -89,7 +89,7 @@ import Testing
         client.wire.send(Self.post(size))
         #expect(client.response()?.status == 503)
       }
-      for _ in 0..<2 { _ = mirrored.wait(timeout: .patience) }
+      for _ in 0..<2 { _ = mirrored.wait(timeout: .testTimeout) }
     }
     // The largest is tried once, the others three times.
     #expect(first.requests.filter { $0 == "\(large)" }.count == 1)

@@ -42,7 +42,7 @@ import Testing
       script: { _, wire in
         let head = wire.receive(until: "\r\n\r\n")
         guard let number = answered.indices.first(where: { head.hasPrefix("GET /\($0) ") }) else { return }
-        _ = answered[number].wait(timeout: .patience)
+        _ = answered[number].wait(timeout: .testTimeout)
         wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nevil")
         wire.reset()
       },

@@ -158,7 +158,7 @@ import Testing
       } _: { port -> Int? in
         let client = TestClient(port: port)
         let status = client.request(Self.get)?.status
-        return ended.wait(timeout: .patience) == .success ? status : nil
+        return ended.wait(timeout: .testTimeout) == .success ? status : nil
       }
       #expect(status == 200)
     }

@@ -186,7 +186,7 @@ import Testing
       wire.send(Self.get)
       origin.awaitConnection()
       wire.closeNow()
-      return ended.wait(timeout: .patience) == .success
+      return ended.wait(timeout: .testTimeout) == .success
     }
     #expect(isCancelled)
     #expect(flags(statistics) == ["DC"])
@@ -196,7 +196,7 @@ import Testing
     let release = DispatchSemaphore(value: 0)
     let origin = Origin { _, wire in
       while !wire.receive(until: "\r\n\r\n").isEmpty {
-        _ = release.wait(timeout: .patience)
+        _ = release.wait(timeout: .testTimeout)
         wire.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
       }
     }

@@ -59,7 +59,7 @@ import Testing
     let release = DispatchSemaphore(value: 0)
     let origin = Origin { _, wire in
       _ = wire.receive(until: "\r\n\r\n")
-      _ = release.wait(timeout: .patience)
+      _ = release.wait(timeout: .testTimeout)
       wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
     }
     let state = TestMesh(endpoints: [TestMesh.endpoint(origin.port)]).state()
@@ -85,7 +85,7 @@ import Testing
       for part in ["HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhalf", "half"] {
         if part.count > 4 { _ = wire.receive(until: "\r\n\r\n") }
         wire.send(part)
-        if part.count > 4 { _ = Self.secondHalf.wait(timeout: .patience) }
+        if part.count > 4 { _ = Self.secondHalf.wait(timeout: .testTimeout) }
       }
       _ = wire.receive(until: "\r\n\r\n")
       wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlast")
@@ -165,11 +165,11 @@ import Testing
     let origin = Origin.text("ok")
     let mesh = TestMesh(endpoints: [TestMesh.endpoint(origin.port)])
     let (results, _) = try await mesh.run { port in
-      var draws = SeededGenerator(seed: 11)
+      var random = SeededGenerator(seed: 11)
       var answers: [String] = []
       for _ in 0..<100 {
         let wire = Wire.connect(port: port)
-        let bytes = (0..<(1 + draws.index(below: 300))).map { _ in UInt8(draws.below(256)) }
+        let bytes = (0..<(1 + random.index(below: 300))).map { _ in UInt8(random.below(256)) }
         wire.send(bytes + Array("\r\n\r\n".utf8))
         answers.append(wire.receiveAll())
       }

@@ -12,7 +12,7 @@ import Testing
     let (near, far) = try Socket.pair()
     let stream = ByteStream(Socket(adopting: near))
     let peer = Socket(adopting: far)
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     var output = OutputBuffer()
     var (expected, received, room) = ([UInt8](), [UInt8](), [UInt8](repeating: 0, count: 1 << 20))
     var wroteThrough = 0
@@ -20,11 +20,11 @@ import Testing
       while case .bytes(let count) = room.withUnsafeMutableBytes({ peer.read(into: $0) }) { received += room[..<count] }
     }
     for part in UInt8.min...200 {
-      let body = [UInt8](repeating: part, count: draws.index(below: draws.chance(0.5) ? 200 : 120_000))
+      let body = [UInt8](repeating: part, count: random.index(below: random.chance(0.5) ? 200 : 120_000))
       if chunked { ChunkedEncoder.write(body.span, into: &expected) } else { expected += body }
       if body.withUnsafeBufferPointer({ output.appendBody($0, chunked: chunked, to: stream) }) { wroteThrough += 1 }
-      if draws.chance(0.3) { read() }
-      if draws.chance(0.5) { _ = output.flush(to: stream) }
+      if random.chance(0.3) { read() }
+      if random.chance(0.5) { _ = output.flush(to: stream) }
     }
     while output.flush(to: stream) == .wouldBlock { read() }
     read()

@@ -15,7 +15,7 @@ import Testing
   private func held(_ release: DispatchSemaphore) -> Origin {
     Origin { _, wire in
       while !wire.receive(until: "\r\n\r\n").isEmpty {
-        _ = release.wait(timeout: .patience)
+        _ = release.wait(timeout: .testTimeout)
         wire.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
       }
     }
@@ -67,7 +67,7 @@ import Testing
       change(&mesh.connectionPool)
       let (isClosed, _) = try await mesh.run { port in
         guard TestClient(port: port).request(Self.get)?.status == 200 else { return false }
-        return closed.wait(timeout: .patience) == .success
+        return closed.wait(timeout: .testTimeout) == .success
       }
       #expect(isClosed)
     }

@@ -158,7 +158,7 @@ import Testing
     route.mirrors = [MirrorPolicy(cluster: 1, clusterName: "other", partsPerMillion: 1_000_000)]
     let (body, _) = try await Self.mesh(first, second, [route]).run { port in
       let response = TestClient(port: port).request("POST /m HTTP/1.1\r\nHost: reviews\r\nContent-Length: 2\r\n\r\nok")
-      _ = mirrored.wait(timeout: .patience)
+      _ = mirrored.wait(timeout: .testTimeout)
       return response?.body
     }
     #expect(body == Array("real".utf8))

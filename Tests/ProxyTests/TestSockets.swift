@@ -153,7 +153,7 @@ final class Origin: Sendable {
   private let acceptedSignal = DispatchSemaphore(value: 0)
 
   /// Waits until another connection has come.
-  func awaitConnection() { _ = acceptedSignal.wait(timeout: .patience) }
+  func awaitConnection() { _ = acceptedSignal.wait(timeout: .testTimeout) }
 
   private let lastNoted = Mutex(0)
   /// A number a script keeps for its test.
@@ -162,7 +162,7 @@ final class Origin: Sendable {
 
   private let permission = DispatchSemaphore(value: 0)
   /// Holds a script until the test permits it to go on.
-  func awaitPermission() { _ = permission.wait(timeout: .patience) }
+  func awaitPermission() { _ = permission.wait(timeout: .testTimeout) }
   func permit() { permission.signal() }
 
   /// What connections have received, in order of `record`.

@@ -20,9 +20,9 @@ import Traffic
   }
 
   private struct Drawn {
-    var draws: SeededGenerator
-    mutating func one(of texts: [String]) -> String { texts[Int(draws.below(UInt64(texts.count)))] }
-    mutating func isRare(_ odds: UInt64) -> Bool { draws.below(odds) == 0 }
+    var random: SeededGenerator
+    mutating func one(of texts: [String]) -> String { texts[Int(random.below(UInt64(texts.count)))] }
+    mutating func isRare(_ odds: UInt64) -> Bool { random.below(odds) == 0 }
 
     mutating func services() -> String {
       (0..<3).map { index in
@@ -49,14 +49,14 @@ import Traffic
     }
 
     private mutating func destination() -> String {
-      let host = isRare(12) ? "nobody" : "s\(draws.below(3))"
+      let host = isRare(12) ? "nobody" : "s\(random.below(3))"
       let port = isRare(3) ? "" : ", port: {number: \(isRare(10) ? 82 : 80)}"
       let subset = isRare(2) ? ", subset: \(isRare(10) ? "v9" : one(of: VerdictTests.versions))" : ""
       return "{host: \(host)\(port)\(subset)}"
     }
 
     private mutating func action() -> String {
-      switch draws.below(8) {
+      switch random.below(8) {
       case 0: "redirect: {uri: /elsewhere}"
       case 1: "directResponse: {status: 418, body: {string: tea}}"
       case 2: "route: [{destination: \(destination()), weight: 50}, {destination: \(destination()), weight: 50}]"
@@ -69,7 +69,7 @@ import Traffic
       var text =
         gateway
         ? "hosts: ['\(one(of: ["*", "s1", "*.example.com"]))']\n  gateways: [g]\n  http:" : "hosts: [s\(index)]\n  http:"
-      for _ in 0...draws.below(3) { text += "\n  - match: [\(match())\(isRare(3) ? ", \(match())" : "")]\n    \(action())" }
+      for _ in 0...random.below(3) { text += "\n  - match: [\(match())\(isRare(3) ? ", \(match())" : "")]\n    \(action())" }
       if !isRare(3) { text += "\n  - \(action())" }
       return VerdictTests.object("networking.istio.io/v1", "VirtualService", gateway ? "g\(index)" : "s\(index)", text)
     }
@@ -79,7 +79,7 @@ import Traffic
       return VerdictTests.object(
         "gateway.networking.k8s.io/v1", "HTTPRoute", "h\(index)",
         "parentRefs: [{group: '', kind: Service, name: s\(index)}]\n"
-          + "  rules: [{matches: [{\(match)}], backendRefs: [{name: s\(draws.below(3)), port: \(isRare(6) ? 82 : 80)}]}]")
+          + "  rules: [{matches: [{\(match)}], backendRefs: [{name: s\(random.below(3)), port: \(isRare(6) ? 82 : 80)}]}]")
     }
 
     mutating func request() -> String {
@@ -114,7 +114,7 @@ import Traffic
   }
 
   @Test(arguments: 1...8) func `what explain says is what happens, and apply warned of it`(seed: UInt64) async throws {
-    var drawn = Drawn(draws: SeededGenerator(seed: seed))
+    var drawn = Drawn(random: SeededGenerator(seed: seed))
     var text = drawn.services()
     for index in 0..<3 { text += drawn.isRare(4) ? drawn.kubernetesRules(index) : drawn.rules(index, gateway: false) }
     text += Self.object(

@@ -83,16 +83,16 @@ import Testing
 
   /// Whatever clients send, the record stays small, counts all, and has a pattern for each.
   @Test(arguments: 1...6 as ClosedRange<UInt64>) func `every call is covered by the record`(seed: UInt64) {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     var record = CallRecord(seed: seed)
     var calls: Set<Call> = []
     // Few words, many, or nothing but noise.
     let words = [6, 90, 5_000][Int(seed % 3)]
-    func word() -> String { String(Int.random(in: 0..<words, using: &draws), radix: 26).filter { !$0.isNumber } + "w" }
+    func word() -> String { String(Int.random(in: 0..<words, using: &random), radix: 26).filter { !$0.isNumber } + "w" }
     for _ in 0..<20_000 {
       let path =
-        "/" + (0..<Int.random(in: 0...10, using: &draws)).map { _ in word() }.joined(separator: "/")
-        + (Int.random(in: 0..<4, using: &draws) == 0 ? "/" : "")
+        "/" + (0..<Int.random(in: 0...10, using: &random)).map { _ in word() }.joined(separator: "/")
+        + (Int.random(in: 0..<4, using: &random) == 0 ? "/" : "")
       let call = Call(
         method: seed > 3 ? word() : "GET", path: path, host: seed > 4 ? word() : "reviews")
       calls.insert(call)

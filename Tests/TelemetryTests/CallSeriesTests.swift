@@ -111,10 +111,10 @@ import Testing
     for end in stride(from: 0, to: bytes.count, by: 7) {
       #expect(throws: ByteError.self) { try RecentCalls(decoding: Array(bytes[..<end])) }
     }
-    var draws = SeededGenerator(seed: 17)
+    var random = SeededGenerator(seed: 17)
     for _ in 0..<500 {
       var broken = bytes
-      broken[draws.index(below: broken.count)] = UInt8(truncatingIfNeeded: draws.next())
+      broken[random.index(below: broken.count)] = UInt8(truncatingIfNeeded: random.next())
       _ = try? RecentCalls(decoding: broken)
     }
   }

@@ -7,22 +7,22 @@ import WebAssembly
 /// zlib is the judge of the pages that `Telemetry` compresses itself.
 @Suite(.enabled(if: Zlib.system != nil, "zlib is not installed")) struct CompressedPageTests {
   private func families(seed: UInt64, labelCount: Int) -> [MetricFamily] {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let pieces = ["", "a", "reviews", "\"", "\\", "\n", "ü", "日本", String(repeating: "x", count: 200), "\",b=\""]
     let names = (0..<labelCount).map { "label_\($0)" }
     let scale = HistogramScale(shownBounds: [0.5, 1, 1000])
-    let series = (0..<draws.index(below: 12)).map { _ in
-      names.map { _ in (0...draws.index(below: 3)).map { _ in pieces[draws.index(below: pieces.count)] }.joined() }
+    let series = (0..<random.index(below: 12)).map { _ in
+      names.map { _ in (0...random.index(below: 3)).map { _ in pieces[random.index(below: pieces.count)] }.joined() }
     }
     return [
       MetricFamily(
         name: "calls", help: "Ä", kind: .counter, labelNames: names,
-        series: series.map { MetricSeries(labelValues: $0, value: .number(Double(draws.below(1 << 40)))) }),
+        series: series.map { MetricSeries(labelValues: $0, value: .number(Double(random.below(1 << 40)))) }),
       MetricFamily(
         name: "sizes", help: "", kind: .histogram, labelNames: names, scale: scale,
         series: series.map {
-          var one = MetricSeries(labelValues: $0, value: .histogram(counts: (0..<4).map { _ in draws.below(2000) }, sum: 7))
-          one.exemplars = [Exemplar(bucket: draws.index(below: 8), traceID: "ab", value: 0.25, unixMilliseconds: 1001)]
+          var one = MetricSeries(labelValues: $0, value: .histogram(counts: (0..<4).map { _ in random.below(2000) }, sum: 7))
+          one.exemplars = [Exemplar(bucket: random.index(below: 8), traceID: "ab", value: 0.25, unixMilliseconds: 1001)]
           return one
         }),
     ]

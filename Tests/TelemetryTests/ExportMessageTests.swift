@@ -35,10 +35,10 @@ import Testing
 
   @Test(arguments: [SpanWriter.Form.otlp, .zipkin])
   func `a tag written in one go equals the tag written step by step`(form: SpanWriter.Form) {
-    var draws = SeededGenerator(seed: 7)
+    var random = SeededGenerator(seed: 7)
     for length in 0..<300 {
       var value = [UInt8](repeating: 0x61, count: length / 2)
-      if length % 2 == 1, !value.isEmpty { value[draws.index(below: value.count)] = 0xFF }
+      if length % 2 == 1, !value.isEmpty { value[random.index(below: value.count)] = 0xFF }
       var (direct, stepwise) = (SpanWriter(form), SpanWriter(form))
       direct.tag("user_agent", value.span)
       stepwise.tag("user_agent") { $0 += value }

@@ -35,13 +35,13 @@ func `an invalid traceparent starts a new trace`(header: String) { #expect(parse
 }
 
 @Test func `a child keeps the trace and names its parent`() throws {
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   let parent = try #require(parse(valid))
-  let child = parent.child(using: &draws)
+  let child = parent.child(using: &random)
   #expect(child.traceIDText == parent.traceIDText)
   #expect(child.parentSpanID == parent.spanID)
   #expect(child.spanID != parent.spanID)
-  #expect(TraceContext(using: &draws, isSampled: false).traceIDText.count == 32)
+  #expect(TraceContext(using: &random, isSampled: false).traceIDText.count == 32)
 }
 
 @Test func `B3 ids have 64 or 128 bits`() throws {
@@ -69,11 +69,11 @@ func `an invalid traceparent starts a new trace`(header: String) { #expect(parse
 private func told(_ id: [UInt8]) -> TraceReason? { RequestID.reason(in: id.span) }
 
 @Test func `a request id is a UUID whose version digit carries the trace decision`() {
-  var draws = SeededGenerator(seed: 2)
+  var random = SeededGenerator(seed: 2)
   var seen: Set<String> = []
   for reason in [TraceReason.notTraced, .sampled, .forcedByServer, .forcedByClient] {
     for _ in 0..<200 {
-      let text = RequestID(using: &draws, reason: reason).text
+      let text = RequestID(using: &random, reason: reason).text
       let bytes = Array(text.utf8)
       #expect(bytes.count == 36)
       #expect([8, 13, 18, 23].allSatisfy { bytes[$0] == 0x2D })

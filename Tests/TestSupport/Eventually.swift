@@ -8,11 +8,11 @@ public struct Unexpected: Error, CustomStringConvertible {
 }
 
 /// How long a test waits for what has to come. Only a real failure takes so long, on however busy a machine.
-public let patience: Duration = .seconds(60)
+public let testTimeout: Duration = .seconds(60)
 
 extension DispatchTime {
-  /// The end of `patience`, for semaphores.
-  public static var patience: DispatchTime { .now() + .seconds(60) }
+  /// The end of `testTimeout`, for semaphores.
+  public static var testTimeout: DispatchTime { .now() + .seconds(60) }
 }
 
 /// Asks again until `condition` gives a value. An error in it counts as not yet, and is told if it stays the last word.
@@ -20,45 +20,45 @@ extension DispatchTime {
 /// Blocks its thread, so asynchronous code gets the functions below instead.
 @_disfavoredOverload @discardableResult
 public func eventually<Value>(
-  _ what: String, within limit: Duration = patience, _ condition: () throws -> Value?
+  _ what: String, within limit: Duration = testTimeout, _ condition: () throws -> Value?
 ) throws -> Value {
-  var patience = Patience(what, limit)
+  var poller = Poller(what, limit)
   while true {
     do {
       if let value = try condition() { return value }
-      patience.lastError = nil
-    } catch { patience.lastError = error }
-    poll(nil, 0, Int32(try patience.pause()))
+      poller.lastError = nil
+    } catch { poller.lastError = error }
+    poll(nil, 0, Int32(try poller.pause()))
   }
 }
 
 @_disfavoredOverload
-public func eventually(_ what: String, within limit: Duration = patience, _ condition: () throws -> Bool) throws {
+public func eventually(_ what: String, within limit: Duration = testTimeout, _ condition: () throws -> Bool) throws {
   try eventually(what, within: limit) { try condition() ? () : nil }
 }
 
 @discardableResult
 public func eventually<Value>(
-  _ what: String, within limit: Duration = patience, _ condition: () async throws -> Value?
+  _ what: String, within limit: Duration = testTimeout, _ condition: () async throws -> Value?
 ) async throws -> Value {
-  var patience = Patience(what, limit)
+  var poller = Poller(what, limit)
   while true {
     do {
       if let value = try await condition() { return value }
-      patience.lastError = nil
-    } catch { patience.lastError = error }
-    try await Task.sleep(for: .milliseconds(patience.pause()))
+      poller.lastError = nil
+    } catch { poller.lastError = error }
+    try await Task.sleep(for: .milliseconds(poller.pause()))
   }
 }
 
 public func eventually(
-  _ what: String, within limit: Duration = patience, _ condition: () async throws -> Bool
+  _ what: String, within limit: Duration = testTimeout, _ condition: () async throws -> Bool
 ) async throws {
   try await eventually(what, within: limit) { try await condition() ? () : nil }
 }
 
 /// Short pauses first, so that nothing quick is waited for long, and longer ones for what takes its time.
-private struct Patience {
+private struct Poller {
   private let what: String
   private let limit: Duration
   private let end: ContinuousClock.Instant

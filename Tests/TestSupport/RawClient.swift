@@ -5,7 +5,7 @@ public final class RawClient {
   public let descriptor: Int32
 
   /// TCP to a loopback address.
-  public init(_ address: String, _ port: UInt16, timeout: Duration = patience) throws {
+  public init(_ address: String, _ port: UInt16, timeout: Duration = testTimeout) throws {
     descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     limitWaiting(descriptor, timeout)
     var target = internetAddress(address, port)
@@ -22,7 +22,7 @@ public final class RawClient {
   }
 
   /// A Unix socket.
-  public init(path: String, timeout: Duration = patience) throws {
+  public init(path: String, timeout: Duration = testTimeout) throws {
     descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     limitWaiting(descriptor, timeout)
     var target = sockaddr_un()

@@ -77,7 +77,7 @@ public final class RunningProcess: @unchecked Sendable {
 
   /// How it ended; throws when it still runs after `limit`.
   @discardableResult
-  public func ended(within limit: Duration = patience) throws -> Int32 {
+  public func ended(within limit: Duration = testTimeout) throws -> Int32 {
     try eventually("process \(pid) to end; its output is in \(log)", within: limit) { !isRunning }
     return result ?? 0
   }

@@ -19,15 +19,15 @@ import Testing
     let world = try World()
     var counts = (allowed: 0, total: 0)
     for seed in Self.seeds {
-      var draws = Draws(generator: SeededGenerator(seed: seed))
-      let text = (0..<draws.number(1...5)).map { draws.policy($0) }.joined()
+      var random = Draws(generator: SeededGenerator(seed: seed))
+      let text = (0..<random.number(1...5)).map { random.policy($0) }.joined()
       let (access, naive) = try world.read(text)
       let (requests, connections) = (
         access.mapValues { Authorizer($0.requests) }, access.mapValues { Authorizer($0.connections) }
       )
       for _ in 0..<25 {
-        var call = draws.call()
-        let service = draws.one(["web", "other"])
+        var call = random.call()
+        let service = random.one(["web", "other"])
         let expected = naive.allows(call, to: service)
         let decided = requests[service]?.decide(call.facts, call.testRequest).isAllowed
         call.request = nil

@@ -11,8 +11,8 @@ import Testing
 
   @Test(arguments: [[1, 1], [5, 1, 1], [3, 2], [100, 1], [7, 11, 13, 17], [1, 2, 4, 8, 16]] as [[UInt64]])
   func `after any number of turns each member has had its share but for two`(weights: [UInt64]) {
-    var draws = SeededGenerator(seed: 4)
-    var turns = EDFScheduler(weights: weights, draws: &draws)
+    var random = SeededGenerator(seed: 4)
+    var turns = EDFScheduler(weights: weights, random: &random)
     let total = Double(weights.reduce(0, +))
     var counts = weights.map { _ in 0.0 }
     for turn in 1...5_000 {
@@ -24,9 +24,9 @@ import Testing
   }
 
   @Test func `the earliest deadline goes first`() {
-    var draws = SeededGenerator(seed: 9)
+    var random = SeededGenerator(seed: 9)
     let weights: [UInt64] = [3, 1, 4, 1, 5, 9, 2, 6]
-    var turns = EDFScheduler(weights: weights, draws: &draws)
+    var turns = EDFScheduler(weights: weights, random: &random)
     // The twin looks at all.
     var again = SeededGenerator(seed: 9)
     var due = weights.map { again.unit() / Double($0) }

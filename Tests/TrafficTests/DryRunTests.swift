@@ -72,18 +72,18 @@ import Testing
 
   /// Whatever is tried, the answer is the same.
   @Test func `a dry run changes no decision`() {
-    var draws = SeededGenerator(seed: 18)
+    var random = SeededGenerator(seed: 18)
     let paths = ["/a", "/b", "/c", "/d"]
     for _ in 0..<500 {
       var policies = AuthorizationPolicies()
-      if draws.next() % 2 == 0 { policies.deny = Self.rules("deny", paths.filter { _ in draws.next() % 3 == 0 }) }
-      if draws.next() % 2 == 0 { policies.allow = Self.rules("allow", paths.filter { _ in draws.next() % 3 == 0 }) }
+      if random.next() % 2 == 0 { policies.deny = Self.rules("deny", paths.filter { _ in random.next() % 3 == 0 }) }
+      if random.next() % 2 == 0 { policies.allow = Self.rules("allow", paths.filter { _ in random.next() % 3 == 0 }) }
       let before = paths.map { Self.ask($0, policies).isAllowed }
-      for number in 0..<draws.next() % 4 {
-        let some = paths.filter { _ in draws.next() % 2 == 0 }
+      for number in 0..<random.next() % 4 {
+        let some = paths.filter { _ in random.next() % 2 == 0 }
         policies.dryRun.append(
           DryRunPolicy(
-            namespace: "foo", name: "\(number)", action: draws.next() % 2 == 0 ? .deny : .allow,
+            namespace: "foo", name: "\(number)", action: random.next() % 2 == 0 ? .deny : .allow,
             rules: Self.rules("\(number)", some)))
       }
       for (path, isAllowed) in zip(paths, before) {

@@ -88,8 +88,8 @@ func table(
 
 /// The name of the route a request takes; nil when none matches.
 func routeName(_ request: TestRequest, _ table: RouteTable, port: UInt16 = 80, isHTTPS: Bool = false) -> String? {
-  var draws = SeededGenerator(seed: 1)
-  let plan = Router.route(request, RequestContext(port: port, isHTTPS: isHTTPS), in: table, draws: &draws)
+  var random = SeededGenerator(seed: 1)
+  let plan = Router.route(request, RequestContext(port: port, isHTTPS: isHTTPS), in: table, random: &random)
   return plan.route.map { table[$0].name }
 }
 

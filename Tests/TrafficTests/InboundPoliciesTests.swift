@@ -37,8 +37,8 @@ import Testing
   }
 
   private static func refusal(_ policies: InboundPolicies?) -> Admission.Refusal? {
-    var draws = SeededGenerator(seed: 1)
-    return policies?.takeToken(at: .seconds(1), draws: &draws)
+    var random = SeededGenerator(seed: 1)
+    return policies?.takeToken(at: .seconds(1), random: &random)
   }
 
   @Test func `a workload of which nothing is said admits everything`() throws {

@@ -60,9 +60,9 @@ private struct Mesh {
     var parser = RequestParser()
     let raw = bytes(head + "\r\n\r\n")
     _ = try #require(try parser.parse(raw.span, from: 0, into: &request))
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let context = RequestContext(port: port ?? request.port ?? 80)
-    return Router.route(request, context, in: try table(of: client), draws: &draws)
+    return Router.route(request, context, in: try table(of: client), random: &random)
   }
 
   /// The cluster's name, or the outcome in words.

@@ -11,16 +11,16 @@ private let start = Instant.seconds(1000)
 private func picks(
   _ balancer: LoadBalancer, count: Int, seed: UInt64 = 5, _ request: PickRequest = PickRequest(), now: Instant = start
 ) -> [Int] {
-  var draws = SeededGenerator(seed: seed)
+  var random = SeededGenerator(seed: seed)
   return (0..<count).compactMap { _ in
-    if case .endpoint(let ticket) = balancer.pick(request, now: now, draws: &draws) { ticket.index } else { nil }
+    if case .endpoint(let ticket) = balancer.pick(request, now: now, random: &random) { ticket.index } else { nil }
   }
 }
 
 private func ticket(_ balancer: LoadBalancer, _ index: Int, now: Instant = start) -> HostTicket? {
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   for _ in 0..<1000 {
-    if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: now, draws: &draws), ticket.index == index {
+    if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: now, random: &random), ticket.index == index {
       return ticket
     }
   }
@@ -53,9 +53,9 @@ func `an idle cluster is shared by weight`(algorithm: LoadBalancerPolicy.Algorit
   #expect(picks(two, count: 200).allSatisfy { $0 == 1 })
 
   let weighted = LoadBalancer(cluster([endpoint(1, weight: 1), endpoint(2, weight: 3)]), now: start)
-  var draws = SeededGenerator(seed: 8)
+  var random = SeededGenerator(seed: 8)
   for _ in 0..<400 {
-    if case .endpoint(let ticket) = weighted.pick(PickRequest(), now: start, draws: &draws) { weighted.started(ticket) }
+    if case .endpoint(let ticket) = weighted.pick(PickRequest(), now: start, random: &random) { weighted.started(ticket) }
   }
   let active = weighted.reports(at: start).map(\.active)
   #expect(abs(active[1] - 300) <= 2, "\(active)")
@@ -64,9 +64,9 @@ func `an idle cluster is shared by weight`(algorithm: LoadBalancerPolicy.Algorit
 @Test func `two choices keep the most loaded of many endpoints far below a random choice's`() {
   func mostLoaded(_ algorithm: LoadBalancerPolicy.Algorithm) -> Int {
     let balancer = LoadBalancer(cluster(endpoints(100), algorithm), now: start)
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     for _ in 0..<1000 {
-      if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, draws: &draws) { balancer.started(ticket) }
+      if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, random: &random) { balancer.started(ticket) }
     }
     return balancer.reports(at: start).map(\.active).max() ?? 0
   }
@@ -96,9 +96,9 @@ func `an idle cluster is shared by weight`(algorithm: LoadBalancerPolicy.Algorit
 }
 
 @Test func `pass-through clusters go to the original destination`() {
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   let balancer = LoadBalancer(cluster([], discovery: .originalDestination), now: start)
-  #expect(balancer.pick(PickRequest(), now: start, draws: &draws) == .originalDestination)
+  #expect(balancer.pick(PickRequest(), now: start, random: &random) == .originalDestination)
 }
 
 @Test func `retries avoid hosts already tried while another is left`() {
@@ -255,9 +255,9 @@ private let byHeader = LoadBalancerPolicy.Algorithm.consistentHash(.header(bytes
 }
 
 @Test func `keys come from the header, query parameter, cookie or address named`() {
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   func key(_ request: TestRequest, _ key: LoadBalancerPolicy.HashKey, address: String = "1.2.3.4") -> HashPolicy {
-    HashPolicy(request, key, sourceAddress: bytes(address), draws: &draws)
+    HashPolicy(request, key, sourceAddress: bytes(address), random: &random)
   }
   let jo = key(TestRequest(headers: [("x-user", "jo")]), .header(bytes("x-user")))
   #expect(jo.hash != nil)
@@ -273,9 +273,9 @@ private let byHeader = LoadBalancerPolicy.Algorithm.consistentHash(.header(bytes
 }
 
 @Test func `a missing cookie with a lifetime is made, and hashes to the same endpoint when it comes back`() throws {
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   let policy = LoadBalancerPolicy.HashKey.cookie(name: bytes("id"), path: "/shop", ttl: .seconds(60))
-  let made = HashPolicy(TestRequest(), policy, sourceAddress: [], draws: &draws)
+  let made = HashPolicy(TestRequest(), policy, sourceAddress: [], random: &random)
   guard case .newCookie(let hash, let setCookie) = made else {
     Issue.record("no cookie was made")
     return
@@ -283,5 +283,5 @@ private let byHeader = LoadBalancerPolicy.Algorithm.consistentHash(.header(bytes
   let line = String(decoding: setCookie, as: UTF8.self)
   #expect(line.hasPrefix("id=\"") && line.hasSuffix("\"; Max-Age=60; Path=/shop; HttpOnly"))
   let back = String(try #require(line.split(separator: ";").first))
-  #expect(HashPolicy(TestRequest(headers: [("cookie", back)]), policy, sourceAddress: [], draws: &draws) == .hash(hash))
+  #expect(HashPolicy(TestRequest(headers: [("cookie", back)]), policy, sourceAddress: [], random: &random) == .hash(hash))
 }

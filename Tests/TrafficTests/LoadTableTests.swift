@@ -45,22 +45,22 @@ import Testing
   }
 
   @Test func `any sequence of changes gives what looking at everything gives`() {
-    var draws = SeededGenerator(seed: 5)
+    var random = SeededGenerator(seed: 5)
     var clusters = [named("a", [1])]
     var table = LoadTable(clusters)
     for _ in 0..<300 {
       let before = clusters
-      let wanted = 1 + Int(draws.below(8))
+      let wanted = 1 + Int(random.below(8))
       while clusters.count > wanted { clusters.removeLast() }
-      while clusters.count < wanted { clusters.append(named("n\(draws.below(4))", [draws.below(9)])) }
-      let edited = Int(draws.below(UInt64(wanted)))
+      while clusters.count < wanted { clusters.append(named("n\(random.below(4))", [random.below(9)])) }
+      let edited = Int(random.below(UInt64(wanted)))
       clusters[edited] =
-        draws.below(2) == 0 ? before[Int(draws.below(UInt64(before.count)))] : named("n\(draws.below(4))", [1, 2])
+        random.below(2) == 0 ? before[Int(random.below(UInt64(before.count)))] : named("n\(random.below(4))", [1, 2])
       let changed = clusters.indices.filter {
         $0 >= before.count || before[$0].name != clusters[$0].name || before[$0].endpoints != clusters[$0].endpoints
       }
       // Some have been called, and some have not.
-      for index in before.indices where draws.below(3) > 0 { _ = table.entry(index, of: before[index]) }
+      for index in before.indices where random.below(3) > 0 { _ = table.entry(index, of: before[index]) }
       let next = LoadTable(clusters, after: table, changed: changed)
       let full = LoadTable(clusters, after: table)
       let carried = table.all

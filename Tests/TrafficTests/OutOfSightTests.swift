@@ -16,8 +16,8 @@ import Traffic
       let explanation = Explanation(
         TestRequest(), RequestContext(port: 80), in: table([(["reviews"], [route("all")])]), snapshot)
       let balancer = LoadBalancer(target, LoadTable([target], now: .zero).entry(0, of: target))
-      var draws = SeededGenerator(seed: 1)
-      let pick = balancer.pick(PickRequest(), now: .seconds(1), draws: &draws)
+      var random = SeededGenerator(seed: 1)
+      let pick = balancer.pick(PickRequest(), now: .seconds(1), random: &random)
       #expect((explanation.verdict.status == 503) == (pick == .none), "\(first), \(second)")
       let isOutOfSight = explanation.verdict.sentence.hasSuffix("in sight")
       #expect(isOutOfSight == ([first, second].contains(.unreachable) && ![first, second].contains(.healthy)))

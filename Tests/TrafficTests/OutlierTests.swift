@@ -14,9 +14,9 @@ private struct Bench {
 
   init(_ count: Int, _ policy: OutlierPolicy) {
     balancer = LoadBalancer(cluster((1...UInt64(count)).map { endpoint($0) }, .roundRobin, outliers: policy), now: start)
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     for _ in 0..<count {
-      if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, draws: &draws) { tickets.append(ticket) }
+      if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, random: &random) { tickets.append(ticket) }
     }
     tickets.sort { $0.index < $1.index }
   }
@@ -123,13 +123,13 @@ private func policy(_ change: (inout OutlierPolicy) -> Void = { _ in }) -> Outli
 
 @Test func `an ejected endpoint gets no requests, and with all ejected there is no healthy upstream`() {
   let bench = Bench(2, policy())
-  var draws = SeededGenerator(seed: 3)
+  var random = SeededGenerator(seed: 3)
   bench.report(.response(status: 500), times: 5, host: 0)
   for _ in 0..<50 {
-    #expect(bench.balancer.pick(PickRequest(), now: start, draws: &draws) == .endpoint(bench.tickets[1]))
+    #expect(bench.balancer.pick(PickRequest(), now: start, random: &random) == .endpoint(bench.tickets[1]))
   }
   bench.report(.response(status: 500), times: 5, host: 1)
-  #expect(bench.balancer.pick(PickRequest(), now: start, draws: &draws) == .none)
+  #expect(bench.balancer.pick(PickRequest(), now: start, random: &random) == .none)
 }
 
 /// Every other request fails, so that no errors in a row add up.
@@ -144,8 +144,8 @@ private func policy(_ change: (inout OutlierPolicy) -> Void = { _ in }) -> Outli
     }
   }
   #expect(!bench.isEjected())
-  var draws = SeededGenerator(seed: 2)
-  _ = bench.balancer.pick(PickRequest(), now: start + .seconds(11), draws: &draws)
+  var random = SeededGenerator(seed: 2)
+  _ = bench.balancer.pick(PickRequest(), now: start + .seconds(11), random: &random)
   #expect(bench.isEjected(at: start + .seconds(11)) == isEjected)
   #expect(!bench.isEjected(1, at: start + .seconds(11)))
 }

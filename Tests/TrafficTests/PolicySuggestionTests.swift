@@ -136,25 +136,25 @@ import Testing
       peer: id.map { PeerIdentity($0) }, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: 9080)
   }
 
-  private static func draw(_ draws: inout SeededGenerator) -> Seen {
+  private static func draw(_ random: inout SeededGenerator) -> Seen {
     let words = ["reviews", "v1", "7", "img.png", "2024.png", "a%20b", "", "ann@x.org", "*", "{x}", "\"", "on"]
     let path =
       "/"
-      + (0..<Int.random(in: 0...10, using: &draws)).compactMap { _ in words.randomElement(using: &draws) }.joined(
+      + (0..<Int.random(in: 0...10, using: &random)).compactMap { _ in words.randomElement(using: &random) }.joined(
         separator: "/")
-    let method = ["GET", "POST", "OPTIONS"].randomElement(using: &draws) ?? ""
+    let method = ["GET", "POST", "OPTIONS"].randomElement(using: &random) ?? ""
     return Seen(
-      caller: Int.random(in: 0..<callers.count, using: &draws),
-      request: Int.random(in: 0..<8, using: &draws) == 0 ? nil : TestRequest(method, path, authority: "x:80"),
-      workload: Int.random(in: 0..<workloads.count, using: &draws))
+      caller: Int.random(in: 0..<callers.count, using: &random),
+      request: Int.random(in: 0..<8, using: &random) == 0 ? nil : TestRequest(method, path, authority: "x:80"),
+      workload: Int.random(in: 0..<workloads.count, using: &random))
   }
 
   /// From the calls over the record, the suggestion, its YAML, the checks of `apply` and the compiler to the decision.
   @Test(arguments: 1...6 as ClosedRange<UInt64>) func `what is suggested admits every call that was seen`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     var metrics = RequestMetrics()
     var record = CallRecord(seed: seed)
-    let all = (0..<[3, 40, 600][Int(seed % 3)]).map { _ in Self.draw(&draws) }
+    let all = (0..<[3, 40, 600][Int(seed % 3)]).map { _ in Self.draw(&random) }
     for seen in all {
       let caller = Self.callers[seen.caller]
       let source = WorkloadLabels(workload: caller, namespace: "", principal: caller.isEmpty ? "" : Self.principal(caller))

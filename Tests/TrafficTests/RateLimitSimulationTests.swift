@@ -25,7 +25,7 @@ private struct LimitedMesh {
   private static let start = Instant(nanoseconds: 5_000_000_000_000)
   private let budget: [UInt8]
   private var queue = EventQueue<Event>()
-  private var draws: SeededGenerator
+  private var random: SeededGenerator
   private var allowances: [RateLimitAllowance] = []
   private var ledgers = (0..<3).map { RateLimitLedger(of: $0) }
   /// Requests by their numbers.
@@ -49,7 +49,7 @@ private struct LimitedMesh {
     seed: UInt64, limit: Int, windows: Int, death: Duration? = nil,
     delays: ClosedRange<Duration> = .microseconds(100)...(.milliseconds(3)), rate: (Int, Duration) -> Double
   ) {
-    draws = SeededGenerator(seed: seed)
+    random = SeededGenerator(seed: seed)
     self.delays = delays
     budget = [UInt8(truncatingIfNeeded: seed), 1]
     admitted = Array(repeating: 0, count: windows)
@@ -57,8 +57,8 @@ private struct LimitedMesh {
       allowances.append(RateLimitAllowance(budget: budget, limit: limit, seconds: 1, nodes: 3, at: Self.start, wallClock: 0))
       var time = Duration.zero
       while time < .seconds(windows) {
-        time += .nanoseconds(Int64(draws.unit() * 2e9 / Self.rateMax))
-        if draws.unit() * Self.rateMax < rate(node, time) { queue.add(.request(node: node), at: Self.start + time) }
+        time += .nanoseconds(Int64(random.unit() * 2e9 / Self.rateMax))
+        if random.unit() * Self.rateMax < rate(node, time) { queue.add(.request(node: node), at: Self.start + time) }
       }
     }
     if let death { queue.add(.death(of: keepers.owner), at: Self.start + death) }
@@ -74,7 +74,7 @@ private struct LimitedMesh {
   private func wall(_ now: Instant) -> Int { Int((now - Self.start).inMilliseconds) }
 
   private mutating func send(_ event: Event, at now: Instant) {
-    queue.add(event, at: now + draws.duration(in: delays))
+    queue.add(event, at: now + random.duration(in: delays))
   }
 
   private mutating func handle(_ event: Event, at now: Instant) {

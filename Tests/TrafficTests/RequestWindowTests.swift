@@ -18,14 +18,14 @@ import Testing
   }
 
   @Test func `a random sequence counts as a list of times would`() {
-    var draws = SeededGenerator(seed: 11)
+    var random = SeededGenerator(seed: 11)
     let window = RequestWindow()
     let interval = Duration.seconds(1)
     var times: [Int64] = []
     var now: Int64 = 0
     for _ in 0..<5_000 {
-      now += Int64(draws.below(30))
-      if draws.below(3) > 0 {
+      now += Int64(random.below(30))
+      if random.below(3) > 0 {
         window.began(at: Self.at(now), interval: interval)
         times.append(now)
       }

@@ -12,8 +12,8 @@ private func decide(
 ) -> RetryDecision {
   var input = RetryInput(policy: policy, outcome: outcome, method: method)
   change(&input)
-  var draws = SeededGenerator(seed: 4)
-  return RetryDecision(input, draws: &draws)
+  var random = SeededGenerator(seed: 4)
+  return RetryDecision(input, random: &random)
 }
 
 private func isRetry(_ decision: RetryDecision) -> Bool { if case .retry = decision { true } else { false } }
@@ -106,12 +106,12 @@ func `each word of retryOn names its own outcomes`(conditions: RetryConditions, 
 }
 
 @Test func `a back-off that is the least wait is waited for, with jitter on top`() {
-  var draws = SeededGenerator(seed: 5)
+  var random = SeededGenerator(seed: 5)
   for (retry, factor) in [(0, 1), (1, 3), (9, 10)] {
     var input = RetryInput(policy: policy(.reset, attempts: 10), outcome: reset, method: .get, retriesDone: retry)
     input.waitsAtLeastBackoff = true
     let pauses = (0..<500).map { _ -> Duration in
-      if case .retry(let pause) = RetryDecision(input, draws: &draws) { pause } else { .zero }
+      if case .retry(let pause) = RetryDecision(input, random: &random) { pause } else { .zero }
     }
     let base = Duration.milliseconds(25)
     #expect(pauses.allSatisfy { $0 >= base && $0 <= base + base * factor } && Set(pauses).count > 100)
@@ -132,10 +132,10 @@ func `each word of retryOn names its own outcomes`(conditions: RetryConditions, 
 }
 
 @Test func `back-off has full jitter below base times 1, 3, 7, then 10`() {
-  var draws = SeededGenerator(seed: 11)
+  var random = SeededGenerator(seed: 11)
   for (retry, factor) in [(0, 1), (1, 3), (2, 7), (3, 10), (60, 10)] {
     let limit = Duration.milliseconds(25) * factor
-    let pauses = (0..<4000).map { _ in RetryDecision.backoff(base: .milliseconds(25), retry: retry, draws: &draws) }
+    let pauses = (0..<4000).map { _ in RetryDecision.backoff(base: .milliseconds(25), retry: retry, random: &random) }
     #expect(pauses.allSatisfy { $0 >= .zero && $0 <= limit })
     let mean = pauses.reduce(0) { $0 + $1.inSeconds } / 4000
     #expect(abs(mean - limit.inSeconds / 2) < limit.inSeconds * 0.02)
@@ -202,7 +202,7 @@ func `grpc-timeout has at most eight digits and a unit`(header: String, expected
 @Test(arguments: [HTTPMethod.post, .patch, .other])
 func `under the default policy what may have been executed is never sent again`(method: HTTPMethod) {
   var generator = SeededGenerator(seed: 2026)
-  var draws = SeededGenerator(seed: 7)
+  var random = SeededGenerator(seed: 7)
   for trial in 0..<100_000 {
     var executions = 0
     var input = RetryInput(policy: .istioDefault, outcome: .connectFailed, method: method)
@@ -216,7 +216,7 @@ func `under the default policy what may have been executed is never sent again`(
       let (outcome, mayHaveRun) = outcomes[generator.index(below: outcomes.count)]
       if mayHaveRun { executions += 1 }
       input.outcome = outcome
-      switch RetryDecision(input, draws: &draws) {
+      switch RetryDecision(input, random: &random) {
       case .giveUp: break tries
       case .repick: input.repicksDone += 1
       case .retry: input.retriesDone += 1

@@ -36,27 +36,27 @@ import Testing
   }
 
   @Test(arguments: 1...20) func `the index decides as the order of the rules does`(seed: UInt64) throws {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let words = ["/", "/a", "/a/", "/a/b", "/A/b", "/a/bc", "/ab", "/b", "/b/c/d", "/B"]
     let patterns = try ["/a/.*", "/[ab]", ".*"].map { try pattern($0) }
-    func pick<Element>(_ list: [Element]) -> Element { list[Int(draws.below(UInt64(list.count)))] }
+    func pick<Element>(_ list: [Element]) -> Element { list[Int(random.below(UInt64(list.count)))] }
     for _ in 0..<20 {
-      let routes = (0..<(8 + Int(draws.below(30)))).map { number in
-        let matches = (0..<(1 + Int(draws.below(3)))).map { _ -> RouteMatch in
+      let routes = (0..<(8 + Int(random.below(30)))).map { number in
+        let matches = (0..<(1 + Int(random.below(3)))).map { _ -> RouteMatch in
           let path = bytes(pick(words))
           let kinds: [PathMatch?] = [
             .exact(path), .exact(path), .exact(path), .prefix(path), .prefix(path), .segmentPrefix(path),
             .regex(pick(patterns)), nil,
           ]
           return RouteMatch(
-            path: pick(kinds), ignorePathCase: draws.below(3) == 0,
-            headers: draws.below(2) == 0 ? [FieldMatch(name: bytes("x"), match: .exact(bytes("\(draws.below(2))")))] : [])
+            path: pick(kinds), ignorePathCase: random.below(3) == 0,
+            headers: random.below(2) == 0 ? [FieldMatch(name: bytes("x"), match: .exact(bytes("\(random.below(2))")))] : [])
         }
-        return route("r\(number)", draws.below(40) == 0 ? [] : matches)
+        return route("r\(number)", random.below(40) == 0 ? [] : matches)
       }
       let table = table([(["*"], routes)])
       for target in words + ["/a/b/c", "/c", "/a/B?x"] {
-        let request = TestRequest("GET", target, headers: [("x", "\(draws.below(2))")])
+        let request = TestRequest("GET", target, headers: [("x", "\(random.below(2))")])
         let expected = routes.first { route in
           route.matches.isEmpty
             || route.matches.contains { match in

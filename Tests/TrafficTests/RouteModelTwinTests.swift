@@ -24,15 +24,15 @@ import Testing
     }
   }
 
-  private static func rule(_ index: Int, _ draws: inout SeededGenerator) -> Rule {
-    func one<T>(_ list: [T]) -> T { list[draws.index(below: list.count)] }
+  private static func rule(_ index: Int, _ random: inout SeededGenerator) -> Rule {
+    func one<T>(_ list: [T]) -> T { list[random.index(below: list.count)] }
     let paths = ["/", "/a", "/a/b", "/a/b/c", "/ab", "/b"]
     var headers: [(String, String)] = []
     var query: [(String, String)] = []
-    for name in ["x", "y"] where draws.chance(0.3) { headers.append((name, one(["1", "2"]))) }
-    for name in ["p", "q"] where draws.chance(0.2) { query.append((name, one(["1", "2"]))) }
+    for name in ["x", "y"] where random.chance(0.3) { headers.append((name, one(["1", "2"]))) }
+    for name in ["p", "q"] where random.chance(0.2) { query.append((name, one(["1", "2"]))) }
     return Rule(
-      name: "rule-\(index)", path: (draws.chance(0.4), one(paths)), method: draws.chance(0.3) ? one(["GET", "PUT"]) : nil,
+      name: "rule-\(index)", path: (random.chance(0.4), one(paths)), method: random.chance(0.3) ? one(["GET", "PUT"]) : nil,
       headers: headers, query: query)
   }
 
@@ -105,8 +105,8 @@ import Testing
   }
 
   private static func decision(_ request: TestRequest, _ table: RouteTable) -> (name: String?, outcome: RouteOutcome) {
-    var draws = SeededGenerator(seed: 1)
-    let plan = Router.route(request, RequestContext(port: 80), in: table, draws: &draws)
+    var random = SeededGenerator(seed: 1)
+    let plan = Router.route(request, RequestContext(port: 80), in: table, random: &random)
     let route = plan.route.map { table.ports[$0.port].virtualHosts[$0.virtualHost].routes[$0.route] }
     return (route?.name, plan.outcome)
   }
@@ -119,9 +119,9 @@ import Testing
   }
 
   private func decideAlike(seed: Int) throws -> Bool {
-    var draws = SeededGenerator(seed: UInt64(seed) + 1)
-    let count = 1 + draws.index(below: 8)
-    let rules = (0..<count).map { Self.rule($0, &draws) }
+    var random = SeededGenerator(seed: UInt64(seed) + 1)
+    let count = 1 + random.index(below: 8)
+    let rules = (0..<count).map { Self.rule($0, &random) }
     let ordered = rules.enumerated().sorted { a, b in
       a.element.rank == b.element.rank ? a.offset < b.offset : a.element.rank.lexicographicallyPrecedes(b.element.rank)
     }.map(\.element)
@@ -130,10 +130,10 @@ import Testing
     let targets = ["/", "/a", "/a/", "/ab", "/a/b", "/a/b/", "/a/bc", "/a/b/c", "/a/b/c/d", "/b", "/c"]
     for _ in 0..<100 {
       var headers: [(String, String)] = []
-      for name in ["x", "y"] where draws.chance(0.5) { headers.append((name, ["1", "2"][draws.index(below: 2)])) }
-      var target = targets[draws.index(below: targets.count)]
-      if draws.chance(0.5) { target += "?p=\(1 + draws.index(below: 2))&q=\(1 + draws.index(below: 2))" }
-      let request = TestRequest(["GET", "PUT", "POST"][draws.index(below: 3)], target, authority: "web", headers: headers)
+      for name in ["x", "y"] where random.chance(0.5) { headers.append((name, ["1", "2"][random.index(below: 2)])) }
+      var target = targets[random.index(below: targets.count)]
+      if random.chance(0.5) { target += "?p=\(1 + random.index(below: 2))&q=\(1 + random.index(below: 2))" }
+      let request = TestRequest(["GET", "PUT", "POST"][random.index(below: 3)], target, authority: "web", headers: headers)
       let (left, right) = (Self.decision(request, gateway).name, Self.decision(request, istio).name)
       guard left == right else {
         Issue.record(

@@ -8,8 +8,8 @@ import Traffic
 
 private func plans(_ route: Route, _ request: TestRequest = TestRequest(), count: Int = 1, seed: UInt64 = 1) -> [RoutePlan] {
   let table = table([(["*"], [route])])
-  var draws = SeededGenerator(seed: seed)
-  return (0..<count).map { _ in Router.route(request, RequestContext(port: 80), in: table, draws: &draws) }
+  var random = SeededGenerator(seed: seed)
+  return (0..<count).map { _ in Router.route(request, RequestContext(port: 80), in: table, random: &random) }
 }
 
 private func split(_ weights: [UInt32]) -> Route {

@@ -54,9 +54,9 @@ import Testing
   }
 
   @Test func `random bytes are no session, and no harm`() {
-    var draws = SeededGenerator(seed: 3)
+    var random = SeededGenerator(seed: 3)
     for _ in 0..<2000 {
-      let noise = (0..<Int(draws.below(60))).map { _ in Array("0123456789abcdef..x\u{7F}".utf8)[Int(draws.below(20))] }
+      let noise = (0..<Int(random.below(60))).map { _ in Array("0123456789abcdef..x\u{7F}".utf8)[Int(random.below(20))] }
       _ = SessionToken(noise.span)
     }
   }

@@ -25,9 +25,9 @@ private struct Pair {
 }
 
 private func ticket(_ balancer: LoadBalancer, _ index: Int) -> HostTicket? {
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   for _ in 0..<1000 {
-    if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, draws: &draws), ticket.index == index {
+    if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: start, random: &random), ticket.index == index {
       return ticket
     }
   }
@@ -35,10 +35,10 @@ private func ticket(_ balancer: LoadBalancer, _ index: Int) -> HostTicket? {
 }
 
 private func picked(_ balancer: LoadBalancer, now: Instant = start) -> Set<Int> {
-  var draws = SeededGenerator(seed: 2)
+  var random = SeededGenerator(seed: 2)
   return Set(
     (0..<200).compactMap { _ in
-      if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: now, draws: &draws) { ticket.index } else { nil }
+      if case .endpoint(let ticket) = balancer.pick(PickRequest(), now: now, random: &random) { ticket.index } else { nil }
     })
 }
 

@@ -20,8 +20,8 @@ private func limit(
 }
 
 private func passed(_ bucket: SharedTokenBucket, _ count: Int, at now: Instant = start, seed: UInt64 = 3) -> Int {
-  var draws = SeededGenerator(seed: seed)
-  return (0..<count).count { _ in bucket.admits(at: now, draws: &draws) }
+  var random = SeededGenerator(seed: seed)
+  return (0..<count).count { _ in bucket.admits(at: now, random: &random) }
 }
 
 @Test func `a bucket starts full, empties, and fills at its rate up to its size`() {
@@ -40,12 +40,12 @@ private func passed(_ bucket: SharedTokenBucket, _ count: Int, at now: Instant =
     let bucket = limit(most, perFill, every: .seconds(1))
     var tokens = Double(most)
     var now = start
-    var draws = SeededGenerator(seed: 1)
+    var random = SeededGenerator(seed: 1)
     for _ in 0..<500 {
       let pause = Duration.milliseconds(1 + generator.index(below: 400))
       now = now + pause
       tokens = min(Double(most), tokens + pause.inSeconds * Double(perFill))
-      let admits = bucket.admits(at: now, draws: &draws)
+      let admits = bucket.admits(at: now, random: &random)
       // A hair's breadth from a whole token the two may differ by rounding.
       if abs(tokens - 1) > 1e-6 { #expect(admits == (tokens >= 1), "seed \(seed)") }
       if admits { tokens -= 1 }

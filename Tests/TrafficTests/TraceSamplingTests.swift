@@ -19,8 +19,8 @@ import Testing
     var policy = TracingPolicy(receiver: TelemetryReceiver(service, .otlpGRPC))
     policy.samplingPercentage = percentage
     change(&policy)
-    var draws = SeededGenerator(seed: seed)
-    return TraceSampling(policy).start(headers, draws: &draws)
+    var random = SeededGenerator(seed: seed)
+    return TraceSampling(policy).start(headers, random: &random)
   }
 
   private static func id(_ digits: String, _ reason: Character) -> [String: String] {
@@ -77,10 +77,10 @@ import Testing
   @Test func `the proxy that makes an id decides as those that read it`() throws {
     var policy = TracingPolicy(receiver: TelemetryReceiver(CalledService(host: "collector", port: 4317), .otlpGRPC))
     policy.samplingPercentage = 30
-    var draws = SeededGenerator(seed: 2)
+    var random = SeededGenerator(seed: 2)
     for _ in 0..<300 {
-      let id = RequestID(using: &draws)
-      let own = TraceSampling(policy).start(HeaderBlock(), ownID: id, draws: &draws)
+      let id = RequestID(using: &random)
+      let own = TraceSampling(policy).start(HeaderBlock(), ownID: id, random: &random)
       #expect(try own == Self.start(["x-request-id": id.text], percentage: 30))
     }
   }

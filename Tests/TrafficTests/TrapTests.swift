@@ -65,10 +65,10 @@ import Traffic
     _ snapshot: MeshSnapshot, _ target: String = "/", host: String = "web", headers: [(String, String)] = [], port: UInt16 = 80,
     seed: UInt64 = 1
   ) throws -> RoutePlan {
-    var draws = SeededGenerator(seed: seed)
+    var random = SeededGenerator(seed: seed)
     let table = try #require(snapshot.outbound.first)
     return Router.route(
-      TestRequest("GET", target, authority: host, headers: headers), RequestContext(port: port), in: table, draws: &draws)
+      TestRequest("GET", target, authority: host, headers: headers), RequestContext(port: port), in: table, random: &random)
   }
   private func route(_ snapshot: MeshSnapshot, _ plan: RoutePlan) throws -> Route {
     try #require(plan.route.map { snapshot.outbound[0][$0] })
@@ -156,8 +156,8 @@ import Traffic
         + Self.istio("VirtualService", "tcp", "hosts: [data], tcp: [{\(condition), route: [{destination: {host: other}}]}]"))
     #expect(try destination(snapshot) == Self.host("other"))
     let table = try #require(snapshot.tcp.first)
-    var draws = SeededGenerator(seed: 1)
-    let plan = TCPRouter.route(TCPRequest(host: bytes("data"), port: 3306), in: table, fallback: .notFound, draws: &draws)
+    var random = SeededGenerator(seed: 1)
+    let plan = TCPRouter.route(TCPRequest(host: bytes("data"), port: 3306), in: table, fallback: .notFound, random: &random)
     guard case .forward(let cluster, nil) = plan else { throw Problem("\(plan)") }
     #expect(snapshot.clusters[cluster].host == Self.host("data"))
   }
@@ -239,8 +239,8 @@ import Traffic
     let outliers = try #require(try cluster(try mesh(rule), "outbound|80||\(Self.host("web"))").outlierDetection)
     for count in [9, 10] {
       let balancer = LoadBalancer(Self.cluster(count, outliers), now: .seconds(0))
-      var draws = SeededGenerator(seed: 1)
-      guard case .endpoint(let ticket) = balancer.pick(PickRequest(), now: .seconds(0), draws: &draws) else {
+      var random = SeededGenerator(seed: 1)
+      guard case .endpoint(let ticket) = balancer.pick(PickRequest(), now: .seconds(0), random: &random) else {
         throw Problem("none")
       }
       let cause = balancer.report(.response(status: 500), ticket, now: .seconds(0))
@@ -266,8 +266,8 @@ import Traffic
   }
 
   private func decision(_ policy: RetryPolicy?, _ outcome: AttemptOutcome) -> RetryDecision {
-    var draws = SeededGenerator(seed: 1)
-    return RetryDecision(RetryInput(policy: policy, outcome: outcome, method: .get), draws: &draws)
+    var random = SeededGenerator(seed: 1)
+    return RetryDecision(RetryInput(policy: policy, outcome: outcome, method: .get), random: &random)
   }
 
   /// Whether a call may enter the workload `web`, from that of a principal or from a stranger; without a request as an opaque

@@ -38,18 +38,18 @@ func `a wildcard does not match the bare domain, and unknown hosts match nothing
 ])
 func `an unclaimed host or port gets the table's fallback`(fallback: RouteTable.Fallback, expected: RouteOutcome) {
   let table = table([(["reviews"], [route("reviews")])], fallback: fallback)
-  var draws = SeededGenerator(seed: 1)
-  let host = Router.route(TestRequest(authority: "x"), RequestContext(port: 80), in: table, draws: &draws)
+  var random = SeededGenerator(seed: 1)
+  let host = Router.route(TestRequest(authority: "x"), RequestContext(port: 80), in: table, random: &random)
   #expect(host.outcome == expected)
-  let port = Router.route(TestRequest(authority: "reviews"), RequestContext(port: 81), in: table, draws: &draws)
+  let port = Router.route(TestRequest(authority: "reviews"), RequestContext(port: 81), in: table, random: &random)
   #expect(port.outcome == expected)
 }
 
 @Test func `a claimed host without a matching rule is not found, whatever the fallback`() {
   let only = route("only", [RouteMatch(path: .exact(bytes("/here")))])
   let table = table([(["reviews"], [only])], fallback: .passthrough(0))
-  var draws = SeededGenerator(seed: 1)
-  let plan = Router.route(TestRequest("GET", "/there"), RequestContext(port: 80), in: table, draws: &draws)
+  var random = SeededGenerator(seed: 1)
+  let plan = Router.route(TestRequest("GET", "/there"), RequestContext(port: 80), in: table, random: &random)
   #expect(plan.outcome == .notFound)
   #expect(plan.route == nil)
 }
@@ -58,10 +58,10 @@ func `an unclaimed host or port gets the table's fallback`(fallback: RouteTable.
   let gateway = GatewayListener(
     port: 80, gateways: ["default/web"], localWorkload: 0, table: table([(["*"], [route("any")])]),
     httpsRedirectHosts: ["secure.example.com", "*.shop.com"])
-  var draws = SeededGenerator(seed: 1)
+  var random = SeededGenerator(seed: 1)
   var facts = RouteFacts.none
   func outcome(_ authority: String, isHTTPS: Bool = false) -> RouteOutcome {
-    Router.route(TestRequest(authority: authority), in: [gateway], at: 0, isHTTPS: isHTTPS, draws: &draws, facts: &facts)
+    Router.route(TestRequest(authority: authority), in: [gateway], at: 0, isHTTPS: isHTTPS, random: &random, facts: &facts)
       .outcome
   }
   #expect(outcome("Secure.example.com:80") == .redirectToHTTPS)

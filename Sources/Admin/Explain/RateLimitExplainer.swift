@@ -53,6 +53,6 @@ struct RateLimitExplainer {
 
   private func standing(of budget: [UInt8]) -> (remaining: Int?, resetSeconds: Int?, keeper: String?) {
     let known = node.proxy.budgets.standing(of: budget)
-    return (known?.remaining, known?.resetSeconds, node.cluster.keeper(ofRateLimit: budget)?.string)
+    return (known?.remaining, known?.resetSeconds, node.cluster.owner(ofRateLimit: budget)?.string)
   }
 }

@@ -85,7 +85,7 @@ public distributed actor RateLimitActor: MeshActor {
 
 extension ClusterRuntime {
   /// The node that lends from a budget now.
-  public nonisolated func keeper(ofRateLimit budget: [UInt8]) -> NodeName? {
+  public nonisolated func owner(ofRateLimit budget: [UInt8]) -> NodeName? {
     RateLimitOwners.of(budget, among: nodesInReach)?.owner
   }
 

@@ -22,11 +22,11 @@ public struct RateLimitBorrower: RateLimitLender {
 
   /// Asks the budget's owner, and the node that follows it when that does not answer.
   private func loan(for ask: RateLimitAsk) async -> RateLimitLoan? {
-    guard let keepers = RateLimitOwners.of(ask.budget, among: cluster.nodesInReach) else { return nil }
+    guard let owners = RateLimitOwners.of(ask.budget, among: cluster.nodesInReach) else { return nil }
     var ask = ask
-    for keeper in [keepers.owner, keepers.next].compactMap({ $0 }) {
+    for owner in [owners.owner, owners.next].compactMap({ $0 }) {
       let loan = try? await RemoteCall.with(timeout: RateLimitLimits.answerTime) {
-        try await RateLimitActor.on(keeper, using: system).lend(ask)
+        try await RateLimitActor.on(owner, using: system).lend(ask)
       }
       if let loan { return loan }
       ask.isLastTry = true

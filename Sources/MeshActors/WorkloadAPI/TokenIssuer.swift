@@ -19,7 +19,7 @@ struct TokenIssuer: Sendable {
   }
 
   /// `JWTSVIDRequest` and its answer.
-  func issue(for request: [UInt8], to caller: WorkloadAPI.Caller) throws(WorkloadAPI.Refusal) -> [UInt8] {
+  func issue(for request: [UInt8], to caller: WorkloadAPI.Credentials) throws(WorkloadAPI.Refusal) -> [UInt8] {
     var audiences: [String] = []
     let identity = "\(caller.identity.id)"
     for (number, text) in try Self.texts(of: request) {

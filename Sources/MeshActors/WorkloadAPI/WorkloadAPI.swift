@@ -30,7 +30,7 @@ public struct WorkloadAPI: Sendable {
   private static let interval: Duration = .seconds(1)
 
   /// The identity and the trust bundles that a caller may obtain.
-  struct Caller: Sendable {
+  struct Credentials: Sendable {
     let identity: WorkloadIdentity
     let trusted: TrustedDomains
   }
@@ -63,7 +63,7 @@ public struct WorkloadAPI: Sendable {
     } catch { call.end(error.code, error.words) }
   }
 
-  private func stream(_ call: GRPCExchange, _ message: (Caller) -> [UInt8]) async throws(Refusal) {
+  private func stream(_ call: GRPCExchange, _ message: (Credentials) -> [UInt8]) async throws(Refusal) {
     var sent: [UInt8]?
     while call.isOpen {
       let next = message(try await caller(call))
@@ -73,7 +73,7 @@ public struct WorkloadAPI: Sendable {
     }
   }
 
-  private func caller(_ call: GRPCExchange) async throws(Refusal) -> Caller {
+  private func caller(_ call: GRPCExchange) async throws(Refusal) -> Credentials {
     guard let account = await account(of: call.peer) else {
       throw Refusal(
         .permissionDenied, "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run")
@@ -81,7 +81,7 @@ public struct WorkloadAPI: Sendable {
     guard let identity = await identities.holdings.workloads[account], identity.leaf != nil,
       let trusted = await snapshots.trustedDomains
     else { throw Refusal(.unavailable, "the workload has no certificate yet") }
-    return Caller(identity: identity, trusted: trusted)
+    return Credentials(identity: identity, trusted: trusted)
   }
 
   /// The account of the workload that a process belongs to.
@@ -96,7 +96,7 @@ public struct WorkloadAPI: Sendable {
 
   // MARK: Messages
 
-  private static func certificates(_ caller: Caller) -> [UInt8] {
+  private static func certificates(_ caller: Credentials) -> [UInt8] {
     let (identity, trusted) = (caller.identity, caller.trusted)
     var response = ProtobufWriter()
     response.write(1) { svid in

@@ -38,13 +38,13 @@ final class ForwardedQuestion: EventHandler, TimerHandler {
     self.servers = servers[...]
     self.then = then
     // Not the application's own: who does not see the question cannot answer it.
-    id = UInt16(truncatingIfNeeded: worker.draws.next())
+    id = UInt16(truncatingIfNeeded: worker.random.next())
   }
 
   private func next() {
     leaveServer()
     guard let server = servers.popFirst() else { return end(with: nil) }
-    timer = worker.loop.schedule(after: ProxyLimits.nameServerPatience, self)
+    timer = worker.loop.schedule(after: ProxyLimits.nameServerTimeout, self)
     var asked = message
     asked[0] = UInt8(id >> 8)
     asked[1] = UInt8(truncatingIfNeeded: id)

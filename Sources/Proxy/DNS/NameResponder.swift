@@ -26,7 +26,7 @@ struct NameResponder {
     case .addresses(let addresses):
       send(question.reply(addresses: addresses, seconds: NameLimits.addressSeconds, isDatagram: isDatagram))
     case .endpoints(var addresses):
-      worker.draws.shuffle(&addresses)
+      worker.random.shuffle(&addresses)
       send(question.reply(addresses: addresses, seconds: NameLimits.endpointSeconds, isDatagram: isDatagram))
     case .unknown:
       let code: DNSQuestion.Code = names == nil ? .serverFailure : .nameError

@@ -111,7 +111,7 @@ extension Exchange {
   private func normalise() -> Bool {
     head.headers.removeHopByHop(keepingUpgrade: head.wantsUpgrade)
     if head.wantsUpgrade { head.headers.add(Names.connection, Names.upgradeValue) }
-    if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, draws: &worker.draws) }
+    if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, random: &worker.random) }
     if headerCase.isKept { original.spellings = headerCase.spellingsOfCaller }
     head.headers.remove(tracing.keepsOperation ? Names.neverFromNodes : Names.neverFromClients)
     if isGateway {
@@ -134,7 +134,7 @@ extension Exchange {
   /// Nil where the request has an id already, or is to have none.
   private func addRequestID() -> RequestID? {
     guard !head.headers.contains(.requestID), !snapshot.settings.proxy.headers.leavesOutRequestID else { return nil }
-    let id = RequestID(using: &worker.draws)
+    let id = RequestID(using: &worker.random)
     head.headers.generate(Names.requestID, atMost: RequestID.byteCount) { id.write(to: &$0) }
     return id
   }
@@ -167,7 +167,7 @@ extension Exchange {
       guard admit(atGateway: gateway, by: policies, filters: selected) else { return }
     } else {
       guard let table = routeTable else { return reply(.noRoute) }
-      routing.plan = Router.route(head, routeContext, in: table, draws: &worker.draws, facts: &routing.facts)
+      routing.plan = Router.route(head, routeContext, in: table, random: &worker.random, facts: &routing.facts)
       if let selected, !admit(byFiltersOfClient: selected) { return }
     }
     follow()
@@ -266,7 +266,7 @@ extension Exchange {
       request.prefersRemote = policy?.remoteLocalities ?? false
     }
     if let pinned = caller.pinnedEndpoint { request = PickRequest(pinnedTo: pinned) }
-    guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, draws: &worker.draws) else { return nil }
+    guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, random: &worker.random) else { return nil }
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket
     if routing.facts.hasSession { session.keep(token, at: ticket.key) }
@@ -285,7 +285,7 @@ extension Exchange {
   private func stickyHash(_ cluster: ClusterIndex) -> UInt64? {
     guard case .consistentHash(let key, _) = snapshot.clusters[cluster].loadBalancer.algorithm else { return nil }
     let sticky = HashPolicy(
-      head, key, sourceAddress: (trustedClient ?? caller.address.ip)?.bytes ?? [], draws: &worker.draws)
+      head, key, sourceAddress: (trustedClient ?? caller.address.ip)?.bytes ?? [], random: &worker.random)
     if case .newCookie(_, let cookie) = sticky { routing.stickyField = cookie }
     return sticky.hash
   }

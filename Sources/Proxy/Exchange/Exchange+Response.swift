@@ -278,7 +278,7 @@ extension Exchange: UpstreamObserver {
       input.budget = snapshot.clusters[cluster].connectionPool.retryBudget
       input.load = clusterState.load.current(for: input.budget, at: now)
     }
-    switch RetryDecision(input, draws: &worker.draws) {
+    switch RetryDecision(input, random: &worker.random) {
     case .giveUp(let reason):
       if reason == .exhausted, retries.count > 0 { info.flags.insert(.upstreamRetryLimitExceeded) }
       return false

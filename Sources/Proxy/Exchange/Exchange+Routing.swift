@@ -21,14 +21,14 @@ extension Exchange {
 
   func route(at gateway: Int, claims: VerifiedClaims?) {
     routing.plan = Router.route(
-      head, in: snapshot.gateways, at: gateway, isHTTPS: caller.isTLS, claims, draws: &worker.draws, facts: &routing.facts)
+      head, in: snapshot.gateways, at: gateway, isHTTPS: caller.isTLS, claims, random: &worker.random, facts: &routing.facts)
   }
 
   func routeAgain() {
     if isGateway {
       if let gateway = caller.gateway(in: state) { route(at: gateway, claims: pipeline?.gateway.claims) }
     } else if let table = routeTable {
-      routing.plan = Router.route(head, routeContext, in: table, draws: &worker.draws, facts: &routing.facts)
+      routing.plan = Router.route(head, routeContext, in: table, random: &worker.random, facts: &routing.facts)
     }
     if original.additions != nil { routing.facts.changesResponse = true }
   }
@@ -43,7 +43,7 @@ extension Exchange {
     else { return false }
     var context = RequestContext(port: target.port)
     context.host = target.host
-    routing.plan = Router.route(head, context, in: table, draws: &worker.draws, facts: &routing.facts)
+    routing.plan = Router.route(head, context, in: table, random: &worker.random, facts: &routing.facts)
     return true
   }
 

@@ -17,7 +17,7 @@ struct ExchangeValues: CommandValues {
     switch command {
     case .address(.client, let part): appendClient(part, to: &out)
     case .requestedServerName(let source, let host): appendServerName(source, host, to: &out)
-    case _ where exchange.caller.append(command, draws: &exchange.worker.draws, to: &out): break
+    case _ where exchange.caller.append(command, random: &exchange.worker.random, to: &out): break
     case .field, .headBytes, .path, .query, .queryParameter, .traceID, .streamID: appendMessage(command, to: &out)
     case .upstreamProtocol, .upstreamName, .upstreamCluster, .tls(.upstream, _), .certificate(.upstream, _, _),
       .address(.upstream, _), .address(.upstreamLocal, _), .attempts, .transportFailure:
@@ -37,7 +37,7 @@ struct ExchangeValues: CommandValues {
     case .grpcStatus(let form): if let status = grpcStatus { out += form.text(of: status).utf8 }
     case .routeName: out += exchange.routeName.utf8
     case .hostName: out += exchange.snapshot.settings.localNode.string.utf8
-    case .uniqueID: RequestID(using: &exchange.worker.draws).append(to: &out)
+    case .uniqueID: RequestID(using: &exchange.worker.random).append(to: &out)
     case .logType: out += (isLogged ? "DownstreamEnd" : "NotSet").utf8
     case .dryRun(let fact, let denies, ofRequest: true):
       (exchange.pipeline?.workload.trace ?? exchange.pipeline?.gateway.trace)?.append(fact, denies: denies, to: &out)

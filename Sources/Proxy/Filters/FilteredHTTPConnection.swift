@@ -104,8 +104,8 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     guard token == timer else { return }
     timer = .none
     guard let relay else { return close() }
-    let patience = isAnswered ? ProxyLimits.drainIdle : worker.state.options.stalledTimeout
-    guard isServerGone, isAnswered || worker.loop.now - lastMoved >= patience else { return look(after: patience) }
+    let timeout = isAnswered ? ProxyLimits.drainIdle : worker.state.options.stalledTimeout
+    guard isServerGone, isAnswered || worker.loop.now - lastMoved >= timeout else { return look(after: timeout) }
     relay.stop(abortively: !isAnswered)
     finish()
   }

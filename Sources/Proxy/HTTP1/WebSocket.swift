@@ -11,11 +11,11 @@ enum WebSocket {
   private static let identifier = Array("258EAFA5-E914-47DA-95CA-C5AB0DC85B11".utf8)
 
   /// Gives the request the key that an HTTP/1 server wants to see.
-  static func completeRequest(_ head: inout RequestHead, draws: inout SeededGenerator) {
+  static func completeRequest(_ head: inout RequestHead, random: inout SeededGenerator) {
     guard isWebSocket(head.headers), head.headers.value(key) == nil else { return }
     var bytes: [UInt8] = []
     for _ in 0..<2 {
-      let word = draws.next()
+      let word = random.next()
       for shift in stride(from: 0, to: 64, by: 8) { bytes.append(UInt8(truncatingIfNeeded: word >> UInt64(shift))) }
     }
     bytes.withUnsafeBufferPointer { _ = head.headers.add(key, Base64.encode($0.span)) }

@@ -133,18 +133,18 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     guard pingDeadline == .distantFuture else { return }
     let now = worker.loop.now
     // A peer that was silent for long may be gone without a word: a sign of life is asked for along with the request.
-    if silence(now) > patience {
+    if silence(now) > silenceMax {
       ask(now, within: pingTime)
       schedule(pingTime)
     } else if isMesh, !isWatching, terms.keepAlive == nil {
       isWatching = true
-      schedule(patience)
+      schedule(silenceMax)
     }
   }
 
   private var isMesh: Bool { key.security == .mesh }
   /// Applications may take frequent pings for an attack (gRPC, `too_many_pings`); nodes do not.
-  private var patience: Duration { isMesh ? ProxyLimits.silenceOfNode : ProxyLimits.silenceBeforePing }
+  private var silenceMax: Duration { isMesh ? ProxyLimits.silenceOfNode : ProxyLimits.silenceBeforePing }
   private var pingTime: Duration { isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime }
 
   func streamReleased(_ request: HTTP2Upstream) {
@@ -287,7 +287,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// How the peer's silence is watched: as the operator says, and another node's while requests wait for it.
   private var watch: HTTP2KeepAlive? {
     if let written = terms.keepAlive { return written }
-    return isMesh && isAwaited ? HTTP2KeepAlive(interval: patience, timeout: pingTime) : nil
+    return isMesh && isAwaited ? HTTP2KeepAlive(interval: silenceMax, timeout: pingTime) : nil
   }
 
   private func askIfSilent(_ now: Instant) {

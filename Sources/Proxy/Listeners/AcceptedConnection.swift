@@ -125,7 +125,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard let first = servers.listeners.first, state.snapshot.gateways.indices.contains(first) else { return close() }
     guard case .tcp(let routes) = state.snapshot.gateways[first].role else { return serveHTTP() }
     let address = caller.localAddress.ip?.unmapped.bytes ?? []
-    serve(TCPRouter.route(routes, address: address, draws: &worker.draws), serverName: nil)
+    serve(TCPRouter.route(routes, address: address, random: &worker.random), serverName: nil)
   }
 
   /// A port that a Sidecar opens.
@@ -167,7 +167,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller = DownstreamConnectionInfo(
       caller.address, connectedTo: caller.localAddress, isTLS: false, on: port, server: state.snapshot.gateways[index].server)
     let address = caller.localAddress.ip?.unmapped.bytes ?? []
-    serve(TCPRouter.route(routes, serverName: name, address: address, draws: &worker.draws), serverName: name)
+    serve(TCPRouter.route(routes, serverName: name, address: address, random: &worker.random), serverName: name)
   }
 
   private func beginTLS(_ context: TLSContext?, missing reason: String, unnamed: TLSContext? = nil) {
@@ -217,7 +217,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller = secured
     if case .tls(_, let routes) = listener.role {
       let address = caller.localAddress.ip?.unmapped.bytes ?? []
-      return serve(TCPRouter.route(routes, address: address, draws: &worker.draws), serverName: stream?.serverName)
+      return serve(TCPRouter.route(routes, address: address, random: &worker.random), serverName: stream?.serverName)
     }
     serveHTTP()
   }

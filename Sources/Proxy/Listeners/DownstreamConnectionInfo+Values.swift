@@ -12,7 +12,7 @@ extension DownstreamConnectionInfo {
   }
 
   /// False for an operator that says nothing of a connection.
-  func append(_ command: CommandOperator, draws: inout SeededGenerator, to out: inout [UInt8]) -> Bool {
+  func append(_ command: CommandOperator, random: inout SeededGenerator, to out: inout [UInt8]) -> Bool {
     switch command {
     case .address(.clientDirect, let part), .address(.client, let part): address.append(part, to: &out)
     case .address(.clientLocal, let part): localAddress.append(part, to: &out)
@@ -22,7 +22,7 @@ extension DownstreamConnectionInfo {
       if let peer { out += peer.identity.description.utf8 }
     case .certificate(.client, let owner, let fact): tls?.append(owner, fact, to: &out)
     case .connectionID:
-      let number = connectionNumber ?? draws.next() >> 1
+      let number = connectionNumber ?? random.next() >> 1
       connectionNumber = number
       out += String(number).utf8
     default: return false

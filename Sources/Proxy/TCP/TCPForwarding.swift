@@ -140,7 +140,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       }
       let index = routeInput.table ?? snapshot.localWorkloads[local].outbound
       let fallback = snapshot.outbound.indices.contains(index) ? snapshot.outbound[index].fallback : .notFound
-      plan = TCPRouter.route(routeInput.request, in: table, fallback: fallback, draws: &worker.draws)
+      plan = TCPRouter.route(routeInput.request, in: table, fallback: fallback, random: &worker.random)
     }
     switch plan {
     case .forward(let cluster, _), .passthrough(let cluster):
@@ -172,7 +172,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard let cluster, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
     let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
-    guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, draws: &worker.draws),
+    guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
       caller.accepts(chosen, of: cluster),
       let found = cluster.endpoints.first(where: { $0.key == chosen.key }), !tried.contains(chosen.key)
     else { return refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }

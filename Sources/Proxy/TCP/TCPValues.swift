@@ -9,7 +9,7 @@ struct TCPValues: CommandValues {
   let forwarding: TCPForwarding
 
   func append(_ command: CommandOperator, to out: inout [UInt8]) {
-    if forwarding.caller.append(command, draws: &forwarding.worker.draws, to: &out) { return }
+    if forwarding.caller.append(command, random: &forwarding.worker.random, to: &out) { return }
     switch command {
     case .time(let moment, let pattern, let isLocal):
       moment.append(pattern, isLocal: isLocal, started: forwarding.startMilliseconds, to: &out)
@@ -39,7 +39,7 @@ struct TCPValues: CommandValues {
         forwarding.caller.appendServerName(to: &out)
       }
     case .hostName: out += forwarding.state.snapshot.settings.localNode.string.utf8
-    case .uniqueID: RequestID(using: &forwarding.worker.draws).append(to: &out)
+    case .uniqueID: RequestID(using: &forwarding.worker.random).append(to: &out)
     case .dryRun(let fact, let denies, ofRequest: false):
       (forwarding.pipeline?.workload.trace ?? forwarding.pipeline?.gateway.trace)?.append(fact, denies: denies, to: &out)
     case .logType: out += "TcpConnectionEnd".utf8

@@ -52,7 +52,7 @@ final class Worker: TurnHandler {
   private(set) lazy var audit = AuditTrail(of: self)
   var kept = KeptRequests()
   var counters = ProxyCounters()
-  var draws: SeededGenerator
+  var random: SeededGenerator
   var tokens = TokenVerifier()
   let inboundRequest = InboundRequest()
   var hostAddresses = HostAddresses()
@@ -85,8 +85,8 @@ final class Worker: TurnHandler {
     self.index = index
     self.state = state
     self.resolver = resolver
-    draws = SeededGenerator(seed: seed)
-    telemetry = RequestTelemetry(seed: draws.next())
+    random = SeededGenerator(seed: seed)
+    telemetry = RequestTelemetry(seed: random.next())
 
   }
 

@@ -30,27 +30,27 @@ public struct TraceSampling: Hashable, Sendable {
   }
 
   /// - Parameter ownID: the request's id where this proxy has just made it, which spares reading it back.
-  public func start(_ headers: HeaderBlock, ownID: RequestID? = nil, draws: inout SeededGenerator) -> TraceStart {
-    guard let ownID, !headers.mayContain(anyOf: deciding) else { return read(headers, &draws) }
-    let isSampled = (decidesByRequestID ? ownID.leadingDigits % Self.all : draws.below(Self.all)) < share
+  public func start(_ headers: HeaderBlock, ownID: RequestID? = nil, random: inout SeededGenerator) -> TraceStart {
+    guard let ownID, !headers.mayContain(anyOf: deciding) else { return read(headers, &random) }
+    let isSampled = (decidesByRequestID ? ownID.leadingDigits % Self.all : random.below(Self.all)) < share
     return TraceStart(isSampled: isSampled, reason: isSampled ? .sampled : .notTraced)
   }
 
   /// Begins a trace of which this proxy sends no span.
-  @inline(never) public func writeRoot(isSampled: Bool, to headers: inout HeaderBlock, draws: inout SeededGenerator) {
-    TraceContext(using: &draws, isSampled: isSampled).write(to: &headers, propagation)
+  @inline(never) public func writeRoot(isSampled: Bool, to headers: inout HeaderBlock, random: inout SeededGenerator) {
+    TraceContext(using: &random, isSampled: isSampled).write(to: &headers, propagation)
   }
 
-  @inline(never) private func read(_ headers: HeaderBlock, _ draws: inout SeededGenerator) -> TraceStart {
+  @inline(never) private func read(_ headers: HeaderBlock, _ random: inout SeededGenerator) -> TraceStart {
     if let told = propagation == .b3 ? Self.b3(headers) ?? Self.w3c(headers) : Self.w3c(headers) ?? Self.b3(headers) {
       return told
     }
-    let reason = decide(headers, &draws)
+    let reason = decide(headers, &random)
     let isSampled = reason != .notTraced
     return TraceStart(parent: Self.b3Parent(headers, isSampled: isSampled), isSampled: isSampled, reason: reason)
   }
 
-  private func decide(_ headers: HeaderBlock, _ draws: inout SeededGenerator) -> TraceReason {
+  private func decide(_ headers: HeaderBlock, _ random: inout SeededGenerator) -> TraceReason {
     let id = headers.value(.requestID)
     var told: TraceReason?
     if let id { told = RequestID.reason(in: headers.bytes.span.extracting(id)) }
@@ -64,7 +64,7 @@ public struct TraceSampling: Hashable, Sendable {
     if decidesByRequestID, let id, told != nil {
       drawn = headers.bytes[id].prefix(8).reduce(0) { $0 << 4 | UInt64(ASCII.hexValue($1) ?? 0) } % Self.all
     }
-    return drawn ?? draws.below(Self.all) < share ? .sampled : .notTraced
+    return drawn ?? random.below(Self.all) < share ? .sampled : .notTraced
   }
 
   private static func w3c(_ headers: HeaderBlock) -> TraceStart? {

@@ -8,7 +8,7 @@ enum RateLimitStep {
   /// Takes a token from the workload's own bucket (Envoy, `local_ratelimit`).
   static func runLocal(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     let worker = request.worker
-    return StepResult(pipeline.policies?.takeToken(at: worker.loop.now, draws: &worker.draws))
+    return StepResult(pipeline.policies?.takeToken(at: worker.loop.now, random: &worker.random))
   }
 
   /// Counts the request against the limits of the whole mesh (Envoy, `ratelimit`).

@@ -133,7 +133,7 @@ final class Export: TimerHandler {
 
   private func ended(_ batch: ExportQueue.Batch, _ verdict: ExportVerdict) {
     let wasFailing = queue.isFailing
-    queue.ended(batch, verdict, at: worker.loop.now, random: &worker.draws)
+    queue.ended(batch, verdict, at: worker.loop.now, random: &worker.random)
     if queue.isFailing, !worker.state.tells(key) {
       while queue.dropOldest() {}
       return

@@ -71,7 +71,7 @@ struct CallerAttributes: CallAttributes {
 
   func append(_ command: CommandOperator, to out: inout [UInt8]) {
     if case .requestedServerName = command { return caller.appendServerName(to: &out) }
-    _ = caller.append(command, draws: &worker.draws, to: &out)
+    _ = caller.append(command, random: &worker.random, to: &out)
   }
 
   func value(of fact: CallFact) -> AttributeValue {

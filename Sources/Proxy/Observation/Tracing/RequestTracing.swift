@@ -42,7 +42,7 @@ struct RequestTracing {
   func beginAttemptSpan(of trace: RequestTrace) {
     guard exchange.isGateway, trace.attempt == nil else { return }
     trace.attempt = TraceSpan(
-      trace.span.tracer, trace.span.context.child(using: &worker.draws), .client, at: now)
+      trace.span.tracer, trace.span.context.child(using: &worker.random), .client, at: now)
     trace.isTold = false
   }
 

@@ -13,10 +13,10 @@ extension SpanFactory {
   func trace(_ request: inout ServiceCall.Request, to cluster: ClusterIndex) -> ((ServiceCall.Answer?) -> Void)? {
     guard let parent = request.parent else {
       if request.head.headers.contains(.traceparent) { return nil }
-      TraceContext(using: &worker.draws, isSampled: false).write(to: &request.head.headers, .w3c)
+      TraceContext(using: &worker.random, isSampled: false).write(to: &request.head.headers, .w3c)
       return nil
     }
-    let span = TraceSpan(parent.tracer, parent.context.child(using: &worker.draws), .client, at: worker.loop.now)
+    let span = TraceSpan(parent.tracer, parent.context.child(using: &worker.random), .client, at: worker.loop.now)
     span.write(to: &request.head.headers)
     let name = worker.state.snapshot.clusters.name(cluster)
     let method = String(decoding: request.head.headers.copy(request.head.path).dropFirst(), as: UTF8.self)

@@ -47,10 +47,12 @@ struct SpanFactory {
   @inline(__always) func beginSpan(
     _ tracer: Tracer, _ kind: SpanWriter.Kind, _ head: inout RequestHead, ownID: RequestID? = nil, at began: Instant
   ) -> TraceSpan? {
-    let start = tracer.sampling.start(head.headers, ownID: ownID, draws: &worker.draws)
+    let start = tracer.sampling.start(head.headers, ownID: ownID, random: &worker.random)
     guard start.isSampled, tracer.hasReceiver else {
       // The next hop has to follow the same decision.
-      if start.reason != nil { tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, draws: &worker.draws) }
+      if start.reason != nil {
+        tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, random: &worker.random)
+      }
       return nil
     }
     return beginSampledSpan(tracer, kind, &head, start, ownID: ownID, at: began)
@@ -63,7 +65,7 @@ struct SpanFactory {
     if let reason = start.reason, tracer.policy.decidesByRequestID, ownID != nil || head.headers.hasMarkableRequestID {
       head.headers.replaceCharacter(at: RequestID.reasonIndex, of: .requestID, with: reason.rawValue)
     }
-    let context = start.parent?.child(using: &worker.draws) ?? TraceContext(using: &worker.draws, isSampled: true)
+    let context = start.parent?.child(using: &worker.random) ?? TraceContext(using: &worker.random, isSampled: true)
     return TraceSpan(tracer, context, kind, at: began)
   }
 

@@ -121,7 +121,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     tries += 1
     let target = state.snapshot.clusters[cluster]
     let request = PickRequest(tried: tried)
-    guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: worker.loop.now, draws: &worker.draws),
+    guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: worker.loop.now, random: &worker.random),
       target.endpoints.indices.contains(ticket.index), !tried.contains(ticket.key)
     else { return end(lastError ?? .noHealthyUpstream) }
     let endpoint = target.endpoints[ticket.index]

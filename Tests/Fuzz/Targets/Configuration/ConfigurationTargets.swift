@@ -10,10 +10,10 @@ func fuzzConfiguration(_ bytes: [UInt8]) {
   withinCaps {
     var objects = DrawnObjects(bytes, backend: backend.ports[0])
     var node = FuzzedNode(backend: backend.ports[0])
-    let isChecked = !objects.draws.oneIn(4)
-    for _ in 0...objects.draws.below(8) {
+    let isChecked = !objects.choices.oneIn(4)
+    for _ in 0...objects.choices.below(8) {
       node.apply(objects.next(), isChecked: isChecked)
-      if objects.draws.oneIn(4) { _ = node.compile() }
+      if objects.choices.oneIn(4) { _ = node.compile() }
     }
     let (snapshot, isWhole) = node.compile()
     promise(isWhole || !isChecked, "what validation accepts fits the budget")
@@ -25,11 +25,11 @@ func fuzzConfiguration(_ bytes: [UInt8]) {
     defer { proxy.stop() }
     for port in proxy.ports.dropLast() {
       for host in DrawnObjects.hosts + ["web"] {
-        let isAnswered = call(host, at: port, waiting: objects.mayDelay ? .milliseconds(20) : patience)
+        let isAnswered = call(host, at: port, waiting: objects.mayDelay ? .milliseconds(20) : testTimeout)
         promise(isAnswered || objects.mayDelay, "a request for \(host) is answered")
       }
     }
-    promise(call("nobody", at: must(proxy.ports.last), waiting: patience), "the proxy goes on serving")
+    promise(call("nobody", at: must(proxy.ports.last), waiting: testTimeout), "the proxy goes on serving")
   }
 }
 

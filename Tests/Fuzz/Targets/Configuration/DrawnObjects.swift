@@ -2,24 +2,24 @@
 ///
 /// Every endpoint is the target's own backend, and nothing is passed through to other hosts.
 struct DrawnObjects {
-  var draws: Draws
+  var choices: Choices
   let backend: UInt16
   /// Whether a request may rightly wait for long: for a delay, a retry, a name or a free connection.
   private(set) var mayDelay = false
 
-  init(_ bytes: [UInt8], backend: UInt16) { (draws, self.backend) = (Draws(bytes), backend) }
+  init(_ bytes: [UInt8], backend: UInt16) { (choices, self.backend) = (Choices(bytes), backend) }
 
   static let hosts = ["web", "other", "h0.example.com", "h1.example.com"]
   static let gatewayPort: UInt16 = 80
 
   mutating func next() -> String {
-    draws.room = 500
-    let name = draws.pick("a", "b")
-    switch draws.below(16) {
+    choices.room = 500
+    let name = choices.pick("a", "b")
+    switch choices.below(16) {
     case 0, 1, 2: return istio("VirtualService", name, virtualService())
     case 3: return istio("VirtualService", "leaf-\(name)", "http: \(routes(mayDelegate: false))")
     case 4, 5: return istio("DestinationRule", name, destinationRule())
-    case 6: return object("v1", "Service", draws.pick("web", "other"), service())
+    case 6: return object("v1", "Service", choices.pick("web", "other"), service())
     case 7: return istio("ServiceEntry", name, serviceEntry())
     case 8: return istio("Gateway", name, gateway())
     case 9: return object("gateway.networking.k8s.io/v1", "HTTPRoute", name, httpRoute())
@@ -43,88 +43,92 @@ struct DrawnObjects {
 
   private mutating func virtualService() -> String {
     let hosts =
-      draws.oneIn(3)
-      ? draws.list { "h\($1).example.com" } : draws.pick("[web]", "[web]", "[other]", "['*.example.com']", "['*.local']")
-    let gateways = draws.pick("[mesh]", "[mesh, a]", "[mesh, a, b]")
-    let tcp = draws.maybe("tcp") { $0.list { draws, _ in "{route: \(Self.destinations(&draws))}" } }
+      choices.oneIn(3)
+      ? choices.list { "h\($1).example.com" } : choices.pick("[web]", "[web]", "[other]", "['*.example.com']", "['*.local']")
+    let gateways = choices.pick("[mesh]", "[mesh, a]", "[mesh, a, b]")
+    let tcp = choices.maybe("tcp") { $0.list { choices, _ in "{route: \(Self.destinations(&choices))}" } }
     return "\(tcp)hosts: \(hosts), gateways: \(gateways), http: \(routes(mayDelegate: true))"
   }
 
   private mutating func routes(mayDelegate: Bool) -> String {
-    let delegates = mayDelegate && draws.oneIn(3)
-    let count = draws.count()
+    let delegates = mayDelegate && choices.oneIn(3)
+    let count = choices.count()
     return "[" + (0..<count).map { route(isLast: $0 == count - 1, delegates: delegates) }.joined(separator: ", ") + "]"
   }
 
   private mutating func route(isLast: Bool, delegates: Bool) -> String {
-    var fields = isLast ? "" : "match: \(draws.list { draws, index in "{uri: \(Self.match(&draws, index))}" }), "
+    var fields = isLast ? "" : "match: \(choices.list { choices, index in "{uri: \(Self.match(&choices, index))}" }), "
     // The others are there for their number.
-    guard isLast || draws.room > 0 && draws.oneIn(8) else {
+    guard isLast || choices.room > 0 && choices.oneIn(8) else {
       return "{\(fields)" + (delegates ? "delegate: {name: leaf-a}}" : "route: [{destination: {host: web}}]}")
     }
-    fields += draws.maybe("timeout") { $0.duration() }
-    fields += draws.maybe("headers") { draws in
-      let values = draws.map { "x-\($1): '\($0.pick("%REQ(x-long)%", "%REQ(x-long):2147483647%", "%START_TIME(%9f)%", "a"))'" }
-      return "{\(draws.pick("request", "response")): {\(draws.pick("set", "add")): \(values)}}"
+    fields += choices.maybe("timeout") { $0.duration() }
+    fields += choices.maybe("headers") { choices in
+      let values = choices.map {
+        "x-\($1): '\($0.pick("%REQ(x-long)%", "%REQ(x-long):2147483647%", "%START_TIME(%9f)%", "a"))'"
+      }
+      return "{\(choices.pick("request", "response")): {\(choices.pick("set", "add")): \(values)}}"
     }
-    fields += draws.maybe("rewrite") {
+    fields += choices.maybe("rewrite") {
       #"{uriRegexRewrite: {match: '\#($0.pick("(a)", "(.*)", "(x?)"))', rewrite: '/\1\#($0.text())'}}"#
     }
-    fields += draws.maybe("mirrors") {
-      $0.list(upTo: 40) { draws, _ in "{destination: {host: \(draws.pick("web", "other"))}}" }
+    fields += choices.maybe("mirrors") {
+      $0.list(upTo: 40) { choices, _ in "{destination: {host: \(choices.pick("web", "other"))}}" }
     }
-    fields += draws.maybe("corsPolicy") { "{allowOrigins: \($0.list(Self.match)), maxAge: \($0.pick("1s", "2562047h"))}" }
+    fields += choices.maybe("corsPolicy") { "{allowOrigins: \($0.list(Self.match)), maxAge: \($0.pick("1s", "2562047h"))}" }
     let waits =
-      draws.maybe("fault", oneIn: 8) { "{delay: {fixedDelay: \($0.duration()), percentage: {value: \($0.percent())}}}" }
-      + draws.maybe("retries", oneIn: 8) {
+      choices.maybe("fault", oneIn: 8) { "{delay: {fixedDelay: \($0.duration()), percentage: {value: \($0.percent())}}}" }
+      + choices.maybe("retries", oneIn: 8) {
         "{attempts: \($0.number(upTo: Int(Int32.max))), perTryTimeout: \($0.duration()), backoff: \($0.duration()), retryOn: '200,5xx'}"
       }
     mayDelay = mayDelay || !waits.isEmpty
     let action =
-      delegates ? "delegate: {name: \(draws.pick("leaf-a", "leaf-b", "a", "b"))}" : "route: \(Self.destinations(&draws))"
+      delegates ? "delegate: {name: \(choices.pick("leaf-a", "leaf-b", "a", "b"))}" : "route: \(Self.destinations(&choices))"
     return "{\(fields)\(waits)\(action)}"
   }
 
-  private static func match(_ draws: inout Draws, _ index: Int) -> String {
-    draws.oneIn(8) ? "{regex: '\(draws.pick(".*", "/a{1000}", #"\pL{4}"#, "(a*)*b"))'}" : "{prefix: /p\(index)}"
+  private static func match(_ choices: inout Choices, _ index: Int) -> String {
+    choices.oneIn(8) ? "{regex: '\(choices.pick(".*", "/a{1000}", #"\pL{4}"#, "(a*)*b"))'}" : "{prefix: /p\(index)}"
   }
 
-  private static func destinations(_ draws: inout Draws) -> String {
-    draws.list { draws, _ in
-      let subset = draws.maybe("subset") { $0.pick("v0", "v1") }
-      return "{destination: {\(subset)host: \(hosts[draws.below(hosts.count)])}, weight: \(draws.number(upTo: 1 << 23))}"
+  private static func destinations(_ choices: inout Choices) -> String {
+    choices.list { choices, _ in
+      let subset = choices.maybe("subset") { $0.pick("v0", "v1") }
+      return "{destination: {\(subset)host: \(hosts[choices.below(hosts.count)])}, weight: \(choices.number(upTo: 1 << 23))}"
     }
   }
 
   private mutating func gateway() -> String {
-    let servers = draws.list { draws, index in
-      let hosts = draws.oneIn(2) ? "['*']" : draws.list { "h\($1).example.com" }
+    let servers = choices.list { choices, index in
+      let hosts = choices.oneIn(2) ? "['*']" : choices.list { "h\($1).example.com" }
       return "{port: {number: \(Int(Self.gatewayPort) + index), name: http-\(index), protocol: HTTP}, hosts: \(hosts)}"
     }
     return "selector: {app: gateway}, servers: \(servers)"
   }
 
   private mutating func listeners() -> String {
-    let listeners = draws.list(upTo: 64) { draws, index in
+    let listeners = choices.list(upTo: 64) { choices, index in
       let place =
-        draws.oneIn(2) ? "port: \(Int(Self.gatewayPort) + index)" : "port: \(Self.gatewayPort), hostname: h\(index).example.com"
+        choices.oneIn(2)
+        ? "port: \(Int(Self.gatewayPort) + index)" : "port: \(Self.gatewayPort), hostname: h\(index).example.com"
       return "{name: l\(index), \(place), protocol: HTTP}"
     }
     return "gatewayClassName: istio, listeners: \(listeners)"
   }
 
   private mutating func httpRoute() -> String {
-    let parents = draws.pick(
+    let parents = choices.pick(
       "[{name: a}, {name: b}]", "[{name: a, sectionName: l0}]", "[{group: '', kind: Service, name: web}]",
       "[{group: networking.istio.io, kind: ServiceEntry, name: a}]")
-    let hostnames = draws.maybe("hostnames", oneIn: 2) { $0.list(upTo: 16) { "h\($1).example.com" } }
-    let rules = draws.list(upTo: 16) { draws, _ in
-      let matches = draws.list(upTo: 64) { "{path: {value: /\($1 == 0 ? "" : String(repeating: "p", count: $1))}}" }
-      let filters = draws.maybe("filters") { draws in
-        "[{type: RequestHeaderModifier, requestHeaderModifier: {set: \(draws.list(upTo: 16) { "{name: x-\($1), value: \($0.text())}" })}}]"
+    let hostnames = choices.maybe("hostnames", oneIn: 2) { $0.list(upTo: 16) { "h\($1).example.com" } }
+    let rules = choices.list(upTo: 16) { choices, _ in
+      let matches = choices.list(upTo: 64) { "{path: {value: /\($1 == 0 ? "" : String(repeating: "p", count: $1))}}" }
+      let filters = choices.maybe("filters") { choices in
+        "[{type: RequestHeaderModifier, requestHeaderModifier: {set: \(choices.list(upTo: 16) { "{name: x-\($1), value: \($0.text())}" })}}]"
       }
-      let session = draws.maybe("sessionPersistence") { "{absoluteTimeout: \($0.pick("1s", "2562047h"))}" }
-      let backends = draws.list(upTo: 16) { draws, _ in "{name: web, port: 80, weight: \(draws.number(upTo: 1_000_000))}" }
+      let session = choices.maybe("sessionPersistence") { "{absoluteTimeout: \($0.pick("1s", "2562047h"))}" }
+      let backends = choices.list(upTo: 16) { choices, _ in "{name: web, port: 80, weight: \(choices.number(upTo: 1_000_000))}"
+      }
       return "{\(filters)\(session)matches: \(matches), backendRefs: \(backends)}"
     }
     return "\(hostnames)parentRefs: \(parents), rules: \(rules)"
@@ -133,52 +137,52 @@ struct DrawnObjects {
   // MARK: Services
 
   private mutating func service() -> String {
-    guard !draws.oneIn(4) else {
+    guard !choices.oneIn(4) else {
       mayDelay = true
-      return "type: ExternalName, externalName: \(draws.pick("web", "other")).default.svc.cluster.local"
+      return "type: ExternalName, externalName: \(choices.pick("web", "other")).default.svc.cluster.local"
     }
     let backend = backend
-    return "selector: {app: web}, ports: \(draws.list { "{port: \(80 + $1), name: http-\($1), targetPort: \(backend)}" })"
+    return "selector: {app: web}, ports: \(choices.list { "{port: \(80 + $1), name: http-\($1), targetPort: \(backend)}" })"
   }
 
   private mutating func serviceEntry() -> String {
     let backend = backend
-    let hosts = draws.list(upTo: 256) { "h\($1).example.com" }
-    let ports = draws.list { "{number: \(80 + $1), name: http-\($1), protocol: HTTP, targetPort: \(backend)}" }
-    let endpoints = draws.list { draws, index in
-      "{address: 127.0.0.1, weight: \(draws.number()), locality: r\(index % 3)/z, labels: {version: v\(index % 2)}}"
+    let hosts = choices.list(upTo: 256) { "h\($1).example.com" }
+    let ports = choices.list { "{number: \(80 + $1), name: http-\($1), protocol: HTTP, targetPort: \(backend)}" }
+    let endpoints = choices.list { choices, index in
+      "{address: 127.0.0.1, weight: \(choices.number()), locality: r\(index % 3)/z, labels: {version: v\(index % 2)}}"
     }
     return "hosts: \(hosts), ports: \(ports), resolution: STATIC, endpoints: \(endpoints)"
   }
 
   private mutating func destinationRule() -> String {
-    let host = draws.pick("web", "other", "h0.example.com", "'*.example.com'", "'*'")
-    let subsets = draws.maybe("subsets", oneIn: 2) { $0.list { "{name: v\($1), labels: {version: v\($1)}}" } }
-    var balancer = draws.maybe("warmup") {
+    let host = choices.pick("web", "other", "h0.example.com", "'*.example.com'", "'*'")
+    let subsets = choices.maybe("subsets", oneIn: 2) { $0.list { "{name: v\($1), labels: {version: v\($1)}}" } }
+    var balancer = choices.maybe("warmup") {
       "{duration: \($0.duration()), minimumPercent: \($0.percent()), aggression: \($0.pick("1e-300", "1", "1000000"))}"
     }
-    balancer += draws.maybe("localityLbSetting") { _ in "{distribute: [{from: '*', to: {r0/*: 99, r1/*: 1}}]}" }
-    let table = draws.pick(
+    balancer += choices.maybe("localityLbSetting") { _ in "{distribute: [{from: '*', to: {r0/*: 99, r1/*: 1}}]}" }
+    let table = choices.pick(
       "ringHash: {minimumRingSize: 1}", "ringHash: {minimumRingSize: 8388608}", "maglev: {tableSize: 2}",
       "maglev: {tableSize: 4999999}")
     balancer +=
-      draws.oneIn(4)
-      ? "consistentHash: {httpCookie: {name: c, ttl: \(draws.duration())}, \(table)}"
-      : "simple: \(draws.pick("ROUND_ROBIN", "LEAST_REQUEST", "RANDOM"))"
-    var policy = draws.maybe("outlierDetection") {
+      choices.oneIn(4)
+      ? "consistentHash: {httpCookie: {name: c, ttl: \(choices.duration())}, \(table)}"
+      : "simple: \(choices.pick("ROUND_ROBIN", "LEAST_REQUEST", "RANDOM"))"
+    var policy = choices.maybe("outlierDetection") {
       "{consecutive5xxErrors: \($0.number()), interval: \($0.duration()), baseEjectionTime: \($0.duration()), maxEjectionPercent: 100}"
     }
-    policy += draws.maybe("retryBudget") {
+    policy += choices.maybe("retryBudget") {
       "{percent: \($0.percent()), minRetryConcurrency: \($0.number()), budgetInterval: \($0.duration())}"
     }
-    let pool = draws.maybe("connectionPool") { draws in
-      let most = draws.number(upTo: Int(Int32.max))
+    let pool = choices.maybe("connectionPool") { choices in
+      let most = choices.number(upTo: Int(Int32.max))
       return """
-        {tcp: {maxConnections: \(most), connectTimeout: \(draws.duration()), maxConnectionDuration: \(draws.duration()),
-          tcpKeepalive: {probes: \(draws.number()), time: \(draws.duration()), interval: \(draws.duration())}},
+        {tcp: {maxConnections: \(most), connectTimeout: \(choices.duration()), maxConnectionDuration: \(choices.duration()),
+          tcpKeepalive: {probes: \(choices.number()), time: \(choices.duration()), interval: \(choices.duration())}},
          http: {http2MaxRequests: \(most), maxRequestsPerConnection: \(most), maxConcurrentStreams: \(most), maxRetries: \(most),
-          idleTimeout: \(draws.duration()), h2UpgradePolicy: \(draws.pick("UPGRADE", "DEFAULT")),
-          http2KeepAlive: {interval: \(draws.duration()), timeout: \(draws.duration())}}}
+          idleTimeout: \(choices.duration()), h2UpgradePolicy: \(choices.pick("UPGRADE", "DEFAULT")),
+          http2KeepAlive: {interval: \(choices.duration()), timeout: \(choices.duration())}}}
         """
     }
     mayDelay = mayDelay || !pool.isEmpty
@@ -186,7 +190,7 @@ struct DrawnObjects {
   }
 
   private mutating func sidecar() -> String {
-    let own = draws.list { "{port: {number: \(80 + $1), protocol: HTTP, name: p\($1)}, bind: 127.0.0.1, hosts: ['*/*']}" }
+    let own = choices.list { "{port: {number: \(80 + $1), protocol: HTTP, name: p\($1)}, bind: 127.0.0.1, hosts: ['*/*']}" }
     return "egress: \(own.dropLast()), {hosts: ['*/*']}]"
   }
 
@@ -194,40 +198,40 @@ struct DrawnObjects {
 
   /// The mesh's providers `web` and `other` are these services, so that policies can ask each other.
   private mutating func policy() -> String {
-    let action = draws.pick("ALLOW", "DENY", "AUDIT", "CUSTOM, provider: {name: web}", "CUSTOM, provider: {name: other}")
-    let rules = draws.list { draws, rule in
-      "{to: [{operation: {paths: \(draws.list { draws, index in draws.oneIn(4) ? "'*'" : "'/r\(rule)/\(index)*'" })}}]}"
+    let action = choices.pick("ALLOW", "DENY", "AUDIT", "CUSTOM, provider: {name: web}", "CUSTOM, provider: {name: other}")
+    let rules = choices.list { choices, rule in
+      "{to: [{operation: {paths: \(choices.list { choices, index in choices.oneIn(4) ? "'*'" : "'/r\(rule)/\(index)*'" })}}]}"
     }
     return
-      "\(draws.maybe("selector", oneIn: 2) { "{matchLabels: {app: \($0.pick("web", "other"))}}" })action: \(action), rules: \(rules)"
+      "\(choices.maybe("selector", oneIn: 2) { "{matchLabels: {app: \($0.pick("web", "other"))}}" })action: \(action), rules: \(rules)"
   }
 
   private mutating func localRateLimit() -> String {
-    let share = "{default_value: {numerator: \(draws.pick(100, 1_000_000))}}"
+    let share = "{default_value: {numerator: \(choices.pick(100, 1_000_000))}}"
     return """
-      configPatches: [{applyTo: HTTP_FILTER, match: {context: \(draws.pick("SIDECAR_INBOUND", "GATEWAY"))},
+      configPatches: [{applyTo: HTTP_FILTER, match: {context: \(choices.pick("SIDECAR_INBOUND", "GATEWAY"))},
        patch: {operation: INSERT_BEFORE, value: {name: envoy.filters.http.local_ratelimit, typed_config: {
         "@type": type.googleapis.com/envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit, stat_prefix: limit,
-        token_bucket: {max_tokens: \(draws.number()), tokens_per_fill: \(draws.pick(1, 1, 1, 1 << 31)), fill_interval: \(draws.duration())},
+        token_bucket: {max_tokens: \(choices.number()), tokens_per_fill: \(choices.pick(1, 1, 1, 1 << 31)), fill_interval: \(choices.duration())},
         filter_enabled: \(share), filter_enforced: \(share), enable_x_ratelimit_headers: DRAFT_VERSION_03}}}}]
       """
   }
 
   private mutating func script() -> String {
-    let number = draws.pick("-1", "0/0", "1/0", "2^31", "2^53", "-2^63", "1e308", "1")
-    let body = draws.pick(
+    let number = choices.pick("-1", "0/0", "1/0", "2^31", "2^53", "-2^63", "1e308", "1")
+    let body = choices.pick(
       "local function f() return 1 + f() end f()", "local function f() coroutine.wrap(f)() end f()",
       #"local function f() string.gsub("a", ".", f) end f()"#, "local function f() table.sort({2, 1}, f) end f()",
       "local t = setmetatable({}, {__index = function(t, k) return t[k + 1] end}) return t[1]",
       #"string.rep("x", \#(number))"#, #"h:respond({[":status"] = \#(number)}, "")"#,
       #"h:headers():getAtIndex("host", \#(number))"#,
-      "h:body(true):getBytes(\(number), \(draws.pick("1", "2^53", "-1")))",
+      "h:body(true):getBytes(\(number), \(choices.pick("1", "2^53", "-1")))",
       "h:timestamp(\(number)) h:timestampString(\(number))",
       #"for i = 1, 300 do h:headers():add("x-" .. i, string.rep("x", 10000)) end"#,
       #"local t = {} t.t = t h:streamInfo():dynamicMetadata():set("a", "b", t)"#,
       #"h:httpCall("outbound|80||web.default.svc.cluster.local", {[":method"] = "GET", [":path"] = "/", [":authority"] = "web"}, "", \#(number))"#
     )
     mayDelay = mayDelay || body.contains("httpCall")
-    return "function \(draws.pick("envoy_on_request", "envoy_on_response"))(h) \(body) end"
+    return "function \(choices.pick("envoy_on_request", "envoy_on_response"))(h) \(body) end"
   }
 }

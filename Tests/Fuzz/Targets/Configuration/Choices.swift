@@ -1,7 +1,7 @@
 import Primitives
 
 /// Choices that a fuzzer's bytes make, one each; when those run out, a generator that they seed goes on.
-struct Draws {
+struct Choices {
   private var bytes: ArraySlice<UInt8>
   private var random: SeededGenerator
   /// Items that the lists of the present object may still have, so that its text stays small.
@@ -23,16 +23,16 @@ struct Draws {
     return count
   }
 
-  mutating func list(upTo most: Int = 300, _ item: (inout Draws, Int) -> String) -> String {
+  mutating func list(upTo most: Int = 300, _ item: (inout Choices, Int) -> String) -> String {
     "[" + (0..<count(upTo: most)).map { item(&self, $0) }.joined(separator: ", ") + "]"
   }
 
-  mutating func map(upTo most: Int = 300, _ member: (inout Draws, Int) -> String) -> String {
+  mutating func map(upTo most: Int = 300, _ member: (inout Choices, Int) -> String) -> String {
     "{" + list(upTo: most, member).dropFirst().dropLast() + "}"
   }
 
   /// A member of a mapping with its comma, or nothing.
-  mutating func maybe(_ name: String, oneIn count: Int = 4, _ value: (inout Draws) -> String) -> String {
+  mutating func maybe(_ name: String, oneIn count: Int = 4, _ value: (inout Choices) -> String) -> String {
     oneIn(count) ? "\(name): \(value(&self)), " : ""
   }
 
