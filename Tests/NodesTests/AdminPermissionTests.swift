@@ -11,9 +11,11 @@ import Testing
   @Test func `a client that may only read is refused every route that administers`() async throws {
     let cluster = try HostedCluster(nodes: 1)
     let node = try await cluster.start("n1")
-    let path = "\(cluster.directory)/read.sock"
+    // Over TCP, since a Unix socket takes no client of its own process.
+    let listener = try Listener(on: .ip(.loopback, port: 0))
+    let port = listener.address.port ?? 0
     let admin = AdminServer(node: node.services)
-    let made = SmallHTTPServer(loop: node.loop, listener: try Listener(on: .unix(path: path)), bodyBytesMax: 0) {
+    let made = SmallHTTPServer(loop: node.loop, listener: listener, bodyBytesMax: 0) {
       await admin.answer($0, $1, permissions: [.read])
     }
     let server = LoopBound(made, on: node.loop)
@@ -22,11 +24,11 @@ import Testing
     let refused = AdminHandler.all.filter { $0.permission == .administer }
     #expect(refused.count > 15)
     for handler in refused {
-      let response = try? RawClient(path: path).request(handler.method, handler.path)
+      let response = try? RawClient("127.0.0.1", port).request(handler.method, handler.path)
       #expect(response?.status == 403, "\(handler.method) \(handler.path)")
       #expect(response?.body.contains("needs the permission to administer") == true, "\(handler.method) \(handler.path)")
     }
-    #expect((try? RawClient(path: path).request("GET", "/v1/members"))?.status == 200)
+    #expect((try? RawClient("127.0.0.1", port).request("GET", "/v1/members"))?.status == 200)
 
     node.loop.post { server.value.stop() }
     await cluster.stop()
