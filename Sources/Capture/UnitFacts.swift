@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// The properties of a systemd service that decide whether its slice can be captured.
 public struct UnitFacts: Sendable {

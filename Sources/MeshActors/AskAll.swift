@@ -1,3 +1,5 @@
+import Primitives
+
 /// The result of one child task, with the key that it was started for.
 ///
 /// Task groups return this instead of a tuple: Swift 6.3 miscompiles groups of tuples in release builds, and frees an element

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// What routes are compiled from, beside the pool's catalog and rules.

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// An object of the configuration with a number that changes whenever its content does.
 final class VersionedObject: Sendable {

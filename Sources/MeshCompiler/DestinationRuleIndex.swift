@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// DestinationRules by namespace and host, merged as Istio merges them (Istio, DestinationRule).
 struct DestinationRuleIndex: Sendable {

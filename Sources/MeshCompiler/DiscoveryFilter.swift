@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// The namespaces that are discovered (`discoverySelectors`), and what lies in the others.

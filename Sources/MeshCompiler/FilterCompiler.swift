@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// The plug-ins, scripts and external processors of each workload, in the order in which requests pass them.

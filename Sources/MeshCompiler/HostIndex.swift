@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// Values by host name or wildcard. The most specific pattern that covers a name is found without looking at the others.
 struct HostIndex<Value: Sendable>: Sendable {

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Which endpoints are preferred by where they are (Istio, DestinationRule).

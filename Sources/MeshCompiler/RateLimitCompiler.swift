@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// The rate limits on requests to a workload, or through a gateway, by the EnvoyFilters that select it.

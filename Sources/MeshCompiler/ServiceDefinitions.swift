@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Every definition of a service in the configuration and the registry, made once, and what they come to: one entry for each host

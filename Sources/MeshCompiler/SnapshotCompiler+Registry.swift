@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Changes of the registry, and addresses that others look up or allocate.

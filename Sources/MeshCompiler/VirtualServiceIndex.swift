@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// VirtualServices with everything resolved that does not depend on the client (Istio, VirtualService).

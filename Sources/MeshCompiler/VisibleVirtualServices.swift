@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// The rules of the mesh as one client sees them: of several objects for one host the oldest has it.
 final class VisibleVirtualServices {

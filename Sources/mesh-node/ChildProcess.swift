@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Primitives
 
 /// A program this process started and has to end.
 struct ChildProcess: Sendable {

@@ -3,6 +3,7 @@ import Consensus
 import MeshActors
 import MeshObjects
 import Networking
+import Primitives
 import SnapshotModel
 
 /// Gives `analyze` the stored objects, the registered workloads and the state of the credentials.

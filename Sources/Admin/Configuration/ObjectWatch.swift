@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import HTTPServer
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Streams objects as they are added, changed and deleted.

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// A service account of several applications. They have one identity, so no policy can tell their calls apart.

@@ -1,3 +1,4 @@
+import Primitives
 import Synchronization
 
 /// The counter `request_result_total` of productpage: the final status of each call to a backend.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Objects by key. Copies share what they have in common: changing one object copies the part that it stands in, not the table.
 public struct ObjectTable: Sendable, Equatable, Sequence {
   private typealias Part = [RecordKey: ObjectRecord]

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The resources of one type that a stream has asked for, and those that it has been sent.
 struct Subscription {
   struct Update {

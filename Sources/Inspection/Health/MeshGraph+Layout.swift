@@ -1,3 +1,5 @@
+import Primitives
+
 extension MeshGraph {
   /// The services and edges of the graph, without numbers. The layout depends only on names, and is kept as long as they stay.
   struct Layout: Sendable {

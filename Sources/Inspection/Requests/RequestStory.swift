@@ -1,3 +1,4 @@
+import Primitives
 import Traffic
 
 /// All that nodes have seen of one request id, as a tree of calls: the client's first, below each the calls that its application made.

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 /// Stands between the stored objects and the compiler, and keeps from it what a safe start leaves out.

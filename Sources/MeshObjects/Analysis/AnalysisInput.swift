@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// All that one analysis looks at.

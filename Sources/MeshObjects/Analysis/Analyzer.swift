@@ -1,3 +1,5 @@
+import Primitives
+
 /// One rule over a whole configuration. Named as in Istio, so that people find it there.
 public struct Analyzer: Sendable {
   public let name: String

@@ -1,3 +1,5 @@
+import Primitives
+
 /// DestinationRules and ServiceEntries.
 enum DestinationAnalysis {
   static let analyzers = [

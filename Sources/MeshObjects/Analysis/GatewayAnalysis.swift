@@ -1,3 +1,5 @@
+import Primitives
+
 /// Gateways: their workloads, ports, certificates, and each other.
 enum GatewayAnalysis {
   static let analyzers = [

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Sidecar injection by Kubernetes: which namespaces and workloads get a proxy, and whether it is the right one.
 enum InjectionAnalysis {
   static let analyzers = [

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Kubernetes Services and the Deployments behind them.
 enum ServiceAnalysis {
   static let analyzers = [

@@ -1,3 +1,5 @@
+import Primitives
+
 /// VirtualServices: where they lead, which gateways they name, and whom they contradict.
 enum VirtualServiceAnalysis {
   static let analyzers = [

@@ -1,3 +1,5 @@
+import Primitives
+
 /// What users are told of objects that do not fit.
 extension CompileBudget {
   /// Errors for the objects that a change would leave out: its own, and stored ones that it multiplies.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The one budget for what objects compile to (docs/internals/compilation.md). Validation refuses a change that does not fit, and the
 /// compiler leaves out stored objects that do not.
 ///

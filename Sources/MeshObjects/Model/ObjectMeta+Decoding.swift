@@ -1,3 +1,5 @@
+import Primitives
+
 extension ObjectMeta: FieldDecodable {
   init(_ fields: inout Fields) {
     name = fields.requiredString("name")

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Shifts the requests of one rule between its destinations, in the object as it is written: whatever else it says stays.
 public struct RouteWeights {
   /// Why the weights of a rule cannot be set this way.

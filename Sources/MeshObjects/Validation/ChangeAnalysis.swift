@@ -1,3 +1,5 @@
+import Primitives
+
 /// What `analyze` knows of the objects of a change: its own analyzers, over these objects and those that they have to do with.
 struct ChangeAnalysis {
   private let input: AnalysisInput?

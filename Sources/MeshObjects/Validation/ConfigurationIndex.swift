@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// The objects of a configuration, found by key and by the names that tie them together: so what a change has to do with is found

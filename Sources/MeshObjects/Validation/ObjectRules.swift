@@ -1,3 +1,5 @@
+import Primitives
+
 /// Rules about one object that its schema cannot say (Istio, validation).
 enum ObjectRules {
   static func check(_ spec: MeshObject.Spec, kind: ObjectKind, meta: ObjectMeta, into report: inout Report) {

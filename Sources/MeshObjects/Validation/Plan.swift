@@ -1,3 +1,5 @@
+import Primitives
+
 /// What applying a change set would do to the configuration in force, and every reason not to.
 public struct Plan: Sendable {
   public enum Action: String, Sendable, Hashable, Codable {

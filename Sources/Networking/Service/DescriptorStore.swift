@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 import Synchronization
 
 /// Descriptors that outlive a node's process, by name. systemd holds copies while the process is restarted, and a reload passes

@@ -3,6 +3,7 @@ import Cluster
 import Consensus
 import MeshActors
 import Networking
+import Primitives
 import Proxy
 import SnapshotModel
 

@@ -1,4 +1,5 @@
 import MeshActors
+import Primitives
 import Synchronization
 
 /// Writes down which ports cannot be opened, and when they are open at last.

@@ -1,3 +1,4 @@
+import Primitives
 import Protobuf
 
 // Prometheus' messages (io.prometheus.client), each after its length.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// How a flow's metrics differ from Istio's standard ones (Telemetry API, `metrics.overrides`).
 public struct LabelChanges: Hashable, Sendable {
   public enum Label: Hashable, Sendable {

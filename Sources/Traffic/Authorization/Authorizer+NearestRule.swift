@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// A rule that would have let a call pass, had it been a little different.

@@ -1,3 +1,4 @@
+import Primitives
 import Synchronization
 
 /// Calls back when deadlines pass: a heap and one sleeping task for all calls of a system.

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// The values that a shell can offer for one word.
 struct Candidates: Sendable {

@@ -1,4 +1,5 @@
 import EnvoyAPI
+import Primitives
 
 /// The xDS clients in `status`, with what they have rejected or cannot be given.
 func xdsClientLines(_ clients: [XDSClientStatus]) -> [String] {

@@ -1,3 +1,5 @@
+import Primitives
+
 extension DestinationRule.OutlierDetection: FieldDecodable {
   init(_ fields: inout Fields) {
     consecutive5xxErrors = fields.int("consecutive5xxErrors", in: 0...Int(UInt32.max))

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Which workloads a policy is for: a label selector, or references to objects (Istio, general rules).
 public struct PolicyTarget: Hashable, Sendable {
   /// nil: no selector; empty: every workload of the namespace.

@@ -1,3 +1,5 @@
+import Primitives
+
 extension ProxyConfig: FieldDecodable {
   init(_ fields: inout Fields) {
     let selector: LabelSelector? = fields.object("selector")

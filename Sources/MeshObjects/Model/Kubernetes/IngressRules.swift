@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// What Ingresses come to, in the words of Istio's own objects: a Gateway for each, and a VirtualService for each host

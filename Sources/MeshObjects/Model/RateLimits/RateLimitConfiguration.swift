@@ -1,3 +1,4 @@
+import Primitives
 import SnapshotModel
 
 /// Limits as Envoy's reference rate-limit service reads them, in the data of a ConfigMap.

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Names that scripts can use in Envoy and not here. A script that stops at one would have run on in Envoy, perhaps to a refusal.
 package enum MissingLuaAPI {
   private static let methods = [
