@@ -38,10 +38,11 @@ final class GRPCWebFilter: BuiltinFilter {
     guard isText else { return }
     digits += body.lazy.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
     body.removeAll(keepingCapacity: true)
+    let text = digits
     var start = 0
-    for end in stride(from: 4, through: digits.count, by: 4)
-    where digits[end - 1] == UInt8(ascii: "=") || end + 4 > digits.count {
-      guard let bytes = Base64.decode(digits.span.extracting(start..<end)) else { throw MessageError(.malformedBase64) }
+    for end in stride(from: 4, through: text.count, by: 4)
+    where text[end - 1] == UInt8(ascii: "=") || end + 4 > text.count {
+      guard let bytes = Base64.decode(text.span.extracting(start..<end)) else { throw MessageError(.malformedBase64) }
       body += bytes
       start = end
     }
