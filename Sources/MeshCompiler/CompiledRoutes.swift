@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// What routes are compiled from, beside the pool's catalog and rules.
 struct RouteSources {
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
   let compiler: RouteCompiler
   let virtualServices: VirtualServiceIndex
   let sidecars: SidecarIndex

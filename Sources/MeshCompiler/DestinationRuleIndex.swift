@@ -19,7 +19,7 @@ struct DestinationRuleIndex: Sendable {
     var isSpecial: Bool { !clientLabelKeys.isEmpty || !findings.isEmpty || rules.contains(where: \.usesCredentials) }
   }
 
-  private let settings: MeshSettings
+  @Shared private var settings: MeshSettings
   private var groups: [Place: Group] = [:]
   private var places: [ObjectKey: Place] = [:]
   private var byNamespace: [String: HostIndex<[Merged]>] = [:]

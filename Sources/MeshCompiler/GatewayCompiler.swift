@@ -6,7 +6,7 @@ import SnapshotModel
 struct GatewayCompiler {
   let catalog: ServiceCatalog
   let virtualServices: VirtualServiceIndex
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
   let compiler: RouteCompiler
   let objects: [StoredObject]
   let workload: WorkloadRecord

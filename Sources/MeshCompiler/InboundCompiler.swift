@@ -8,7 +8,7 @@ struct InboundCompiler {
   let sidecars: SidecarIndex
   let rules: DestinationRuleIndex
   let services: ChunkedArray<Service>
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
 
   /// A destination for the port at `index`; nil when it is called as it was registered, without limits.
   func cluster(_ workload: LocalWorkload, _ record: WorkloadRecord, port index: Int, client: ClientScope) -> Cluster? {

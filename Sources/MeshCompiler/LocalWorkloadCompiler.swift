@@ -10,7 +10,7 @@ struct LocalWorkloadCompiler {
   let rateLimits: RateLimitCompiler
   let inbound: InboundCompiler
   let routes: CompiledRoutes
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
 
   func compile(_ local: [LocalClient]) -> ([LocalWorkload], inbound: [Cluster], findings: [Finding]) {
     var clusters: [Cluster] = []

@@ -12,7 +12,7 @@ struct VisibleService {
 /// The outbound route table of one kind of client workload (Istio, VirtualService).
 final class MeshRouteCompiler {
   let catalog: ServiceCatalog
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
   let client: ClientScope
   /// The scope of the client's Sidecar; nil: everything that is exported.
   let scope: SidecarIndex.Scope?

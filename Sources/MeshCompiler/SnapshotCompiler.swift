@@ -23,8 +23,8 @@ extension MeshSnapshot {
 /// decide alike; only the order of clusters and workloads may differ.
 public struct SnapshotCompiler: Sendable {
   /// What the node was started with, and with it what the mesh's own configuration says.
-  var base: MeshSettings
-  let settings: MeshSettings
+  @Shared var base: MeshSettings
+  @Shared var settings: MeshSettings
   let settingsFindings: [Finding]
   let id: UInt64
   var number: UInt64 = 0

@@ -8,7 +8,7 @@ import SnapshotModel
 final class TCPRouteCompiler {
   let catalog: ServiceCatalog
   let virtualServices: VirtualServiceIndex
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
   let compiler: RouteCompiler
   let client: ClientScope
   /// What a Sidecar lets the client see; nil: everything that is exported.
@@ -143,9 +143,11 @@ final class TCPRouteCompiler {
     of entry: VirtualServiceIndex.Entry, _ visible: [VisibleService], to ports: inout [UInt16: Port], _ pool: inout ClusterPool
   ) {
     let named = Set(entry.tls.flatMap(\.match).compactMap(\.conditions.port))
-    let spoken = visible.map { catalog.entries[$0.index].service }.filter { service in
-      entry.hosts.contains { HostName.covers($0, service.host) }
-    }.flatMap(\.ports).filter { $0.protocol == .tls || $0.protocol == .https }.map(\.number)
+    var spoken: [UInt16] = []
+    for service in visible.map({ catalog.entries[$0.index].service })
+    where entry.hosts.contains(where: { HostName.covers($0, service.host) }) {
+      for port in service.ports where port.protocol == .tls || port.protocol == .https { spoken.append(port.number) }
+    }
     for number in named.union(spoken.isEmpty && named.isEmpty ? [443] : spoken).sorted() {
       ports[number, default: Port()].serverNames += serverNames(entry, at: place(number), within: nil, pool: &pool)
     }

@@ -4,7 +4,7 @@ import SnapshotModel
 
 /// Turns the blocks of a DestinationRule that apply to one port and subset into policies (Istio, DestinationRule).
 struct TrafficPolicyCompiler {
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
 
   /// The blocks in force: subset's port, subset over destination's port, destination's port, destination.
   static func blocks(_ rule: DestinationRuleIndex.Merged?, subset: DestinationRule.Subset?, port: UInt16)

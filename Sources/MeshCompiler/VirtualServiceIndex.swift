@@ -18,7 +18,7 @@ struct VirtualServiceIndex: Sendable {
   private var byKey: [ObjectKey: Entry] = [:]
   /// Who takes rules from an object.
   private var users: [ObjectKey: Set<ObjectKey>] = [:]
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
 
   init(settings: MeshSettings) { self.settings = settings }
 

@@ -8,7 +8,7 @@ import SnapshotModel
 /// of its own is opened where applications have to call it, or others the application, by address: for `captureMode: NONE`,
 /// and wherever `bind` or an `ingress` with `tls` says so.
 struct WorkloadListeners {
-  let settings: MeshSettings
+  @Shared var settings: MeshSettings
   private(set) var findings: [Finding] = []
   /// Who has an address: two workloads of a node cannot.
   private var taken: [String: String] = [:]

@@ -48,7 +48,7 @@ struct WorkloadStore {
   /// Equal values are kept once: replicas have the same labels and account.
   private var labels: [[String: String]: [String: String]] = [:]
   private var identities: [String: SPIFFEID] = [:]
-  private var settings: MeshSettings
+  @Shared private var settings: MeshSettings
 
   /// Distinct label maps and identities that are shared; beyond it they start anew.
   private static let sharedValues = 8_192

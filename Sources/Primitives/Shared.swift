@@ -1,18 +1,25 @@
 /// A value kept once for all its copies: a copy takes one word, and a change makes a value of its own.
 ///
-/// For what many tables hold alike, or what few entries of a table have at all.
-public struct Shared<Value: Hashable & Sendable>: Hashable, Sendable {
-  private final class Box: Sendable {
-    let value: Value
+/// For values that many tables hold alike, that few entries of a table have, or that are so large that the copy routines of
+/// the structs around them would take kilobytes.
+@propertyWrapper public struct Shared<Value: Hashable & Sendable>: Hashable, Sendable {
+  @usableFromInline final class Box: Sendable {
+    @usableFromInline let value: Value
     init(_ value: Value) { self.value = value }
   }
-  private var box: Box
+  @usableFromInline var box: Box
 
   public init(_ value: Value) { box = Box(value) }
+  public init(wrappedValue: Value) { self.init(wrappedValue) }
 
   public var value: Value {
     get { box.value }
     set { box = Box(newValue) }
+  }
+
+  @inlinable public var wrappedValue: Value {
+    _read { yield box.value }
+    set { value = newValue }
   }
 
   public static func == (a: Self, b: Self) -> Bool { a.box === b.box || a.box.value == b.box.value }

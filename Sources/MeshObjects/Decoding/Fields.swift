@@ -21,7 +21,10 @@ struct Fields {
     self.report = report
   }
 
+  // The generic readers are compiled once: copies for some 300 types were a tenth of this target's build time.
+
   /// Decodes a mapping; anything else is an error and nil.
+  @inline(never) @_semantics("optimize.sil.specialize.generic.never")
   static func decode<T: FieldDecodable>(_ node: YAMLNode, at path: FieldPath, into report: inout Report) -> T? {
     guard case .mapping(let entries) = node.value else {
       report.error(path, "expected a mapping, found \(node.kind)", hint: LookAlike.hint(in: node))
@@ -206,6 +209,7 @@ struct Fields {
   }
 
   /// One of the names of `T`.
+  @inline(never) @_semantics("optimize.sil.specialize.generic.never")
   mutating func name<T: RawRepresentable & CaseIterable>(_ name: String) -> T? where T.RawValue == String {
     guard let text = string(name) else { return nil }
     if let value = T(rawValue: text) { return value }
@@ -261,6 +265,7 @@ struct Fields {
     }
   }
 
+  @inline(never) @_semantics("optimize.sil.specialize.generic.never")
   private mutating func sequence<T>(_ name: String, _ decode: (YAMLNode, FieldPath, inout Report) -> T?) -> [T] {
     guard let node = value(name) else { return [] }
     guard case .sequence(let items) = node.value else {
@@ -303,6 +308,7 @@ struct Fields {
     }
   }
 
+  @inline(never) @_semantics("optimize.sil.specialize.generic.never")
   private mutating func entries<T>(
     _ name: String, _ decode: (YAMLNode, FieldPath, inout Report) -> T?
   ) -> [Keyed<T>] {

@@ -42,7 +42,7 @@ public struct MeshObject: Hashable, Sendable {
   /// Of all its regular expressions.
   var patternInstructions = 0
 
-  public enum Spec: Hashable, Sendable {
+  public indirect enum Spec: Hashable, Sendable {
     case virtualService(VirtualService)
     case destinationRule(DestinationRule)
     case gateway(Gateway)
