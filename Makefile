@@ -6,6 +6,7 @@ RELEASE := .build/release
 FORMATTED := Sources Tests Package.swift
 # Only debuggers read it.
 NO_DEBUG_INFO := -debug-info-format none
+DEMO_BUILD := -c release --static-swift-stdlib $(NO_DEBUG_INFO) --scratch-path .build/demo
 # Runs Python with the modules that are named, or says in a line why that is impossible.
 python = @python=$$(scripts/find-python $(1)) || { echo "skipped: $$python"; exit 0; }; set -x; "$$python"
 # The program that rings test. One that is given is not built.
@@ -18,6 +19,8 @@ stages = @python=$$(scripts/find-python) || { echo "error: $$python"; exit 1; };
 where_there = @command -v $(1) >/dev/null || { echo "skipped: $(1) is missing"; exit 0; }; set -x; $(1)
 # Where scripts/install-tools puts what Debian does not have.
 export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
+# The compiler spends a tenth of its time in malloc and in page faults.
+compile := GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864 swift build
 say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
 
 # No target is a file.
@@ -27,13 +30,21 @@ say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
 help: ## say what there is to make
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' Makefile
 
-demo: build ## three nodes, Bookinfo and traffic on this machine, until Ctrl-C: CAPTURE=1
-	$(RELEASE)/mesh-node demo $(if $(CAPTURE),--capture)
+demo: $(if $(wildcard $(RELEASE)/mesh-node),build,build-demo) ## three nodes, Bookinfo and traffic on this machine, until Ctrl-C: CAPTURE=1
+	$(call say,running the $(if $(filter build,$<),release build,unoptimised build; after 'make build' the demo runs the release build))
+	.build/bin/mesh-node demo $(if $(CAPTURE),--capture)
+
+build-demo: libraries
+	$(call say,building without optimisation: a few minutes the first time)
+	MESH_DEMO_BUILD=1 $(compile) $(DEMO_BUILD) --product mesh-node
+	MESH_DEMO_BUILD=1 $(compile) $(DEMO_BUILD) --product BookinfoDemo
+	@ln -sfn demo/release .build/bin
 
 build: libraries ## build the programs into .build/release
 	$(call say,building (release))
-	swift build -c release --static-swift-stdlib --product mesh-node
-	swift build -c release --static-swift-stdlib --product BookinfoDemo
+	$(compile) -c release --static-swift-stdlib --product mesh-node
+	$(compile) -c release --static-swift-stdlib --product BookinfoDemo
+	@ln -sfn release .build/bin
 
 package: build ## the Debian package and its debug symbols, into .build/package
 	scripts/package $(RELEASE)/mesh-node .build/package
@@ -103,7 +114,7 @@ counts: load ## check what a request costs in instructions, system calls and all
 	$(call python) Tests/Load/counts.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(WRITE),--write) $(OPTIONS)
 
 bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 endpoints cost until they are served
-	swift build -c release --static-swift-stdlib --product bench-compile
+	$(compile) -c release --static-swift-stdlib --product bench-compile
 	$(RELEASE)/bench-compile
 
 bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
@@ -113,7 +124,7 @@ dual-stack: $(BUILT) ## nodes on IPv6-only and dual-stack hosts (root)
 	$(call rings,dual_stack ipv6_only)
 
 bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1, ONLY=name, OUTPUT=json, WRITE=file
-	swift build -c release --static-swift-stdlib --product bench-actors
+	$(compile) -c release --static-swift-stdlib --product bench-actors
 	$(call python) Tests/BenchActors/bench.py $(RELEASE)/bench-actors $(if $(QUICK),--quick) $(if $(ONLY),--only "$(ONLY)") \
 	  $(if $(OUTPUT),-o $(OUTPUT)) $(if $(WRITE),--write $(WRITE))
 
@@ -121,7 +132,7 @@ bench-cluster: build ## membership beside serf, consensus beside etcd: MINUTES=n
 	$(call python) Tests/RealProcesses/cluster_bench.py $(RELEASE)/mesh-node $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ONLY),--only $(ONLY))
 
 rolling: build ## restart workloads 1,000 and nodes 30 times under load and count what clients notice
-	swift build -c release --static-swift-stdlib --product rolling
+	$(compile) -c release --static-swift-stdlib --product rolling
 	$(RELEASE)/rolling --mesh-node $(RELEASE)/mesh-node
 
 reload: $(BUILT) ## replace the processes of two nodes under load, also by programs that fail
@@ -149,12 +160,12 @@ h2spec: build ## run h2spec (in PATH, or $$H2SPEC) against the gateway, cleartex
 	scripts/h2spec $(RELEASE)/mesh-node
 
 simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
-	swift build -c release --product simulate
+	$(compile) -c release --product simulate
 	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100))
 	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 
 mutations: libraries ## show that the simulation catches deliberate faults
-	MESH_MUTATIONS=1 swift build -c release --product simulate --scratch-path .build/mutations
+	MESH_MUTATIONS=1 $(compile) -c release --product simulate --scratch-path .build/mutations
 	@# Two at a time: each process has one fault in force.
 	.build/mutations/release/simulate mutations even & even=$$!; \
 	  .build/mutations/release/simulate mutations odd; odd=$$?; wait $$even && exit $$odd
@@ -176,11 +187,11 @@ libraries: ## install the system libraries that are missing
 	@scripts/install-libraries
 
 load: build
-	swift build -c release --static-swift-stdlib --product mesh-load
+	$(compile) -c release --static-swift-stdlib --product mesh-load
 
 debug:
 	$(call say,building (debug; warnings are errors))
-	swift build --build-tests $(NO_DEBUG_INFO)
+	$(compile) --build-tests $(NO_DEBUG_INFO)
 
 tools:
 	@scripts/install-tools openssl ip nft promtool faketime zsh fish

@@ -3,16 +3,21 @@ import PackageDescription
 
 // Each target imports only what stands above it here; the order is the architecture (see ARCHITECTURE.md).
 
-let strict: [SwiftSetting] = [
-  .treatAllWarnings(as: .error),
-  .enableUpcomingFeature("ExistentialAny"),
-  .enableUpcomingFeature("MemberImportVisibility"),
-  // A tenth of a request's instructions. Debug builds, and so all tests, check.
-  .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
-]
+/// `make demo` builds the release configuration without the optimiser, which is three quarters of a build.
+let isDemo = Context.environment["MESH_DEMO_BUILD"] != nil
+
+let strict: [SwiftSetting] =
+  [
+    .treatAllWarnings(as: .error),
+    .enableUpcomingFeature("ExistentialAny"),
+    .enableUpcomingFeature("MemberImportVisibility"),
+    // A tenth of a request's instructions. Debug builds, and so all tests, check.
+    .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
+  ] + (isDemo ? [.unsafeFlags(["-Onone"])] : [])
 /// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
-/// of an idle node's memory.
-let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+/// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
+let smallFlags = ["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] }
+let small: [SwiftSetting] = isDemo ? [] : [.unsafeFlags(smallFlags, .when(configuration: .release))]
 /// Relative relocations take 11 KiB instead of 1.3 MiB that are read at every start (glibc 2.36 and later); nothing looks up
 /// symbols of the program, and equal functions are kept once.
 let compact: [LinkerSetting] = [
@@ -36,14 +41,6 @@ let bookinfoFiles =
   + [
     "all-v1", "jason-v2", "ratings-abort-jason", "ratings-delay-jason", "reviews-90-10", "reviews-v3",
   ].map { "examples/\($0).yaml" }
-
-/// The dashboard's page, which every node serves.
-let dashboardFiles =
-  ["index.html", "style.css", "icon.svg"]
-  + [
-    "api", "app", "chart", "config", "district", "dom", "finder", "format", "layout", "lines", "map", "nodes", "panel", "parts",
-    "picture", "place", "plan", "question", "service", "services", "state",
-  ].map { "\($0).js" }
 
 let package = Package(
   name: "mesh-node",
@@ -120,7 +117,8 @@ let package = Package(
         "Primitives", "Protobuf", "Telemetry", "SnapshotModel", "JOSE", "Traffic", "Inspection", "Networking", "HTTPServer",
         "Cluster", "MeshActors",
       ], swiftSettings: strict + small),
-    .target(name: "Dashboard", resources: dashboardFiles.map { .embedInCode("Page/\($0)") }, swiftSettings: strict),
+    .target(name: "CDashboard", path: "Sources/Dashboard/Embedded"),
+    .target(name: "Dashboard", dependencies: ["CDashboard"], exclude: ["Embedded", "Page"], swiftSettings: strict),
     .target(
       name: "KubernetesAPI",
       dependencies: [

@@ -146,7 +146,7 @@ import Testing
         "Cluster", "MeshActors", "Glibc",
       ]
     ),
-    ("Dashboard", []),
+    ("Dashboard", ["CDashboard"]),
     (
       "KubernetesAPI",
       [
