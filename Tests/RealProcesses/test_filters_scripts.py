@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import signal
+import subprocess
 from concurrent import futures
 
 import needs
@@ -78,6 +79,32 @@ def test_a_script_reads_verified_claims_and_its_failures_are_shown(site):
             site.await_note("fails for some requests: script:3", node)
             assert '/claims"} 1' in site.metrics(node)
             eventually(lambda: "fails for some requests" in site.command("top"), "top names the script")
+
+
+def test_a_script_verifies_signatures(site, tmp_path):
+    def openssl(*arguments, data=b""):
+        return subprocess.run(["openssl", *arguments], input=data, capture_output=True, check=True).stdout
+    key = tmp_path / "key.pem"
+    key.write_bytes(openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256"))
+    public = openssl("pkey", "-in", key, "-pubout", "-outform", "DER").hex()
+    signature = openssl("dgst", "-sha256", "-sign", key, data=b"/near/signed").hex()
+    script = on_request(f"""
+      local function bytes(hex) return (hex:gsub("..", function(pair) return string.char(tonumber(pair, 16)) end)) end
+      local der, signature, path = bytes("{public}"), bytes(h:headers():get("signature") or ""), h:headers():get(":path")
+      local ok, problem = h:verifySignature("SHA256", h:importPublicKey(der, #der):get(), signature, #signature, path, #path)
+      if not ok then h:respond({{[":status"] = "403"}}, problem) end
+    """)
+    with site.applied(lua("signed", "near", script)):
+        asked = [site.ask("/near/signed", signature=signature), site.ask("/near/other", signature=signature), site.ask("/near/signed")]
+        same([answer.status for answer in asked], [200, 403, 403])
+
+
+@pytest.mark.parametrize("line", ["h:streamInfo():filterState()", "os.getenv('KEY')", "io.open('key')"])
+def test_no_request_passes_a_guard_that_stops_at_a_name_which_only_envoy_has(site, line):
+    with site.applied(lua("lacking", "near", on_request(f"{line} h:respond({{[':status'] = '403'}}, '')"))):
+        same(site.ask("/near").status, 503)
+    with site.applied(lua("lacking", "near", on_request(line))):
+        same(site.ask("/near").status, 200)
 
 
 def test_a_node_that_crashed_twice_in_a_filter_comes_up_without_it(site):
