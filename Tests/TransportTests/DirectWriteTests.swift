@@ -1,4 +1,5 @@
 import Dispatch
+import Networking
 import Primitives
 import Synchronization
 import TestSupport

@@ -1,5 +1,6 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
 
 @testable import Cluster
