@@ -7,7 +7,7 @@ from schedule import Pool, Stage
 # Stages of one pool share its lanes. Tests with deadlines on real clocks mostly wait, and get the processor as soon as they want it;
 # whatever only computes runs beside them at a lower priority.
 POOLS = {
-    "install": Pool(lanes=1, niceness=10, minutes=20),
+    "install": Pool(lanes=1, niceness=10, minutes=50),
     # SwiftPM locks its folder.
     "build": Pool(lanes=1, niceness=17, minutes=60),
     "compute": Pool(lanes=2, niceness=19, minutes=60),
