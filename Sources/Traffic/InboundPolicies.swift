@@ -170,7 +170,9 @@ public final class InboundPolicies: Sendable {
   }
 
   /// True where `refusal(of:)` would be nil and nothing has to be recorded, known without the call's attributes. False says nothing.
-  public func allowsByIndex(_ head: RequestHead, from peer: PeerIdentity?) -> Bool {
+  ///
+  /// - Parameter head: stays as it is. Passed by value, the head of a request would be copied.
+  public func allowsByIndex(_ head: inout RequestHead, from peer: PeerIdentity?) -> Bool {
     !leavesTrace && requests.allowsByIndex(head, from: peer)
   }
 

@@ -31,7 +31,8 @@ SOCKET_CALLS = {"readv", "writev", "send", "__send", "recv", "__recv", "epoll_ct
                 "recvfrom", "getsockname", "sendmsg", "syscall"}
 SYSTEM_CALLS = SOCKET_CALLS | {"read", "write", "epoll_wait", "close"}
 # Done after so much time, not for a request: it is left out, or a slow machine would count more.
-TIMED = ["$s5Proxy6WorkerC11watchMemoryyyF", "$s5Proxy8ExchangeC10keepOrTell8isTracedySb_tF", "$s5Proxy13HTTP1UpstreamC7isStaleSbyF"]
+TIMED = ["$s5Proxy11LoadShedderC11watchMemoryyyF", "$s5Proxy19PastRequestRecorderV10keepOrTell8isTracedySb_tF",
+         "$s5Proxy13HTTP1UpstreamC7isStaleSbyF"]
 ALLOCATIONS = {"malloc", "calloc", "realloc", "posix_memalign", "aligned_alloc"}
 
 
@@ -329,6 +330,9 @@ def main():
     if not shutil.which("valgrind"):
         print("skipped: valgrind is not installed (apt-get install valgrind): nothing is counted")
         return
+    symbols = subprocess.run(["nm", arguments[0]], capture_output=True, text=True, check=True).stdout
+    if renamed := [name for name in TIMED if name not in symbols]:
+        sys.exit(f"TIMED names functions that the program does not have: {', '.join(renamed)}")
     # Under valgrind a node cannot raise its own limit.
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))

@@ -10,7 +10,8 @@ extension Exchange {
 
   /// The client's address as the proxies in front of this gateway tell it; nil where none is trusted or none says.
   var trustedClient: IPAddress? {
-    isGateway ? state.forwardedClient(head) : nil
+    // The first two conditions spare a copy of the head.
+    isGateway && snapshot.settings.proxy.trustedProxies != nil ? state.forwardedClient(head) : nil
   }
 
   /// Whether a trusted proxy in front of this gateway has said by what protocol its client came.

@@ -15,6 +15,6 @@ enum AuthorizationStep {
     if !pipeline.point.kind.isBeforeUpstream {
       peer = request.downstream?.identity ?? request.sourceLocal.map { request.state.localPeers[$0].identity }
     }
-    return pipeline.policies?.allowsByIndex(request.head, from: peer) == true ? .passed : run(request, pipeline)
+    return pipeline.policies?.allowsByIndex(&request.head, from: peer) == true ? .passed : run(request, pipeline)
   }
 }
