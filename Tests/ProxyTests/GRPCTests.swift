@@ -41,6 +41,7 @@ import Testing
           var response = ResponseHead()
           response.begin(status: 200, framing: .none)
           if let name = HeaderName("content-type") { response.headers.add(name, "application/grpc") }
+          if line.contains("/Empty"), let name = HeaderName("content-length") { response.headers.add(name, "0") }
           peer.session.respond(stream, response, ends: false)
         }
         let body = peer.messages[id]?.body ?? []
@@ -110,6 +111,16 @@ import Testing
     #expect(answers[1].header("grpc-status") == "14" && answers[1].trailers == nil)
     #expect(label("grpc_response_status", statistics) == ["13", "14"])
     #expect(label("response_code", statistics) == ["200"])
+  }
+
+  @Test(arguments: [PortProtocol.grpc, .grpcWeb])
+  func `trailers follow a response that announces an empty body`(speaks: PortProtocol) async throws {
+    let origin = Origin(Self.server)
+    let type = speaks == .grpc ? "application/grpc" : "application/grpc-web"
+    let (answer, _) = try await HTTP2UpstreamTests.mesh(origin.port, protocol: speaks).run { port in
+      HTTP2Peer.client(port: port).request(Self.head("Empty", type: type), body: [])
+    }
+    #expect(speaks == .grpc ? answer.trailers?["grpc-status"] == "0" : answer.text.contains("grpc-status: 0"))
   }
 
   @Test func `a status that retryOn names is tried again, also when it stands in the head alone`() async throws {
