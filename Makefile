@@ -36,8 +36,8 @@ demo: $(if $(wildcard $(RELEASE)/mesh-node),build,build-demo) ## three nodes, Bo
 
 build-demo: libraries
 	$(call say,building without optimisation: a few minutes the first time)
-	MESH_DEMO_BUILD=1 $(compile) $(DEMO_BUILD) --product mesh-node
-	MESH_DEMO_BUILD=1 $(compile) $(DEMO_BUILD) --product BookinfoDemo
+	@MESH_DEMO_BUILD=1 $(compile) $(DEMO_BUILD) --product mesh-node
+	@MESH_DEMO_BUILD=1 $(compile) $(DEMO_BUILD) --product BookinfoDemo
 	@ln -sfn demo/release .build/bin
 
 build: libraries ## build the programs into .build/release
