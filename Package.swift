@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import FoundationEssentials
 import PackageDescription
 
 // Each target imports only what stands above it here; the order is the architecture (see ARCHITECTURE.md).
@@ -31,6 +32,15 @@ let mutations: [SwiftSetting] = Context.environment["MESH_MUTATIONS"] == nil ? [
 /// Pure targets hold no pointer, socket or clock.
 let pure: [SwiftSetting] = strict + [.strictMemorySafety()] + mutations
 
+/// RE2's soname changes with every release of a distribution, so its archive is linked where that needs no Abseil, as on Debian 12.
+let re2: LinkerSetting = {
+  let header = try? String(contentsOfFile: "/usr/include/re2/re2.h", encoding: .utf8)
+  let hasArchive = ["x86_64", "aarch64"].contains {
+    FileManager.default.fileExists(atPath: "/usr/lib/\($0)-linux-gnu/libre2.a")
+  }
+  return .linkedLibrary(hasArchive && header?.contains("absl/") == false ? ":libre2.a" : "re2")
+}()
+
 func systemLibrary(_ name: String, pkgConfig: String, apt: String) -> Target {
   .systemLibrary(name: name, path: "Sources/Systems/\(name)", pkgConfig: pkgConfig, providers: [.apt([apt])])
 }
@@ -52,7 +62,7 @@ let package = Package(
     // The operating system's libraries.
     .target(name: "CLinux", path: "Sources/Systems/CLinux"),
     .target(name: "CLua", path: "Sources/Systems/CLua"),
-    .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [.linkedLibrary("re2")]),
+    .target(name: "CRE2", path: "Sources/Systems/CRE2", linkerSettings: [re2]),
     systemLibrary("COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
     systemLibrary("CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
     systemLibrary("CAres", pkgConfig: "libcares", apt: "libc-ares-dev"),

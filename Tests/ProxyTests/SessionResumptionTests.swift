@@ -99,7 +99,7 @@ import Testing
       var text = ""
       var line = [CChar](repeating: 0, count: 4096)
       while fgets(&line, Int32(line.count), pipe) != nil {
-        text += String(decoding: line.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        text += String(decoding: line.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
       }
       return text
     }

@@ -27,5 +27,5 @@ public func write(_ text: String, to path: String, mode: mode_t = 0o600) throws 
 public func makeTemporaryDirectory() throws -> String {
   var template = Array("/tmp/mesh-test-XXXXXX".utf8CString)
   guard mkdtemp(&template) != nil else { throw Unexpected("mkdtemp: \(String(cString: strerror(errno)))") }
-  return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+  return String(decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
 }

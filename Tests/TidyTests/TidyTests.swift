@@ -56,6 +56,7 @@ import Testing
     Ban(token: "TODO", instead: "the work itself", holdsInComments: true),
     Ban(token: "FIXME", instead: "the work itself", holdsInComments: true),
     Ban(token: "Thread.sleep", instead: "a condition that is awaited"),
+    Ban(token: "UInt8(bitPattern: $0)", instead: "truncatingIfNeeded, since CChar is unsigned on arm64"),
     Ban(
       token: "usleep(", instead: "a condition that is awaited",
       exceptions: [

@@ -20,6 +20,8 @@ static const char ENTRY[] = "mesh.entry";
 
 #define FUNCTIONS(F)                                                      \
   F(lua_State *, lua_newstate, lua_Alloc, void *)                         \
+  F(lua_State *, luaL_newstate, void)                                     \
+  F(void, lua_close, lua_State *)                                         \
   F(lua_CFunction, lua_atpanic, lua_State *, lua_CFunction)               \
   F(lua_Alloc, lua_getallocf, lua_State *, void **)                       \
   F(int, lua_cpcall, lua_State *, lua_CFunction, void *)                  \
@@ -48,8 +50,17 @@ typedef struct block {
   struct block *previous, *next;
 } block;
 
+// LuaJIT's pointers have 47 bits, malloc's have 48 on arm64. LuaJIT's own allocator finds lower addresses, and can be had only
+// from a state that uses it: that state runs nothing.
+typedef struct {
+  lua_State *owner;
+  lua_Alloc resize;
+  void *context;
+} heap;
+
 struct clua_state {
   lua_State *lua;
+  heap heap;
   clua_host host;
   clua_may_go_on may_go_on;
   void *context;
@@ -128,16 +139,18 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   clua_state *state = context;
   leave_library(state);
   block *before = old ? (block *)old - 1 : NULL, *after = NULL;
-  const char *limit = reserve(state, state->memory - (old ? old_size + sizeof(block) : 0) + (size ? size + sizeof(block) : 0));
+  size_t bytes_before = old ? old_size + sizeof(block) : 0, bytes = size ? size + sizeof(block) : 0;
+  const char *limit = reserve(state, state->memory - bytes_before + bytes);
   if (limit) return refuse(state, limit);
   if (size) {
-    if (!(after = realloc(before, size + sizeof(block)))) return refuse(state, "the node has no memory left for the script");
+    after = state->heap.resize(state->heap.context, before, bytes_before, bytes);
+    if (!after) return refuse(state, "the node has no memory left for the script");
     if (!old) *after = (block){&state->blocks, state->blocks.next};
     after->previous->next = after->next->previous = after;
   } else if (before) {
     before->previous->next = before->next;
     before->next->previous = before->previous;
-    free(before);
+    state->heap.resize(state->heap.context, before, bytes_before, 0);
   }
   enter_library(state);
   return after ? after + 1 : NULL;
@@ -201,7 +214,10 @@ clua_state *clua_new(clua_limits limits, clua_host host, clua_may_go_on may_go_o
   if (!state) return NULL;
   *state = (clua_state){.host = host, .may_go_on = may_go_on, .context = context, .limits = limits};
   state->blocks = (block){&state->blocks, &state->blocks};
-  state->lua = lua_newstate(allocate, state);
+  if ((state->heap.owner = luaL_newstate())) {
+    state->heap.resize = lua_getallocf(state->heap.owner, &state->heap.context);
+    state->lua = lua_newstate(allocate, state);
+  }
   if (!state->lua) {
     clua_free(state);
     return NULL;
@@ -211,10 +227,12 @@ clua_state *clua_new(clua_limits limits, clua_host host, clua_may_go_on may_go_o
 }
 
 void clua_free(clua_state *state) {
+  // Large blocks are mappings of their own, which the heap forgets. It does not look at their former size.
   for (block *next, *current = state->blocks.next; current != &state->blocks; current = next) {
     next = current->next;
-    free(current);
+    state->heap.resize(state->heap.context, current, 0, 0);
   }
+  if (state->heap.owner) lua_close(state->heap.owner);
   steps_of_all -= state->steps;
   free(state);
 }
