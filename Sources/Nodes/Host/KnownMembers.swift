@@ -1,5 +1,4 @@
 import Cluster
-import Glibc
 import Membership
 import Networking
 import Primitives
@@ -15,7 +14,7 @@ struct KnownMembers {
   /// More than a cluster has voters, and few enough to ask one after the other.
   private static let addressesMax = 8
   private static let bytesMax = 4_096
-  private static let connectMilliseconds: Int32 = 1_000
+  private static let connectTimeout: Duration = .seconds(1)
 
   /// Nil for a node whose file names others, or that has joined: such a node begins no cluster by itself.
   init?(of node: ClusterFile.Node, in file: ClusterFile) {
@@ -61,11 +60,6 @@ struct KnownMembers {
   }
 
   private static func listens(_ address: SocketAddress) -> Bool {
-    do {
-      let socket = try Socket.connect(to: address)
-      var wanted = pollfd(fd: socket.descriptor, events: Int16(POLLOUT), revents: 0)
-      let hasEnded = poll(&wanted, 1, connectMilliseconds) == 1
-      return hasEnded ? socket.pendingError == 0 : false
-    } catch { return false }
+    ConnectionAttempt(address).finish(by: .now + connectTimeout) == nil
   }
 }

@@ -69,26 +69,3 @@ enum NetworkChecks {
     }
   }
 }
-
-private struct ConnectionAttempt {
-  private let address: SocketAddress
-  private let started: Result<Int32, SystemError>
-
-  init(_ address: SocketAddress) {
-    self.address = address
-    started = Result { () throws(SystemError) in try Socket.connect(to: address).release() }
-  }
-
-  /// Waits for the connection and closes it; nil when it was made.
-  func finish(by deadline: ContinuousClock.Instant) -> SystemError? {
-    switch started {
-    case .failure(let error): return error
-    case .success(let descriptor):
-      let socket = Socket(adopting: descriptor)
-      var writable = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-      let milliseconds = Int32(max(0, ContinuousClock.now.duration(to: deadline).inMilliseconds))
-      let code = poll(&writable, 1, milliseconds) > 0 ? socket.pendingError : ETIMEDOUT
-      return code == 0 ? nil : SystemError("connect to \(address)", code: code)
-    }
-  }
-}
