@@ -13,6 +13,8 @@ public distributed actor ReachabilityActor: MeshActor {
 
   /// Long enough for one lost SYN to be sent again.
   private static let connectTimeout: Duration = .seconds(2)
+  /// More than a cluster has voters.
+  private static let probesMax = 8
 
   private let cluster: ClusterRuntime
 
@@ -28,6 +30,16 @@ public distributed actor ReachabilityActor: MeshActor {
       let address = SocketAddress(endpoint: host, port: cluster.local.meshPort)
     else { throw MeshError(.unavailable, "\(cluster.local.name) knows no address of the caller") }
     return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
+  }
+
+  /// Whether the link port of any other node that this one knows takes a connection. The kernel answers for a busy process, too.
+  public static func anyPeerListens(_ cluster: ClusterRuntime) async -> Bool {
+    let seeds = Set(cluster.view.dialled + cluster.local.seeds).filter { $0.name != cluster.local.name }
+    let addresses = seeds.shuffled().prefix(probesMax).compactMap {
+      SocketAddress(endpoint: $0.hosts.reached(from: cluster.local.hosts) ?? $0.address.host, port: $0.address.port)
+    }
+    return await askAll(addresses) { await ConnectProbe.probe($0, within: connectTimeout, on: cluster.links.loop) }
+      .contains { $0.value == .healthy }
   }
 
   /// Asks a few members to connect to this node, and tells the cluster of those that could not. Returns the answers that came.

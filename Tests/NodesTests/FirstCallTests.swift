@@ -48,14 +48,14 @@ extension ProcessTests {
       let client = try call("http://ratings:9080/ratings/0")
       let peers = try ["n2", "n3"].map(cluster.process)
       for peer in peers { peer.signal(SIGSTOP) }
-      let began = ContinuousClock.now
       try cluster.start("n1")
       try eventually("the client to be registered") {
         !client.isRunning || (try? cluster.status("n1"))?.listeners.contains { $0.kind == "outbound" } == true
       }
+      // Longer than a node waits for peers that do not run.
+      try eventually("n1 to have run for six seconds") { try !client.isRunning || cluster.status("n1").uptimeSeconds >= 6 }
       for peer in peers { peer.signal(SIGCONT) }
-      // The node waits no longer than this for its peers, and a slow machine may take that long to resume them.
-      #expect(try client.ended() == 0 || began.duration(to: .now) >= .seconds(5), "\(client.output)")
+      #expect(try client.ended() == 0, "\(client.output)")
     }
   }
 }

@@ -5,8 +5,11 @@ import SnapshotModel
 
 /// Holds a registered application back until its node can serve its calls.
 struct StartupBarrier {
-  /// From the node's start. A node that reaches nobody in this time serves what its disk remembers.
-  private static let peersTimeout: Duration = .seconds(5)
+  /// From the node's start. A node that finds no running peer in this time serves what its disk remembers.
+  private static let absentPeersTimeout: Duration = .seconds(5)
+  /// The same while a peer runs but is too busy to respond, as at boot. `mesh-workload@.service` waits 30 s.
+  private static let busyPeersTimeout: Duration = .seconds(20)
+  private static let probeInterval: Duration = .seconds(1)
   /// For a published row to get into the snapshot: one turn of the control loop, unless the compiler refuses the row.
   private static let rowTimeout: Duration = .seconds(1)
   private static let interval: Duration = .milliseconds(10)
@@ -16,16 +19,25 @@ struct StartupBarrier {
   func wait(for workload: WorkloadKey) async {
     // The workload's outbound port is closed until then.
     await wait { await !node.control.isResuming }
-    let deadline = node.settings.startedAt + Self.peersTimeout
-    if ContinuousClock.now < deadline {
+    if ContinuousClock.now < node.settings.startedAt + Self.busyPeersTimeout {
+      await waitForPeersRows()
       _ = await node.catchingUp.isDone()
-      await wait(until: deadline) { hasPeersRows }
       await node.snapshots.refresh()
     }
     await wait(until: .now + Self.rowTimeout) { await isServed(workload) }
   }
 
-  /// The remembered ones lack every endpoint that has come or moved while the node was away.
+  private func waitForPeersRows() async {
+    let start = node.settings.startedAt
+    await wait(until: start + Self.absentPeersTimeout) { hasPeersRows }
+    while !hasPeersRows, !Task.isCancelled, ContinuousClock.now < start + Self.busyPeersTimeout,
+      await ReachabilityActor.anyPeerListens(node.cluster)
+    {
+      await wait(until: .now + Self.probeInterval) { hasPeersRows }
+    }
+  }
+
+  /// The remembered rows lack every endpoint that has come or moved while the node was away.
   private var hasPeersRows: Bool {
     let registry = node.cluster.view.registry
     return registry.hasSynchronised || registry.ownersWithRows.allSatisfy { $0 == node.name }
