@@ -53,8 +53,7 @@ extension ProcessTests {
         return !status.ready && status.notes.contains { $0.contains("default/bookinfo-details has expired") }
       }
       try eventually("details to be told") { details.output.contains("unhealthy, the certificate of service account") }
-      // A workload is told when its row is published; snapshots follow the rows.
-      try eventually("n2 to route by that") { try cluster.healthy("details", at: "n2").isEmpty }
+      #expect(try cluster.healthy("details", at: "n2").isEmpty)
       try cluster.waitUntilServed("/details/0", through: "n2")
       let ratings = try cluster.launch("ratings", on: "n2", port: 9081)
       try eventually("ratings to be told") {

@@ -269,7 +269,7 @@ def test_a_workload_that_does_not_return_is_dropped(mesh):
     finally:
         front.kill()
     eventually(lambda: "front" not in [service["name"] for service in mesh.ask("services")], "n1 forgets the workload", 60)
-    eventually(lambda: is_closed(mesh.addresses["n2"], 15100), "its outbound port closes")
+    assert is_closed(mesh.addresses["n2"], 15100), "its outbound port is still open"
 
 
 def test_a_private_network_outlasts_a_reload(without_front):

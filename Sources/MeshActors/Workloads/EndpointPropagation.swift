@@ -25,6 +25,12 @@ public struct EndpointPropagation: Sendable {
     return replies.filter { !$0.value }.map(\.key).sorted()
   }
 
+  /// Waits until this node routes by the workload's current row, at most for `limit`.
+  func waitForThisNode(_ key: WorkloadKey, within limit: Duration) async {
+    guard let row = await cluster.signedRow(namespace: key.namespace, name: key.name) else { return }
+    _ = await agreesInTime(cluster.local.name, [row], .now + limit)
+  }
+
   /// A call on this node itself has no time limit of its own.
   private func agreesInTime(_ node: NodeName, _ rows: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {
     await withTaskGroup(of: Bool.self) { group in

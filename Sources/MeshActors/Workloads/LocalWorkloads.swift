@@ -309,7 +309,9 @@ public actor LocalWorkloads {
     guard let entry = entries[key], entry.token == token, entry.health != .leaving else { return }
     entries[key]?.health = health
     try? await publish(key)
-    if entries[key]?.token == token { entry.sink(event) }
+    // "healthy" means that a call through this node arrives.
+    await propagation.waitForThisNode(key, within: timing.propagation)
+    if entries[key]?.token == token, entries[key]?.health == health { entry.sink(event) }
   }
 
   private func publish(_ key: WorkloadKey) async throws {
