@@ -38,6 +38,12 @@ public struct ClusterView: Sendable {
     control.posture(of: node) != .gone && control.trust.anchors.contains { $0.node == node }
   }
   public var aliveNodes: [NodeName] { members.filter { $0.state == .alive }.map(\.name) }
+  /// Nodes whose mesh port this node could not connect to, or none of a full sample of members: behind NAT or a firewall.
+  public var unreachableNodes: [NodeName] {
+    registry.nodes.filter {
+      $0.row.unreachableFrom.contains(raft.local) || $0.row.unreachableFrom.count == MembershipLimits.witnessesMax
+    }.map(\.owner)
+  }
 
   /// Whether enough voters are alive to decide anything, and who is missing.
   public var quorum: (isReachable: Bool, missing: [NodeName]) { Self.quorum(raft, members) }

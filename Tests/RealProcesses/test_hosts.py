@@ -75,6 +75,14 @@ def test_a_host_behind_nat_is_named(hosts):
     assert words in refusal(hosts[2], "mesh-node check")
     for host in hosts:
         eventually(lambda: words in host.run("mesh-node status").stdout, f"the status of {host.name} names n3", 60)
+    hosts[2].run("systemd-run --unit=hidden mesh-node run --service hidden --port 8000 -- python3 -m http.server 8000")
+
+    def health(host):
+        return [endpoint["health"] for service in ask(host, "services") for endpoint in service["endpoints"]]
+
+    eventually(lambda: health(hosts[2]) == ["healthy"], "n3 calls its own workload", 60)
+    eventually(lambda: health(hosts[0]) == ["unreachable"], "n1 does not call it healthy", 60)
+    hosts[2].run("systemctl stop hidden")
 
 
 def test_a_backup_of_a_joined_host_is_restored(hosts):

@@ -407,7 +407,7 @@ public actor SnapshotPublisher {
     // For nodes that have not been seen in this life.
     let seeds = (view.dialled + cluster.local.seeds).map { ($0.name, $0.hosts) }
     let surroundings = WorkloadFeed.Surroundings(
-      live: Set(view.members.filter { $0.state == .alive }.map(\.name)),
+      live: Set(view.aliveNodes).subtracting(view.unreachableNodes),
       addresses: Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
         .mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first },
       outboundPorts: outboundPorts, uncertified: holdings?.uncertified ?? [])

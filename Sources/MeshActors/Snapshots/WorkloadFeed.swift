@@ -6,7 +6,7 @@ import SnapshotModel
 struct WorkloadFeed {
   /// What the registry is read with.
   struct Surroundings: Equatable {
-    /// Members that are alive.
+    /// Members that are alive, and that this node can connect to.
     var live: Set<NodeName> = []
     /// Where each node is.
     var addresses: [NodeName: String] = [:]
