@@ -11,9 +11,10 @@ struct ChildProcess: Sendable {
   /// - Parameters:
   ///   - diesWithParent: the kernel kills it when the starting *thread* ends; start it from a thread that stays.
   ///   - user: whose rights it has; nil: those of this process.
+  ///   - inForeground: it stays in this process's group instead, and so keeps the terminal; it also inherits open descriptors.
   init(
     _ arguments: [String], environment: [String: String], directory: String? = nil, output: Int32 = -1,
-    diesWithParent: Bool = false, user: HostUser? = nil
+    diesWithParent: Bool = false, user: HostUser? = nil, inForeground: Bool = false
   ) throws {
     guard let program = arguments.first else { throw CommandFailure("no command to start") }
     let variables = environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
@@ -24,17 +25,18 @@ struct ChildProcess: Sendable {
             var command = cl_command(
               program: programPointer, arguments: argumentPointers, environment: variablePointers,
               directory: directoryPointer, standard_output: output, standard_error: output, dies_with_parent: diesWithParent)
-            guard let user else { return cl_spawn(&command) }
+            let start = inForeground ? cl_spawn_in_foreground : cl_spawn_as
+            guard let user else { return start(&command, nil) }
             return user.groups.withUnsafeBufferPointer { groups in
               var rights = cl_user(user: user.id, group: user.group, groups: groups.baseAddress, group_count: groups.count)
-              return cl_spawn_as(&command, &rights)
+              return start(&command, &rights)
             }
           }
           return directory?.withCString { spawn($0) } ?? spawn(nil)
         }
       }
     }
-    guard pid > 0 else { throw CommandFailure("cannot start \(program): \(errorText(-pid))") }
+    guard pid > 0 else { throw CommandFailure("cannot start \(program): \(errorText(-pid))", code: -pid) }
     self.pid = pid
   }
 

@@ -28,6 +28,16 @@ struct HostUser: Sendable {
     self.groups = Array(groups.prefix(Int(count)))
   }
 
+  /// nil when that is the user of this process.
+  static func other(named name: String, toStart program: String) throws -> HostUser? {
+    let user = try HostUser(name)
+    if user.id == geteuid() { return nil }
+    guard geteuid() == 0 else {
+      throw CommandFailure("\(current) may not start \(program) as \(user.name): only root can, or leave out --user")
+    }
+    return user
+  }
+
   /// The name of the user of this process, or its number.
   static var current: String { getpwuid(geteuid())?.pointee.pw_name.map { String(cString: $0) } ?? "\(geteuid())" }
 }

@@ -10,8 +10,8 @@ import Primitives
 struct MeshNode {
   static let commands: [Command] = [
     .bootstrap, .join,
-    .initialize, .start, .demo, .run, .attach, .detach, .withdraw,
-    .dashboard, .members, .roles, .services, .status, .top, .edges, .config, .certificates, .explain, .tap,
+    .initialize, .start, .demo, .run, .exec, .attach, .detach, .withdraw,
+    .dashboard, .members, .roles, .services, .workloads, .status, .top, .edges, .config, .certificates, .explain, .tap,
     .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy, .kubeconfig,
     .token, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority,
     .backup, .restore, .recoverQuorum, .reload, .check,
@@ -47,6 +47,7 @@ struct MeshNode {
       // Before any other thread exists, so that all of them leave these signals to the descriptor.
       if name == Command.start.name { try Signals.install(adding: [NodeProcess.restartSignal]) }
       if [Command.run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
+      if name == Command.exec.name { try Signals.install(adding: ForegroundCommand.forwardedSignals) }
       if name == Command.attach.name, rest.contains(where: { $0.hasPrefix("--pid") }) { try Signals.install() }
     } catch { finish(usage: "\(error)", command: name) }
     Task { @concurrent in await run(command, rest) }

@@ -13,13 +13,14 @@ enum Signals {
   }
 
   /// The signals that have arrived.
-  static func pending() -> [Int32] {
-    var signals: [Int32] = []
-    while true {
-      let number = cl_next_signal(descriptor)
-      guard number > 0 else { return signals }
-      signals.append(number)
-    }
+  static func pending() -> [Int32] { pendingWithOrigin().map(\.number) }
+
+  /// The kernel sends the signals of a terminal's keys.
+  static func pendingWithOrigin() -> [(number: Int32, isFromKernel: Bool)] {
+    var signals: [(Int32, Bool)] = []
+    var isFromKernel = false
+    while case let number = cl_next_signal(descriptor, &isFromKernel), number > 0 { signals.append((number, isFromKernel)) }
+    return signals
   }
 
   /// Waits until a descriptor is readable or `timeout` has passed.

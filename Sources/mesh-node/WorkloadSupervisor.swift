@@ -5,32 +5,23 @@ import Primitives
 
 /// Keeps one workload registered while its command runs; survives restarts of the node.
 final class WorkloadSupervisor {
-  private let client: AdminClient
-  private var request: WorkloadRequest
+  private let connection: RegistrationConnection
   private let command: [String]
   private let user: HostUser?
   private let stopTimeout: Duration
   /// Where the application asks for a certificate.
   private let workloadSocket: String
-  private var stream: AdminStream<WorkloadEventLine>?
   private var child: ChildProcess?
-  private var registration: WorkloadEventLine?
   /// The proxy address that the application was given.
   private var outboundProxy: String?
   private var stopping = false
   /// The command is told to end so that it can start with another outbound proxy.
   private var isRestarting = false
   private var stopDeadline: ContinuousClock.Instant?
-  private var nextAttempt = ContinuousClock.now
   private var saidNodeIsAway = false
   /// Where the workload has a data plane of its own.
   var xds: XDSLauncher?
 
-  /// Between two attempts to register. A node that has forgotten who had which outbound port waits four of them for those who
-  /// come back (`LocalWorkloads.Timing.homecoming`).
-  private static let retryInterval: Duration = .milliseconds(250)
-
-  private let network: ApplicationNetwork?
   /// The registration ends with it.
   private let container: Container?
 
@@ -40,16 +31,16 @@ final class WorkloadSupervisor {
     workloadSocket: String, network: ApplicationNetwork? = nil, container: Container? = nil
   ) {
     self.container = container
-    self.network = network
     self.workloadSocket = workloadSocket
-    self.client = client
-    self.request = request
-    self.request.network = network?.name
-    self.request.user = user?.id
+    connection = RegistrationConnection(client: client, request: request, network: network, user: user)
     self.command = command
     self.user = user
     self.stopTimeout = stopTimeout
   }
+
+  private var client: AdminClient { connection.client }
+  private var request: WorkloadRequest { connection.request }
+  private var registration: WorkloadEventLine? { connection.registration }
 
   func run() throws -> ExitStatus {
     defer { xds?.stop() }
@@ -69,11 +60,11 @@ final class WorkloadSupervisor {
         child?.signal(SIGKILL)
         stopDeadline = nil
       }
-      if stream == nil && !stopping && ContinuousClock.now >= nextAttempt { try register() }
-      try readEvents()
+      if connection.isDue && !stopping { try register() }
+      for event in try connection.events() { try handle(event) }
       try maintainDataPlane()
-      let pollsFast = stream == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
-      let watched = [stream?.descriptor, container?.exitDescriptor].compactMap { $0 }
+      let pollsFast = connection.descriptor == nil || stopping || isRestarting || xds != nil && child == nil && !command.isEmpty
+      let watched = [connection.descriptor, container?.exitDescriptor].compactMap { $0 }
       Signals.wait(on: watched, timeout: .milliseconds(pollsFast ? 100 : 1000))
     }
   }
@@ -87,18 +78,11 @@ final class WorkloadSupervisor {
 
   private func register() throws {
     do {
-      stream = try client.open(AdminAPI.register, request)
+      try connection.open()
       saidNodeIsAway = false
     } catch let error as CommandFailure {
       // The registration would be refused for ever. A running application is not ended for that.
-      if child == nil, client.isForbidden {
-        throw CommandFailure(
-          """
-          \(HostUser.current) may not use the admin socket of node \(client.node), \(client.socketPath)
-          run this as the user that started the node:   sudo mesh-node run --user \(HostUser.current) …
-          or let a group use it, in cluster.json:       "adminGroup": "GROUP"
-          """)
-      }
+      if child == nil { try client.requirePermission(for: "run") }
       if registration == nil && child == nil && !saidNodeIsAway {
         Terminal.errorLine("\(error.message)\nwaiting for node \(client.node) …")
       }
@@ -106,21 +90,6 @@ final class WorkloadSupervisor {
         Terminal.errorLine("node \(client.node) is away; \(request.service) keeps running and will register again")
       }
       saidNodeIsAway = true
-      nextAttempt = .now + Self.retryInterval
-    }
-  }
-
-  private func readEvents() throws {
-    guard let stream else { return }
-    do {
-      for event in try stream.readAvailable() { try handle(event) }
-    } catch let failure as AdminFailure {
-      // A refusal for a reason of ours ends the command; a node that is starting or stopping is asked again.
-      guard failure.code == .unavailable else { throw failure }
-    }
-    if stream.hasEnded {
-      self.stream = nil
-      nextAttempt = .now + Self.retryInterval
     }
   }
 
@@ -129,12 +98,6 @@ final class WorkloadSupervisor {
     if stopping, event.event == "withdrawn" { return }
     Terminal.errorLine("\(event.workload) on \(event.node): \(event.event)\(event.detail.isEmpty ? "" : ", \(event.detail)")")
     guard event.event == "registered" else { return }
-    guard network == nil && request.hostCapture == nil || event.isCaptured == true else {
-      throw CommandFailure("node \(event.node) is of an earlier version that captures no calls: upgrade it first")
-    }
-    registration = event
-    request.outboundPort = event.outboundPort
-    request.outboundAddress = event.outboundAddress
     let told = outboundProxy
     outboundProxy = Self.outboundProxy(event)
     if child == nil {
@@ -162,22 +125,10 @@ final class WorkloadSupervisor {
   }
 
   private func startCommand(_ event: WorkloadEventLine) throws {
-    var environment = currentEnvironment()
-    // Where calls are captured, a proxy of the caller's would lead past the mesh.
+    var environment = event.environment(workloadSocket: workloadSocket, user: user)
     environment["http_proxy"] = Self.outboundProxy(event)
-    if let path = realpath(workloadSocket, nil) {
-      environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(String(cString: path))"
-      free(path)
-    }
     environment.merge(xds?.environment(event) ?? [:]) { $1 }
     environment["HOSTNAME"] = "\(event.workload)-\(event.node)"
-    environment["MESH_NODE"] = event.node
-    environment["MESH_WORKLOAD"] = event.workload
-    if let user {
-      environment["HOME"] = user.home
-      environment["USER"] = user.name
-      environment["LOGNAME"] = user.name
-    }
     child = try ChildProcess(command, environment: environment, diesWithParent: true, user: user)
   }
 
@@ -188,7 +139,7 @@ final class WorkloadSupervisor {
       return
     }
     stopping = true
-    if let registration, stream != nil {
+    if let registration, connection.descriptor != nil {
       let answer = try? client.withdraw(registration.workload, in: request.namespace)
       Terminal.errorLine(
         "\(registration.workload) on \(registration.node): \(answer ?? "withdrawn without an answer of the node")")
@@ -212,6 +163,14 @@ extension AdminClient {
     return try call(AdminAPI.withdraw, body, timeout: .seconds(15))["message"] ?? "withdrawn"
   }
 
-  /// Whether this user may not reach the socket, running node or not.
-  var isForbidden: Bool { access(socketPath, W_OK) != 0 && errno == EACCES }
+  /// Throws when this user may not reach the socket, running node or not.
+  func requirePermission(for command: String) throws {
+    guard access(socketPath, W_OK) != 0, errno == EACCES else { return }
+    throw CommandFailure(
+      """
+      \(HostUser.current) may not use the admin socket of node \(node), \(socketPath)
+      run this as the user that started the node:   sudo mesh-node \(command) --user \(HostUser.current) …
+      or let a group use it, in cluster.json:       "adminGroup": "GROUP"
+      """)
+  }
 }

@@ -1,3 +1,4 @@
+import Glibc
 import Primitives
 import Testing
 
@@ -29,6 +30,11 @@ import Testing
     ] as [(String, String?)])
   func `glibc asks DNS instead of resolved`(text: String, replacement: String?) {
     #expect(NameServiceSwitch.replacingResolved(in: text) == replacement)
+  }
+
+  @Test func `a user namespace that AppArmor denies gets the hint, too`() {
+    #expect(UserNamespaces.remedy(for: EACCES, user: "a")?.contains("apparmor_restrict_unprivileged_userns") == true)
+    #expect(UserNamespaces.remedy(for: EMFILE, user: "a") == nil)
   }
 
   @Test func `any hosts line ends up with DNS, and other lines stay`() {

@@ -1,3 +1,4 @@
+import Admin
 import Glibc
 import Nodes
 import TestSupport
@@ -21,6 +22,25 @@ extension ProcessTests {
       #expect(cluster.log("reviews-v1@n1").contains("ended (exit code 7); its workload is withdrawn"))
       try eventually("reviews to be withdrawn") { try cluster.endpoints(of: "reviews", at: "n1").isEmpty }
       #expect(try cluster.get("/details/0", through: "n1").status == 200)
+    }
+
+    @Test func aWorkloadWithoutAPortIsHealthyAndNoService() throws {
+      let cluster = try TestCluster(nodes: 1)
+      try cluster.initialize()
+      try cluster.startAll()
+      try cluster.run(as: "worker", on: "n1", ["--service", "worker"], command: ["sleep", "600"])
+      try cluster.run(
+        as: "cache", on: "n1", ["--service", "cache", "--port", "6379", "--health-listening"], command: ["sleep", "600"])
+      func health() throws -> [String] {
+        try cluster.ask("n1", "/v1/workloads", as: [WorkloadInfo].self).map { "\($0.name) \($0.ports) \($0.health)" }
+      }
+      try eventually("the worker to be healthy") { try health() == ["cache-v1 [6379] starting", "worker-v1 [] healthy"] }
+      let listener = try TakenPort(cluster.address("n1"), 6379)
+      try eventually("the cache to be healthy") { cluster.log("cache").contains(": healthy") }
+      withExtendedLifetime(listener) {}
+      let services = try cluster.ask("n1", "/v1/services", as: [ServiceInfo].self)
+      #expect(services.filter { ["cache", "worker"].contains($0.name) }.map(\.ports) == [["6379/auto"]])
+      #expect(try cluster.command(["top", "--once"]).output.contains("worker") == false)
     }
 
     @Test func aWorkloadRegistersAgainWithItsOutboundPortAfterARestartOfItsNode() throws {

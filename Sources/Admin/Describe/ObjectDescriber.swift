@@ -59,7 +59,8 @@ struct ObjectDescriber {
         "Service \(service.namespace)/\(service.name)",
         [
           "host: \(service.host)", "known by: \(origin)",
-          "ports: " + service.ports.map { "\($0.number) \($0.name) (\($0.protocol.rawValue))" }.joined(separator: ", "),
+          "ports: "
+            + service.ports.map { "\($0.number) \($0.name) (\(service.declaration(of: $0).rawValue))" }.joined(separator: ", "),
         ] + (service.addresses.isEmpty ? [] : ["addresses: \(service.addresses.joined(separator: ", "))"]))
     ]
     sections.append(DescriptionInfo.Section("Destinations", clusters.map { Self.line($0, snapshot) }))

@@ -31,8 +31,7 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
       let selector = try selector()
       try selector.authorize(for: requester)
       let exclusions = try Exclusions(outbound: excludeOutbound ?? [], inbound: excludeInbound ?? [])
-      let ports = exclusions.capturedPorts(
-        of: ([registration.port] + registration.otherPorts).map(\.port), listeningAt: address)
+      let ports = exclusions.capturedPorts(of: registration.ports.map(\.port), listeningAt: address)
       let reserved = [nodePorts.mesh, nodePorts.link, nodePorts.metrics, nodePorts.health, HostRules.inboundPort]
       if let port = ports.first(where: reserved.contains) {
         throw CaptureError("port \(port) is the node's own: name the application's with --port")

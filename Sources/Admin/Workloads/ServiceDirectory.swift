@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Membership
 import MeshActors
 import Primitives
 import SnapshotModel
@@ -15,10 +16,23 @@ struct ServiceDirectory {
       let service = snapshot.services[index]
       return ServiceInfo(
         name: service.name, namespace: service.namespace, host: service.host,
-        ports: service.ports.map { "\($0.number)/\($0.protocol.rawValue)" },
+        ports: service.ports.map { "\($0.number)/\(service.declaration(of: $0).rawValue)" },
         address: service.addresses.first ?? addresses[service.host].map { "\($0)" },
         endpoints: endpoints(of: index, snapshot))
     }
+  }
+
+  /// Also those without a port, which no service lists.
+  func workloads() -> [WorkloadInfo] {
+    let view = node.cluster.view
+    let list = view.registry.workloads(live: Set(view.members.filter(\.state.isLive).map(\.name))).filter { !$0.row.isGateway }
+      .map { placed in
+        let record = WorkloadRecord(placed, meshAddress: "", outboundPort: nil)
+        return WorkloadInfo(
+          name: record.name, namespace: record.namespace, node: record.node.string, service: record.service,
+          serviceAccount: record.serviceAccount, ports: record.ports.map(\.port), health: record.health.rawValue)
+      }
+    return list.sorted { ($0.namespace, $0.name, $0.node) < ($1.namespace, $1.name, $1.node) }
   }
 
   /// Endpoints of every port, each address of a workload once.

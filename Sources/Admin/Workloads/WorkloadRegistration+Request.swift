@@ -8,10 +8,22 @@ import SnapshotModel
 
 extension WorkloadRequest {
   public var workloadName: String { name ?? "\(service)-\(version)" }
+  public var ports: [UInt16] { (port == 0 ? [] : [port]) + (otherPorts ?? [:]).values.sorted() }
 
   /// Throws the mistakes for which any node would refuse it.
   public func validate(nodeAddress: String) throws {
     _ = try WorkloadRegistration(self, nodeAddress: nodeAddress, from: nil)
+  }
+
+  /// Of those that are given, the first that has no effect on a workload without a port.
+  fileprivate var optionThatNeedsPort: String? {
+    let options: [(name: String, isGiven: Bool)] = [
+      ("--service-port", servicePort != nil), ("--port-name", portName != nil), ("--protocol", self.protocol != "http"),
+      ("--health-path", healthPath != nil), ("--health-grpc", healthGRPC != nil),
+      ("--health-listening", healthListening == true),
+      ("a WorkloadGroup with ports", otherPorts?.isEmpty == false),
+    ]
+    return options.first(where: \.isGiven)?.name
   }
 }
 
@@ -31,7 +43,12 @@ extension WorkloadRegistration {
     }
     // Only a registration that was accepted before knows both.
     try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
-    guard request.port > 0 else { throw AdminFailure(code: .invalid, message: "the port must not be 0") }
+    if request.port == 0, let option = request.optionThatNeedsPort {
+      throw AdminFailure(code: .invalid, message: "\(option) needs a port: say where the application listens, with --port")
+    }
+    let port = WorkloadRow.Port(
+      name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,
+      appProtocol: known.rawValue)
     var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRow.Label(key: $0.key, value: $0.value) }
     if request.labels["app"] == nil { labels.append(WorkloadRow.Label(key: "app", value: request.service)) }
     if request.labels["version"] == nil { labels.append(WorkloadRow.Label(key: "version", value: request.version)) }
@@ -42,10 +59,8 @@ extension WorkloadRegistration {
       name: try label("the workload's name", request.workloadName),
       namespace: try label("the namespace", request.namespace), service: try label("the service", request.service),
       serviceAccount: try label("the service account", request.serviceAccount ?? "default"), labels: labels, address: address,
-      port: WorkloadRow.Port(
-        name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,
-        appProtocol: known.rawValue),
-      weight: request.weight, healthCheck: try HealthCheck(request), outboundPort: request.outboundPort,
+      port: request.port == 0 ? nil : port, weight: request.weight, healthCheck: try HealthCheck(request),
+      outboundPort: request.outboundPort,
       forwards: (request.forwards ?? []).map {
         PortForward(port: $0.port, host: AddressForm.canonical($0.host.lowercased()), target: $0.target)
       })
@@ -109,7 +124,11 @@ extension HealthCheck {
   }
 
   fileprivate init(_ request: WorkloadRequest) throws {
+    let isListening = request.healthListening == true
     let ways = [request.healthPath != nil, request.healthGRPC != nil, request.healthCommand != nil].count { $0 }
+    guard ways == 0 || !isListening else {
+      throw AdminFailure(code: .invalid, message: "--health-listening asks the application nothing: leave out the other check")
+    }
     guard ways <= 1 else {
       throw AdminFailure(code: .invalid, message: "a health check asks by HTTP, by gRPC or by a command, not by several")
     }
@@ -126,6 +145,8 @@ extension HealthCheck {
         )
       }
       self.init(.command(command))
+    } else if isListening {
+      self.init(.listening)
     } else {
       self.init(request.healthGRPC.map { .grpc(service: $0) } ?? request.healthPath.map { .http(path: $0) } ?? .tcp)
     }

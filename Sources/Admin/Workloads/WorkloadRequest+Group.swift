@@ -11,7 +11,7 @@ extension WorkloadRequest {
     takeTemplate(group.template)
     if metrics == nil { metrics = Self.metrics(of: group.annotations) }
     guard let probe = group.probe else { return }
-    if healthPath == nil, healthGRPC == nil, healthCommand == nil { try take(probe.check) }
+    if healthPath == nil, healthGRPC == nil, healthCommand == nil, healthListening != true { try take(probe.check) }
     healthDelaySeconds = healthDelaySeconds ?? probe.initialDelay.inWholeSeconds
     healthPeriodSeconds = healthPeriodSeconds ?? probe.period.inWholeSeconds
     healthTimeoutSeconds = healthTimeoutSeconds ?? probe.timeout.inWholeSeconds

@@ -17,10 +17,23 @@ public struct EndpointInfo: Codable, Sendable, Hashable {
   public var locality: String
 }
 
+/// One row of `mesh-node workloads`.
+public struct WorkloadInfo: Codable, Sendable, Hashable {
+  public var name: String
+  public var namespace: String
+  public var node: String
+  /// nil without a port.
+  public var service: String?
+  public var serviceAccount: String
+  public var ports: [UInt16]
+  public var health: String
+}
+
 /// The registration that `mesh-node run` sends to its node.
 public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var service: String
   public var version: String
+  /// 0 for a workload that only makes calls.
   public var port: UInt16
   public var servicePort: UInt16?
   public var portName: String?
@@ -39,6 +52,8 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var healthPath: String?
   public var healthGRPC: String?
   public var healthCommand: [String]?
+  /// The check only looks for a listening socket.
+  public var healthListening: Bool?
   /// A WorkloadGroup of the namespace, whose template and probe fill in the fields that the request leaves open.
   public var group: String?
   /// `region/zone/subzone`; the node's when nil.

@@ -218,8 +218,10 @@ public distributed actor ConfigActor: MeshActor {
       }
       settings.workloads?.insert(workload)
       let host = "\(placed.row.service).\(placed.row.namespace).svc.\(settings.domain)"
-      settings.registeredHosts.insert(host)
-      settings.registeredPorts[host, default: []].formUnion(placed.row.ports.map { $0.servicePort ?? $0.port })
+      for port in placed.row.ports {
+        settings.registeredHosts.insert(host)
+        settings.registeredPorts[host, default: []].insert(port.servicePort ?? port.port)
+      }
       workloads[placed.owner, default: 0] += 1
     }
     settings.nodePorts = nodePorts

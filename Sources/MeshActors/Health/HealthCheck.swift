@@ -4,6 +4,8 @@ public struct HealthCheck: Sendable, Hashable {
   public enum Method: Sendable, Hashable {
     /// The port takes connections.
     case tcp
+    /// A socket listens on the port. A connection would start a socket-activated service.
+    case listening
     /// 2xx or 3xx on this path.
     case http(path: String)
     /// `SERVING` by the gRPC health-checking protocol; the empty service is the server as a whole.

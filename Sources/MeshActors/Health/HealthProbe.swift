@@ -1,3 +1,4 @@
+import Glibc
 import HTTPClient
 import HTTPCodec
 import Networking
@@ -5,21 +6,32 @@ import Primitives
 
 /// Asks one application whether it is healthy.
 enum HealthProbe {
-  static func probe(_ address: SocketAddress, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
-    switch check.method {
-    case .tcp: return await ConnectProbe.probe(address, within: check.timeout, on: loop)
-    case .command(let arguments): return await CommandProbe.probe(arguments, check, on: loop)
-    case .http(let path):
+  /// - Parameter address: nil for a workload without a port, which only a command can find unhealthy.
+  static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
+    switch (check.method, address) {
+    case (.command(let arguments), _): return await CommandProbe.probe(arguments, check, on: loop)
+    case (_, nil): return .healthy
+    case (.tcp, let address?): return await ConnectProbe.probe(address, within: check.timeout, on: loop)
+    case (.listening, let address?): return findListener(at: address)
+    case (.http(let path), let address?):
       return await ask(address, path, within: check.timeout, on: loop, verdict: HTTPHealth.verdict) { url in
         (HTTPClient.Request(url, headers: [userAgent]), HTTPHealth.rules)
       }
-    case .grpc(let service):
+    case (.grpc(let service), let address?):
       return await ask(address, GRPCHealth.path, within: check.timeout, on: loop, verdict: GRPCHealth.verdict) { url in
         var request = GRPCHealth.request(url, service: service)
         request.headers.append(userAgent)
         return (request, GRPCHealth.rules)
       }
     }
+  }
+
+  /// With SO_REUSEADDR only a listening socket makes `bind` fail, and the bound socket is in nobody's way.
+  private static func findListener(at address: SocketAddress) -> HealthVerdict {
+    do throws(SystemError) { try Listener.checkAvailable(address) } catch {
+      return error.code == EADDRINUSE ? .healthy : .unhealthy(error.description)
+    }
+    return .unhealthy("nothing listens on \(address)")
   }
 
   private static let userAgent = HTTPField("user-agent", "mesh-node-health")

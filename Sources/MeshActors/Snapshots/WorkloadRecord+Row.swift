@@ -15,7 +15,7 @@ extension WorkloadRecord {
       }
     self.init(
       node: placed.owner, name: row.name.string, namespace: row.namespace.string,
-      service: row.isGateway ? nil : row.service.string, serviceAccount: row.serviceAccount.string,
+      service: row.isGateway || row.ports.isEmpty ? nil : row.service.string, serviceAccount: row.serviceAccount.string,
       labels: Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }, address: row.address,
       meshAddress: meshAddress, meshPort: placed.meshPort,
       ports: row.ports.map {

@@ -290,7 +290,7 @@ public actor LocalWorkloads {
       await awaitCertificate(key, token: token)
       guard !Task.isCancelled, let entry = entries[key], entry.token == token else { return }
       let registration = entry.registration
-      guard let address = SocketAddress(endpoint: registration.address, port: registration.port.port) else { return }
+      let address = registration.port.flatMap { SocketAddress(endpoint: registration.address, port: $0.port) }
       let check = registration.healthCheck
       let verdict = await HealthProbe.probe(address, check, on: loop)
       guard !Task.isCancelled, entries[key]?.token == token else { return }
@@ -321,7 +321,7 @@ public actor LocalWorkloads {
       workload: WorkloadRow(
         name: registration.name, namespace: registration.namespace, service: registration.service,
         serviceAccount: registration.serviceAccount, labels: registration.labels, address: registration.address,
-        ports: [registration.port] + registration.otherPorts,
+        ports: registration.ports,
         locality: registration.locality ?? cluster.local.locality, weight: registration.weight, health: entry.health,
         isGateway: registration.isGateway, createdAtMilliseconds: entry.createdAt))
   }

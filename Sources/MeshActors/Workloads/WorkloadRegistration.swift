@@ -12,7 +12,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var labels: [WorkloadRow.Label]
   /// IPv4 or IPv6 address at which the application listens.
   public var address: String
-  public var port: WorkloadRow.Port
+  /// nil for a workload that only makes calls.
+  public var port: WorkloadRow.Port?
   public var weight: UInt32
   public var healthCheck: HealthCheck
   /// The outbound port the application was told before, if any.
@@ -63,7 +64,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
 
   public init(
     name: DNSLabel, namespace: DNSLabel, service: DNSLabel, serviceAccount: DNSLabel, labels: [WorkloadRow.Label],
-    address: String, port: WorkloadRow.Port, weight: UInt32, healthCheck: HealthCheck, outboundPort: UInt16?,
+    address: String, port: WorkloadRow.Port?, weight: UInt32, healthCheck: HealthCheck, outboundPort: UInt16?,
     forwards: [PortForward] = []
   ) {
     self.name = name
@@ -80,6 +81,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
   }
 
   public var key: WorkloadKey { WorkloadKey(namespace: namespace, name: name) }
+  public var ports: [WorkloadRow.Port] { (port.map { [$0] } ?? []) + otherPorts }
 }
 
 /// Where a workload of this node shows its metrics.

@@ -209,13 +209,17 @@ int cl_terminal_rows(int fd) {
 int cl_open_directory(const char *path) { return result(open(path, O_PATH | O_DIRECTORY | O_CLOEXEC)); }
 
 // After fork only async-signal-safe calls are allowed: the other threads, and any lock they held, are gone.
-static void run_child(const cl_command *command, const cl_user *user, pid_t parent, int report) {
+static void run_child(const cl_command *command, const cl_user *user, bool foreground, pid_t parent, int report) {
   sigset_t none;
   sigemptyset(&none);
   struct sigaction standard = {.sa_handler = SIG_DFL};
-  for (int number = 1; number < NSIG; number++) sigaction(number, &standard, NULL);
+  for (int number = 1; number < NSIG; number++) {
+    struct sigaction former;
+    if (sigaction(number, &standard, &former) < 0) continue;
+    if (foreground && number != SIGPIPE && former.sa_handler == SIG_IGN) sigaction(number, &former, NULL);
+  }
   sigprocmask(SIG_SETMASK, &none, NULL);
-  if (setpgid(0, 0) < 0) goto failed;
+  if (!foreground && setpgid(0, 0) < 0) goto failed;
   // Before the next step: a change of the user takes the tie to the parent away. The library's functions would ask the
   // other threads, which are gone.
   if (user && (syscall(SYS_setgroups, user->group_count, user->groups) < 0 ||
@@ -232,7 +236,7 @@ static void run_child(const cl_command *command, const cl_user *user, pid_t pare
   int error = command->standard_error < 0 ? -1 : fcntl(command->standard_error, F_DUPFD_CLOEXEC, 3);
   if (command->standard_output >= 0 && (output < 0 || dup2(output, 1) < 0)) goto failed;
   if (command->standard_error >= 0 && (error < 0 || dup2(error, 2) < 0)) goto failed;
-  if (close_range(3, ~0u, CLOSE_RANGE_CLOEXEC) < 0 && errno != ENOSYS && errno != EINVAL) goto failed;
+  if (!foreground && close_range(3, ~0u, CLOSE_RANGE_CLOEXEC) < 0 && errno != ENOSYS && errno != EINVAL) goto failed;
   execvpe(command->program, command->arguments, command->environment);
 failed:;
   int code = errno;
@@ -241,9 +245,7 @@ failed:;
   _exit(127);
 }
 
-pid_t cl_spawn(const cl_command *command) { return cl_spawn_as(command, NULL); }
-
-pid_t cl_spawn_as(const cl_command *command, const cl_user *user) {
+static pid_t spawn(const cl_command *command, const cl_user *user, bool foreground) {
   int report[2];
   if (pipe2(report, O_CLOEXEC) < 0) return -errno;
   sigset_t all, before;
@@ -251,7 +253,7 @@ pid_t cl_spawn_as(const cl_command *command, const cl_user *user) {
   pthread_sigmask(SIG_SETMASK, &all, &before);  // no handler of ours runs in the child
   pid_t parent = getpid();
   pid_t child = fork();
-  if (child == 0) run_child(command, user, parent, report[1]);
+  if (child == 0) run_child(command, user, foreground, parent, report[1]);
   int code = child < 0 ? errno : 0;
   pthread_sigmask(SIG_SETMASK, &before, NULL);
   close(report[1]);
@@ -269,6 +271,10 @@ pid_t cl_spawn_as(const cl_command *command, const cl_user *user) {
   close(report[0]);
   return code ? -code : child;
 }
+
+pid_t cl_spawn(const cl_command *command) { return spawn(command, NULL, false); }
+pid_t cl_spawn_as(const cl_command *command, const cl_user *user) { return spawn(command, user, false); }
+pid_t cl_spawn_in_foreground(const cl_command *command, const cl_user *user) { return spawn(command, user, true); }
 
 pid_t cl_spawn_successor(const char *program, char *const *arguments, char *const *environment, int channel) {
   int report[2];
@@ -308,9 +314,23 @@ int cl_signal_descriptor(const int *signals, int count) {
   return result(signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
 }
 
-int cl_next_signal(int fd) {
+int cl_next_signal(int fd, bool *from_kernel) {
   struct signalfd_siginfo info;
   ssize_t got = read(fd, &info, sizeof info);
   if (got < 0) return errno == EAGAIN ? 0 : -errno;
-  return got == sizeof info ? (int)info.ssi_signo : 0;
+  if (got != sizeof info) return 0;
+  *from_kernel = info.ssi_code == SI_KERNEL;
+  return (int)info.ssi_signo;
+}
+
+void cl_die_of_signal(int number) {
+  prctl(PR_SET_DUMPABLE, 0);
+  signal(number, SIG_DFL);
+  sigset_t set;
+  sigemptyset(&set);
+  sigaddset(&set, number);
+  pthread_sigmask(SIG_UNBLOCK, &set, NULL);
+  raise(number);
+  // Process 1 of a container is not ended by its own signals.
+  _exit(128 + number);
 }

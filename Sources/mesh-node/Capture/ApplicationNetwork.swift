@@ -18,43 +18,40 @@ final class ApplicationNetwork {
 
   /// Begins this program anew where it is in the host's network still.
   ///
-  /// - Parameters:
-  ///   - own: the host's address, which the application finds here as well.
-  ///   - owner: the user that the node runs as.
-  convenience init(with own: IPAddress, for owner: uid_t) throws {
+  /// - Parameter own: the host's address, which the application finds here as well.
+  convenience init(with own: IPAddress, for node: AdminClient) throws {
     try Self.enter(own)
     let rules = Ruleset.namespace(inboundPorts: [], try Exclusions(outbound: [], inbound: []), isOwned: false)
-    try self.init(rules, sockets: Self.listen(takesInbound: false), isV6: own.isV6, for: owner)
+    try self.init(rules, sockets: Self.listen(takesInbound: false), isV6: own.isV6, for: node)
   }
 
   /// In the container that the calling thread has joined.
-  convenience init(ofContainerAt address: IPAddress, ports: [UInt16], _ exclusions: Exclusions, for owner: uid_t) throws {
+  convenience init(ofContainerAt address: IPAddress, ports: [UInt16], _ exclusions: Exclusions, for node: AdminClient) throws {
     let rules = Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true)
-    try self.init(rules, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: owner)
+    try self.init(rules, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: node)
     try Routes.virtualAddresses.add()
   }
 
-  private init(_ rules: Ruleset, sockets: [Int32], isV6: Bool, for owner: uid_t) throws {
+  private init(_ rules: Ruleset, sockets: [Int32], isV6: Bool, for node: AdminClient) throws {
     nftables = try Nftables()
+    _ = fcntl(nftables.socket, F_SETFD, FD_CLOEXEC)
     try nftables.load(rules)
     name = String(cString: cl_private_network_name())
-    let maker = SocketMaker(sockets: sockets, isV6: isV6, owner: owner)
+    let maker = SocketMaker(sockets: sockets, isV6: isV6, client: node)
     self.maker = BackgroundThread { maker.run() }
   }
 
   private static func enter(_ own: IPAddress) throws {
     var entered = cl_private_network_status()
     if entered == 1 { entered = cl_restart_in_private_network() }
-    guard entered == 0 else {
-      let remedy =
-        entered == -EPERM || entered == -ENOSPC
-        ? "\nthis host lets \(HostUser.current) make no user namespaces: start it as root with --user, or allow them "
-          + "(sysctl user.max_user_namespaces, kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns)"
-        : ""
-      throw CommandFailure("cannot make a network for the application: \(errorText(-entered))\(remedy)")
-    }
+    guard entered == 0 else { throw failure("cannot make a network for the application", code: -entered) }
     let local = SocketAddress.ip(own, port: 0).withSockaddr { address, _ in cl_make_all_local(address) } ?? -EINVAL
-    guard local == 0 else { throw CommandFailure("cannot set up the application's network: \(errorText(-local))") }
+    guard local == 0 else { throw failure("cannot set up the application's network", code: -local) }
+  }
+
+  private static func failure(_ step: String, code: Int32) -> CommandFailure {
+    let remedy = UserNamespaces.remedy(for: code, user: HostUser.current).map { "\n\($0)" } ?? ""
+    return CommandFailure("\(step): \(errorText(code))\(remedy)")
   }
 
   /// The sockets at which captured calls arrive. Without IPv6 there are half as many.
@@ -86,13 +83,13 @@ private final class SocketMaker: @unchecked Sendable {
   private let door = cl_private_network_door()
   private let sockets: [Int32]
   private let isV6: Bool
-  private let owner: uid_t
+  private let client: AdminClient
   private var nodes: [Int32] = []
 
-  init(sockets: [Int32], isV6: Bool, owner: uid_t) {
+  init(sockets: [Int32], isV6: Bool, client: AdminClient) {
     self.sockets = sockets
     self.isV6 = isV6
-    self.owner = owner
+    self.client = client
   }
 
   func run() {
@@ -112,7 +109,8 @@ private final class SocketMaker: @unchecked Sendable {
 
   /// Whoever gets these sockets has the application's calls, and speaks as the application.
   private func admit(_ node: consuming Socket) {
-    guard let user = try? node.peerCredentials().user, user == owner || user == 0 else { return }
+    // Asked now: at boot the node's socket, which tells its user, comes later than this process.
+    guard let user = try? node.peerCredentials().user, user == client.owner ?? geteuid() || user == 0 else { return }
     nodes.append(node.release())
   }
 

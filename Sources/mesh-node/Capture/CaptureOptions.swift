@@ -5,11 +5,14 @@ import Capture
 enum CaptureMode: String {
   case host, `private`
 
+  init(named text: String) throws(UsageError) {
+    guard let mode = CaptureMode(rawValue: text) else { throw UsageError("--capture is host or private, not '\(text)'") }
+    self = mode
+  }
+
   /// nil without that option. Options that would have no effect are refused.
   init?(_ arguments: Arguments) throws(UsageError) {
-    let text = arguments.value("capture")
-    let mode = text.flatMap(CaptureMode.init(rawValue:))
-    if let text, mode == nil { throw UsageError("--capture is host or private, not '\(text)'") }
+    let mode = try arguments.value("capture").map(CaptureMode.init(named:))
     let (hasCommand, hasGroup) = (arguments.trailing?.isEmpty == false, arguments.value("cgroup") != nil)
     if mode == .private, !hasCommand { throw UsageError("--capture private is for the COMMAND that is started: -- COMMAND") }
     if try !CaptureOptions(arguments).isEmpty || hasGroup, mode != .host {

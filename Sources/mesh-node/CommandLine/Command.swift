@@ -95,5 +95,8 @@ struct UsageError: Error {
 /// The command could not do its work: printed as is, exit 1.
 struct CommandFailure: Error {
   let message: String
-  init(_ message: String) { self.message = message }
+  /// The `errno` behind it, where a caller tells causes apart.
+  let code: Int32?
+
+  init(_ message: String, code: Int32? = nil) { (self.message, self.code) = (message, code) }
 }

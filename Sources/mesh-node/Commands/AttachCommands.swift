@@ -6,7 +6,7 @@ import Primitives
 
 extension Command {
   static let attach = Command(
-    "attach", .run, mainOptions: "--port PORT", operands: "UNIT | --pid PID",
+    "attach", .run, operands: "UNIT | --pid PID",
     summary: "make a systemd service or a container a workload, without changing it",
     discussion: """
       For a UNIT it writes a drop-in: from its next start on, the service's connections and DNS queries are captured. The
@@ -118,8 +118,8 @@ extension Command {
     let container = try Container(joining: pid_t(try arguments.number("pid", default: 0, in: 1...UInt64(pid_t.max))))
     let address = try request.address.map(applicationAddress) ?? container.address
     request.address = "\(address)"
-    let ports = options.exclusions.capturedPorts(of: [request.port] + (request.otherPorts ?? [:]).values, listeningAt: address)
-    let network = try ApplicationNetwork(ofContainerAt: address, ports: ports, options.exclusions, for: client.owner ?? 0)
+    let ports = options.exclusions.capturedPorts(of: request.ports, listeningAt: address)
+    let network = try ApplicationNetwork(ofContainerAt: address, ports: ports, options.exclusions, for: client)
     defer { try? Routes.virtualAddresses.remove() }
     return try WorkloadSupervisor(
       client: client, request: request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "", network: network,

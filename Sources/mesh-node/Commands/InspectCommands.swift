@@ -38,6 +38,22 @@ extension Command {
     }
   }
 
+  static let workloads = Command(
+    "workloads", .inspect, summary: "list the workloads of all nodes, also those without a port",
+    options: [watchOption, .value("namespace", short: "n", "NAME", "only this namespace")]
+  ) { arguments in
+    let namespace = arguments.value("namespace")
+    return try await watching(arguments, AdminAPI.workloads) { workloads in
+      var table = Table("WORKLOAD", "NAMESPACE", "NODE", "ACCOUNT", "SERVICE", "PORTS", "HEALTH", states: [6])
+      for workload in workloads where namespace == nil || workload.namespace == namespace {
+        table.row(
+          workload.name, workload.namespace, workload.node, workload.serviceAccount, workload.service ?? "",
+          workload.ports.map { "\($0)" }.joined(separator: ","), workload.health)
+      }
+      return table.isEmpty ? ["No workloads."] : table.lines
+    }
+  }
+
   static let status = Command(
     "status", .inspect, summary: "show the state of one node: readiness, consensus, revision, listeners, links",
     options: [watchOption]

@@ -8,11 +8,12 @@ import SnapshotModel
 
 extension Command {
   static let run = Command(
-    "run", .run, mainOptions: "--service NAME --port PORT", program: "[-- COMMAND ...]",
+    "run", .run, mainOptions: "--service NAME", program: "[-- COMMAND ...]",
     summary: "run an application as a workload of the mesh, or publish one that runs already",
     discussion: """
       Starts COMMAND with http_proxy set to its own outbound port, registers it when it is healthy, and withdraws it before
-      it stops. Without COMMAND, it publishes an application that something else runs.
+      it stops. Without COMMAND, it publishes an application that something else runs. Without --port, the workload
+      only makes calls.
       As root, start COMMAND as another user with --user: root can read the node's keys.
       examples:
         mesh-node run --service backend --version v1 --port 9000 -- python3 -m http.server 9000 --bind 127.0.0.1
@@ -40,6 +41,7 @@ extension Command {
       .value("health-path", "PATH", "HTTP path that answers 2xx or 3xx when it is healthy (default: TCP connect)"),
       .value("health-grpc", "SERVICE", "ask by the gRPC health protocol for this service; '' asks for the server"),
       .value("health-exec", "ARGUMENT", "run this command and take exit code 0 for healthy; repeat for each argument"),
+      .flag("health-listening", "healthy while a socket listens on the port; does not connect, so wakes no service"),
       .value(
         "capture", "MODE", "capture its connections, so that it needs no http_proxy: host, or private for a network of its own",
         values: .oneOf(["host", "private"])),
@@ -71,8 +73,7 @@ extension Command {
     let mode = try CaptureMode(arguments)
     // First of all: it may begin this program anew.
     let network =
-      mode == .private
-      ? try ApplicationNetwork(with: applicationAddress(request.address ?? node.address), for: client.owner ?? geteuid()) : nil
+      mode == .private ? try ApplicationNetwork(with: applicationAddress(request.address ?? node.address), for: client) : nil
     let started = command.isEmpty ? xds?.envoy ?? [] : command
     let user = mode == .host && started.isEmpty ? nil : try user(arguments.value("user"), for: started)
     var captured: CapturedProcesses?
@@ -95,7 +96,7 @@ extension Command {
     return address
   }
 
-  private static func bypassNameDaemons() {
+  static func bypassNameDaemons() {
     do { try NameServiceSwitch.bypassDaemons() } catch {
       Terminal.errorLine(
         "warning: glibc asks systemd-resolved or nscd here, which know no names of the mesh (\(error)); run this as root with --user"
@@ -117,20 +118,18 @@ extension Command {
       }
       return nil
     }
-    let user = try HostUser(name)
-    if user.id == geteuid() { return nil }
-    guard geteuid() == 0 else {
-      throw CommandFailure("\(HostUser.current) may not start \(program) as \(user.name): only root can, or leave out --user")
-    }
-    return user
+    return try HostUser.other(named: name, toStart: program)
   }
 }
 
 extension WorkloadRequest {
-  init(_ arguments: Arguments) throws {
-    guard let service = arguments.value("service") else { throw UsageError("say which service: --service NAME") }
+  init(_ arguments: Arguments, defaultService: String? = nil) throws {
+    guard let service = arguments.value("service") ?? defaultService else {
+      throw UsageError("say which service: --service NAME")
+    }
     let ports = try arguments.allValues("port").map(Self.port)
-    guard let first = ports.first else { throw UsageError("say where the application listens: --port PORT") }
+    let first = ports.first ?? (name: nil, number: 0)
+    if ports.isEmpty, arguments.value("xds") != nil { throw UsageError("--xds needs the application's port: --port PORT") }
     self.init(
       service: service, version: arguments.value("version") ?? "v1", port: first.number,
       namespace: arguments.value("namespace") ?? "default",
@@ -148,6 +147,7 @@ extension WorkloadRequest {
     healthGRPC = arguments.value("health-grpc")
     let command = arguments.allValues("health-exec")
     healthCommand = command.isEmpty ? nil : command
+    healthListening = arguments.flag("health-listening") ? true : nil
     group = arguments.value("group")
     metrics = arguments.value("metrics")
     func seconds(_ name: String) throws -> Double? {

@@ -112,6 +112,10 @@ typedef struct {
 /// As `cl_spawn`, with the rights of another user. Only root may do that; null: the caller's.
 pid_t cl_spawn_as(const cl_command *command, const cl_user *user);
 
+/// As `cl_spawn_as`, for a command that stands in for the caller, as that of env(1) does: it stays in the caller's process group,
+/// and inherits open descriptors and ignored signals other than SIGPIPE.
+pid_t cl_spawn_in_foreground(const cl_command *command, const cl_user *user);
+
 /// Starts a program that replaces this process: it has the same process group, blocked signals and standard output, and
 /// `channel` as its standard input. It is no child of this process, so the service manager sees its end. Returns its process
 /// id, or `-errno`; when the program cannot be executed, the channel ends.
@@ -128,7 +132,9 @@ int cl_term_signal(int status);
 /// A nonblocking descriptor that becomes readable when one of `signals` arrives; the signals are blocked in the calling
 /// thread and in those it starts afterwards. Call it on the main thread before any other thread is started.
 int cl_signal_descriptor(const int *signals, int count);
-/// The next signal of such a descriptor, 0 when there is none, or `-errno`.
-int cl_next_signal(int fd);
+/// The next signal of such a descriptor, 0 when there is none, or `-errno`. A terminal's signals come `from_kernel`.
+int cl_next_signal(int fd, bool *from_kernel);
+/// Ends this process by a signal, without a core dump.
+void cl_die_of_signal(int number) __attribute__((noreturn));
 
 #endif

@@ -1,0 +1,65 @@
+import Admin
+import Capture
+import Glibc
+import Nodes
+import Primitives
+
+extension Command {
+  static let exec = Command(
+    "exec", .run, program: "[-- COMMAND ...]", summary: "run a command or a shell with the mesh's names and an identity",
+    discussion: """
+      COMMAND, or $SHELL without one, runs as a captured workload without a port. It keeps the terminal, and exec ends as it
+      does, with its exit code or signal.
+      examples:
+        sudo mesh-node exec -- nginx -t
+        sudo mesh-node exec --service-account admin --user postgres -- psql -h db
+        mesh-node exec --service-account web
+      """,
+    options: [
+      .value("service-account", "NAME", "the account its identity names (default: default)"),
+      .value("namespace", short: "n", "NAME", "its namespace (default: default)"),
+      .value("service", "NAME", "the caller that metrics and logs name (label app; default: exec)"),
+      .value("label", "KEY=VALUE", "a further label; repeatable"),
+      .value("user", "NAME", "run COMMAND as this user of the host (only root can)"),
+      .value(
+        "capture", "MODE", "host, or private for a network of its own (default: host for root, else private)",
+        values: .oneOf(["host", "private"])),
+    ] + CaptureOptions.all.filter { $0.name != "exclude-inbound" }
+  ) { arguments in try execute(arguments).imitate() }
+
+  private static func execute(_ arguments: Arguments) throws -> ChildProcess.ExitReason {
+    let file = try ClusterFile.load(arguments)
+    let node = try file.chosenNode(arguments)
+    let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    let command = arguments.trailing.flatMap { $0.isEmpty ? nil : $0 } ?? [currentEnvironment()["SHELL"] ?? "/bin/sh"]
+    let options = try CaptureOptions(arguments)
+    let mode = try CaptureMode(named: arguments.value("capture") ?? (geteuid() == 0 ? "host" : "private"))
+    guard options.isEmpty || mode == .host else { throw UsageError("--exclude and --fail-closed need --capture host") }
+    let user = try arguments.value("user").flatMap { try HostUser.other(named: $0, toStart: command[0]) }
+    var request = try WorkloadRequest(arguments, defaultService: "exec")
+    let uniqueName = "exec-pid-\(getpid())"
+    request.name = uniqueName
+    try request.validate(nodeAddress: node.address)
+    try client.requirePermission(for: "exec")
+    // Before anything is changed: it may begin this program anew.
+    let network = mode == .private ? try ApplicationNetwork(with: applicationAddress(node.address), for: client) : nil
+    let name = try freeName(in: request.namespace, at: client)
+    let captured = mode == .host ? CapturedProcesses(startedFor: request, as: user) : nil
+    defer { captured?.removeGroup() }
+    request.hostCapture = captured.map { options.request(for: $0.selector) }
+    request.name = name
+    bypassNameDaemons()
+    let connection = RegistrationConnection(client: client, request: request, network: network, user: user)
+    return try ForegroundCommand(connection: connection, spareName: uniqueName)
+      .run(command, as: user, workloadSocket: file.workloadSocketPath(of: node))
+  }
+
+  /// Numbers are reused: each name of a workload is a label of metrics, and cron may run a command every minute.
+  private static func freeName(in namespace: String, at client: AdminClient) throws -> String {
+    let taken = Set(
+      try client.call(AdminAPI.workloads).filter { $0.node == client.node && $0.namespace == namespace }.map(\.name))
+    var number = 1
+    while taken.contains("exec-\(number)") { number += 1 }
+    return "exec-\(number)"
+  }
+}

@@ -1,0 +1,76 @@
+import Admin
+import Glibc
+
+/// The connection by which a process holds a workload's registration. Its owner opens it again when the node has restarted.
+final class RegistrationConnection {
+  /// A node that has forgotten who had which outbound port waits four of these for returning workloads
+  /// (`LocalWorkloads.Timing.homecoming`).
+  private static let retryInterval: Duration = .milliseconds(250)
+
+  let client: AdminClient
+  var request: WorkloadRequest
+  /// The latest `registered` event.
+  private(set) var registration: WorkloadEventLine?
+  private let network: ApplicationNetwork?
+  private var stream: AdminStream<WorkloadEventLine>?
+  private var nextAttempt = ContinuousClock.now
+
+  init(client: AdminClient, request: WorkloadRequest, network: ApplicationNetwork?, user: HostUser?) {
+    self.client = client
+    self.network = network
+    self.request = request
+    self.request.network = network?.name
+    self.request.user = user?.id
+  }
+
+  /// nil while it is closed.
+  var descriptor: Int32? { stream?.descriptor }
+
+  /// It is closed, and the next attempt may be made.
+  var isDue: Bool { stream == nil && ContinuousClock.now >= nextAttempt }
+
+  func open() throws {
+    nextAttempt = .now + Self.retryInterval
+    stream = try client.open(AdminAPI.register, request)
+  }
+
+  /// The events that have arrived. Throws the node's refusal, unless the node is only starting or stopping.
+  func events() throws -> [WorkloadEventLine] {
+    guard let stream else { return [] }
+    defer { if stream.hasEnded { (self.stream, nextAttempt) = (nil, .now + Self.retryInterval) } }
+    let events: [WorkloadEventLine]
+    do { events = try stream.readAvailable() } catch let failure as AdminFailure where failure.code == .unavailable {
+      return []
+    }
+    for event in events where event.event == "registered" {
+      guard network == nil && request.hostCapture == nil || event.isCaptured == true else {
+        throw CommandFailure("node \(event.node) is of an earlier version that captures no calls: upgrade it first")
+      }
+      registration = event
+      request.outboundPort = event.outboundPort
+      request.outboundAddress = event.outboundAddress
+    }
+    return events
+  }
+}
+
+extension WorkloadEventLine {
+  /// For a command that runs as the registered workload.
+  func environment(workloadSocket: String, user: HostUser?) -> [String: String] {
+    var environment = currentEnvironment()
+    // A proxy of the caller's would lead past the mesh.
+    environment["http_proxy"] = nil
+    if let path = realpath(workloadSocket, nil) {
+      environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(String(cString: path))"
+      free(path)
+    }
+    environment["MESH_NODE"] = node
+    environment["MESH_WORKLOAD"] = workload
+    if let user {
+      environment["HOME"] = user.home
+      environment["USER"] = user.name
+      environment["LOGNAME"] = user.name
+    }
+    return environment
+  }
+}
