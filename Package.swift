@@ -270,7 +270,7 @@ let package = Package(
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
-  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport",
+  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

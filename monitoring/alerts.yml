@@ -115,6 +115,17 @@ groups:
         annotations:
           summary: "{{ $labels.filter }} fails at {{ $labels.workload }}; requests pass a script that fails"
           action: mesh-node top
+      # The clients of gateways (source "unknown") and rate limits are refused as a matter of course.
+      - alert: MeshRefusesCalls
+        expr: >-
+          sum by (source_namespace, source, destination_namespace, destination, reason) (
+          rate(mesh_refusals_total{source!="unknown", reason!="rate_limited"}[5m])
+          or rate(mesh_refusals_total{reason="filter_failed"}[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mesh refuses calls from {{ $labels.source }} to {{ $labels.destination }} ({{ $labels.reason }})"
+          action: mesh-node explain --latest
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

@@ -13,4 +13,6 @@ public enum CaptureLimits {
   /// How long a node keeps the rules of its previous process for workloads that have not registered again. They try four times a
   /// second, and may wait ten seconds for a certificate.
   public static let takeoverTimeout: Duration = .seconds(30)
+  /// Pairs of an address and a STRICT port whose resets the kernel counts between two readings; further ones are reset uncounted.
+  static let resetCallersMax = 1_024
 }

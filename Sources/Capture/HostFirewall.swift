@@ -50,6 +50,11 @@ public final class HostFirewall {
 
   public func hasBaseTable() throws(CaptureError) -> Bool { try nftables.tableNames().contains(HostRules.baseTableName) }
 
+  /// The resets since the last time.
+  public func takeStrictResets() -> [StrictResets] {
+    [ownedName, HostRules.baseTableName].flatMap { StrictResets.take(from: $0, nftables) }
+  }
+
   /// Removes the base table and the routes. The owned table goes with this object.
   public func clear() throws(CaptureError) { try Self.removeLastingParts(nftables) }
 

@@ -8,7 +8,7 @@ public struct CapturedWorkload: Hashable, Sendable {
   /// Its connections and DNS queries are redirected here.
   public let outboundPort: UInt16
   /// Those of its inbound ports on which a PeerAuthentication demands mutual TLS.
-  let strictPorts: [UInt16]
+  public let strictPorts: [UInt16]
   /// Where its Sidecar's egress listeners are open.
   let egressListeners: [SocketAddress]
   /// False while its control group does not exist: nftables would refuse a rule that names it.
@@ -57,7 +57,9 @@ public struct HostRules: Sendable {
       Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
       Chain("replies", .reroute, inbound.output + markReplies),
     ]
-    let table = PacketTable(name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked)
+    let table = PacketTable(
+      name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked,
+      sets: StrictResets.declarations)
     return Ruleset(table: table, inbound: inbound)
   }
 
@@ -84,7 +86,7 @@ public struct HostRules: Sendable {
       // After a running node has reinjected the connections that TPROXY missed.
       Chain("closed_inbound", .beforeDelivery, inbound),
     ]
-    return PacketTable(name: Self.baseTableName, isOwned: false, chains: refusals + hooked)
+    return PacketTable(name: Self.baseTableName, isOwned: false, chains: refusals + hooked, sets: StrictResets.declarations)
   }
 
   private func redirection(of workload: CapturedWorkload) -> Chain {
@@ -111,7 +113,7 @@ public struct HostRules: Sendable {
   }
 
   private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {
-    Rule.inbound(to: workload.strictPorts, workload.settings.exclusions, [Rule.reset])
+    Rule.inbound(to: workload.strictPorts, workload.settings.exclusions, StrictResets.counting + [Rule.reset])
   }
 
   /// An application's replies to a transparent connection are addressed to another host: the mark routes them to the node.

@@ -27,9 +27,11 @@ struct PacketTable: Hashable, Sendable {
   /// It belongs to the netlink socket that loads it: nobody else can change it, and it goes with that socket.
   let isOwned: Bool
   let chains: [Chain]
+  /// Their elements outlast a replacement.
+  var sets = ""
 
   /// Creates the table, or appends to its chains.
-  var definition: String { "table \(family) \(name) {\n\(flags)\(chains.map(\.definition).joined())}\n" }
+  var definition: String { "table \(family) \(name) {\n\(flags)\(sets)\(chains.map(\.definition).joined())}\n" }
 
   /// The chains stay hooked: a packet meets either the old rules or the new ones, never neither.
   var replacement: String { "\(declaration)flush table \(family) \(name)\n\(definition)" }

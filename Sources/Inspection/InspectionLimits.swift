@@ -5,4 +5,8 @@ enum InspectionLimits {
   static let seriesCallsMax = 8_192
   /// Observations of one request id that are put in order: each is compared with each.
   static let storyMax = 500
+  /// Refused calls in a node's report, which is asked for each second, and in a table.
+  static let reportedRefusalsMax = 100
+  /// Sentences about refusals among the problems; one more stands for the rest.
+  static let refusalProblemsMax = 10
 }

@@ -264,6 +264,9 @@ public final class ProxyRuntime: Sendable {
       book.withLock { $0.serving })
   }
 
+  /// The calls that each worker has refused since the last time.
+  public func takeRefusals() async -> [RefusalCounts] { await collect { exchange(&$0.refusalCounts, with: RefusalCounts()) } }
+
   /// Istio's standard metrics of each worker.
   public func metricsReadings() async -> [MetricsReading] { await collect { $0.telemetry.metrics.reading } }
 

@@ -63,6 +63,13 @@ public enum TelemetryLimits {
   /// Calls in a node's answer, at 700 bytes at most: one remote call carries 4 MB.
   public static let reportedCallsMax = 4_096
 
+  /// Combinations of caller, service and reason whose refusals a node tells apart; later ones count as `other`. Each is a series.
+  static let refusedCallsMax = 1_000
+  /// From so many on, addresses and hosts outside the mesh count as `other`: a scanner must not take the room of workloads.
+  static let refusedOutsidersMax = 200
+  /// Bytes of a refusal's detail, and of a host that a client has asked for.
+  public static let refusalTextBytesMax = 160
+
   // Limits of exports to receivers of spans and log records.
 
   /// Bytes of one text that a client may have sent, such as `user-agent`; the rest is cut off.

@@ -38,6 +38,18 @@ import Testing
     #expect(throws: CaptureError.self) { try ControlGroup(path) }
   }
 
+  @Test func `resets are read from the listing of a set`() {
+    let listing = """
+      set reset_ip6 {
+        type ipv6_addr . inet_service
+        flags dynamic,timeout
+        elements = { fd00::7 . 81 counter packets 3 bytes 240 expires 59s868ms,
+               fd00::8 . 5432 expires 5s counter packets 1 bytes 80 }
+      }
+      """
+    #expect(StrictResets.all(in: listing).map { "\($0.address) \($0.port) \($0.count)" } == ["fd00::7 81 3", "fd00::8 5432 1"])
+  }
+
   @Test func `an application on loopback is not opened to other hosts`() throws {
     let exclusions = try Exclusions(outbound: ["80"], inbound: ["81, 10.0.0.0/8"])
     #expect(exclusions.capturedPorts(of: [80, 81], listeningAt: .loopback) == [])

@@ -51,7 +51,15 @@ struct MonitoringFilesTests {
             - {series: 'mesh_node_ready{node="n2"}', values: '0x20'}
             - {series: 'mesh_time_seconds{node="n1"}', values: '1+60x20'}
             - {series: 'mesh_time_seconds{node="n2"}', values: '3600+60x20'}
+            - {series: 'mesh_refusals_total{source="web",destination="db",reason="denied"}', values: '0+1x20'}
+            - {series: 'mesh_refusals_total{source="batch",destination="db",reason="denied"}', values: '4x20'}
+            - {series: 'mesh_refusals_total{source="unknown",destination="edge",reason="no_route"}', values: '0+9x20'}
           alert_rule_test:
+            - eval_time: 15m
+              alertname: MeshRefusesCalls
+              exp_alerts:
+                - exp_labels: {severity: warning, source: web, destination: db, reason: denied}
+                  exp_annotations: {summary: The mesh refuses calls from web to db (denied), action: mesh-node explain --latest}
             - eval_time: 15m
               alertname: MeshConnectionsFail
               exp_alerts:

@@ -38,6 +38,12 @@ extension ProcessTests {
       #expect(try cluster.command(["apply", "--wait", "-f", file], node: "n1").status == 0)
       for node in ["n1", "n2"] { #expect(try cluster.get("/details/7", through: node).status == 200) }
       #expect(try cluster.get("/details", through: "n1").status == 403)
+      let latest = try cluster.command(["explain", "--latest"], node: "n2").output
+      #expect(latest.contains(#/istio-system/istio-ingressgateway +default/details +denied +1 /#), "\(latest)")
+      try eventually("top to name the refusal") {
+        try cluster.command(["top"], node: "n2").output.contains(
+          "No ALLOW rule admits calls from istio-system/istio-ingressgateway")
+      }
 
       let stranger = ["explain", "--as", "default/bookinfo-ratings", "http://details:9080/details/0"]
       let explained = try cluster.command(stranger, node: "n1").output

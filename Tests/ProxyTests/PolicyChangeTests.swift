@@ -94,6 +94,8 @@ import Testing
       #expect(rest.contains(answer.end) && !rest.hasSuffix("0\r\n\r\n"), "\(rest)")
       try await eventually("the refusal to be written") { !lines.text.isEmpty }
       #expect(lines.text.split(separator: "\n").count == 1 && lines.text.contains("default/changed"), "\(lines.text)")
+      let parties = door == TestMesh.client ? "default/client to default/reviews" : "unknown to default/client"
+      #expect(await runtime.refusalLines() == ["1 denied: \(parties)"])
       await runtime.stop()
     }
   }

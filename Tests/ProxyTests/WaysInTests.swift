@@ -174,7 +174,7 @@ import Testing
       try await Task.sleep(for: .milliseconds(5))
       counts = Self.counts(await runtime.statistics(), spoken)
     }
-    metrics?.take(await runtime.statistics())
+    metrics?.take(await runtime.statistics(), refusals: await runtime.refusalLines())
     await far.stop()
     await runtime.stop()
     return (result, counts)
@@ -182,9 +182,10 @@ import Testing
 
   /// What the workload's node showed at last.
   final class SeenMetrics: Sendable {
-    private let seen = Mutex<[MetricFamily]>([])
-    func take(_ statistics: ProxyStatistics) { seen.withLock { $0 = statistics.metrics } }
-    var families: [MetricFamily] { seen.withLock { $0 } }
+    private let seen = Mutex<(families: [MetricFamily], refusals: [String])>(([], []))
+    func take(_ statistics: ProxyStatistics, refusals: [String]) { seen.withLock { $0 = (statistics.metrics, refusals) } }
+    var families: [MetricFamily] { seen.withLock { $0.families } }
+    var refusals: [String] { seen.withLock { $0.refusals } }
   }
 
   private static func counts(_ statistics: ProxyStatistics, _ spoken: PortProtocol) -> [Count: Int] {

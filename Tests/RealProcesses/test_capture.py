@@ -184,6 +184,9 @@ def test_strict_ports_refuse_plain_text_also_without_a_node(lab):
         assert is_refused(outside_tries(f"{N1}:8000")) and is_refused(outside_tries(f"[{N1_V6}]:8000"))
         assert web_calls(lab, "api:9000")["identity"] == "web"
         assert "STRICT does not hold" not in lab.n1.text("mesh-node status")
+        refusals = lab.n2.json("mesh-node explain --latest -o json")["refusals"]
+        assert {OUTSIDE, OUTSIDE_V6} <= {r["source"] for r in refusals if (r["destination"], r["reason"]) == ("default/web", "mtls_required")}
+        eventually(lambda: "STRICT mutual TLS refuses plaintext calls" in lab.n2.text("mesh-node top"), "top names the resets")
         lab.n1.run("systemctl stop mesh-node")
         assert lab.n1.tables() == ["mesh_base"]
         assert is_refused(outside_tries(f"{N1}:8000"))

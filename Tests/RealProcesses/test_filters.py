@@ -303,6 +303,7 @@ def test_lua_changes_messages_calls_and_answers(site):
                 same((answer.seen["x-lua"], answer.headers["x-method"]), ("YQ==HTTP", "POST"))
             answer = site.ask(path, x_stop="1")
             same((answer.status, answer.body, answer.headers["x-why"]), (418, b"stopped", "tea"))
+    assert 'reason="filter_denied"' in site.metrics("n1") + site.metrics("n2")
 
 
 def test_a_response_that_is_cut_while_a_filter_holds_it_becomes_an_error(site):

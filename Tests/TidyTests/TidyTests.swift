@@ -190,7 +190,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
-        "FoundationEssentials", "TestSupport", "Dispatch",
+        "FoundationEssentials", "TestSupport", "Dispatch", "Capture",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),

@@ -93,6 +93,7 @@ actor OverviewCache {
     facts.isQuorumLost = !view.quorum.isReachable
     facts.missing = traffic.missingDestinations.sorted { ($0.service, $0.destination) < ($1.service, $1.destination) }
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
+    facts.refusals = traffic.refusals
     facts.ejected = traffic.ejected
     facts.certificates = traffic.certificateNotes.map { ($0.text, $0.hasEnded) }.sorted { $0.0 < $1.0 }
     facts.changes = traffic.events.compactMap { event in

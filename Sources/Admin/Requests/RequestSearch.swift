@@ -1,3 +1,4 @@
+import Cluster
 import Inspection
 import MeshActors
 import Primitives
@@ -7,8 +8,12 @@ import Traffic
 /// Asks all nodes for requests that have been.
 struct RequestSearch {
   private let fanOut: ProxyFanOut
+  private let clock: WallClock
 
-  init(node: NodeServices) { fanOut = ProxyFanOut(cluster: node.cluster, system: node.system) }
+  init(node: NodeServices) {
+    fanOut = ProxyFanOut(cluster: node.cluster, system: node.system)
+    clock = node.clock
+  }
 
   /// - Parameter query: `id` of the request, or of its trace.
   func pastRequest(_ query: QueryParameters) async throws -> PastRequestAnswer {
@@ -29,9 +34,21 @@ struct RequestSearch {
   func latestRequests(_ query: QueryParameters) async throws -> LatestRequestsAnswer {
     let question = PastRequestQuestion(
       service: query["service"], isFailed: query["all"] != "true", limit: PastRequestLimits.listedMax)
+    async let refused = refusals(of: question.service)
     let (seen, missing) = await self.latest(question)
     return LatestRequestsAnswer(
-      requests: seen.oneForEachCall.prefix(PastRequestLimits.listedMax).map(RequestLine.init), missing: missing)
+      requests: seen.oneForEachCall.prefix(PastRequestLimits.listedMax).map(RequestLine.init), missing: missing,
+      refusals: await refused)
+  }
+
+  private func refusals(of service: String?) async -> [RefusalInfo] {
+    let outcome = await fanOut.ask(within: .seconds(5), unless: "its version counts no refusals") { proxy in
+      var question = TrafficQuestion()
+      question.refusals = true
+      return try await proxy.traffic(question).refusals ?? []
+    }
+    let wanted = outcome.answers.values.joined().filter { [nil, $0.call.service.id, $0.call.service.name].contains(service) }
+    return RecentRefusal.merged(wanted).map { RefusalInfo($0, at: clock.milliseconds()) }
   }
 
   func story(of id: String) async -> (RequestStory, missing: [MissingNode]) {

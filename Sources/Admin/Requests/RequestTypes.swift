@@ -62,6 +62,8 @@ public struct PastRequestAnswer: Codable, Sendable, Hashable {
 public struct LatestRequestsAnswer: Codable, Sendable, Hashable {
   public var requests: [RequestLine]
   public var missing: [MissingNode]
+  /// Also those without a request id: connections, and bytes that are no request. nil from nodes that do not count them.
+  public var refusals: [RefusalInfo]?
 }
 
 /// Files of a report about one node (`diagnose`).

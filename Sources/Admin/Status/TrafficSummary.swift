@@ -1,6 +1,7 @@
 import Inspection
 import MeshActors
 import Primitives
+import Telemetry
 
 /// Gives `top` and `edges` the numbers that the dashboard shows.
 struct TrafficSummary {
@@ -32,7 +33,8 @@ struct TrafficSummary {
           failedPercent: DashboardTable.short(line.flow.numbers.failedShare * 100),
           p50Milliseconds: line.flow.p50.map(DashboardTable.short), p99Milliseconds: line.flow.p99.map(DashboardTable.short),
           mutualTLS: !line.isOpen)
-      }, missing: Dictionary(uniqueKeysWithValues: overview.traffic.silent.map { ($0.key.string, $0.value) }))
+      }, missing: Dictionary(uniqueKeysWithValues: overview.traffic.silent.map { ($0.key.string, $0.value) }),
+      refusals: overview.traffic.refusals.map { RefusalInfo($0, at: overview.traffic.time) })
   }
 
   private static func word(_ level: HealthLevel) -> String {
@@ -41,5 +43,15 @@ struct TrafficSummary {
     case .atRisk: "warning"
     case .failing: "error"
     }
+  }
+}
+
+extension RefusalInfo {
+  /// - Parameter now: in milliseconds since 1970.
+  init(_ refusal: RecentRefusal, at now: UInt64) {
+    self.init(
+      source: refusal.call.caller.id, destination: refusal.call.service.id, reason: refusal.call.reason.rawValue,
+      detail: refusal.detail, count: refusal.count, lastMinute: refusal.lastMinute,
+      last: AdminTime.text(milliseconds: now - min(now, refusal.sinceLast)))
   }
 }

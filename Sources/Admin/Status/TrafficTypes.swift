@@ -6,6 +6,23 @@ public struct TrafficInfo: Codable, Sendable, Hashable {
   public var edges: [EdgeTraffic]
   /// Live nodes whose numbers are missing, each with the reason.
   public var missing: [String: String]
+  /// nil from nodes that do not count them.
+  public var refusals: [RefusalInfo]?
+}
+
+/// Calls of one caller to one service that the mesh itself has refused in the last 15 minutes.
+public struct RefusalInfo: Codable, Sendable, Hashable {
+  /// `namespace/name`, an address outside the mesh, `unknown` for the clients of a gateway, or `other` beyond the limit.
+  public var source: String
+  /// `namespace/name`, or a host that the mesh does not know.
+  public var destination: String
+  /// As the label of `mesh_refusals_total`.
+  public var reason: String
+  public var detail: String
+  public var count: UInt64
+  public var lastMinute: UInt64
+  /// RFC 3339; up to 10 s late.
+  public var last: String
 }
 
 public struct ProblemInfo: Codable, Sendable, Hashable {

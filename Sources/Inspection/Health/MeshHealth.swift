@@ -1,4 +1,5 @@
 import Primitives
+import Telemetry
 
 /// The problems of the mesh, causes first. Every node comes to the same judgement of the same facts.
 public struct MeshHealth: Sendable {
@@ -84,6 +85,7 @@ public struct MeshHealth: Sendable {
     public var certificates: [(note: String, hasEnded: Bool)] = []
     /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
     public var openGuards: [(object: String, reason: String)] = []
+    public var refusals: [RecentRefusal] = []
     /// Oldest first.
     public var changes: [Change] = []
     /// The problems of the previous judgement. A problem without a known start keeps the start that it had there.
@@ -107,7 +109,9 @@ public struct MeshHealth: Sendable {
     judgeNodes()
     judgeDestinations()
     judgeEndpoints()
+    let causes = problems.count
     judgeCalls()
+    judgeRefusals(insertingAt: causes)
     judgeCertificates()
     judgeGuards()
   }
@@ -124,7 +128,7 @@ public struct MeshHealth: Sendable {
     "\(view)?\(name)=\(PercentEscape.encoded(value))"
   }
 
-  private static func list(_ names: [String]) -> String {
+  static func list(_ names: [String]) -> String {
     guard names.count > 1, let last = names.last else { return names.first ?? "" }
     return names.count > 4
       ? "\(names.prefix(3).joined(separator: ", ")) and \(names.count - 3) more"
@@ -218,6 +222,9 @@ public struct MeshHealth: Sendable {
       }
       var flow = CallFlow()
       for line in graph.services[service].callers where lines[line] == .failing { flow.add(graph.lines[line].flow) }
+      // The caller's node sees a denied connection as one that failed. The sentence about the refusal says why.
+      let denied = facts.refusals.filter { $0.call.service.id == party.id && $0.call.reason == .denied }
+      if flow.fault?.status == 0, denied.reduce(0, { $0 &+ $1.lastMinute }) > flow.minute.failures / 2 { continue }
       let change = change(before: flow.failingSince)
       let after = change.map { ", since revision \($0.revision)" } ?? ""
       say(
@@ -234,6 +241,33 @@ public struct MeshHealth: Sendable {
       say(
         .atRisk, since: nil, "\(party.name) is slow: p99 is \(Self.time(flow.p99 ?? 0))\(before)",
         Self.link("service", "name", party.id), service: service)
+    }
+  }
+
+  /// - Parameter place: among the problems. Refusals stand before failing calls, which they often cause.
+  private mutating func judgeRefusals(insertingAt place: Int) {
+    let (findings, first) = (RefusalFinding.all(in: facts.refusals), problems.count)
+    for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
+      let service = graph.index(of: finding.service.id)
+      say(
+        finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
+        service == nil ? "map" : Self.link("service", "name", finding.service.id), service: service)
+    }
+    let more = findings.dropFirst(InspectionLimits.refusalProblemsMax)
+    if let level = more.first?.level {
+      say(level, since: nil, "The mesh refuses further calls; mesh-node top lists them", "map")
+    }
+    let grave = first..<(first + problems[first...].count { $0.level == .failing })
+    let moved = Array(problems[grave])
+    problems.removeSubrange(grave)
+    problems.insert(contentsOf: moved, at: place)
+    for refusal in facts.refusals where refusal.lastMinute > 0 {
+      guard let service = graph.index(of: refusal.call.service.id) else { continue }
+      let (level, caller) = (RefusalFinding.level(of: refusal), graph.index(of: refusal.call.caller.id))
+      services[service] = max(services[service], level)
+      for line in graph.services[service].callers where graph.lines[line].from == caller {
+        lines[line] = max(lines[line], level)
+      }
     }
   }
 
@@ -263,7 +297,8 @@ public struct MeshHealth: Sendable {
       (.upstreamRequestTimeout, "it takes longer than the timeout"), (.upstreamConnectionFailure, "connecting to it fails"),
       (.upstreamConnectionTermination, "it ends connections without an answer"),
       (.upstreamRemoteReset, "it resets requests"), (.dnsResolutionFailed, "its name cannot be resolved"),
-      (.overloadManager, "its node has reached a limit"),
+      (.overloadManager, "its node has reached a limit"), (.upstreamProtocolError, "its responses are not valid HTTP"),
+      (.noRouteFound, "no route matches"),
     ]
     return known.first { fault.flags.contains($0.0) }?.1 ?? "it answers with \(fault.status)"
   }

@@ -78,6 +78,11 @@ public actor HostCapture {
     throw MeshError(.unavailable, "node \(node) is starting or stopping")
   }
 
+  public func takeStrictResets() -> [StrictResets] {
+    guard !DescriptorStore.shared.isFrozen, wanted.contains(where: { !$0.strictPorts.isEmpty }) else { return [] }
+    return firewall?.takeStrictResets() ?? []
+  }
+
   /// The node stops for good: applications go direct from here on, as far as the base table lets them.
   public func stop() {
     isStopped = true

@@ -85,7 +85,7 @@ actor NodeRuntime {
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
-    ownTraffic = TrafficRecorder(proxy: proxy, clock: clock)
+    ownTraffic = TrafficRecorder(proxy: proxy, capture: snapshots.hostCapture, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
     adminState = AdminState(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
     modules = parts.modules(system, cluster, for: proxy, on: loop)

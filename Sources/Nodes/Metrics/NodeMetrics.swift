@@ -17,7 +17,7 @@ struct NodeMetrics {
   func families() async -> [MetricFamily] {
     let statistics = await node.proxy.statistics()
     return own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
-      certificates(await node.certificates)
+      certificates(await node.certificates), await node.ownTraffic.refusalMetric(),
     ]
       + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
   }

@@ -1,4 +1,5 @@
 import SnapshotModel
+import Telemetry
 import Traffic
 
 enum StepResult {
@@ -159,16 +160,30 @@ final class AdmissionPipeline {
 
   // MARK: Records
 
-  /// Every step's refusal ends here: the audit log, the dry-run counts, the record of calls and the workload's metrics learn of it.
   private func refuse(_ subject: some AdmissionSubject, with refusal: Admission.Refusal) {
     if refusal.denial != nil { trace(refusal, of: subject) }
-    switch point.kind {
-    case .gateway(let index) where cursor.steps.contains(.callRecord):
-      subject.recordCall(atGateway: index, isRefused: refusal.isDenial)
-    case .workload: subject.inboundAdmission?.refuse(with: refusal)
-    case .gateway, .outbound, .route, .egress: break
-    }
+    Self.record(refusal, of: subject, at: point.kind)
     subject.refused(by: refusal, at: point.kind)
+  }
+
+  /// Every refusal ends here: that of a step, a filter's own reply, and the end of an open stream. The counts of refusals, the record
+  /// of calls and the workload's metrics learn of it.
+  ///
+  /// - Parameter point: nil for a network filter, which runs after all steps.
+  static func record(_ refusal: Admission.Refusal, of subject: some AdmissionSubject, at point: EnforcementPoint.Kind?) {
+    var ends = subject.ends
+    switch point {
+    case .gateway(let index):
+      if subject.pipeline?.cursor.steps.contains(.callRecord) == true {
+        subject.recordCall(atGateway: index, isRefused: refusal.isDenial)
+      }
+      (ends.target, ends.service) = (nil, nil)
+    case .workload: subject.inboundAdmission?.refuse(with: refusal)
+    case .outbound, .route, .egress, nil: break
+    }
+    // A connection that may turn out to carry requests is counted when it ends without any.
+    guard !refusal.mayAdmitRequests, let reason = RefusedCall.Reason(ofAdmission: refusal.answer) else { return }
+    subject.worker.refusals.count(reason, refusal.answer.details, ends, in: subject.state)
   }
 
   /// Keeps a decision of authorization policies, where the audit log or a policy wants that.

@@ -13,6 +13,7 @@ protocol AdmissionSubject: AnyObject {
   var sourceLocal: Int? { get }
   /// From a ClientHello that passes through.
   var serverName: [UInt8]? { get }
+  var ends: CallEnds { get }
   var pipeline: AdmissionPipeline? { get set }
   var inboundAdmission: InboundAdmission? { get set }
 

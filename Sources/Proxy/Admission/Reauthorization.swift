@@ -29,7 +29,7 @@ enum Reauthorization {
     var claims: VerifiedClaims?
   }
 
-  /// Nil when the stream may stay. A refusal is written to the audit log.
+  /// Nil when the stream may stay. Otherwise the refusal is recorded, and the stream has to end.
   static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
     judge(stream, gateway(of: stream, in: new)) ?? judge(stream, workload(of: stream, in: new))
       ?? judge(stream, egress(of: stream, in: new))
@@ -41,12 +41,14 @@ enum Reauthorization {
       passage.point.call(
         passage.request.map { InboundRequest($0) }, of: stream, claims: passage.policies.trusted(passage.claims))
     }
-    guard let refusal = passage.policies.refusal(ofAdmittedBy: passage.before, call),
+    guard var refusal = passage.policies.refusal(ofAdmittedBy: passage.before, call),
       refusal.denial?.action != .custom || stream.isLongLived
     else { return nil }
     if let denial = refusal.denial {
       stream.worker.audit.write(denial, of: call(), at: DecisionTrace.Place(passage.point, calledBy: stream.sourceLocal))
     }
+    refusal.mayAdmitRequests = false
+    AdmissionPipeline.record(refusal, of: stream, at: passage.point.kind)
     return refusal
   }
 

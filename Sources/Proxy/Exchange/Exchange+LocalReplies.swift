@@ -13,6 +13,7 @@ extension Exchange {
     guard phase != .idle, phase != .responding, phase != .tunnel, let client else { return }
     dropUpstream()
     worker.counters.localReplies += 1
+    countRefusal(answer.answer)
     info.status = answer.answer.status
     info.flags.formUnion(answer.answer.flags)
     info.details = answer.answer.details

@@ -12,10 +12,7 @@ extension Exchange: OpenStream {
     else {
       return
     }
-    guard phase == .responding || phase == .tunnel else {
-      inboundAdmission?.refuse(with: refusal)
-      return reply(ProxyReply(refusal))
-    }
+    guard phase == .responding || phase == .tunnel else { return reply(ProxyReply(refusal)) }
     dropUpstream()
     info.flags.formUnion(refusal.answer.flags)
     info.details = refusal.answer.details

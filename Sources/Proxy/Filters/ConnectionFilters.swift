@@ -9,7 +9,7 @@ import Traffic
 protocol FilteredConnection: AnyObject {
   var attributes: any CallAttributes { get }
   /// A filter has closed it, or has failed.
-  func filtersEnded(_ details: String)
+  func filtersEnded(with refusal: Admission.Refusal)
 }
 
 /// Puts a filter chain between the two ends of a connection and their relay.
@@ -48,8 +48,7 @@ final class ConnectionFilters: FilterChainOwner {
   }
 
   func chainInterrupted(by interruption: FilterChain.Interruption) {
-    let details = if case .reply(let refusal) = interruption { refusal.answer.details } else { "filter_reset" }
-    connection.filtersEnded(details)
+    connection.filtersEnded(with: interruption.refusal)
   }
 
   var attributes: (any CallAttributes)? { connection.attributes }

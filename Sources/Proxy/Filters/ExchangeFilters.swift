@@ -57,11 +57,12 @@ final class ExchangeFilters: FilterChainOwner {
   }
 
   func chainInterrupted(by interruption: FilterChain.Interruption) {
+    AdmissionPipeline.record(interruption.refusal, of: exchange, at: exchange.pipeline?.point.kind)
     if case .reply(let refusal) = interruption, responseFraming == nil, exchange.phase != .tunnel {
       exchange.phase = .deciding
       exchange.reply(ProxyReply(refusal))
     } else {
-      exchange.info.details = if case .reply(let refusal) = interruption { refusal.answer.details } else { "filter_reset" }
+      exchange.info.details = interruption.refusal.answer.details
       exchange.dropUpstream()
       exchange.finish()
       exchange.client?.abort()

@@ -3,6 +3,7 @@ import Networking
 import Primitives
 import SnapshotModel
 import Telemetry
+import Traffic
 
 /// A client's connection that passes network filters before it is read as HTTP. The HTTP server gets one of a pair of sockets, so
 /// that it needs to know nothing of them.
@@ -77,7 +78,14 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   }
 
   var attributes: any CallAttributes { CallerAttributes(caller, worker) }
-  func filtersEnded(_ details: String) { close() }
+
+  func filtersEnded(with refusal: Admission.Refusal) {
+    if let reason = RefusedCall.Reason(ofAdmission: refusal.answer) {
+      worker.refusals.count(reason, refusal.answer.details, from: caller, in: worker.state)
+    }
+    close()
+  }
+
   func relayMoved() { lastMoved = worker.loop.now }
   func relayEnded(_ ending: TCPRelay.Ending) { finish() }
 

@@ -144,3 +144,10 @@ extension Admission.Refusal {
   static let filterNotLoaded = Self(status: 403, details: "filter_not_loaded")
   static let invalidFilterOutput = Self(status: 500, details: "filter_made_invalid_message")
 }
+
+extension FilterChain.Interruption {
+  /// As logs and counts have it.
+  var refusal: Admission.Refusal {
+    if case .reply(let refusal) = self { refusal } else { Admission.Refusal(status: 403, details: "filter_reset") }
+  }
+}

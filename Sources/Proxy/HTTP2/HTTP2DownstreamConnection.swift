@@ -2,6 +2,7 @@ import HTTP2
 import HTTPCodec
 import Networking
 import Primitives
+import Telemetry
 
 /// One HTTP/2 connection from a client, or from another node: every stream is a request with an exchange of its own.
 final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
@@ -197,5 +198,8 @@ extension HTTP2DownstreamConnection: HTTP2CarrierOwner {
 
   func carrier(_ carrier: HTTP2Carrier, lost reason: HTTP2CarrierEnd) { ended() }
 
-  func carrier(_ carrier: HTTP2Carrier, failed error: HTTP2Error) { worker.counters.http2Errors += 1 }
+  func carrier(_ carrier: HTTP2Carrier, failed error: HTTP2Error) {
+    worker.counters.http2Errors += 1
+    worker.refusals.count(.protocolError, "HTTP/2: \(error)", from: caller, in: worker.state)
+  }
 }

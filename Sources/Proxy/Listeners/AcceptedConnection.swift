@@ -4,6 +4,7 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// A connection that is accepted and whose protocol is not known yet: reads a PROXY header where one has to stand, looks
@@ -136,7 +137,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     case .tcp(_, let host): forward(host, own.port)
     case .tls: forward("", own.port)
     case .inbound(let speaks, _, let tls):
-      if port.demandsMutualTLS { return fail("a PeerAuthentication demands mutual TLS on port \(own.port)") }
+      if port.demandsMutualTLS {
+        worker.refusals.count(.mutualTLSRequired, "closed at port \(own.port)", from: caller, in: state)
+        return fail("a PeerAuthentication demands mutual TLS on port \(own.port)")
+      }
       if tls != nil, stream == nil {
         return beginTLS(
           state.tls.gatewayContexts.workloads[port.listener.kind], missing: "the Sidecar's `tls` has no certificate")

@@ -5,8 +5,9 @@ import Traffic
 extension TCPForwarding: FilteredConnection {
   var attributes: any CallAttributes { ConnectionAttributes(self) }
 
-  func filtersEnded(_ details: String) {
-    termination = details
+  func filtersEnded(with refusal: Admission.Refusal) {
+    AdmissionPipeline.record(refusal, of: self, at: nil)
+    termination = refusal.answer.details
     close()
   }
 

@@ -21,6 +21,7 @@ extension TCPForwarding {
     if routeInput.sourceLocal != nil { worker.telemetry.record(sourceHop, state, events) { ConnectionAttributes(self) } }
     if let workloadHop { worker.telemetry.record(workloadHop, state, events) { ConnectionAttributes(self) } }
     if opened &+ closed > 0, worker.kept.isTapped { ConnectionTap(forwarding: self).tell(isEnd: closed > 0) }
+    if closed > 0 { countRefusal() }
     guard opened > 0 else { return }
     if let workloadHop { noteAtWorkload(workloadHop) }
     guard let pipeline else { return }

@@ -1,4 +1,6 @@
 import Primitives
+import SnapshotModel
+import Telemetry
 import Traffic
 
 extension TCPForwarding {
@@ -12,6 +14,23 @@ extension TCPForwarding {
     init(_ refusal: Admission.Refusal) {
       self =
         refusal.answer.flags.contains(.upstreamOverflow) ? .overflow : refusal.mayAdmitRequests ? .deniedUnlessHTTP : .denied
+    }
+  }
+
+  var ends: CallEnds {
+    var ends = CallEnds(downstream: caller, source: routeInput.source, target: inboundAdmission?.target, service: calledService)
+    if case .inbound(let target) = routeInput.way { ends.target = ends.target ?? target }
+    ends.host = routeInput.request.serverName ?? routeInput.request.host
+    return ends
+  }
+
+  /// Counts the refusals that are final only when the connection ends without a request. `AdmissionPipeline.record` counts the others.
+  func countRefusal() {
+    if refusal == .deniedUnlessHTTP {
+      worker.refusals.count(.denied, termination, ends, in: state)
+    } else if plan == .blackHole || flags.contains(.noRouteFound) {
+      worker.refusals.count(
+        plan == .blackHole ? .registryOnly : .noRoute, "TCP port \(routeInput.request.port)", ends, in: state)
     }
   }
 }

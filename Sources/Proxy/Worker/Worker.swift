@@ -51,6 +51,7 @@ final class Worker: TurnHandler {
   var dryRuns = DryRunTelemetry()
   private(set) lazy var audit = AuditTrail(of: self)
   var kept = KeptRequests()
+  var refusalCounts = RefusalCounts()
   var counters = ProxyCounters()
   var random: SeededGenerator
   var tokens = TokenVerifier()
@@ -71,6 +72,7 @@ final class Worker: TurnHandler {
   private(set) lazy var filters = WorkerFilters(of: self)
 
   var calls: CallRecorder { CallRecorder(worker: self) }
+  var refusals: RefusalRecorder { RefusalRecorder(worker: self) }
   var spans: SpanFactory { SpanFactory(worker: self) }
   var connector: UpstreamConnector { UpstreamConnector(worker: self) }
 

@@ -26,7 +26,7 @@ extension Command {
       .value("header", short: "H", "NAME=VALUE", "a request header, also written as curl takes it; repeatable"),
       .value("token", "JWT", "a bearer token of the request, or @FILE to read it from"),
       .value("namespace", short: "n", "NAME", "namespace of the sender (default: default)"),
-      .flag("latest", "list the latest requests that have failed, with their ids"),
+      .flag("latest", "list the latest requests that have failed, with their ids, and the calls that the mesh has refused"),
     ]
   ) { arguments in
     if arguments.flag("latest") { return try listFailures(arguments) }
@@ -78,7 +78,9 @@ extension Command {
         table.row(
           one.clock, one.outcome, one.took, one.callerName, one.target, "\(one.method) \(one.path)", one.flags, one.id)
       }
-      return table.isEmpty ? ["no request has failed in the time that the nodes remember"] : table.lines
+      let refused = refusalLines(answer.refusals)
+      guard table.isEmpty else { return table.lines + refused }
+      return refused.isEmpty ? ["no request has failed in the time that the nodes remember"] : Array(refused.dropFirst())
     }
     warn(ofMissing: answer.missing)
     return .done

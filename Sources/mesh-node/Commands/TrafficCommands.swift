@@ -79,6 +79,12 @@ struct TrafficSelection {
     part.edges = info.edges.filter {
       isWanted($0.sourceNamespace, $0.source) || isWanted($0.destinationNamespace, $0.destination)
     }
+    part.refusals = info.refusals?.filter { refusal in
+      [refusal.source, refusal.destination].contains { id in
+        let words = id.split(separator: "/", maxSplits: 1).map(String.init)
+        return words.count == 2 ? isWanted(words[0], words[1]) : isWanted("", id)
+      }
+    }
     return part
   }
 }
@@ -87,7 +93,10 @@ private func topLines(_ info: TrafficInfo) -> [String] {
   var lines = info.problems.map { problem in
     "\(Terminal.state(problem.level)): \(Terminal.clean(problem.message)) (since \(problem.since))"
   }
-  if lines.isEmpty { lines = ["Nothing is wrong."] }
+  let refused = refusalLines(info.refusals)
+  if lines.isEmpty {
+    lines = [refused.isEmpty ? "Nothing is wrong." : "No problem now, but the mesh has refused calls earlier."]
+  }
   var table = Table("SERVICE", "NAMESPACE", "STATE", "REQUESTS", "FAILED", "P50", "P99", "ENDPOINTS", states: [2])
   func rank(_ service: ServiceTraffic) -> (Int, String, String) {
     (place(service.state, service.requestsPerSecond), service.namespace, service.name)
@@ -101,7 +110,7 @@ private func topLines(_ info: TrafficInfo) -> [String] {
   func edgeRank(_ edge: EdgeTraffic) -> (Int, String, String, String) {
     (place(edge.state, edge.requestsPerSecond), edge.sourceNamespace, edge.source, edge.destination)
   }
-  return lines + [""] + table.lines + [""] + edgeLines(info.edges.sorted { edgeRank($0) < edgeRank($1) })
+  return lines + refused + [""] + table.lines + [""] + edgeLines(info.edges.sorted { edgeRank($0) < edgeRank($1) })
 }
 
 /// Where a row stands: first what needs somebody, then what is busy. Numbers that move a little move no rows.

@@ -52,6 +52,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case nameQuestion = "name-question"
   case applicationMetrics = "application-metrics"
   case expression
+  case strictResets = "strict-resets"
   case traceContext = "trace-context"
   case exportAnswer = "export-answer"
 
@@ -109,6 +110,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .nameQuestion: fuzzNameQuestion(bytes)
     case .applicationMetrics: fuzzApplicationMetrics(bytes)
     case .expression: fuzzExpression(bytes)
+    case .strictResets: fuzzStrictResets(bytes)
     case .traceContext: fuzzTraceContext(bytes)
     case .exportAnswer: fuzzExportAnswer(bytes)
     }

@@ -15,6 +15,7 @@ public struct MeshTraffic: Sendable {
   /// By the nodes that send nothing there.
   public var ejected: [MeshHealth.Facts.EjectedEndpoint: [String]] = [:]
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
+  public var refusals: [RecentRefusal] = []
   public var certificateNotes: Set<CertificateNote> = []
   public var storageTroubles: [NodeName: String] = [:]
   /// `TrafficReport.problems`
@@ -30,6 +31,7 @@ public struct MeshTraffic: Sendable {
     if let recent = report.recent.flatMap({ try? RecentCalls(decoding: $0) }) { calls.add(recent, names, at: time) }
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
+    refusals += report.refusals ?? []
     certificateNotes.formUnion(report.certificateNotes ?? [])
     storageTroubles[node] = report.storageTrouble
     problems[node] = report.problems
@@ -116,6 +118,7 @@ public actor TrafficCollection {
       nodes[node] = known
       if let report = known.report { traffic.add(report, of: node, known.names) }
     }
+    traffic.refusals = RecentRefusal.merged(traffic.refusals)
     traffic.events = hasNews ? ClusterEvent.merged(nodes.values.map(\.events)) : last?.traffic.events ?? []
     last = (traffic, now)
     return traffic

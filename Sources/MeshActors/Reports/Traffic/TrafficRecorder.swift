@@ -9,6 +9,7 @@ import Telemetry
 /// Keeps who called whom from this node in the last 15 minutes, by what the workers count anyway, and what happened in the cluster.
 public actor TrafficRecorder {
   private let proxy: ProxyRuntime
+  private let capture: HostCapture
   private let clock: WallClock
   /// Tells this life's names from those of an earlier one.
   private let began: UInt64
@@ -16,6 +17,7 @@ public actor TrafficRecorder {
   private var received: CallSeries<String>
   /// By worker, the flows by their numbers.
   private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
+  private var refusals = RefusalHistory()
   private var record = ClusterRecord()
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
@@ -26,8 +28,9 @@ public actor TrafficRecorder {
   private var crashWatch: CrashWatch?
   private var storageTrouble: @Sendable () -> String? = { nil }
 
-  public init(proxy: ProxyRuntime, clock: WallClock) {
+  public init(proxy: ProxyRuntime, capture: HostCapture, clock: WallClock) {
     self.proxy = proxy
+    self.capture = capture
     self.clock = clock
     began = clock.milliseconds()
     let step = CallSeriesSteps.step(at: began).number
@@ -41,6 +44,7 @@ public actor TrafficRecorder {
       let (_, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
       try? await Task.sleep(for: .seconds(max(0.01, CallSeriesSteps.seconds - elapsed)))
       await read()
+      await readRefusals()
     }
   }
 
@@ -100,6 +104,12 @@ public actor TrafficRecorder {
   /// Seconds into a step after which a reading is of this one.
   private static let lateness = 0.5
 
+  /// Apart from `read`, whose pause would hide a refusal from somebody who asks right after it.
+  private func readRefusals() async {
+    let counts = await RefusalCounts(of: proxy.takeRefusals(), resets: capture.takeStrictResets(), in: proxy.snapshot)
+    refusals.add(counts, at: clock.milliseconds())
+  }
+
   private func add(_ change: MetricsReader.Change, _ flow: TrafficNames.Flow) {
     switch flow {
     case .sent(let call):
@@ -117,6 +127,11 @@ public actor TrafficRecorder {
 
   // MARK: Telling
 
+  public func refusalMetric() async -> MetricFamily {
+    await readRefusals()
+    return refusals.metric
+  }
+
   /// One script may fail at every workload, with another error on each worker; `status` has them all.
   private static let problemsMax = 5
 
@@ -128,6 +143,10 @@ public actor TrafficRecorder {
       let problems = await (crashWatch?.reasonsNotReady ?? []) + proxy.filterProblems()
       report.problems = Array(problems.prefix(Self.problemsMax))
       addRecent(to: &report, question)
+    }
+    if question.recent || question.refusals == true {
+      await readRefusals()
+      report.refusals = refusals.recent(at: clock.milliseconds())
     }
     if wantsReceived { report.received = receivedRequests(of: question.workloads.map(Set.init)) }
     if let id = question.history { report.history = history(of: id) }

@@ -15,6 +15,8 @@ public struct TrafficQuestion: Sendable, Codable {
   /// The number of the node's events that the caller has already.
   public var knownEvents: UInt64?
   public var certificates = false
+  /// They also come with `recent`.
+  public var refusals: Bool?
 
   public init() {}
 }
@@ -30,6 +32,7 @@ public struct TrafficReport: Sendable, Codable {
   public var received: [ReceivedRequests]?
   public var ejected: [MeshHealth.Facts.EjectedEndpoint]?
   public var missing: [MeshHealth.Facts.MissingDestination]?
+  public var refusals: [RecentRefusal]?
   /// Certificates that end soon.
   public var certificateNotes: [CertificateNote]?
   /// The reason why the node cannot store changes.

@@ -1,6 +1,7 @@
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// Serves connections to a workload's own port that TPROXY has delivered. Nodes come by the mesh port, so these callers have no identity.
@@ -10,10 +11,9 @@ struct CapturedInbound {
   func serve(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
     guard let original = socket.localAddress else { return }
     let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
-    guard let target = worker.state.capturedTarget(of: caller),
-      worker.state.policies[target.localWorkload]?.demandsMutualTLS(onPort: target.port) != true
-    else {
-      worker.counters.connectionsRefused += 1
+    guard let target = worker.state.capturedTarget(of: caller) else { return socket.resetOnClose() }
+    if worker.state.policies[target.localWorkload]?.demandsMutualTLS(onPort: target.port) == true {
+      worker.refusals.count(.mutualTLSRequired, "reset at port \(target.port)", from: caller, in: worker.state)
       return socket.resetOnClose()
     }
     let request = TCPRequest(host: [], port: target.port)

@@ -159,6 +159,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   var downstream: DownstreamConnectionInfo? { source.caller }
   var sourceLocal: Int? { source.local }
   var routedRequest: Exchange? { nil }
+  var ends: CallEnds {
+    CallEnds(source: source.workload, target: inboundAdmission?.target, service: state.snapshot.clusters[cluster].service)
+  }
 
   func run(_ due: [StreamFilter], in pipeline: AdmissionPipeline) {
     filters = CallFilters(due, head, body: body, claims: pipeline.workload.claims, on: worker) { [self] outcome in

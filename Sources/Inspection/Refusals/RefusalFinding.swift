@@ -1,0 +1,54 @@
+import Telemetry
+
+/// The calls to one service that the mesh has refused for one reason in the last minute.
+struct RefusalFinding {
+  let service: RefusedCall.Party
+  let reason: RefusedCall.Reason
+  /// Sorted by caller.
+  let refusals: [RecentRefusal]
+
+  /// The gravest first, and otherwise in an order that does not move with the numbers.
+  static func all(in refusals: [RecentRefusal]) -> [RefusalFinding] {
+    let groups = Dictionary(grouping: refusals.filter { $0.lastMinute > 0 }) {
+      RefusedCall(from: .other, to: $0.call.service, $0.call.reason)
+    }
+    return groups.map { key, refusals in
+      RefusalFinding(
+        service: key.service, reason: key.reason, refusals: refusals.sorted { $0.call.caller.id < $1.call.caller.id })
+    }.sorted { a, b in
+      a.level != b.level ? a.level > b.level : (a.service.id, a.reason.rawValue) < (b.service.id, b.reason.rawValue)
+    }
+  }
+
+  var level: HealthLevel { refusals.map(Self.level).max() ?? .atRisk }
+  /// Milliseconds since it began.
+  var age: UInt64 { refusals.map(\.sinceFirst).max() ?? 0 }
+
+  /// Rate limits and gateways turn clients away as a matter of course.
+  static func level(of refusal: RecentRefusal) -> HealthLevel {
+    let call = refusal.call
+    let isExpected = call.reason == .rateLimited || call.caller == .unknown && call.reason != .filterFailed
+    return isExpected || refusal.lastMinute < HealthRules.failuresMin ? .atRisk : .failing
+  }
+
+  var sentence: String {
+    let callers = MeshHealth.list(refusals.map { $0.call.caller == .unknown ? "clients" : name($0.call.caller) })
+    let calls = service == .unknown ? "calls from \(callers)" : "calls from \(callers) to \(service.name)"
+    let detail = refusals.min { $0.sinceLast < $1.sinceLast }?.detail ?? ""
+    return switch reason {
+    case .denied: detail.hasSuffix("[none]") ? "No ALLOW rule admits \(calls)" : "A policy denies \(calls) (\(detail))"
+    case .invalidToken: "A RequestAuthentication refuses the tokens of \(calls) (\(detail))"
+    case .mutualTLSRequired:
+      "STRICT mutual TLS refuses plaintext \(calls); bring the callers into the mesh, or make the port PERMISSIVE"
+    case .noRoute: "No route matches \(calls)"
+    case .registryOnly: "REGISTRY_ONLY blocks \(calls); a ServiceEntry admits them"
+    case .protocolError: "The mesh refuses \(calls) as invalid HTTP (\(detail))"
+    case .rateLimited: "A rate limit refuses \(calls)"
+    case .filterDenied: "A filter refuses \(calls) (\(detail))"
+    case .filterFailed: "A failing filter or authorizer refuses \(calls) (\(detail))"
+    default: "The mesh refuses \(calls) (\(reason.rawValue))"
+    }
+  }
+
+  private func name(_ caller: RefusedCall.Party) -> String { caller.namespace == service.namespace ? caller.name : caller.id }
+}

@@ -1,0 +1,103 @@
+import Networking
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+/// The ends of a call as far as they are known, by indices into the state that the call began with.
+struct CallEnds {
+  /// Nil where the mesh itself calls in the name of a workload.
+  var downstream: DownstreamConnectionInfo?
+  var source: WorkloadIndex?
+  var target: InboundTarget?
+  var service: Int?
+  /// As the client has asked for it.
+  var host: [UInt8] = []
+}
+
+/// Counts the calls that the mesh itself refuses, by caller and service.
+struct RefusalRecorder {
+  let worker: Worker
+
+  func count(_ reason: RefusedCall.Reason, _ detail: String, _ ends: CallEnds, in state: ServingState) {
+    let (caller, service) = parties(ends, state)
+    worker.refusalCounts.add(RefusedCall(from: caller, to: service, reason), detail: Self.cut(detail.utf8))
+  }
+
+  /// For a connection that has sent no valid request.
+  func count(_ reason: RefusedCall.Reason, _ detail: String, from caller: DownstreamConnectionInfo, in state: ServingState) {
+    var ends = CallEnds(downstream: caller, host: caller.destination?.host ?? [])
+    ends.target = caller.ownTarget(in: state) ?? caller.peer?.target(in: state)
+    if ends.target == nil, !caller.port.isMeshInbound, state.snapshot.localWorkloads.indices.contains(caller.port.localWorkload)
+    {
+      ends.source = state.snapshot.localWorkloads[caller.port.localWorkload].workload
+    }
+    count(reason, detail, ends, in: state)
+  }
+
+  private func parties(_ ends: CallEnds, _ state: ServingState) -> (caller: RefusedCall.Party, service: RefusedCall.Party) {
+    let snapshot = state.snapshot
+    let caller = ends.source.map(snapshot.party(ofWorkload:)) ?? ends.downstream.map(Self.party) ?? .unknown
+    if let target = ends.target {
+      let own = target.isNew ? worker.state.snapshot : snapshot
+      return (caller, own.party(ofLocal: target.localWorkload, service: target.service))
+    }
+    if let service = ends.service { return (caller, snapshot.party(ofService: service)) }
+    // The clients of a gateway are the whole internet, and so are the hosts that they ask for.
+    if ends.downstream?.port.isGateway == true { return (.unknown, caller) }
+    return (caller, ends.host.isEmpty ? .unknown : RefusedCall.Party(name: Self.cut(ends.host)))
+  }
+
+  private static func party(_ caller: DownstreamConnectionInfo) -> RefusedCall.Party {
+    guard let identity = caller.peer?.identity else {
+      return caller.address.ip.map { RefusedCall.Party(name: $0.unmapped.description) } ?? .unknown
+    }
+    guard let workload = identity.workload else { return RefusedCall.Party(name: cut(identity.description.utf8)) }
+    return RefusedCall.Party(namespace: workload.namespace, name: workload.serviceAccount)
+  }
+
+  private static func cut(_ text: some Collection<UInt8>) -> String {
+    String(decoding: text.prefix(TelemetryLimits.refusalTextBytesMax), as: UTF8.self)
+  }
+}
+
+extension MeshSnapshot {
+  /// A workload of this node, by the service that it was called as, if any.
+  public func party(ofLocal local: Int, service: Int?) -> RefusedCall.Party {
+    if let service { return party(ofService: service) }
+    return localWorkloads.indices.contains(local) ? party(ofWorkload: localWorkloads[local].workload) : .unknown
+  }
+
+  public func party(ofService index: Int) -> RefusedCall.Party {
+    guard services.indices.contains(index) else { return .unknown }
+    return RefusedCall.Party(namespace: services[index].namespace, name: services[index].name)
+  }
+
+  fileprivate func party(ofWorkload index: WorkloadIndex) -> RefusedCall.Party {
+    guard workloads.indices.contains(index) else { return .unknown }
+    let facts = workloads[index]
+    return RefusedCall.Party(
+      namespace: facts.namespace, name: facts.canonicalService.isEmpty ? facts.name : facts.canonicalService)
+  }
+}
+
+extension RefusedCall.Reason {
+  /// Nil for a redirect to a login, a filter's successful response, and for what counts as the service's failure, such as an overflow.
+  init?(ofAdmission answer: LocalReply) {
+    let failures = ["filter_failed", "filter_not_loaded", "filter_made_", "filters_need_", "ext_proc_error", "ext_authz_error"]
+    if answer.flags.contains(.rateLimited) {
+      self = .rateLimited
+    } else if answer.flags.contains(.rateLimitServiceError) || failures.contains(where: answer.details.hasPrefix) {
+      self = .filterFailed
+    } else if answer.status < 400 {
+      return nil
+    } else if answer.isDenial {
+      self =
+        answer.details.hasPrefix("jwt_") ? .invalidToken : answer.details.hasPrefix("mutual_") ? .mutualTLSRequired : .denied
+    } else if answer.flags.isEmpty {
+      self = .filterDenied
+    } else {
+      return nil
+    }
+  }
+}
