@@ -1,4 +1,4 @@
-# Scrapes every node of the mesh: any of them names all, now and later.
+# Scrapes every node of the mesh: any of them names all, now and later. On a host without a node, replace 127.0.0.1.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yml]

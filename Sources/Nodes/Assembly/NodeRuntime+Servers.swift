@@ -19,17 +19,28 @@ extension NodeRuntime {
     }
     serveWorkloadAPI()
     serveXDS()
-    for address in node.socketAddresses(port: file.ports.metrics) {
-      try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
-        await MetricsPage(node: self).answer(request, exchange)
-      }
-    }
+    for address in node.socketAddresses(port: file.ports.metrics) { try serveMetrics(at: address) }
+    serveMetricsOnLoopback()
     for address in node.socketAddresses(port: file.ports.health) {
       try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
         exchange.respond(await HealthPage(node: self).answer(request))
       }
     }
     serveDashboard()
+  }
+
+  private func serveMetrics(at address: SocketAddress) throws {
+    try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+      await MetricsPage(node: self).answer(request, exchange)
+    }
+  }
+
+  /// Lets one Prometheus configuration fit every host. Nodes on loopback addresses share a machine, where 127.0.0.1 may be another's.
+  private func serveMetricsOnLoopback() {
+    guard !node.ipAddresses.contains(where: \.isLoopback) else { return }
+    do {
+      try serveMetrics(at: SocketAddress(parsing: "127.0.0.1:\(file.ports.metrics)"))
+    } catch { log.warning("metrics are served at the node's address only: \(error)") }
   }
 
   /// Nothing that the mesh does needs it.
