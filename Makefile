@@ -46,8 +46,8 @@ build: libraries ## build the programs into .build/release
 	$(compile) -c release --static-swift-stdlib --product BookinfoDemo
 	@ln -sfn release .build/bin
 
-package: build ## the Debian package and its debug symbols, into .build/package
-	scripts/package $(RELEASE)/mesh-node .build/package
+package: build ## the Debian package, an apt repository, a tarball and checksums, into .build/package
+	scripts/release $(RELEASE)/mesh-node .build/package
 
 test: libraries ## lint, build, and run all suites and the rings; ends with a table: STAGES="name name"
 	$(stages) $(STAGES)
@@ -141,8 +141,8 @@ reload: $(BUILT) ## replace the processes of two nodes under load, also by progr
 upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
 	$(call rings,upgrade healing -s $(if $(FROM),--from="$(FROM)"))
 
-package-test: $(BUILT) ## install, join, upgrade, kill, remove and purge on three Debian hosts with systemd (root)
-	$(call rings,package hosts host_limits replacement)
+package-test: $(BUILT) ## install, join, upgrade, kill, remove and purge on hosts with systemd; Debian 12 and 13 (root)
+	$(call rings,package systems hosts host_limits replacement)
 
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))

@@ -1,11 +1,12 @@
-"""Debian 12 hosts with systemd as process 1, in namespaces of this machine. It needs root.
+"""Debian hosts with systemd as process 1, in namespaces of this machine. It needs root.
 
 A host has its own processes, network, mounts and control group. Its files are an overlay in memory. The kernel's settings
-are read-only for it, and it lacks the capabilities that act on the whole machine.
+are read-only for it but for those of its network, and it lacks the capabilities that act on the whole machine.
 """
 
 import contextlib
 import fcntl
+import hashlib
 import os
 import shutil
 import subprocess
@@ -14,8 +15,10 @@ import tempfile
 from mesh import eventually
 
 IMAGE = os.environ.get("MESH_DEBIAN_IMAGE", "/var/tmp/mesh-node-debian-12")
-PACKAGES = ("systemd,systemd-sysv,dbus,curl,iproute2,nftables,python3,procps,adduser,"
-            "libre2-9,libc-ares2,libyaml-0-2,libsqlite3-0,libnghttp2-14")
+IMAGE_13 = os.path.join(os.path.dirname(IMAGE), "mesh-node-debian-13")
+PACKAGES = "systemd,systemd-sysv,dbus,curl,iproute2,nftables,python3,procps,adduser,libyaml-0-2,libsqlite3-0,libnghttp2-14"
+# Earlier versions of the program need RE2's library.
+RELEASES = {IMAGE: ("bookworm", f"{PACKAGES},libc-ares2,libre2-9"), IMAGE_13: ("trixie", f"{PACKAGES},libcares2")}
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 CONFINED = ["setpriv", "--bounding-set",
             "-sys_module,-sys_time,-sys_boot,-sys_rawio,-sys_pacct,-syslog,-audit_control,-audit_read,-audit_write,-mac_admin,-wake_alarm"]
@@ -29,6 +32,7 @@ mount -t overlay -o "lowerdir=$image,upperdir=upper,workdir=work" overlay root; 
 if [ -d ../state ]; then mkdir -p var/lib/mesh; mount --bind ../state var/lib/mesh; fi
 mount -t proc proc proc
 for path in proc/sys proc/sysrq-trigger; do [ ! -e $path ] || mount --bind -o ro $path $path; done
+mount -t proc proc mnt; mount --bind mnt/sys/net proc/sys/net; umount mnt
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 for path in dev run; do mount -t tmpfs -o mode=755 tmpfs $path; done
@@ -48,6 +52,16 @@ mount --make-rshared /
 container=mesh-test exec "$@" /lib/systemd/systemd
 """
 
+ADD_PACKAGES = r"""
+cp -a "$1" "$2"; cd "$2"; shift 2
+cp --remove-destination /etc/resolv.conf /etc/hosts etc
+mount -t proc proc proc; mount --rbind /dev dev
+printf '#!/bin/sh\nexit 101\n' | install /dev/stdin usr/sbin/policy-rc.d
+add() { chroot . apt-get install -y -qq --no-install-recommends -o DPkg::Options::=--force-unsafe-io "$@"; }
+add "$@" || { chroot . apt-get update -qq; add "$@"; }
+rm -f usr/sbin/policy-rc.d var/cache/apt/archives/*.deb
+"""
+
 
 def control_group():
     """The directory of this process's group in the unified hierarchy."""
@@ -57,8 +71,13 @@ def control_group():
     return roots[0] + own[0] if roots and own else None
 
 
-def prepare():
-    """Makes the image unless it is there. Returns why no host can run on this machine, or None."""
+def image_with(packages, base=IMAGE):
+    """The path of the image that `prepare` makes for these arguments."""
+    return f"{base}-{hashlib.sha256(' '.join(packages).encode()).hexdigest()[:8]}" if packages else base
+
+
+def prepare(packages=(), base=IMAGE):
+    """Makes the image with these further packages unless it is there. Returns why no host can run on this machine, or None."""
     if os.geteuid() != 0:
         return "hosts in namespaces need root"
     if not control_group() or not os.access(control_group(), os.W_OK):
@@ -67,24 +86,34 @@ def prepare():
     lock = os.open(os.path.dirname(IMAGE), os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(IMAGE):
-            return make_image()
+        if not os.path.exists(base) and (reason := make_image(base)):
+            return reason
+        if os.lstat(base).st_uid != 0:
+            return f"{base} does not belong to root"
+        image = image_with(packages, base)
+        if not os.path.exists(image):
+            return install(image, lambda draft: ["bash", "-ec", ADD_PACKAGES, "add", base, draft, *packages], **ENVIRONMENT)
     finally:
         os.close(lock)
-    return None if os.lstat(IMAGE).st_uid == 0 else f"{IMAGE} does not belong to root"
+    return None if os.lstat(image).st_uid == 0 else f"{image} does not belong to root"
 
 
-def make_image():
+def make_image(image):
     subprocess.run([f"{os.path.dirname(os.path.abspath(__file__))}/../../scripts/install-tools", "debootstrap"], check=True)
     if not shutil.which("debootstrap"):
         return "debootstrap is missing"
-    print(f"installing Debian 12 into {IMAGE}, once", flush=True)
-    with tempfile.TemporaryDirectory(dir=os.path.dirname(IMAGE)) as draft:
-        command = ["unshare", "--mount", "debootstrap", "--variant=minbase", f"--include={PACKAGES}", "bookworm", f"{draft}/root"]
-        done = subprocess.run(command, capture_output=True, text=True)
+    release, packages = RELEASES[image]
+    return install(image, lambda draft: ["debootstrap", "--variant=minbase", f"--include={packages}", release, draft])
+
+
+def install(image, command_for, **environment):
+    print(f"installing Debian into {image}, once", flush=True)
+    with tempfile.TemporaryDirectory(dir=os.path.dirname(image)) as draft:
+        done = subprocess.run(["unshare", "--mount", *command_for(f"{draft}/root")], env={**os.environ, **environment},
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True)
         if done.returncode != 0:
-            return f"debootstrap failed: {(done.stdout + done.stderr).splitlines()[-1]}"
-        os.rename(f"{draft}/root", IMAGE)
+            return f"{image} could not be installed: {(done.stdout + done.stderr).splitlines()[-1]}"
+        os.rename(f"{draft}/root", image)
     return None
 
 
@@ -95,12 +124,12 @@ def swift_libraries(program):
 
 
 class DebianHost:
-    def __init__(self, name="host", libraries="", disk=None):
+    def __init__(self, name="host", libraries="", disk=None, image=IMAGE):
         """`libraries` is a folder of this machine that the host may read.
 
         `disk` is a mount point that keeps the host's files from one boot to the next. Its folder `state` becomes /var/lib/mesh.
         """
-        self.name, self.libraries, self.disk = name, libraries, disk
+        self.name, self.libraries, self.disk, self.image = name, libraries, disk, image
         self.pid = None
 
     def __enter__(self):
@@ -110,7 +139,7 @@ class DebianHost:
         namespaces = ["unshare", "--cgroup", "--mount", "--pid", "--ipc", "--uts", "--net", "--fork", "--kill-child"]
         self.process = subprocess.Popen(
             [*self.in_group(self.group), "setpriv", "--pdeathsig", "KILL", *namespaces,
-             "bash", "-c", BOOT, "boot", IMAGE, self.disk or self.scratch, self.name, self.libraries, *CONFINED],
+             "bash", "-c", BOOT, "boot", self.image, self.disk or self.scratch, self.name, self.libraries, *CONFINED],
             env=ENVIRONMENT, stdin=subprocess.DEVNULL, start_new_session=True)
         try:
             eventually(self.has_booted, f"{self.name} boots", 120)

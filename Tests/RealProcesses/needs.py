@@ -15,6 +15,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 
 import debian
 import kubernetes_tools
@@ -71,10 +72,11 @@ def kubernetes_clients() -> None:
         kubernetes_tools.install()
 
 
-def debian_image() -> None:
+def debian_image(packages: Sequence[str] = (), base: str = debian.IMAGE) -> str:
     skip_if(namespaces.bridge_obstacle())
     with namespaces.machine_network():
-        skip_if(debian.prepare())
+        skip_if(debian.prepare(packages, base))
+    return debian.image_with(packages, base)
 
 
 if __name__ == "__main__":

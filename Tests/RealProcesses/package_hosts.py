@@ -10,6 +10,12 @@ import tempfile
 import debian
 
 NETWORK = "192.0.2"
+# Where earlier packages have them. An upgrade must not lose them, though /lib leads to /usr/lib.
+UNITS_BELOW_LIB = """
+dpkg-deb --raw-extract mesh-node.deb tree
+mv tree/usr/lib tree/lib; sed -i 's| usr/lib/| lib/|' tree/DEBIAN/md5sums
+dpkg-deb -Znone --build tree mesh-node.deb
+"""
 
 
 class Hosts(list):
@@ -30,6 +36,8 @@ def copy_packages(program, hosts):
     for version in "12":
         with tempfile.TemporaryDirectory() as folder:
             subprocess.check_output([script, program, folder, version], env=os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"})
+            if version == "1":
+                subprocess.run(["sh", "-ec", UNITS_BELOW_LIB], cwd=folder, check=True)
             for host in hosts:
                 host.copy(f"{folder}/mesh-node.deb", f"/opt/{version}.deb")
 

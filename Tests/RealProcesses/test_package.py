@@ -136,6 +136,7 @@ def test_upgrade_under_load(hosts):
                 host.run("apt-get install -y --no-install-recommends /opt/2.deb")
                 assert show(host, "MainPID") != before and show(host, "NRestarts") == "0"
                 host.run(f"test /proc/{show(host, 'MainPID')}/exe -ef /usr/bin/mesh-node")
+                assert host.run("dpkg --verify mesh-node").stdout == "" and show(host, "UnitFileState") == "enabled"
         for host in hosts:
             eventually(lambda: host.run("pgrep -cf '^/usr/bin/mesh-node start'").stdout == "1\n", "the old process ends", 60)
 

@@ -53,7 +53,7 @@ STAGES = [
     pure("protocols", "--filter", PROTOCOLS, "--skip", SIMULATIONS),
     pure("simulations", "--filter", SIMULATIONS),
     Stage("stages", "compute", ["make", "-s", "test-stages"], after=("packages",)),
-    Stage("package", "compute", ["scripts/package", PROGRAM, ".build/package"], needs=("release",)),
+    Stage("package", "compute", ["scripts/release", PROGRAM, ".build/package"], needs=("release",)),
     suites("processes", "--filter", PROCESSES),
     suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES])),
     ring("capture"),
