@@ -2,7 +2,7 @@ import Primitives
 
 /// Builds a response head from the decoded fields of an HTTP/2 response (RFC 9113 8.3.2).
 ///
-/// A length that is not announced is `.chunked`; a response that ends with its head and announces nothing, although it
+/// A length that is not announced, or is 0 while the stream goes on, is `.chunked`; a response that ends with its head and announces nothing, although it
 /// could have a body, is `.length(0)`, so that HTTP/1 says so.
 public struct ResponseFields: Sendable {
   private let limits: MessageLimits
@@ -72,7 +72,7 @@ public struct ResponseFields: Sendable {
     head.keepsAlive = true
     head.receivedBytes = size.bytes
     if head.status < 200 || head.status == 204 { head.headers.remove(.contentLength) }
-    head.framing = try framing(head, answering: method, ends: ends)
+    head.framing = try framing(&head, answering: method, ends: ends)
     if upgrade != nil, let name = Self.notSwitched, head.headers.value(name) != nil {
       head.headers.remove(name)
     } else if let upgrade, (200..<300).contains(head.status) {
@@ -85,13 +85,17 @@ public struct ResponseFields: Sendable {
   }
 
   private func framing(
-    _ head: ResponseHead, answering method: HTTPMethod, ends: Bool
+    _ head: inout ResponseHead, answering method: HTTPMethod, ends: Bool
   ) throws(MessageError) -> BodyFraming {
     if method == .head || head.status < 200 || head.status == 204 || head.status == 304 { return .none }
     if method == .connect, (200..<300).contains(head.status) { return .none }
     do throws(MessageError) {
       let framing = try head.headers.decodedFraming(ends: ends)
-      return ends && !head.headers.contains(.contentLength) ? .length(0) : framing
+      if ends { return head.headers.contains(.contentLength) ? framing : .length(0) }
+      guard framing == .none else { return framing }
+      // Trailers may follow, such as gRPC's status. With a length of 0 the head would end the response downstream.
+      head.headers.remove(.contentLength)
+      return .chunked
     } catch {
       throw MessageError(error.reason, status: 502)
     }

@@ -15,7 +15,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
   private var requestIsWhole = false
   /// After a CONNECT each side ends for itself.
   private var isTunnel = false
-  private var expectsBody = false
   private var tunnelAnswerHasEnded = false
   /// The request asks for a tunnel or another protocol, and has no answer yet.
   private var asksForTunnel = false
@@ -86,7 +85,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     requestIsWhole = ends
     isTunnel = head.method == .connect
     asksForTunnel = isTunnel || head.wantsUpgrade
-    expectsBody = !asksForTunnel && head.method != .head
     connection.streamOpened()
   }
 
@@ -145,9 +143,6 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       wroteAt = .zero
       connection.tunnelEstablished()
     }
-    // Trailers may follow, such as gRPC's status. With a length of 0 the head would end the response downstream.
-    let mayHaveBody = expectsBody && stream.response.status != 204 && stream.response.status != 304
-    if !ends, mayHaveBody, stream.response.framing == .none { stream.response.reframe(length: nil) }
     observer.upstreamResponded(&stream.response)
     if ends, self.stream === stream { finish(trailers: nil) }
   }
