@@ -1,6 +1,6 @@
 /// Why a message was refused: the status a server answers with, and the token that logs show.
 public struct MessageError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// 400, 413, 414, 426, 431, 501 or 505. A client that meets it in a response reports 502 instead.
+  /// 400, 413, 414, 417, 431, 501 or 505. A client that meets it in a response reports 502 instead.
   public let status: Int
   public let reason: Reason
 
@@ -14,7 +14,6 @@ public struct MessageError: Error, Hashable, Sendable, CustomStringConvertible {
     case malformedFieldName = "malformed_header_name"
     case malformedFieldValue = "malformed_header_value"
     case underscoreInName = "unexpected_underscore"
-    case lowVersion = "low_version"
     case unsupportedVersion = "unsupported_version"
     case malformedTarget = "malformed_target"
     case fragmentInTarget = "fragment_in_target"

@@ -16,7 +16,7 @@ public struct RequestHead: Sendable {
   public internal(set) var query: Range<Int>?
   /// Path, `?` and query as they are forwarded and logged (contiguous).
   public internal(set) var target: Range<Int> = 0..<0
-  /// Canonical authority: lower-case host without trailing dot, and `:port` as sent.
+  /// Canonical authority: lower-case host without trailing dot, and `:port` as sent. Empty where HTTP/1.0 names none.
   public internal(set) var authority: Range<Int> = 0..<0
   /// The host part of `authority`.
   public internal(set) var host: Range<Int> = 0..<0

@@ -1,14 +1,11 @@
 import Primitives
 
-/// Parses HTTP/1.1 request heads strictly (RFC 9112): what is not exactly right is refused, never repaired.
+/// Parses HTTP/1.x request heads strictly (RFC 9112): what is not exactly right is refused, never repaired.
 public struct RequestParser: Sendable {
   public struct Options: Hashable, Sendable {
     public var limits = MessageLimits()
     public var normalization = PathNormalization.base
     public var underscores = UnderscoreAction.allow
-    /// HTTP/1.0 is refused with 426, as Istio does, unless this is set. Tunnels are always given: clients that speak HTTP/1.1 for
-    /// the rest ask for those by 1.0 (Python's before 3.12).
-    public var allowHTTP10 = false
     public init() {}
   }
 
@@ -69,12 +66,18 @@ public struct RequestParser: Sendable {
     try checkVersion(&head, line.version)
     try parseTarget(line.target, &head)
     head.framing = try head.headers.framing()
-    if head.version == .http10, head.framing == .chunked { throw MessageError(.transferEncodingInHTTP10) }
     let connection = try head.headers.connectionOptions()
-    head.keepsAlive = head.version == .http11 ? !connection.close : connection.keepAlive && !connection.close
+    head.keepsAlive = !connection.close && (head.version == .http11 || connection.keepAlive && Self.hasCertainEnd(head))
     try checkExpectation(&head)
-    head.wantsUpgrade = connection.upgrade && head.headers.contains(.upgrade) && !head.headers.upgradesHTTP
+    // RFC 9110 7.8: `Upgrade` in HTTP/1.0 is ignored.
+    head.wantsUpgrade =
+      connection.upgrade && head.version == .http11 && head.headers.contains(.upgrade) && !head.headers.upgradesHTTP
     if head.wantsUpgrade || head.method == .connect, head.framing != .none { throw MessageError(.upgradeWithBody) }
+  }
+
+  /// Some HTTP/1.0 clients send a body without a length, up to the connection's end. It must not be read as the next request.
+  private static func hasCertainEnd(_ head: borrowing RequestHead) -> Bool {
+    head.method == .get || head.method == .head || head.method == .options || head.headers.contains(.contentLength)
   }
 
   func dropUnderscores(_ head: inout RequestHead) {
@@ -116,7 +119,6 @@ public struct RequestParser: Sendable {
     case (1, 1): head.version = .http11
     case (1, 0):
       if head.headers.contains(.transferEncoding) { throw MessageError(.transferEncodingInHTTP10) }
-      guard options.allowHTTP10 || head.method == .connect else { throw MessageError(.lowVersion, status: 426) }
       head.version = .http10
     default: throw MessageError(.unsupportedVersion, status: 505)
     }

@@ -3,9 +3,7 @@ import Primitives
 extension RequestParser {
   /// Takes the target apart by its form (RFC 9112 3.2), makes the path canonical and settles the one authority.
   func parseTarget(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {
-    // HTTP/1.0 has no `Host`; the target of a CONNECT says it all.
-    let isBare = head.method == .connect && head.version == .http10 && !head.headers.contains(.host)
-    let host = isBare ? raw : try soleHost(head)
+    let host = head.version == .http10 && !head.headers.contains(.host) ? nil : try soleHost(head)
     head.query = nil
     head.setScheme(secure: false)
     let first = head.headers.bytes[raw.lowerBound]
@@ -18,19 +16,25 @@ extension RequestParser {
     } else if first == 0x2F {
       head.form = .origin
       try setPath(raw, &head)
-      try setAuthority(host, from: &head, isHostField: true)
+      try setAuthority(ofHostField: host, &head)
     } else if first == 0x2A {
       guard raw.count == 1, head.method == .options else { throw MessageError(.malformedTarget) }
       head.form = .asterisk
       head.path = raw
       head.target = raw
-      try setAuthority(host, from: &head, isHostField: true)
+      try setAuthority(ofHostField: host, &head)
     } else {
       try parseAbsolute(raw, &head)
     }
   }
 
-  /// RFC 9112 3.2: a request without exactly one valid `Host` is a bad request, whatever its target says.
+  /// HTTP/1.0 needs no `Host`: the authority is empty then.
+  @inline(__always) private func setAuthority(ofHostField host: Range<Int>?, _ head: inout RequestHead) throws(MessageError) {
+    if let host { return try setAuthority(host, from: &head, isHostField: true) }
+    (head.authority, head.host, head.port) = (0..<0, 0..<0, nil)
+  }
+
+  /// RFC 9112 3.2: an HTTP/1.1 request without exactly one valid `Host` is a bad request, whatever its target says.
   private func soleHost(_ head: RequestHead) throws(MessageError) -> Range<Int> {
     var host: Range<Int>?
     for field in head.headers.fields where field.known == .host {

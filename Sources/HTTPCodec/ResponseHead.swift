@@ -25,18 +25,14 @@ public struct ResponseHead: Sendable {
     reason = headers.append(Array(StatusReason.phrase(self.status).utf8).span)
   }
 
-  /// The body will not be as long as it was announced: it is being translated.
-  public mutating func forgetLength() {
-    if framing == .length(0) { return }
-    headers.remove(.contentLength)
-    if case .length = framing { framing = .chunked }
-  }
-
   /// Interim responses (RFC 9110 15.2) come before the final one; 101 ends HTTP on the connection.
   public var isInterim: Bool { status >= 100 && status < 200 && status != 101 }
 
+  /// The `Connection` field of a response. HTTP/1.1 keeps a connection unless told, HTTP/1.0 only if told (RFC 9112 9.3).
+  public enum Persistence: Sendable { case unsaid, close, keepAlive }
+
   /// Appends the head as it goes downstream.
-  public func write(into output: inout [UInt8], chunked: Bool, close: Bool) {
+  public func write(into output: inout [UInt8], chunked: Bool, connection: Persistence) {
     let fixedBytesMax = 128
     output.append(atMost: reason.count + fixedBytesMax + headers.writtenBytesMax) { output in
       output.write("HTTP/1.1 ")
@@ -45,7 +41,8 @@ public struct ResponseHead: Sendable {
       output.write(headers.bytes.span.extracting(reason))
       output.write("\r\n")
       if chunked { output.write("transfer-encoding: chunked\r\n") }
-      if close { output.write("connection: close\r\n") }
+      if connection == .close { output.write("connection: close\r\n") }
+      if connection == .keepAlive { output.write("connection: keep-alive\r\n") }
       if framing == .length(0), !headers.contains(.contentLength) { output.write("content-length: 0\r\n") }
       headers.write(to: &output)
     }

@@ -12,6 +12,8 @@ public struct HTTPRequest: Hashable, Sendable {
   public var headers: [HTTPField]
   public var body: [UInt8]
   public var keepsAlive = true
+  /// False for a client of HTTP/1.0.
+  public var takesChunks = true
 
   public init(
     _ method: String, _ path: String, query: String? = nil, authority: String, headers: [HTTPField] = [], body: [UInt8] = []
@@ -143,7 +145,8 @@ public struct RequestReader: Sendable {
     var request = HTTPRequest(
       head.headers.text(head.methodName), head.headers.text(head.path), query: head.query.map(head.headers.text),
       authority: head.headers.text(head.authority), headers: head.headers.plainFields, body: bytes)
-    request.keepsAlive = head.keepsAlive
+    request.takesChunks = head.version != .http10
+    request.keepsAlive = head.keepsAlive && head.version != .http10
     return request
   }
 }

@@ -105,16 +105,19 @@ public final class SmallHTTPServer {
 public final class HTTPExchange: Sendable {
   private let connection: LoopBound<SmallHTTPConnection>
   private let wantsBody: Bool
+  /// False for a client of HTTP/1.0, to which the connection's end shows the end of a long body.
+  public let takesChunks: Bool
   /// The client's credentials, on a Unix socket.
   public let peer: PeerCredentials?
   /// The verified certificate of a client over TLS.
   public let client: Certificate?
 
-  init(_ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, client: Certificate?, wantsBody: Bool) {
+  init(_ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, client: Certificate?, for request: HTTPRequest) {
     self.client = client
     self.connection = connection
     self.peer = peer
-    self.wantsBody = wantsBody
+    wantsBody = request.method != "HEAD"
+    takesChunks = request.takesChunks
   }
 
   /// Answers and closes.
@@ -138,14 +141,15 @@ public final class HTTPExchange: Sendable {
   /// - Parameter next: nil after the last part.
   public func respond(inChunksWith fields: [HTTPField], _ next: () -> [UInt8]?) async {
     let lines = fields.map { "\($0.name): \($0.value)\r\n" }.joined()
-    var framing = Array("HTTP/1.1 200 OK\r\n\(lines)transfer-encoding: chunked\r\nconnection: close\r\n\r\n".utf8)
+    let coding = takesChunks ? "transfer-encoding: chunked\r\n" : ""
+    var framing = Array("HTTP/1.1 200 OK\r\n\(lines)\(coding)connection: close\r\n\r\n".utf8)
     while wantsBody, let part = next() {
       if part.isEmpty { continue }
-      ChunkedEncoder.writeSize(part.count, into: &framing)
+      if takesChunks { ChunkedEncoder.writeSize(part.count, into: &framing) }
       guard await isWritten([framing, part]) else { return }
-      framing = [0x0D, 0x0A]
+      framing = takesChunks ? [0x0D, 0x0A] : []
     }
-    if wantsBody { ChunkedEncoder.writeEnd(trailers: nil, into: &framing) }
+    if wantsBody, takesChunks { ChunkedEncoder.writeEnd(trailers: nil, into: &framing) }
     connection.loop.post { [connection, framing] in connection.value.finish(framing) }
   }
 
@@ -276,7 +280,7 @@ final class SmallHTTPConnection: EventHandler {
       isAnswering = true
       onRequest?()
       if let deadline { loop.cancel(deadline) }
-      let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, client: client, wantsBody: request.method != "HEAD")
+      let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, client: client, for: request)
       let handler = handler
       Task(priority: .userInitiated) {
         // Threads of Swift's pool have none, and a stack overflow on one would end the node without a word.

@@ -143,6 +143,12 @@ public enum ProxyLimits {
   /// is reset: until nothing has come for the first time, and never longer than the second (nginx, `lingering_close`).
   static let lingerPause: Duration = .seconds(5)
   static let lingerTime: Duration = .seconds(30)
+  /// A FIN so soon after the request is a half-close rather than a client that gives up, and its probe waits for the second
+  /// duration: most responses come earlier, and reach a client that reads only once in one piece.
+  static let promptHalfClose: Duration = .milliseconds(20)
+  static let halfCloseProbeDelay: Duration = .milliseconds(500)
+  /// Between TCP keepalives to a half-closed client. Linux forgets a closed socket after 60 s, and then resets the next one.
+  static let halfCloseKeepAliveSeconds: Int32 = 10
   /// Bytes of access-log lines gathered before they are handed to the sink within a turn.
   static let logBatchBytes = 64 * 1024
   /// Bytes a relay moves before other connections get their turn.

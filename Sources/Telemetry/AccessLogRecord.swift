@@ -6,7 +6,7 @@ public enum LoggedProtocol: Hashable, Sendable {
   /// Opaque TCP, shown as missing.
   case tcp
 
-  var text: StaticString? {
+  public var text: StaticString? {
     switch self {
     case .http10: "HTTP/1.0"
     case .http11: "HTTP/1.1"

@@ -30,7 +30,6 @@ public enum ProxyError: Hashable, Sendable {
   case rateLimited
   case malformedRequest(token: String)
   case headersTooLarge
-  case lowVersion
   case bodyTooLarge
   /// The workload left or never was here; the sender may try elsewhere, whatever the method.
   case notProcessed
@@ -112,8 +111,6 @@ public struct LocalReply: Hashable, Sendable {
       self.init(status: 400, body: "Bad Request", flags: .downstreamProtocolError, details: Self.token(token))
     case .headersTooLarge:
       self.init(status: 431, body: "", flags: .downstreamProtocolError, details: "headers_too_large")
-    case .lowVersion:
-      self.init(status: 426, body: "Upgrade Required", flags: .downstreamProtocolError, details: "low_version")
     case .bodyTooLarge:
       self.init(status: 413, body: "Payload Too Large", flags: .downstreamProtocolError, details: "request_payload_too_large")
     case .notProcessed: self.init(status: 503, body: "", flags: .localReset, details: "workload_not_here")

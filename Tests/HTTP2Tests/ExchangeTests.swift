@@ -56,7 +56,7 @@ import Testing
     #expect(pair.server.recorder.bodies[1] == [1, 2, 3])
     #expect(pair.client.recorder.responses[1]?.framing == .length(0))
     var output: [UInt8] = []
-    pair.client.recorder.responses[1]?.write(into: &output, chunked: false, close: false)
+    pair.client.recorder.responses[1]?.write(into: &output, chunked: false, connection: .unsaid)
     #expect(String(decoding: output, as: UTF8.self) == "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
   }
 

@@ -54,7 +54,7 @@ func parseRequest(
     ("A4", "POST / HTTP/1.1\r\n\(host)Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n", 400),
     ("A4", "POST / HTTP/1.1\r\n\(host)Transfer-Encoding: \u{B}chunked\r\n\r\n", 400),
     ("A4", "POST / HTTP/1.1\r\n\(host)Transfer-Encoding: gzip\r\n\r\n", 501),
-    ("A5", "GET / HTTP/1.0\r\n\(host)\r\n", 426),
+    ("A5", "GET / HTTP/1.0\r\n\(host)\(host)\r\n", 400),
     ("A5", "GET / HTTP/1.0\r\n\(host)Transfer-Encoding: chunked\r\n\r\n", 400),
     ("A6", "GET / HTTP/1.1\n\(host)\r\n", 400), ("A6", "GET / HTTP/1.1\r\nHost: a\n\r\n", 400),
     ("A6", "GET / HTTP/1.1\r\nHost: a\r\n\n", 400), ("A6", "GET / HTTP/1.1\rHost: a\r\n\r\n", 400),

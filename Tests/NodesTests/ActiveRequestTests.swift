@@ -42,7 +42,7 @@ extension ProcessTests {
       #expect(try active() == 0)
       idle[1].send("GET / HTTP/1.1\r\nhost: late.example\r\n\r\n")
       try eventually("the request to be under way") { try active() == 1 }
-      idle[1].shutDownSending()
+      idle[1].leave()
       try eventually("the request to end with its client") { try active() == 0 }
     }
   }

@@ -47,6 +47,18 @@ import Testing
     }
   }
 
+  @Test func `a client of HTTP/1.0 gets the parts without chunks`() throws {
+    try serve(parts: 2) { port, _ in
+      let client = try RawClient("127.0.0.1", port)
+      client.send("GET / HTTP/1.0\r\n\r\n")
+      var bytes: [UInt8] = []
+      while let more = client.receive() { bytes += more }
+      let isWhole = bytes.elementsEqual(
+        ("HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n" + Self.part(0) + Self.part(1)).utf8)
+      #expect(isWhole)
+    }
+  }
+
   @Test func `a Unix socket answers no client of its own process, which would be the proxy`() throws {
     let path = "/tmp/mesh-own-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).sock"
     let loop = try EventLoop(name: "own")

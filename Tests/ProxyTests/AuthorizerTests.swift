@@ -250,7 +250,7 @@ import Testing
       let ways: [WaysInTests.Way] = [.outbound, .mesh, .sidecar]
       let clients = ways.map { WaysInTests.send($0, ports) }
       try? eventually("the authorizer to be asked") { authorizer.requests.count >= clients.count }
-      for client in clients { client.wire.closeNow() }
+      for client in clients { client.wire.abandon() }
       isHeld.withLock { $0 = false }
       return WaysInTests.ask(.outbound, ports)
     }

@@ -52,9 +52,11 @@ import Testing
       501, ["gzip", "gzip, chunked", "identity", "deflate"].map { Self.post("Transfer-Encoding: \($0)", "0\r\n\r\n") })
   }
 
-  @Test func `A5: HTTP/1.0 is told to upgrade, and its transfer coding is refused`() async throws {
-    try await Doors.expectRefusal(
-      426, ["GET / HTTP/1.0\r\nHost: reviews\r\n\r\n", "POST / HTTP/1.0\r\nHost: reviews\r\n\r\nbody"])
+  @Test func `A5: HTTP/1.0 has no transfer coding, and a body without a length is no request`() async throws {
+    let request = "POST / HTTP/1.0\r\nHost: reviews\r\nConnection: keep-alive\r\n\r\n" + Self.get("X: smuggled")
+    let (answers, doors, _) = try await Doors.open { doors in Doors.Way.allCases.map { doors.answer($0, request) } }
+    #expect(answers.allSatisfy { $0.hasPrefix("HTTP/1.1 200 ") && $0.times("HTTP/1.1 ") == 1 }, "\(answers)")
+    #expect(!doors.recorded.contains { $0.contains("smuggled") })
     try await Doors.expectRefusal(400, ["POST / HTTP/1.0\r\nHost: reviews\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"])
   }
 

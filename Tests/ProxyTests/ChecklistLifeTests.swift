@@ -44,7 +44,6 @@ import Testing
         guard let number = answered.indices.first(where: { head.hasPrefix("GET /\($0) ") }) else { return }
         _ = answered[number].wait(timeout: .testTimeout)
         wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nevil")
-        wire.reset()
       },
       route: { route in
         route.timeout = .milliseconds(30)
@@ -86,8 +85,7 @@ import Testing
             received += bytes.count
           }
           if after > 0 { doors.plain.awaitConnection() }
-          wire.reset()
-          wire.closeNow()
+          wire.abandon()
         }
       }
     }
@@ -102,7 +100,7 @@ import Testing
         wire.send(Self.get)
         _ = wire.hasBytes(within: 10)
         wire.reset()
-        wire.closeNow()
+        wire.abandon()
       }
     }
     #expect(statistics.openConnections == 0 && statistics.counters.upstreamConnections == 0)

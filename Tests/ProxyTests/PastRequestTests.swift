@@ -91,7 +91,7 @@ import Traffic
         first.send("GET / HTTP/1.1\r\nHost: silent\r\nX-Request-Id: \(Self.id(9))\r\n\r\n")
         silent.awaitConnection()
         ids.append(ask(number, one))
-        first.closeNow()
+        first.abandon()
       }
       return ids
     } afterwards: { runtimes in

@@ -13,7 +13,7 @@ import Testing
     ("A3", "POST / HTTP/1.1\r\nHost: reviews\r\nContent-Length: +1\r\n\r\na", 400),
     ("A4", "POST / HTTP/1.1\r\nHost: reviews\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n", 400),
     ("A4 known", "POST / HTTP/1.1\r\nHost: reviews\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", 501),
-    ("A5", "GET / HTTP/1.0\r\nHost: reviews\r\n\r\n", 426),
+    ("A5", "POST / HTTP/1.0\r\nHost: reviews\r\nConnection: keep-alive\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400),
     ("A6", "GET / HTTP/1.1\nHost: reviews\n\n", 400), ("A6 CR", "GET / HTTP/1.1\r\nHost: reviews\rX: 1\r\n\r\n", 400),
     ("A7", "GET /\r\nHost: reviews\r\n\r\n", 400), ("A7 blanks", "GET  / HTTP/1.1\r\nHost: reviews\r\n\r\n", 400),
     ("A8", "POST / HTTP/1.1\r\nHost: reviews\r\nTransfer-Encoding: chunked\r\n\r\n0x1\r\na\r\n0\r\n\r\n", 400),

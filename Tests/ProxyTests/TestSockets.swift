@@ -103,6 +103,13 @@ final class Wire: Sendable {
 
   func closeNow() { shutdown(descriptor, Int32(SHUT_RDWR)) }
 
+  /// Resets the connection at once, so that the peer need not find out whether it is only half closed.
+  func abandon() {
+    var nowhere = sockaddr()
+    _ = Glibc.connect(descriptor, &nowhere, socklen_t(MemoryLayout<sockaddr>.size))
+    closeNow()
+  }
+
   func reset() {
     var linger = linger(l_onoff: 1, l_linger: 0)
     setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &linger, socklen_t(MemoryLayout<Glibc.linger>.size))

@@ -66,7 +66,7 @@ extension WaysInTests {
       origin.awaitConnection()
       if ending == .upgrade { _ = first.wire.receive(until: "\r\n\r\n") }
       let meanwhile = ending == .upgrade || ending == .clientGone ? Self.ask(way, ports) : nil
-      if ending == .clientGone || ending == .upgrade { first.wire.closeNow() } else { _ = first.response() }
+      if ending == .clientGone || ending == .upgrade { first.wire.abandon() } else { _ = first.response() }
       _ = try? eventually("another call to be admitted") { () -> Int? in
         let status = Self.ask(way, ports)
         return origin.requests.count > 1 ? status : nil
@@ -110,7 +110,7 @@ extension WaysInTests {
       }
       let first = Self.send(way, ports)
       origin.awaitConnection()
-      (try? waiting())??.wire.closeNow()
+      (try? waiting())??.wire.abandon()
       let next = try? eventually("a place in the queue") { try waiting() }
       for _ in 0..<2 { origin.permit() }
       return [first.response()?.status, next?.response()?.status]

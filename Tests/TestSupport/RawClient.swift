@@ -56,6 +56,9 @@ public final class RawClient {
 
   public func shutDownSending() { shutdown(descriptor, Int32(SHUT_WR)) }
 
+  /// As a client that closes its socket: bytes that still arrive are answered with a reset.
+  public func leave() { shutdown(descriptor, Int32(SHUT_RDWR)) }
+
   /// The next bytes; nil at the end, after an error or when the time is up.
   public func receive() -> [UInt8]? {
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)

@@ -27,7 +27,6 @@ private let connectError = "upstream connect error or disconnect/reset before he
     (.faultAbort(.http(418)), 418, "fault filter abort", "FI", "fault_filter_abort"),
     (.accessDenied(policy: nil), 403, "RBAC: access denied", "-", "rbac_access_denied_matched_policy[none]"),
     (.rateLimited, 429, "local_rate_limited", "RL", "local_rate_limited"),
-    (.lowVersion, 426, "Upgrade Required", "DPE", "low_version"),
     (.malformedRequest(token: "bad host"), 400, "Bad Request", "DPE", "bad_host"),
     (.headersTooLarge, 431, "", "DPE", "headers_too_large"),
   ] as [(ProxyError, UInt16, String, String, String)])
@@ -68,7 +67,7 @@ func `each cause has its status, body, flag and details`(
     .noRoute, .noCluster(isGatewayAPI: false), .blackHole, .noHealthyUpstream, .requestTimeout, .perTryTimeout,
     .connectFailed(.refused), .connectFailed(.timedOut), .connectFailed(.unreachable), .connectFailed(.dns), .upstreamClosed,
     .upstreamReset, .overflow, .upstreamProtocolError, .faultAbort(.http(500)), .accessDenied(policy: nil), .rateLimited,
-    .headersTooLarge, .lowVersion, .bodyTooLarge, .notProcessed, .streamIdle, .overloaded,
+    .headersTooLarge, .bodyTooLarge, .notProcessed, .streamIdle, .overloaded,
   ]
   #expect(Set(errors.map { LocalReply($0).details }).count == errors.count)
 }

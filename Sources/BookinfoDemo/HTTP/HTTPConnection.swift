@@ -12,9 +12,7 @@ struct HTTPConnection {
   init(_ stream: TCPStream, server: HTTPServer) {
     self.stream = stream
     self.server = server
-    var options = RequestParser.Options()
-    options.allowHTTP10 = true
-    reader = RequestReader(options: options, bodyBytesMax: Limits.bodyBytes)
+    reader = RequestReader(bodyBytesMax: Limits.bodyBytes)
   }
 
   /// Until the client leaves, idles too long, errs, or the server stops.

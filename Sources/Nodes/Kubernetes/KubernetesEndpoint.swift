@@ -104,12 +104,14 @@ private struct ChunkedChannel: ResponseChannel {
   func respond(_ response: HTTPResponse) { exchange.respond(response) }
 
   func openStream(onClose: @escaping @Sendable () -> Void) {
-    exchange.openStream(fields: "content-type: application/json\r\ntransfer-encoding: chunked", onClose: onClose)
+    let coding = exchange.takesChunks ? "\r\ntransfer-encoding: chunked" : ""
+    exchange.openStream(fields: "content-type: application/json\(coding)", onClose: onClose)
   }
 
   func send(_ bytes: [UInt8]) {
     let size = Array("\(String(bytes.count, radix: 16))\r\n".utf8)
-    exchange.write(size + bytes + "\r\n".utf8, backlogMax: KubernetesLimits.watchBacklogBytesMax)
+    let framed = exchange.takesChunks ? size + bytes + "\r\n".utf8 : bytes
+    exchange.write(framed, backlogMax: KubernetesLimits.watchBacklogBytesMax)
   }
 
   func endStream() {

@@ -78,7 +78,7 @@ extension Exchange {
 
   private func writeLog() {
     let record = AccessLogRecord(
-      startMilliseconds: info.startMilliseconds, loggedProtocol: caller.isHTTP2 ? .http2 : .http11, responseCode: info.status,
+      startMilliseconds: info.startMilliseconds, loggedProtocol: clientProtocol, responseCode: info.status,
       flags: info.flags,
       bytesReceived: info.requestBodyBytes, bytesSent: info.responseBodyBytes,
       durationMilliseconds: milliseconds(now - info.began),
@@ -92,6 +92,8 @@ extension Exchange {
     }
     info.notes = nil
   }
+
+  var clientProtocol: LoggedProtocol { caller.isHTTP2 ? .http2 : head.version == .http10 ? .http10 : .http11 }
 
   func milliseconds(_ duration: Duration) -> UInt64 { UInt64(max(0, duration.nanosecondsClamped) / 1_000_000) }
 

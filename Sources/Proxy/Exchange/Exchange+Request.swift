@@ -16,6 +16,9 @@ extension Exchange {
     guard worker.overload.level < .overloaded else { return reply(.overloaded) }
     guard identify() else { return }
     if head.method == .connect { return ConnectRequest(exchange: self).open() }
+    if head.authority.isEmpty, !head.setAuthority(impliedAuthority ?? []) {
+      return reply(ProxyReply(MessageError(.missingHost)))
+    }
     let certificateField = isGateway ? GatewayCertificateField(exchange: self).sent : nil
     guard normalise() else { return reply(ProxyReply(ForwardingLoop.reply)) }
     let ownID = addRequestID()

@@ -27,7 +27,7 @@ struct ExchangeValues: CommandValues {
     case .duration(let from, let to, let unit):
       guard let from = time(of: from), let to = time(of: to), to >= from else { return }
       out += String((to - from).nanosecondsClamped / unit.nanoseconds).utf8
-    case .protocol: out += (exchange.caller.isHTTP2 ? "HTTP/2" : "HTTP/1.1").utf8
+    case .protocol: exchange.clientProtocol.text?.withUTF8Buffer { out.append(contentsOf: $0) }
     case .bytesReceived, .bytesSent, .wireBytes, .headerBytes:
       if let count = byteCount(command) { out += String(count).utf8 }
     case .responseCode: out += String(exchange.info.status).utf8

@@ -41,7 +41,7 @@ struct ProxyReply {
 
   /// A request that is no valid HTTP; the connection ends, since the beginning of the next request is unknown.
   init(_ error: MessageError) {
-    let text = error.status == 400 ? "Bad Request" : error.status == 426 ? "Upgrade Required" : ""
+    let text = error.status == 400 ? "Bad Request" : ""
     self.init(
       LocalReply(
         status: UInt16(clamping: error.status), body: text, flags: .downstreamProtocolError,

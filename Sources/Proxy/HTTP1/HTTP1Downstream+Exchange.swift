@@ -32,22 +32,21 @@ extension HTTP1Downstream: Downstream {
   var requestIsComplete: Bool { decoder.isComplete }
 
   func interim(_ head: borrowing ResponseHead) {
-    head.write(into: &output.bytes, chunked: false, close: false)
+    writer.write(interim: head, into: &output.bytes)
   }
 
   func respond(_ head: borrowing ResponseHead, closing: Bool) -> Int {
-    isChunked = head.framing == .chunked || head.framing == .untilClose
     let before = output.bytes.count
-    head.write(into: &output.bytes, chunked: isChunked, close: closing)
+    writer.write(head, closing: closing, into: &output.bytes)
     return output.bytes.count - before
   }
 
   func write(_ body: UnsafeBufferPointer<UInt8>) {
-    output.appendBody(body, chunked: isChunked, to: stream)
+    output.appendBody(body, chunked: writer.isChunked, to: stream)
   }
 
   func end(trailers: HeaderBlock?) {
-    if isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
+    if writer.isChunked { ChunkedEncoder.writeEnd(trailers: trailers, into: &output.bytes) }
   }
 
   var pendingOutput: Int { output.pending }
@@ -63,8 +62,10 @@ extension HTTP1Downstream: Downstream {
   func exchangeEnded(keepAlive: Bool) {
     guard phase == .exchange || phase == .tunnel else { return }
     isStalled = false
-    let isUsable = keepAlive && decoder.isComplete && !peerClosed
-    if isUsable {
+    // A half-closed client may have pipelined further requests.
+    let hasMore = !peerClosed || peer != .gone && (canRead || input?.isEmpty == false)
+    if keepAlive, decoder.isComplete, hasMore, !writer.endsWithConnection {
+      if peer == .probed { peer = .halfClosed }
       phase = .head
       waitsSince = worker.loop.now
       setDeadline(caller.port.isDraining ? ProxyLimits.drainIdle : worker.state.options.idleTimeout)
@@ -76,8 +77,7 @@ extension HTTP1Downstream: Downstream {
 
   func abort() {
     // What there is of an answer still goes out, as its framing shows that it is cut; but no client gets more time for that.
-    if phase == .exchange, worker.loop.now < deadline { return exchangeEnded(keepAlive: false) }
-    stream.resetOnClose()
+    if phase == .exchange, worker.loop.now < deadline, !writer.endsWithConnection { return exchangeEnded(keepAlive: false) }
     wasAborted = true
     close()
   }

@@ -35,13 +35,13 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   var decoder = BodyDecoder(.none)
   private(set) var input: ReadBuffer?
   var output = OutputBuffer()
-  /// The response's body goes in chunks.
-  var isChunked = false
+  var writer = ResponseWriter()
 
   private(set) var canRead = true
   private var isProcessing = false
   private var mustProcessAgain = false
-  private(set) var peerClosed = false
+  var peer = Peer.open
+  var peerClosed: Bool { peer != .open }
   /// Requests wait until the client has taken earlier answers.
   private var isCongested = false
   /// The client takes no more of the present answer for now.
@@ -95,7 +95,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   func ready(_ readiness: Readiness) {
     if readiness.contains(.readable) { canRead = true }
-    if readiness.contains(.peerClosed) || readiness.contains(.hangup) { peerClosed = true }
+    if readiness.contains(.hangup) { peer = .gone } else if readiness.contains(.peerClosed), !peerClosed { peer = .halfClosed }
     if readiness.contains(.writable) { writeNow() }
     process()
   }
@@ -115,6 +115,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     case .head where input?.isEmpty == false:
       worker.counters.headerTimeouts += 1
       phase = .exchange
+      writer = ResponseWriter()
       (exchange ?? makeExchange()).refuse(status: 408, details: "request_header_timeout", since: headBegan)
       process()
     case .exchange:
@@ -173,7 +174,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
         }
       case .exchange:
         exchange?.pumpRequestBody()
-        if phase == .exchange, peerClosed { noticeClientGone() }
+        if phase == .exchange, peerClosed { noticeClientEnd() }
         if phase == .exchange { return }
       case .tunnel:
         exchange?.pumpRequestBody()
@@ -241,6 +242,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
             input.consume(used)
             phase = .exchange
             decoder = BodyDecoder(exchange.head.framing)
+            writer = ResponseWriter(answering: exchange.head.version)
             setDeadline(worker.state.options.streamIdleTimeout)
             exchange.begin(at: headBegan)
             headBegan = .zero
@@ -248,6 +250,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
           }
         } catch {
           phase = .exchange
+          writer = ResponseWriter()
           exchange.refuse(error, since: headBegan)
           headBegan = .zero
           return true
@@ -271,7 +274,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
       return false
     case .endOfStream, .failed:
       canRead = false
-      peerClosed = true
+      if !peerClosed { peer = .halfClosed }
       if phase == .head { output.isEmpty ? close() : beginClosing() }
       return false
     }
@@ -328,10 +331,6 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     end.answersConnect = true
     end.greeting = output.takeAll()
     return end
-  }
-
-  private func noticeClientGone() {
-    if decoder.isComplete || !canRead { close() }
   }
 
   // MARK: The end
@@ -429,6 +428,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     phase = .closed
     if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     if isFlushDeferred { _ = output.flush(to: stream) }
+    if writer.endsWithConnection, wasExchanging || !output.isEmpty { wasAborted = true }
+    if wasAborted { stream.resetOnClose() }
     stream.close(orderly: !wasAborted)
     releaseInput()
     if wasExchanging { exchange?.clientGone() }

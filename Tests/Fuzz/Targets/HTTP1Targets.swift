@@ -8,13 +8,14 @@ func fuzzRequest(_ bytes: [UInt8]) {
   var options = RequestParser.Options()
   options.normalization = modes[Int((bytes.first ?? 0) & 3)]
   options.underscores = [.allow, .reject, .drop, .allow][Int((bytes.first ?? 0) >> 2 & 3)]
-  options.allowHTTP10 = (bytes.first ?? 0) & 8 != 0
   let received = Array(bytes.dropFirst())
   let whole = request(received, options)
   promise(request(received, options, drip: true) == whole, "a request fed byte by byte is the same request")
   guard case .success(let parsed) = whole else { return }
   promise(parsed.length <= received.count, "a head ends within the bytes")
   var head = parsed.head
+  promise(!head.authority.isEmpty || head.version == .http10, "only HTTP/1.0 may name no authority")
+  if head.authority.isEmpty { head.setAuthority(Array("implied".utf8)) }
   head.headers.removeHopByHop()
   var output: [UInt8] = []
   head.write(into: &output, chunked: head.framing == .chunked)
@@ -71,7 +72,7 @@ func fuzzResponse(_ bytes: [UInt8]) {
   var output: [UInt8] = []
   var forwarded = head
   forwarded.headers.removeHopByHop()
-  forwarded.write(into: &output, chunked: head.framing == .chunked, close: false)
+  forwarded.write(into: &output, chunked: head.framing == .chunked, connection: .unsaid)
   guard let again = response(output, method) else {
     return promise(false, "what was written parses: \(String(decoding: output, as: UTF8.self))")
   }

@@ -37,7 +37,7 @@ private final class Responder: HTTP2Events {
 
   func responseArrived(_ stream: HTTP2Stream, ends: Bool, on session: HTTP2Session) {
     var output: [UInt8] = []
-    stream.response.write(into: &output, chunked: stream.response.framing == .chunked, close: false)
+    stream.response.write(into: &output, chunked: stream.response.framing == .chunked, connection: .unsaid)
     var parser = ResponseParser()
     var again = ResponseHead()
     guard (try? parser.parse(output.span, from: 0, answering: .get, into: &again)) != nil else {
