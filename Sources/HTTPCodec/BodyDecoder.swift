@@ -27,6 +27,8 @@ public struct BodyDecoder: Sendable {
 
   private let limits: MessageLimits
   private var state: State
+  /// For the response of an old server: lines may end with a bare LF, and blanks may follow a chunk's size.
+  public var isLenient = false
   private var line: [UInt8] = []
   private var trailerScanner = HeadScanner()
   /// Trailers after the end of a chunked body, without the names that have no place there.
@@ -98,6 +100,7 @@ public struct BodyDecoder: Sendable {
       state = .chunked(rest == 0 ? .dataEnd : .data(rest))
       return .data(range)
     case .dataEnd:
+      if isLenient { completeLineEnd(before: bytes[position]) }
       line.append(bytes[position])
       position += 1
       guard line[0] == 0x0D, line.count < 2 || line[1] == 0x0A else { throw MessageError(.malformedChunkEnd) }
@@ -108,6 +111,7 @@ public struct BodyDecoder: Sendable {
       return nil
     case .trailers:
       while position < bytes.count {
+        if isLenient { completeLineEnd(before: bytes[position]) }
         line.append(bytes[position])
         position += 1
         if try finishTrailers() { return .end }
@@ -122,6 +126,7 @@ public struct BodyDecoder: Sendable {
       let byte = bytes[position]
       position += 1
       if byte == 0x0A {
+        if isLenient { completeLineEnd(before: byte) }
         guard line.last == 0x0D else { throw MessageError(.bareCarriageReturnOrLineFeed) }
         line.removeLast()
         return true
@@ -131,6 +136,10 @@ public struct BodyDecoder: Sendable {
       line.append(byte)
     }
     return false
+  }
+
+  private mutating func completeLineEnd(before byte: UInt8) {
+    if byte == 0x0A, line.last != 0x0D { line.append(0x0D) }
   }
 
   /// Hexadecimal digits, then nothing or an extension that is checked and dropped.
@@ -144,6 +153,7 @@ public struct BodyDecoder: Sendable {
     }
     guard digits > 0 else { throw MessageError(.malformedChunkSize) }
     guard size <= limits.chunkBytes else { throw MessageError(.chunkTooLarge) }
+    while isLenient, digits < line.count, line[digits] == 0x20 || line[digits] == 0x09 { digits += 1 }
     guard digits < line.count else { return size }
     guard line[digits] == 0x3B, HeaderBlock.isFieldValue(line.span.extracting(digits...)) else {
       throw MessageError(.malformedChunkSize)

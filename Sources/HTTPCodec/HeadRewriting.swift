@@ -35,6 +35,14 @@ extension ResponseHead {
     reason = headers.append(Array(StatusReason.phrase(new).utf8).span)
   }
 
+  /// The reason phrase as a field's value can carry it.
+  public var reasonPhrase: [UInt8] { headers.copy(reason.trimmingBlanks(in: headers.bytes.span)) }
+
+  /// No change when the bytes cannot stand in a status line.
+  public mutating func rewrite(reasonPhrase new: [UInt8]) {
+    if HeaderBlock.isFieldValue(new.span) { reason = headers.append(new.span) }
+  }
+
   /// Announces a body of this length; nil: of unknown length.
   public mutating func reframe(length: UInt64?) {
     headers.announce(length)

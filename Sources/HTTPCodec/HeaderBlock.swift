@@ -63,6 +63,11 @@ public struct HeaderBlock: Sendable {
   /// False when none of these fields was ever there: known without looking at one.
   @inline(__always) public func mayContain(anyOf known: KnownHeaders) -> Bool { appended.intersects(known) }
 
+  /// The names were written as an HTTP/1 peer wrote them, and the framing fields of the proxy get their usual capitals, too.
+  /// Kept as the bit of the field that carries spellings, which costs other messages nothing.
+  var isRespelled: Bool { appended.contains(.headerCase) }
+  mutating func noteRespelled() { appended.insert(.headerCase) }
+
   /// The first value of a known field, or nil.
   public func value(_ known: KnownHeader) -> Range<Int>? {
     guard mayContain(known) else { return nil }

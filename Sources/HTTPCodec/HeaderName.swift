@@ -11,7 +11,7 @@ public enum KnownHeader: UInt8, Hashable, Sendable, CaseIterable {
   case attemptCount, upstreamServiceTime, originalPath, decoratorOperation, overloaded, ratelimited
   case peerMetadata, peerMetadataID, upstreamTimeout, upstreamPerTryTimeout, expectedTimeout
   case retryOn, retryGRPCOn, maxRetries, retriableStatusCodes, retriableHeaderNames
-  case notProcessed, meshSource, meshService, headerCase
+  case notProcessed, meshSource, meshService, headerCase, reasonPhrase
   case grpcTimeout, grpcStatus, grpcMessage, traceparent, tracestate
   case b3TraceID, b3SpanID, b3ParentSpanID, b3Sampled, b3Flags, clientTraceID, forceTrace
 
@@ -68,6 +68,7 @@ public enum KnownHeader: UInt8, Hashable, Sendable, CaseIterable {
     case .meshSource: "x-mesh-source"
     case .meshService: "x-mesh-service"
     case .headerCase: "x-mesh-header-case"
+    case .reasonPhrase: "x-mesh-reason-phrase"
     case .grpcTimeout: "grpc-timeout"
     case .grpcStatus: "grpc-status"
     case .grpcMessage: "grpc-message"

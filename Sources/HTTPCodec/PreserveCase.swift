@@ -22,6 +22,7 @@ extension HeaderBlock {
   /// Writes the names of fields as `list` does, which `spellings` made elsewhere. What names no field here, or is no name, has
   /// no effect: nothing but the case of letters ever changes.
   public mutating func respell(_ list: Span<UInt8>) {
+    if !list.isEmpty { noteRespelled() }
     var elements = ListElements(list.indices)
     while let element = elements.next(in: list) {
       let name = list.extracting(element)

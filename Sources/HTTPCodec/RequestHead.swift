@@ -100,7 +100,9 @@ public struct RequestHead: Sendable {
         output.write(span.extracting(authority))
         output.write("\r\n")
       }
-      if chunked { output.write("transfer-encoding: chunked\r\n") }
+      if chunked {
+        output.write(headers.isRespelled ? "Transfer-Encoding: chunked\r\n" as StaticString : "transfer-encoding: chunked\r\n")
+      }
       headers.write(to: &output)
     }
   }

@@ -40,9 +40,13 @@ public struct ResponseHead: Sendable {
       output.write(0x20)
       output.write(headers.bytes.span.extracting(reason))
       output.write("\r\n")
-      if chunked { output.write("transfer-encoding: chunked\r\n") }
-      if connection == .close { output.write("connection: close\r\n") }
-      if connection == .keepAlive { output.write("connection: keep-alive\r\n") }
+      if chunked {
+        output.write(headers.isRespelled ? "Transfer-Encoding: chunked\r\n" as StaticString : "transfer-encoding: chunked\r\n")
+      }
+      if connection != .unsaid {
+        output.write(headers.isRespelled ? "Connection: " as StaticString : "connection: ")
+        output.write(connection == .close ? "close\r\n" as StaticString : "keep-alive\r\n")
+      }
       if framing == .length(0), !headers.contains(.contentLength) { output.write("content-length: 0\r\n") }
       headers.write(to: &output)
     }

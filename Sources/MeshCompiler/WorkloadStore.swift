@@ -15,9 +15,10 @@ struct WorkloadStore {
       self.identity = identity
       places = record.ports.map { port in
         let own = record.ownMeshListener(for: port)
-        let mesh = Endpoint.MeshRoute(
+        var mesh = Endpoint.MeshRoute(
           address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
           serverName: "\(port.port).\(record.name).\(record.namespace).workload.mesh", identity: identity)
+        mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
           key: EndpointCompiler.key("\(record.node)/\(record.namespace)/\(record.name):\(port.port)"), address: address,
           port: port.port, workload: index, isLocal: isLocal && own == nil, mesh: mesh, locality: record.locality)

@@ -20,6 +20,7 @@ enum Names {
   static let meshSource = name(.meshSource)
   static let meshService = name(.meshService)
   static let headerCase = name(.headerCase)
+  static let reasonPhrase = name(.reasonPhrase)
   static let server = name(.server)
   static let setCookie = name(.setCookie)
   static let location = name(.location)
@@ -58,7 +59,7 @@ enum Names {
     .upstreamTimeout, .upstreamPerTryTimeout, .retryOn, .retryGRPCOn, .maxRetries, .retriableStatusCodes, .retriableHeaderNames,
   ])
   static let neverToClients = KnownHeaders([
-    .decoratorOperation, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase,
+    .decoratorOperation, .peerMetadata, .peerMetadataID, .notProcessed, .meshSource, .meshService, .headerCase, .reasonPhrase,
   ])
   /// Fields that requests carry between nodes, and nowhere else.
   static let betweenNodes = KnownHeaders([.meshSource, .meshService, .headerCase])

@@ -74,6 +74,8 @@ public struct Endpoint: Sendable, Hashable {
     public var serverName: String
     /// What the server's certificate must say.
     public var identity: SPIFFEID
+    /// The workload has the label of `LegacyHTTP`.
+    public var isLegacyHTTP = false
     public init(address: String, port: UInt16, serverName: String, identity: SPIFFEID) {
       self.address = address
       self.port = port

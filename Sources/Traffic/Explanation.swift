@@ -75,6 +75,8 @@ public struct Explanation: Hashable, Sendable, Codable {
     public var weight: UInt32
     public var health: EndpointHealth
     public var isEligible: Bool
+    /// True for a `LegacyHTTP` workload, else nil.
+    public var isLegacyHTTP: Bool?
   }
 }
 
@@ -273,7 +275,8 @@ extension Explanation.ClusterView {
           address: AddressForm.hostPort(endpoint.address, endpoint.port), workload: facts.map { "\($0.namespace)/\($0.name)" },
           node: facts?.node.string, locality: endpoint.locality.description, priority: endpoint.priority,
           weight: endpoint.weight, health: endpoint.health,
-          isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable)
+          isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable,
+          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil)
       }, endpointsNotShown: cluster.endpoints.count - shown.count)
   }
 }

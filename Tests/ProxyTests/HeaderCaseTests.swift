@@ -27,15 +27,18 @@ import Testing
   /// What the application read, and what the client got, over two nodes.
   private static func hop(
     _ origin: Origin, _ request: String, near: @escaping @Sendable (inout SnapshotSettings) -> Void,
-    far: @escaping @Sendable (inout SnapshotSettings) -> Void, routes: [Route]? = nil, until end: String = "\r\n\r\n"
+    far: @escaping @Sendable (inout SnapshotSettings) -> Void, routes: [Route]? = nil, until end: String = "\r\n\r\n",
+    isLegacyHTTP: Bool = false
   ) async throws -> (read: String, got: String) {
     let authority = try MeshHopTests.Authority("n1")
     let bundle = try MeshHopTests.bundle(authority)
-    let server = MeshHopTests.server(origin.port, try authority.identity("reviews", bundle: bundle), configure: far)
+    let server = MeshHopTests.server(
+      origin.port, try authority.identity("reviews", bundle: bundle), isLegacyHTTP: isLegacyHTTP, configure: far)
     let farRuntime = try ProxyRuntime(workers: 1, serving: server)
     let meshPort = await farRuntime.publish(server).address(of: .meshInbound)?.port ?? 0
     let client = MeshHopTests.client(
-      meshPort, origin.port, try authority.identity("client", bundle: bundle), routes: routes, configure: near)
+      meshPort, origin.port, try authority.identity("client", bundle: bundle), routes: routes, isLegacyHTTP: isLegacyHTTP,
+      configure: near)
     let nearRuntime = try ProxyRuntime(workers: 1, serving: client)
     let port = await nearRuntime.publish(client).address(of: TestMesh.client)?.port ?? 0
     let got = await blocking {
@@ -63,6 +66,27 @@ import Testing
     #expect(read.contains("x-custom-id: 1\r\n") && read.contains("soapaction: a\r\n"))
     #expect(got.contains("x-answer-id: 3\r\n"))
     #expect(!read.lowercased().contains("header-case") && !got.lowercased().contains("header-case"))
+  }
+
+  @Test func `a legacy workload keeps case, Server and reason phrase, and its lines are mended`() async throws {
+    let answer =
+      "HTTP/1.1 200 Quite Fine\nServer: mine\nX-Shop-ID : 7\nX-Long: a\n b\nX-Mesh-Reason-Phrase: forged\n"
+      + "Transfer-Encoding: chunked\n\n2  \r\nok\n0\n\n"
+    let (read, got) = try await Self.hop(
+      Self.origin(answer), Self.request, near: Self.leave, far: Self.leave, until: "\r\n0\r\n\r\n", isLegacyHTTP: true)
+    #expect(read.contains("Host: reviews\r\n") && read.contains("SOAPAction: a\r\n"))
+    #expect(got.hasPrefix("HTTP/1.1 200 Quite Fine\r\nTransfer-Encoding: chunked\r\n"), "\(got)")
+    #expect(got.contains("Server: mine\r\n") && got.contains("X-Shop-ID: 7\r\n") && got.contains("X-Long: a b\r\n"))
+    #expect(got.hasSuffix("\r\n\r\n2\r\nok\r\n0\r\n\r\n") && !got.lowercased().contains("x-mesh"))
+  }
+
+  @Test(arguments: [
+    ("HTTP/1.1 200 OK\nContent-Length: 0\n\n", false), ("HTTP/1.1 200 OK\nX: a\rb\nContent-Length: 0\n\n", true),
+    ("HTTP/1.1 200 OK\nContent-Length: 0\nTransfer-Encoding : chunked\n\n", true),
+  ]) func `other workloads get no mending, and ambiguous heads never do`(answer: String, isLegacyHTTP: Bool) async throws {
+    let (_, got) = try await Self.hop(
+      Self.origin(answer), Self.request, near: Self.leave, far: Self.leave, isLegacyHTTP: isLegacyHTTP)
+    #expect(got.hasPrefix("HTTP/1.1 502 "))
   }
 
   /// A change of configuration reaches one node before the other.

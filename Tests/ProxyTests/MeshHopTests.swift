@@ -36,7 +36,7 @@ import Testing
 
   /// The server's node: one workload in front of `port`.
   static func server(
-    _ port: UInt16, _ identity: ProxyIdentities.Workload, without: Bool = false,
+    _ port: UInt16, _ identity: ProxyIdentities.Workload, without: Bool = false, isLegacyHTTP: Bool = false,
     configure: @escaping @Sendable (inout SnapshotSettings) -> Void = { _ in }
   ) -> ProxyState {
     var mesh = TestMesh()
@@ -44,6 +44,7 @@ import Testing
     mesh.workloads = [
       TestMesh.facts("reviews-v1", "default", "reviews", node: "n2"), TestMesh.facts("client", "default", "client"),
     ]
+    if isLegacyHTTP { mesh.workloads[0].labels[LegacyHTTP.label] = "true" }
     let local = LocalWorkload(
       workload: 0, identity: TestMesh.identity("reviews"), address: "127.0.0.1",
       ports: [WorkloadRecord.Port(name: "http", servicePort: 80, port: port, protocol: .http)], outbound: 0,
@@ -56,7 +57,7 @@ import Testing
 
   static func client(
     _ meshPort: UInt16, _ application: UInt16, _ identity: ProxyIdentities.Workload, expecting account: String = "reviews",
-    aliases: Set<String> = [], routes: [Route]? = nil,
+    aliases: Set<String> = [], routes: [Route]? = nil, isLegacyHTTP: Bool = false,
     configure: @escaping @Sendable (inout SnapshotSettings) -> Void = { _ in }
   ) -> ProxyState {
     var mesh = TestMesh()
@@ -66,9 +67,10 @@ import Testing
       configure(&$0)
     }
     mesh.workloads.append(TestMesh.facts("reviews-v1", "default", "reviews", node: "n2"))
-    let route = Endpoint.MeshRoute(
+    var route = Endpoint.MeshRoute(
       address: "127.0.0.1", port: meshPort, serverName: "\(application).reviews-v1.default.workload.mesh",
       identity: TestMesh.identity(account))
+    route.isLegacyHTTP = isLegacyHTTP
     mesh.endpoints = [TestMesh.endpoint(application, mesh: route, workload: 1)]
     var state = mesh.state()
     state.identities = ProxyIdentities(["default/client@n1": identity])

@@ -40,6 +40,10 @@ extension Explanation {
         "  \(mark) \(padded(endpoint.address, to: 21)) \(padded(endpoint.health.rawValue, to: 11)) "
           + "priority \(endpoint.priority) weight \(endpoint.weight) \(endpoint.locality)"
           + (place.isEmpty ? "" : " \(place)"))
+      if endpoint.isLegacyHTTP == true {
+        lines.append(
+          "      --legacy-http: header case, Server and reason phrases are kept; bare LF and stray blanks are mended")
+      }
     }
     if cluster.endpointsNotShown > 0 { lines.append("    \(cluster.endpointsNotShown) more") }
     if cluster.endpoints.isEmpty { lines.append("    no endpoints") }

@@ -246,6 +246,7 @@ private struct CauseWords {
       return (
         .tlsMismatch, "What \(workload) answered is no HTTP.",
         "Does the port speak TLS, or another protocol? Say so: `tls` in \(destinationRule), or the name of the Service's port."
+          + " If it is an old server that ends lines with a bare LF, give its workload `--legacy-http`."
       )
     }
     if request.has("UC", "UR") {

@@ -24,6 +24,8 @@ struct InboundTarget: Sendable, Hashable {
   var isNew = false
   /// Other services stand before the port, too, and the call has not said beyond doubt which it is for.
   var isAmbiguous = false
+  /// The workload has the label of `LegacyHTTP`.
+  var isLegacyHTTP = false
 
   /// The workload's side of a call, for metrics.
   ///
@@ -66,6 +68,7 @@ struct InboundTargets: Sendable {
           endpoint: UpstreamKey.endpoint(workload.address, port.port),
           cluster: workload.inbound.indices.contains(position) ? workload.inbound[position] : nil)
         target.isAmbiguous = target.service.map(snapshot.sharing.contains) ?? false
+        target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)
         byWorkload[index].append(target)
         named.append((Self.serverName(port.port, facts), target))
         let place = target.cluster.flatMap { snapshot.inbound[$0].endpoints.first }
@@ -99,11 +102,13 @@ struct InboundTargets: Sendable {
     return .ip(ip.unmapped, port: port)
   }
 
+  func isLegacyHTTP(ofLocal index: Int) -> Bool { byWorkload[index].first?.isLegacyHTTP ?? false }
+
   /// A port that the workload was not registered with is one of its ports all the same.
   func port(_ port: UInt16, ofLocal index: Int, at address: String) -> InboundTarget {
     for target in byWorkload[index] where target.port == port { return target }
     return InboundTarget(
       localWorkload: index, port: port, service: nil, protocol: .auto, declared: .auto,
-      endpoint: UpstreamKey.endpoint(address, port))
+      endpoint: UpstreamKey.endpoint(address, port), isLegacyHTTP: isLegacyHTTP(ofLocal: index))
   }
 }

@@ -115,7 +115,7 @@ extension Exchange {
     head.headers.removeHopByHop(keepingUpgrade: head.wantsUpgrade)
     if head.wantsUpgrade { head.headers.add(Names.connection, Names.upgradeValue) }
     if head.wantsUpgrade, caller.isHTTP2 { WebSocket.completeRequest(&head, random: &worker.random) }
-    if headerCase.isKept { original.spellings = headerCase.spellingsOfCaller }
+    if headerCase.isKept || peers.inbound?.isLegacyHTTP == true { original.spellings = headerCase.spellingsOfCaller }
     head.headers.remove(tracing.keepsOperation ? Names.neverFromNodes : Names.neverFromClients)
     if isGateway {
       head.headers.removeAll { _, name in Bytes.hasPrefix(lowercase: name, Names.envoyPrefix) }

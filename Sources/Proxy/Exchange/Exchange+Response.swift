@@ -25,6 +25,8 @@ extension Exchange: UpstreamObserver {
 
   func flushClient() { client?.flush() }
 
+  var toleratesLegacyResponses: Bool { attempt.isLegacyHTTP }
+
   // MARK: The response head
 
   func upstreamResponded(_ response: inout ResponseHead) {
@@ -80,9 +82,10 @@ extension Exchange: UpstreamObserver {
 
   private func editResponse(_ response: inout ResponseHead) {
     let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
+    let reasonPhrase = attempt.isLegacyHTTP ? headerCase.reasonPhrase(of: response) : nil
     response.headers.removeHopByHop(keepingUpgrade: false)
     response.headers.remove(Names.neverToClients)
-    nameServer(&response.headers)
+    if let reasonPhrase { headerCase.keep(reasonPhrase, in: &response) } else { nameServer(&response.headers) }
     if let serviceMilliseconds = info.serviceMilliseconds, !snapshot.settings.proxy.headers.leavesOutDebug {
       response.headers.set(Names.serviceTime, number: serviceMilliseconds)
     }

@@ -45,6 +45,8 @@ extension Exchange {
     var isReady = false
     /// The attempt goes to another node, by mTLS.
     var isMesh = false
+    /// It goes to a workload with the label of `LegacyHTTP`.
+    var isLegacyHTTP = false
     /// The PROXY header of a new connection.
     var preface: [UInt8] = []
     /// The attempt is counted in the cluster's load, and as a retry.

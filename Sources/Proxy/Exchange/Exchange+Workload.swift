@@ -9,6 +9,7 @@ import Traffic
 extension Exchange {
   /// Admits the request to an endpoint. Another node enforces the policies of its own workloads.
   func enter(_ endpoint: Endpoint, of cluster: ClusterIndex) -> Bool {
+    attempt.isLegacyHTTP = endpoint.place.mesh?.isLegacyHTTP ?? false
     guard endpoint.isLocal else {
       // A request that has waited for an application comes back to it once its address is known again.
       if let call = inboundAdmission?.addressed, attempt.isWoken, call.endpoint == endpoint.key { return true }
@@ -23,6 +24,7 @@ extension Exchange {
 
   /// False when the workload has refused the request, or a step has paused it.
   func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
+    attempt.isLegacyHTTP = target.isLegacyHTTP
     // The request has waited for a connection, or the one that it was on is gone.
     if inboundAdmission?.hasPassed == true, inboundAdmission?.target == target { return admitAgain() }
     leaveWorkload()

@@ -2,13 +2,14 @@ import HTTPCodec
 import Primitives
 import SnapshotModel
 
-/// The case of field names (Istio, `preserveHttp1HeaderCase`). A node passes HTTP/1 names on as they were written. Nodes speak HTTP/2 to
-/// each other, so there one tells the other in `x-mesh-header-case`. Only a node is trusted: from anybody else that field is removed
-/// unread, and no application or client ever sees it.
+/// The case of field names (Istio, `preserveHttp1HeaderCase`), kept for the whole mesh or for calls to a `LegacyHTTP` workload,
+/// whose reason phrases are kept, too. A node passes HTTP/1 names on as they were written. Nodes speak HTTP/2 to each other, so there
+/// one tells the other in `x-mesh-header-case`. Only a node is trusted: from anybody else that field is removed unread, and no
+/// application or client ever sees it.
 struct HeaderCase {
   let exchange: Exchange
 
-  var isKept: Bool { exchange.snapshot.settings.proxy.headers.preservesCase }
+  var isKept: Bool { exchange.attempt.isLegacyHTTP || exchange.snapshot.settings.proxy.headers.preservesCase }
 
   /// The names' case at the client of a calling node; nil where the caller is no node, or its client speaks no HTTP/1.
   var spellingsOfCaller: [UInt8]? {
@@ -39,6 +40,21 @@ struct HeaderCase {
       answer.respell(names.span)
     } else if !names.isEmpty {
       answer.set(Names.headerCase, names)
+    }
+  }
+
+  /// The reason phrase of the application: as it came, or as its node tells it.
+  func reasonPhrase(of response: borrowing ResponseHead) -> [UInt8] {
+    guard exchange.attempt.isMesh, let told = response.headers.value(.reasonPhrase) else { return response.reasonPhrase }
+    return response.headers.copy(told)
+  }
+
+  /// Tells it to a node that has told its client's names, or writes it for a client.
+  func keep(_ reasonPhrase: [UInt8], in response: inout ResponseHead) {
+    if exchange.original.spellings == nil {
+      response.rewrite(reasonPhrase: reasonPhrase)
+    } else if reasonPhrase.count <= ProxyLimits.spellingsBytesMax {
+      response.headers.set(Names.reasonPhrase, reasonPhrase)
     }
   }
 }

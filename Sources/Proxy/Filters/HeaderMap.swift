@@ -130,7 +130,8 @@ final class HeaderMap {
 extension KnownHeader {
   var isSetByProxy: Bool {
     switch self {
-    case .host, .expect, .keepAlive, .proxyConnection, .notProcessed, .meshSource, .meshService, .headerCase: true
+    case .host, .expect, .keepAlive, .proxyConnection, .notProcessed, .meshSource, .meshService, .headerCase, .reasonPhrase:
+      true
     default: isFraming
     }
   }

@@ -19,7 +19,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   private var output = OutputBuffer()
   private var input: ReadBuffer?
-  private var parser = ResponseParser()
+  private var parser = TolerantResponseParser()
   private var head = ResponseHead()
   private var decoder: BodyDecoder?
   private var method = HTTPMethod.get
@@ -333,9 +333,12 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     }
   }
 
+  private var isLenient: Bool { observer?.toleratesLegacyResponses ?? false }
+
   private func useHead(_ input: ReadBuffer) throws(MessageError) -> Bool {
     let bytes = input.bytes
-    guard let used = try parser.parse(bytes.span, from: 0, answering: method, into: &head) else { return needMore(input) }
+    let used = try parser.parse(bytes.span, answering: method, into: &head, isLenient: isLenient)
+    guard let used else { return needMore(input) }
     input.consume(used)
     if head.isInterim {
       interims += 1
@@ -349,6 +352,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       isChunked = false
     }
     decoder = BodyDecoder(isSwitching ? .untilClose : head.framing)
+    if head.framing == .chunked, isLenient { decoder?.isLenient = true }
     observer?.upstreamResponded(&head)
     guard phase == .busy || phase == .tunnel else { return false }
     if decoder?.isComplete == true {

@@ -84,7 +84,8 @@ extension ServingState {
     return InboundTarget(
       localWorkload: localWorkload, port: listener.port, service: service, protocol: speaks, declared: speaks,
       endpoint: UpstreamKey.endpoint(endpoint.address, endpoint.port), cluster: cluster,
-      isAmbiguous: service.map(snapshot.sharing.contains) ?? false)
+      isAmbiguous: service.map(snapshot.sharing.contains) ?? false,
+      isLegacyHTTP: inboundTargets.isLegacyHTTP(ofLocal: localWorkload))
   }
 
   /// The port of the workload that a mesh connection was made for; nil when the authority names another address or port.

@@ -49,6 +49,12 @@ protocol UpstreamObserver: AnyObject {
   func upstreamCanTakeMore()
   /// Writes to the client what the calls before have queued.
   func flushClient()
+  /// The endpoint is a `LegacyHTTP` workload.
+  var toleratesLegacyResponses: Bool { get }
+}
+
+extension UpstreamObserver {
+  var toleratesLegacyResponses: Bool { false }
 }
 
 /// Why a try could not be carried to its end, and how much of it may have been seen.

@@ -34,6 +34,7 @@ extension Command {
       .value("namespace", short: "n", "NAME", "its namespace (default: default)"),
       .value("service-account", "NAME", "the account its identity names (default: default)"),
       .value("name", "NAME", "name of the workload (default: SERVICE-VERSION)"),
+      .flag("legacy-http", "keep the case of its headers, its Server and its reason phrases, and mend its bare LF"),
       .value("label", "KEY=VALUE", "a further label; repeatable"),
       .value(
         "forward", "PORT=HOST:PORT", "open PORT on the node for connections to HOST:PORT, whatever they speak; repeatable"),
@@ -163,6 +164,7 @@ extension WorkloadRequest {
     healthFailures = try count("health-failures")
     weight = UInt32(try arguments.number("weight", default: 1, in: 1...10_000))
     forwards = try arguments.allValues("forward").map(Self.forward)
+    if arguments.flag("legacy-http") { labels[LegacyHTTP.label] = "true" }
     for text in arguments.allValues("label") {
       guard let separator = text.firstIndex(of: "="), separator != text.startIndex else {
         throw UsageError("--label is KEY=VALUE, not '\(text)'")

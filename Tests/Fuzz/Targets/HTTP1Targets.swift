@@ -68,7 +68,11 @@ func fuzzResponse(_ bytes: [UInt8]) {
   let methods: [HTTPMethod] = [.get, .head, .post, .connect]
   let method = methods[Int((bytes.first ?? 0) & 3)]
   let text = Array(bytes.dropFirst())
-  guard let head = response(text, method) else { return }
+  let tolerated = tolerantResponse(text, method, step: text.count)
+  promise(tolerantResponse(text, method, step: 1)?.receivedBytes == tolerated?.receivedBytes, "a head ends in one place")
+  let strict = response(text, method)
+  promise(strict == nil || strict?.receivedBytes == tolerated?.receivedBytes, "a valid head is not repaired")
+  guard let head = tolerated else { return }
   var output: [UInt8] = []
   var forwarded = head
   forwarded.headers.removeHopByHop()
@@ -78,6 +82,20 @@ func fuzzResponse(_ bytes: [UInt8]) {
   }
   promise(again.status == head.status && again.framing == head.framing, "status and framing are kept")
   fuzzBody(head.framing, Array(text.dropFirst(head.receivedBytes)))
+}
+
+private func tolerantResponse(_ bytes: [UInt8], _ method: HTTPMethod, step: Int) -> ResponseHead? {
+  var parser = TolerantResponseParser()
+  var head = ResponseHead()
+  for start in stride(from: 0, to: bytes.count, by: max(1, step)) {
+    do throws(MessageError) {
+      let part = bytes.span.extracting(first: start + step)
+      if try parser.parse(part, answering: method, into: &head, isLenient: true) != nil { return head }
+    } catch {
+      return nil
+    }
+  }
+  return nil
 }
 
 private func response(_ bytes: [UInt8], _ method: HTTPMethod) -> ResponseHead? {
@@ -95,6 +113,9 @@ private func fuzzBody(_ framing: BodyFraming, _ bytes: [UInt8]) {
   let whole = body(framing, bytes, step: bytes.count)
   let cut = body(framing, bytes, step: 1)
   promise(cut == whole, "a body fed byte by byte is the same body")
+  let lenient = body(framing, bytes, step: 1, isLenient: true)
+  promise(!whole.isComplete || lenient == whole, "a valid body is not repaired")
+  promise(body(framing, bytes, step: bytes.count, isLenient: true) == lenient, "a repaired body does not depend on its cuts")
   guard whole.isComplete, framing == .chunked else { return }
   var output: [UInt8] = []
   ChunkedEncoder.write(whole.bytes.span, into: &output)
@@ -119,8 +140,9 @@ private struct Body: Equatable {
   }
 }
 
-private func body(_ framing: BodyFraming, _ bytes: [UInt8], step: Int) -> Body {
+private func body(_ framing: BodyFraming, _ bytes: [UInt8], step: Int, isLenient: Bool = false) -> Body {
   var decoder = BodyDecoder(framing)
+  decoder.isLenient = isLenient
   var result = Body()
   var at = 0
   while at < bytes.count, !decoder.isComplete {

@@ -1,0 +1,87 @@
+import Primitives
+
+/// Rewrites a response head of an old server into the form that the strict parser takes. It mends what RFC 9112 lets a proxy
+/// mend: bare LF as line end (2.2), blanks before a colon (5.1) and folded lines (5.2).
+private struct LegacyHead: Sendable {
+  private var repaired: [UInt8] = []
+  /// Bytes of whole lines that are in `repaired`.
+  private var used = 0
+  /// Bytes that were searched for a line end.
+  private var scanned = 0
+
+  /// Pass the same start with more bytes until the head is complete.
+  ///
+  /// - Returns: the head, and how many of the bytes it took; nil when more are needed.
+  mutating func repair(_ bytes: Span<UInt8>, limits: MessageLimits) throws(MessageError) -> (head: [UInt8], length: Int)? {
+    while scanned < bytes.count {
+      scanned += 1
+      guard scanned <= limits.headBytes else { throw MessageError(.headTooLarge, status: 502) }
+      guard bytes[scanned - 1] == 0x0A else { continue }
+      let end = scanned - used >= 2 && bytes[scanned - 2] == 0x0D ? scanned - 2 : scanned - 1
+      let line = used..<end
+      used = scanned
+      append(line, of: bytes)
+      if line.isEmpty { return (repaired, used) }
+    }
+    return nil
+  }
+
+  private mutating func append(_ line: Range<Int>, of bytes: Span<UInt8>) {
+    if line.lowerBound == 0 || line.isEmpty {
+      repaired.append(bytes.extracting(line))
+    } else if bytes[line.lowerBound] == 0x20 || bytes[line.lowerBound] == 0x09 {
+      repaired.removeLast(2)
+      repaired.append(0x20)
+      repaired.append(bytes.extracting(line.trimmingBlanks(in: bytes)))
+    } else {
+      var colon = line.lowerBound
+      while colon < line.upperBound, bytes[colon] != 0x3A { colon += 1 }
+      repaired.append(bytes.extracting((line.lowerBound..<colon).trimmingBlanks(in: bytes)))
+      repaired.append(bytes.extracting(colon..<line.upperBound))
+    }
+    repaired.append("\r\n")
+  }
+}
+
+/// A `ResponseParser` that gives the heads of old servers a second chance. Only line ends and blanks are mended; all other
+/// checks are the same.
+public struct TolerantResponseParser: Sendable {
+  private var strict = ResponseParser()
+  /// Set from a head's first fault to its end.
+  private var legacy: LegacyHead?
+
+  public init() {}
+
+  /// Parses as `ResponseParser.parse` does.
+  ///
+  /// - Parameter isLenient: asked only at a fault.
+  @inline(__always) public mutating func parse(
+    _ bytes: Span<UInt8>, answering method: HTTPMethod, into head: inout ResponseHead, isLenient: @autoclosure () -> Bool
+  ) throws(MessageError) -> Int? {
+    if legacy == nil {
+      do throws(MessageError) {
+        return try strict.parse(bytes, from: 0, answering: method, into: &head)
+      } catch {
+        guard error.reason != .malformedStatusLine, isLenient() else { throw error }
+        legacy = LegacyHead()
+      }
+    }
+    return try parseRepaired(bytes, answering: method, into: &head)
+  }
+
+  private mutating func parseRepaired(
+    _ bytes: Span<UInt8>, answering method: HTTPMethod, into head: inout ResponseHead
+  ) throws(MessageError) -> Int? {
+    let limits = strict.limits
+    guard let (repaired, length) = try legacy?.repair(bytes, limits: limits) else { return nil }
+    legacy = nil
+    strict.reset()
+    guard try strict.parse(repaired.span, from: 0, answering: method, into: &head) == repaired.count else {
+      throw MessageError(.malformedFieldLine, status: 502)
+    }
+    head.receivedBytes = length
+    // The server may see the end of its response elsewhere, and the rest must not answer another client's request.
+    head.keepsAlive = false
+    return length
+  }
+}
