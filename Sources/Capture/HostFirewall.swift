@@ -44,6 +44,8 @@ public final class HostFirewall {
     try addRoutes()
   }
 
+  public var holdsSYNs: Bool { nftables.holdsSYNs }
+
   public func addRoutes() throws(CaptureError) {
     for routes in Routes.allCases { try routes.add() }
   }

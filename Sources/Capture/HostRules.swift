@@ -51,8 +51,7 @@ public struct HostRules: Sendable {
       workloads.map { .init(numbers: $0.settings.inboundPorts, exclusions: $0.settings.exclusions) }, v4: Self.inboundPort,
       v6: Self.inboundPort)
     let hooked = [
-      Chain("outbound", .redirect, selection + ["jump outbound_ports"]),
-      Chain("resolver", .beforeConntrack, ["udp dport 53 meta skuid \(nodeUser) ct original zone set \(Self.resolverZone)"]),
+      Chain("outbound", .redirect, HoldRules.refusals + selection + ["jump outbound_ports"]),
       inbound.prerouting,
       Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
       Chain("replies", .reroute, inbound.output + markReplies),
@@ -60,7 +59,13 @@ public struct HostRules: Sendable {
     let table = PacketTable(
       name: name, isOwned: true, chains: [outboundPortGuard] + workloads.map(redirection) + hooked,
       sets: StrictResets.declarations)
-    return Ruleset(table: table, inbound: inbound)
+    let groups = workloads.filter(\.hasProcesses).map {
+      HoldRules.Group(
+        selector: $0.settings.selector, queue: $0.outboundPort, exclusions: $0.settings.exclusions,
+        listeners: $0.egressListeners)
+    }
+    let resolver = "udp dport 53 meta skuid \(nodeUser) ct original zone set \(Self.resolverZone)"
+    return Ruleset(table: table, inbound: inbound, hold: HoldRules(groups: groups, sharing: [resolver]))
   }
 
   /// Refusals that have to hold while no node runs.
@@ -91,7 +96,7 @@ public struct HostRules: Sendable {
 
   private func redirection(of workload: CapturedWorkload) -> Chain {
     let port = workload.outboundPort
-    var rules = workload.egressListeners.compactMap(Self.match).map { "\($0) accept" }
+    var rules = workload.egressListeners.compactMap(Rule.match(listener:)).map { "\($0) accept" }
     rules += ["tcp dport != \(port) jump outbound_ports"] + Rule.acceptOutbound(workload.settings.exclusions)
     rules += ["\(Rule.dns) redirect to :\(port)"] + Rule.acceptLoopback + ["\(Rule.newConnection) redirect to :\(port)"]
     return Chain("workload_\(port)", nil, rules)
@@ -101,25 +106,16 @@ public struct HostRules: Sendable {
   private var outboundPortGuard: Chain {
     let ports = Rule.set(workloads.map(\.outboundPort))
     let outbound = ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports)" }
-    let egress = workloads.flatMap(\.egressListeners).compactMap(Self.match)
+    let egress = workloads.flatMap(\.egressListeners).compactMap(Rule.match(listener:))
     return Chain("outbound_ports", nil, (outbound + egress).map { "\($0) \(Rule.reset)" })
-  }
-
-  /// Matches connections to a listener of this host; nil for a Unix socket.
-  private static func match(_ listener: SocketAddress) -> String? {
-    guard let address = listener.ip, let port = listener.port else { return nil }
-    let destination = address.isUnspecified ? "fib daddr type local" : "\(address.isV6 ? "ip6" : "ip") daddr \(address)"
-    return "\(destination) tcp dport \(port)"
   }
 
   private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {
     Rule.inbound(to: workload.strictPorts, workload.settings.exclusions, StrictResets.counting + [Rule.reset])
   }
 
-  /// An application's replies to a transparent connection are addressed to another host: the mark routes them to the node.
   private var markReplies: [String] {
     guard workloads.contains(where: { !$0.settings.inboundPorts.isEmpty }) else { return [] }
-    let mark = TransparentProxy.mark
-    return ["meta mark \(mark) ct mark set \(mark)", "ct mark \(mark) ct direction reply meta mark set \(mark)"]
+    return Rule.markReplies(to: TransparentProxy.mark)
   }
 }

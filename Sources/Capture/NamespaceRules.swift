@@ -7,11 +7,14 @@ extension Ruleset {
     func redirect(_ match: String, to ports: [UInt16]) -> [String] {
       zip(["ipv4", "ipv6"], ports).map { "meta nfproto \($0) \(match) redirect to :\($1)" }
     }
-    var outbound = ["meta mark \(PrivateNetwork.mark) accept"] + Rule.acceptOutbound(exclusions)
+    var outbound = HoldRules.refusals + ["meta mark \(PrivateNetwork.mark) accept"] + Rule.acceptOutbound(exclusions)
     outbound += redirect("udp dport 53", to: Port.names) + redirect("tcp dport 53", to: Port.longNames)
     outbound += Rule.acceptLoopback + redirect(Rule.newConnection, to: Port.calls)
     let inbound = InboundRules([.init(numbers: inboundPorts, exclusions: exclusions)], v4: Port.inbound[0], v6: Port.inbound[1])
-    let chains = [Chain("outbound", .redirect, outbound), inbound.prerouting, Chain("replies", .output, inbound.output)]
-    return Ruleset(table: PacketTable(name: "mesh", isOwned: isOwned, chains: chains), inbound: inbound)
+    // In a private network, whose table nobody owns, every address is local already.
+    let replies = inbound.output + (isOwned ? Rule.markReplies(to: PrivateNetwork.mark) : [])
+    let chains = [Chain("outbound", .redirect, outbound), inbound.prerouting, Chain("replies", .reroute, replies)]
+    let hold = HoldRules(groups: [.init(selector: nil, queue: Port.calls[0], exclusions: exclusions)])
+    return Ruleset(table: PacketTable(name: "mesh", isOwned: isOwned, chains: chains), inbound: inbound, hold: hold)
   }
 }

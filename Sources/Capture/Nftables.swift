@@ -6,6 +6,8 @@ public final class Nftables {
   private let context: UnsafeMutableRawPointer
   /// The library's netlink socket. Owned tables last until its last copy is closed.
   public let socket: Int32
+  /// False when the kernel has refused the rules of `HoldRules` that enqueue.
+  public private(set) var holdsSYNs = true
 
   public init() throws(CaptureError) {
     var made: UnsafeMutableRawPointer?
@@ -38,6 +40,17 @@ public final class Nftables {
     do { try run(commands + rules.replacement(reinjects: true)) } catch {
       try run(commands + rules.replacement(reinjects: false))
     }
+    holdsSYNs = enqueue(rules.hold.groups, in: rules.table.name)
+  }
+
+  /// Some kernels have iptables' NFQUEUE, but not nftables' `queue`.
+  private func enqueue(_ groups: [HoldRules.Group], in table: String) -> Bool {
+    let places = PacketTable.Family.single.flatMap { family in groups.map { (family: family, group: $0) } }
+    let rules = places.map { "add rule \($0.family) \(table) \($0.group.chain) queue num \($0.group.queue) bypass\n" }
+    return rules.isEmpty || (try? run(rules.joined())) != nil
+      || places.allSatisfy {
+        cl_queue_add_compatible_rule(socket, $0.family == .ip6, table, $0.group.chain, $0.group.queue) == 0
+      }
   }
 
   /// Of the family `inet`.

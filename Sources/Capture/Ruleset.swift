@@ -1,14 +1,18 @@
+import Networking
 import Primitives
 
 /// The tables that lead traffic to a node.
 public struct Ruleset: Sendable {
   let table: PacketTable
   let inbound: InboundRules
+  let hold: HoldRules
 
   /// - Parameter reinjects: false for a kernel without `dup`.
   func replacement(reinjects: Bool) -> String {
     let others = PacketTable.Family.single.map {
-      PacketTable(family: $0, name: table.name, isOwned: table.isOwned, chains: [inbound.missed(in: $0, reinjects: reinjects)])
+      PacketTable(
+        family: $0, name: table.name, isOwned: table.isOwned,
+        chains: hold.chains(in: $0) + [inbound.missed(in: $0, reinjects: reinjects)])
     }
     return ([table] + others).map(\.replacement).joined()
   }
@@ -75,13 +79,27 @@ enum Rule {
   static let newConnection = "tcp flags syn"
   static let reset = "reject with tcp reset"
 
-  static func acceptOutbound(_ exclusions: Exclusions) -> [String] {
-    exclusions.outbound.map { exclusion in
+  static func acceptOutbound(_ exclusions: Exclusions, in family: PacketTable.Family = .inet) -> [String] {
+    exclusions.outbound.compactMap { exclusion in
       switch exclusion {
       case .port(let port): "meta l4proto { tcp, udp } th dport \(port) accept"
-      case .addresses(let block): "\(block.family) daddr \(block) accept"
+      case .addresses(let block):
+        family == .inet || block.family == family.rawValue ? "\(block.family) daddr \(block) accept" : nil
       }
     }
+  }
+
+  /// An application's replies to a transparent connection are addressed to another host: a mark routes them to the node.
+  static func markReplies(to socketMark: UInt32) -> [String] {
+    let mark = TransparentProxy.mark
+    return ["meta mark \(socketMark) ct mark set \(mark)", "ct mark \(mark) ct direction reply meta mark set \(mark)"]
+  }
+
+  /// Matches connections to a listener of this host; nil for a Unix socket.
+  static func match(listener: SocketAddress) -> String? {
+    guard let address = listener.ip, let port = listener.port else { return nil }
+    let destination = address.isUnspecified ? "fib daddr type local" : "\(address.isV6 ? "ip6" : "ip") daddr \(address)"
+    return "\(destination) tcp dport \(port)"
   }
 
   /// Applies statements to packets from other hosts for these ports, unless their source is excluded.

@@ -224,5 +224,9 @@ extension WorkloadFacts {
       canonicalService: labels["service.istio.io/canonical-name"] ?? (app.isEmpty ? record.name : app),
       canonicalRevision: labels["service.istio.io/canonical-revision"] ?? (version.isEmpty ? "latest" : version), labels: labels
     )
+    service = record.service
+    nodeAddresses = record.nodeAddresses
+    // With any other address, a node could attract the whole mesh's calls to a host that is not its own.
+    if nodeAddresses.contains(record.address) { hostPorts = record.ports }
   }
 }

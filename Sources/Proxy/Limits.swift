@@ -168,6 +168,10 @@ public enum ProxyLimits {
   static let firstBytesAfterFailure: Duration = .seconds(1)
   /// A captured client of an HTTP port that is silent for longer goes to protocol detection, which counts and logs such clients.
   static let firstBytesOfCaptured: Duration = .seconds(1)
+  /// How long a server's connection is kept for a captured client whose SYN has gone on. One that has given up never arrives.
+  static let heldClientArrival: Duration = .seconds(2)
+  /// Between attempts to take a queue of SYNs: the previous process soon frees it, and without the privilege it never works.
+  static let synQueuePauses: ClosedRange<Duration> = .milliseconds(50)...Duration.seconds(60)
   /// How often the bytes of a long opaque connection are counted (Istio's reporting interval).
   static let tcpReportInterval: Duration = .seconds(5)
   /// Connections by which one application asks for names: programs have one for each thread at most.

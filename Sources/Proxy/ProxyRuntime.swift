@@ -43,11 +43,12 @@ public final class ProxyRuntime: Sendable {
     let (missed, sink) = AsyncStream.makeStream(
       of: TokenRule.KeySource.self, bufferingPolicy: .bufferingNewest(ProxyLimits.missedKeySets))
     missedKeySets = missed
+    let held = HeldConnections()
     var workers: [LoopBound<Worker>] = []
     for index in 0..<max(1, count) {
       let loop = try EventLoop(name: "mesh-worker-\(index)")
       let worker = Worker(
-        loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets,
+        loop: loop, index: index, state: first, resolver: resolver, overload: overload, budgets: budgets, held: held,
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores

@@ -14,6 +14,8 @@ public struct WorkloadRecord: Sendable, Hashable {
   /// Address of the owning node's mesh port (15008).
   public var meshAddress: String
   public var meshPort: UInt16
+  /// The addresses of the owning node: one, or one of each family.
+  public var nodeAddresses: [String] = []
   public var ports: [Port]
   public var locality: Locality
   public var weight: UInt32
@@ -92,6 +94,12 @@ public struct WorkloadFacts: Sendable, Hashable {
   public var canonicalService: String
   public var canonicalRevision: String
   public var labels: [String: String]
+  /// One, or one of each family.
+  public var nodeAddresses: [String] = []
+  /// The ports at which the application listens on those addresses.
+  public var hostPorts: [WorkloadRecord.Port] = []
+  /// The service named at registration.
+  public var service: String?
 
   /// `<namespace>/<workload name>@<node>`, unique in the mesh.
   public var key: String { "\(namespace)/\(name)@\(node)" }

@@ -31,6 +31,8 @@ public struct PickRequest: Sendable {
   public var prefersRemote: Bool
   /// The endpoint of the request's session, to be taken while it is fit for requests.
   public var preferred: UInt64?
+  /// Only `preferred` will do, healthy or not.
+  public var insists = false
 
   public init(hash: UInt64? = nil, tried: [UInt64] = [], prefersRemote: Bool = false) {
     self.hash = hash
@@ -95,6 +97,7 @@ public final class LoadBalancer {
   public func pick(_ request: PickRequest, now: Instant, random: inout SeededGenerator) -> Pick {
     if discovery == .originalDestination || hosts.isEmpty && policy.algorithm == .passthrough { return .originalDestination }
     refresh(at: now)
+    if request.insists { return hosts.firstIndex { $0.key == request.preferred }.map(ticket) ?? .none }
     guard !levels.levels.isEmpty else { return .none }
     if let preferred = request.preferred, !request.tried.contains(preferred), let host = fitHost(preferred) {
       return ticket(host)

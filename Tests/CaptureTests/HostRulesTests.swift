@@ -25,6 +25,16 @@ import Testing
     #expect(lines.filter { $0.contains("goto") }.map(\.last) == ["3", "2", "1"])
   }
 
+  @Test func `a SYN waits in the queue of the workload that it is redirected for`() throws {
+    let rules = HostRules([
+      try workload(.user(1000), port: 1), try workload(.controlGroup(ControlGroup("a")), port: 2, excluding: ["10.0.0.0/8"]),
+    ])
+    let hold = rules.ownedTables(named: "t", nodeUser: 990).hold
+    let (v4, v6) = (hold.chains(in: .ip).map(\.definition).joined(), hold.chains(in: .ip6).map(\.definition).joined())
+    #expect(v4.split(separator: "\n").filter { $0.contains("goto hold_") }.map(\.last) == ["2", "1"])
+    #expect(v4.contains("ip daddr 10.0.0.0/8 accept") && !v6.contains("10.0.0.0"))
+  }
+
   @Test func `the outbound port of a control group that has gone stays guarded`() throws {
     var gone = try workload(.controlGroup(ControlGroup("gone")), port: 15_100, isClosed: true)
     gone.hasProcesses = false

@@ -130,7 +130,7 @@ class Lab(contextlib.ExitStack):
     def add_host(self, name, address, v6):
         host = self.enter_context(Host(name, debian.swift_libraries(self.program)))
         host.connect("hosts", f"{address}/24")
-        for source in (PROGRAMS / "app.py", PROGRAMS / "load.py", f"{self.directory}/mesh-node.deb"):
+        for source in (PROGRAMS / "app.py", PROGRAMS / "load.py", PROGRAMS / "connect.py", f"{self.directory}/mesh-node.deb"):
             host.copy(source, f"/opt/{os.path.basename(source)}")
         host.run(f"""ip address add {v6}/64 dev eth0 nodad; ip route add default via {OUTSIDE}
             echo nameserver {OUTSIDE} >/etc/resolv.conf; dpkg -i /opt/mesh-node.deb; rm /opt/mesh-node.deb""")

@@ -14,6 +14,7 @@ from capture_scene import ATTACH_WEB, STRICT, TRACES, attach_running_services, d
 from mesh import eventually
 
 DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/secret"]}}]}]})
+UNREACHABLE = "198.51.100.99"
 BOTH_TABLES = ["mesh_base", "mesh_capture"]
 LISTENING = "ss -Hltn | awk '{ print $4 }'"
 XDS = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"
@@ -80,6 +81,58 @@ def test_outside_hosts_and_other_programs_are_as_before(lab):
     assert web_calls(lab, f"{N2}:9000")["name"] == "api"
     assert not lab.n1.succeeds("getent hosts api")
     assert is_refused(lab.n1.run(f"{CURL} {lab.api_address}:9000", check=False))
+
+
+def test_calls_by_address_go_to_that_workload_by_mutual_tls(lab):
+    elsewhere = ("VirtualService", "api", {"hosts": ["api"], "http": [{"directResponse": {"status": 418}}]})
+    with lab.applied(STRICT, DENY_SECRET, elsewhere):
+        assert web_calls(lab, f"{N2}:9000") == {"name": "api", "client": N1, "identity": "web"}
+        assert lab.n1.json(as_unit("web", greeting(N2, 9001))) == {"name": "api", "client": N1}
+        assert "403" in web_tries(lab, f"{N2}:9000/secret").stdout
+        assert "418" in web_tries(lab, "api:9000").stdout
+        assert web_calls(lab, f"{N1}:8000")["identity"] == "web"
+        assert is_refused(lab.n1.run(f"{CURL} {N2}:9000", check=False)), "a program that is not captured"
+
+
+def test_connect_ends_as_without_capture(lab):
+    shell(f"nft 'table inet silent {{ chain in {{ type filter hook input priority 0; tcp dport 82 drop; }}; }}'; ip route add unreachable {UNREACHABLE}")
+    shell("sysctl net.ipv4.ip_forward=1 net.ipv4.icmp_ratelimit=0")
+    connect = f"python3 /opt/connect.py {OUTSIDE}:80 {OUTSIDE}:81 {OUTSIDE}:83 {OUTSIDE_V6}:80 {OUTSIDE_V6}:83 {N2}:9002 {OUTSIDE}:82"
+    before = lab.n1.text(connect)
+    assert before.split() == ["ok", "ok", "ECONNREFUSED", "ok", "ECONNREFUSED", "ECONNREFUSED", "silent"]
+    assert lab.n1.text(as_unit("web", connect)) == before
+    assert lab.n1.text(f"runuser -u nobody -g mesh -- mesh-node run --service own --port 8000 --capture private -- {connect} 2>/dev/null") == before
+    assert lab.n1.text(as_unit("web", f"python3 /opt/connect.py {UNREACHABLE}:80")) == "EHOSTUNREACH"
+    assert web_calls(lab, f"--resolve two.test:80:{N2},{OUTSIDE} two.test")["name"] == "outside"
+    assert shell(f"{CURL} {N1}:15020/metrics | grep ^istio_tcp_connections_closed | grep PassthroughCluster | grep 'response_flags=.UF'")
+    shell(f"nft delete table inet silent; ip route delete {UNREACHABLE}; sysctl net.ipv4.ip_forward=0")
+
+
+def test_guards_of_egress_refuse_the_connect(lab):
+    connect = as_unit("web", f"python3 /opt/connect.py {OUTSIDE}:80 {OUTSIDE}:81 {N2}:9001")
+    entry = ("ServiceEntry", "greeter", {"hosts": ["greeter.test"], "addresses": [OUTSIDE], "resolution": "NONE",
+                                         "ports": [{"number": 81, "name": "tcp", "protocol": "TCP"}]})
+    deny = ("AuthorizationPolicy", "nobody", {"action": "DENY", "rules": [{}],
+                                              "targetRefs": [{"group": "networking.istio.io", "kind": "ServiceEntry", "name": "greeter"}]})
+    with lab.applied(("Sidecar", "closed", {"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}, "egress": [{"hosts": ["*/*"]}]})):
+        assert lab.n1.text(connect).split() == ["ECONNREFUSED", "ECONNREFUSED", "ok"]
+        with lab.applied(entry):
+            assert lab.n1.text(connect).split() == ["ECONNREFUSED", "ok", "ok"]
+            with lab.applied(deny):
+                assert lab.n1.text(connect).split() == ["ECONNREFUSED", "ECONNREFUSED", "ok"]
+
+
+def test_applications_see_the_address_of_their_caller(lab):
+    seen = {"host": N1, "private": N1, "host --client-address local": N2, "host --address 127.0.0.1": "127.0.0.1",
+            "host --address 127.0.0.1 --client-address caller": N2, "private --address 127.0.0.1 --client-address caller": N2}
+    for index, options in enumerate(seen):
+        port = 7100 + 2 * index
+        lab.n2.register(f"sees{index}", f"--port {port} --port tcp={port + 1} --user nobody --capture {options} -- python3 /opt/app.py sees {port}")
+    for index, (options, client) in enumerate(seen.items()):
+        lab.n1.await_service(f"sees{index}", 2)
+        assert web_calls(lab, f"sees{index}:{7100 + 2 * index}")["client"] == client, options
+        assert lab.n1.json(as_unit("web", greeting(f"sees{index}", 7101 + 2 * index)))["client"] == client, options
+    lab.n2.run("systemctl stop 'run-sees*'")
 
 
 def test_only_the_workload_uses_its_port(lab):
@@ -265,6 +318,7 @@ def test_calls_wait_for_the_next_process(lab):
             lab.n1.run(f"systemctl {command} mesh-node")
             assert outside_calls(f"{N1}:8000")["client"] == OUTSIDE
             eventually(lambda: lab.n1.tables() == BOTH_TABLES, "the previous table is gone", 60)
+            eventually(lambda: is_refused(web_tries(lab, f"{OUTSIDE}:83")), "the next process has the queue of SYNs", 60)
 
 
 def test_a_flush_is_repaired(lab):
@@ -313,13 +367,15 @@ def test_containers_are_joined_by_process_id(lab):
     lab.n2.await_service("box")
     lab.n1.refuses(attach, "attached already")
     with lab.applied(DENY_SECRET):
-        assert lab.n1.json(f"{CURL} 203.0.113.2:8000")["name"] == "box"
+        assert lab.n1.json(f"{CURL} 203.0.113.2:8000") == {"name": "box", "client": "203.0.113.1", "identity": ""}
+        assert lab.n2.json(as_unit("api", f"{CURL} box:8000"))["client"] == N2
+        assert lab.n1.text(f"{inside} python3 /opt/connect.py {OUTSIDE}:80 {OUTSIDE}:83").split() == ["ok", "ECONNREFUSED"]
         assert "403" in lab.n1.run(f"{CURL} 203.0.113.2:8000/secret", check=False).stdout
     with lab.applied(STRICT):
         assert not lab.n1.succeeds(f"{CURL} 203.0.113.2:8000")
         assert lab.n2.json(as_unit("api", f"{CURL} box:8000/via/api:9000"))["identity"] == "box"
     lab.n1.run("systemctl stop attach-box")
-    assert lab.n1.text(f"{inside} nft list ruleset; {inside} ip route show dev lo") == ""
+    assert lab.n1.text(f"{inside} nft list ruleset; {inside} ip route show dev lo; {inside} ip rule show priority 115") == ""
     lab.n1.run(f"systemd-run -q -u attach-again {attach}")
     lab.n1.await_service("box")
     lab.n1.run("systemctl stop box")

@@ -252,6 +252,8 @@ private let byHeader = LoadBalancerPolicy.Algorithm.consistentHash(.header(bytes
   let ill = LoadBalancer(cluster([endpoint(1), endpoint(2, health: .unhealthy), endpoint(3)]), now: start)
   request.preferred = 2
   #expect(Set(picks(ill, count: 100, request)) == [0, 2])
+  request.insists = true
+  #expect(Set(picks(ill, count: 100, request)) == [1], "a caller that has named its address gets it all the same")
 }
 
 @Test func `keys come from the header, query parameter, cookie or address named`() {

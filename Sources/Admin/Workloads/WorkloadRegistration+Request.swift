@@ -15,6 +15,11 @@ extension WorkloadRequest {
     _ = try WorkloadRegistration(self, nodeAddress: nodeAddress, from: nil)
   }
 
+  /// The application listens on loopback, and nobody has said which address its callers get.
+  public var takesCallersForLocal: Bool {
+    labels[ClientAddress.label] == nil && address.flatMap { IPAddress(AddressForm.unbracketed($0)) }?.isLoopback == true
+  }
+
   /// Of those that are given, the first that has no effect on a workload without a port.
   fileprivate var optionThatNeedsPort: String? {
     let options: [(name: String, isGiven: Bool)] = [
@@ -45,6 +50,9 @@ extension WorkloadRegistration {
     try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
     if request.port == 0, let option = request.optionThatNeedsPort {
       throw AdminFailure(code: .invalid, message: "\(option) needs a port: say where the application listens, with --port")
+    }
+    if let choice = request.labels[ClientAddress.label], ClientAddress(rawValue: choice) == nil {
+      throw AdminFailure(code: .invalid, message: "--client-address is caller or local, not '\(choice)'")
     }
     let port = WorkloadRow.Port(
       name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,

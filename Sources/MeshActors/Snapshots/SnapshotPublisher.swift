@@ -346,7 +346,8 @@ public actor SnapshotPublisher {
     let result = await runtime.publish(
       ProxyState(
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
-        keySets: allKeySets, options: layout.options(for: snapshot.settings)))
+        keySets: allKeySets, options: layout.options(for: snapshot.settings),
+        transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description))))
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }
     }
@@ -406,10 +407,10 @@ public actor SnapshotPublisher {
   @discardableResult private func feed(_ view: ClusterView) -> Bool {
     // For nodes that have not been seen in this life.
     let seeds = (view.dialled + cluster.local.seeds).map { ($0.name, $0.hosts) }
+    let hosts = Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
     let surroundings = WorkloadFeed.Surroundings(
       live: Set(view.aliveNodes).subtracting(view.unreachableNodes),
-      addresses: Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
-        .mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first },
+      addresses: hosts.mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first }, hosts: hosts.mapValues(\.all),
       outboundPorts: outboundPorts, uncertified: holdings?.uncertified ?? [])
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)

@@ -10,6 +10,8 @@ struct WorkloadFeed {
     var live: Set<NodeName> = []
     /// Where each node is.
     var addresses: [NodeName: String] = [:]
+    /// All addresses of each node.
+    var hosts: [NodeName: [String]] = [:]
     /// Outbound ports of this node's workloads.
     var outboundPorts: [WorkloadKey: UInt16] = [:]
     /// Accounts of this node's workloads that have no valid certificate.
@@ -62,6 +64,9 @@ struct WorkloadFeed {
         owners.insert(owner)
       }
     }
+    if old.hosts != new.hosts {
+      owners.formUnion(Set(old.hosts.keys).union(new.hosts.keys).filter { old.hosts[$0] != new.hosts[$0] })
+    }
     if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
@@ -76,6 +81,7 @@ struct WorkloadFeed {
     var record = WorkloadRecord(
       placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
+    record.nodeAddresses = surroundings.hosts[placed.owner] ?? []
     // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
     let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)
     if placed.owner == local, record.health == .unhealthy, surroundings.uncertified.contains(account) {

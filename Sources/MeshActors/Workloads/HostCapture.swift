@@ -135,7 +135,13 @@ public actor HostCapture {
     do { try replaceFile(recordPath, with: Array(ports.map { "\($0)\n" }.joined().utf8), mode: 0o600) } catch {
       warn("\(error)")
     }
+    let didHold = firewall.holdsSYNs
     try firewall.load(next.workloads, keepingRefusals: next.isTakingOver)
+    if didHold, !firewall.holdsSYNs {
+      warn(
+        "capture: this kernel cannot queue packets, so `connect` to a closed port succeeds: modprobe -a nft_queue nfnetlink_queue"
+      )
+    }
     if !next.isTakingOver { HostFirewall.dropInheritedTables() }
     loaded = next
   }

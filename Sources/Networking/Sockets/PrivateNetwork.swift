@@ -30,11 +30,13 @@ public final class PrivateNetwork: Sendable {
   /// The address by which this process names the network.
   public let address: IPAddress
   /// Where the application listens, as it is called inside.
-  private let application: IPAddress
+  public let application: IPAddress
   private let maker: Int32
   private let stock = Mutex(Stock())
   /// By port inside.
   private let listening: [UInt16: Int32]
+  /// For its `SYNQueue`; nil from a process of an earlier version.
+  private let netlink: Int32?
 
   /// Gets the sockets of a network from the process that has made it.
   ///
@@ -47,14 +49,21 @@ public final class PrivateNetwork: Sendable {
     let connection = try Socket.connect(to: .unix(path: name))
     guard try connection.peerCredentials().process == process else { throw SystemError(operation, code: EPERM) }
     var listening: [UInt16: Int32] = [:]
+    var others: [Int32] = []
     _ = Self.ask(connection.descriptor, for: 0)
     for descriptor in Self.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) {
-      if let port = Socket.address(descriptor, getsockname)?.port { listening[port] = descriptor } else { close(descriptor) }
+      if let port = Socket.address(descriptor, getsockname)?.port {
+        listening[port] = descriptor
+      } else {
+        others.append(descriptor)
+      }
     }
     guard listening[Port.calls[0]] != nil else {
-      for descriptor in listening.values { close(descriptor) }
+      for descriptor in listening.values + others { close(descriptor) }
       throw SystemError(operation, code: EPROTO)
     }
+    for descriptor in others.dropFirst() { close(descriptor) }
+    netlink = others.first
     self.listening = listening
     self.application = application
     self.address = address
@@ -65,6 +74,7 @@ public final class PrivateNetwork: Sendable {
   deinit {
     for descriptor in listening.values { close(descriptor) }
     for descriptor in stock.withLock({ $0.ready }) { close(descriptor) }
+    if let netlink { close(netlink) }
     close(maker)
   }
 
@@ -74,11 +84,22 @@ public final class PrivateNetwork: Sendable {
   // MARK: Sockets
 
   /// Begins to connect to the application.
-  func connect(port: UInt16) throws(SystemError) -> Socket {
+  ///
+  /// - Parameter source: the address that it sees, where the network allows that one.
+  func connect(port: UInt16, from source: SocketAddress?) throws(SystemError) -> Socket {
     let operation = "connect to \(SocketAddress.ip(application, port: port)) in the network of \(address)"
     guard let descriptor = take() else { throw SystemError(operation, code: EHOSTUNREACH) }
     let socket = Socket(adopting: descriptor)
     _ = cl_set_no_delay(descriptor)
+    do throws(SystemError) {
+      if let source {
+        _ = cl_set_reuse_address(descriptor)
+        try Socket.bind(descriptor, to: source)
+      }
+    } catch {
+      // Sockets from a process of an earlier version are not transparent. The application then sees its own address.
+      if error.code != EADDRNOTAVAIL || application.isLoopback { throw error }
+    }
     let result = SocketAddress.ip(application, port: port).withSockaddr { Glibc.connect(descriptor, $0, $1) }
     if let result, result < 0, errno != EINPROGRESS, errno != EINTR { throw .last(operation) }
     return socket
@@ -91,6 +112,13 @@ public final class PrivateNetwork: Sendable {
     let copy = fcntl(descriptor, F_DUPFD_CLOEXEC, 3)
     guard copy >= 0 else { throw .last(operation) }
     return copy
+  }
+
+  /// Another descriptor of a netlink socket that was made inside, or `-errno`.
+  func queueSocket() -> Int32 {
+    guard let netlink else { return -EOPNOTSUPP }
+    let copy = fcntl(netlink, F_DUPFD_CLOEXEC, 3)
+    return copy < 0 ? -errno : copy
   }
 
   private func take() -> Int32? {
@@ -142,7 +170,7 @@ public enum PrivateNetworks {
   private static let given = Atomic<UInt32>(0)
 
   /// The network that the address stands for. Where there is none at all, asking costs a load.
-  static func at(_ address: IPAddress) -> PrivateNetwork? {
+  public static func at(_ address: IPAddress) -> PrivateNetwork? {
     count.load(ordering: .relaxed) == 0 ? nil : known.withLock { $0[address] }
   }
 

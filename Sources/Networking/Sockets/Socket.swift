@@ -22,7 +22,7 @@ public struct Socket: ~Copyable {
   /// Begins to connect. Writable readiness tells the end; then ask `pendingError`.
   public static func connect(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError) -> Socket {
     if let ip = address.ip, let port = address.port, let inside = PrivateNetworks.at(ip) {
-      return try inside.connect(port: port)
+      return try inside.connect(port: port, from: source.map { .ip($0, port: 0) })
     }
     let operation = "connect to \(address)"
     let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), operation))

@@ -28,4 +28,6 @@ public enum SocketLimits {
   static let transparentPortAttempts = 64
   /// Bytes of a Unix socket's path (`sun_path` less its NUL).
   public static let unixPathBytesMax = 107
+  /// SYNs of one workload that wait for the node; as many as a listener's usual backlog. Further ones are redirected at once.
+  static let heldSYNsMax: UInt32 = 1_024
 }

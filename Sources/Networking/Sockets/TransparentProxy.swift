@@ -26,6 +26,9 @@ public enum TransparentProxy {
   }
 
   private static func connect(to address: SocketAddress, from source: SocketAddress) throws(SystemError) -> Socket {
+    if let inside = address.ip.flatMap(PrivateNetworks.at), let port = address.port {
+      return try inside.connect(port: port, from: source)
+    }
     let operation = "connect transparently"
     let socket = Socket(adopting: try SystemError.check(cl_socket_stream(address.family), operation))
     _ = try SystemError.check(cl_set_transparent(socket.descriptor, address.family), operation)

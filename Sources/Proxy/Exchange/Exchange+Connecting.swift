@@ -50,9 +50,13 @@ extension Exchange {
     if caller.port.isCapturedInbound { return connectTransparently() }
     var key = UpstreamKey(source: -1, endpoint: target.endpoint, security: .plain)
     if !attempt.preface.isEmpty { keepForClient(&key) }
+    // With a pool for each client, each would get its first connection past the application's `maxConnections`.
+    let isLimited = target.cluster != nil && inboundAdmission?.limits?.pool.maxConnections != nil
+    let client = isLimited ? nil : state.clientAddresses.client(of: caller, at: target)
+    if let client { key.keep(for: client) }
     let http2 = target.protocol.isHTTP2 || target.declared == .auto && isGRPC
     guard !reuse(&key, http2: http2), let place = inboundAdmission?.application(in: state) else { return }
-    connectAnew(key, place.host, place.port, nil, .plain, http2: http2)
+    connectAnew(key, place.host, place.port, nil, client.map { .transparent(client: $0) } ?? .plain, http2: http2)
   }
 
   /// The same from the address of a client outside the mesh.

@@ -170,7 +170,7 @@ extension Exchange {
       guard admit(atGateway: gateway, by: policies, filters: selected) else { return }
     } else {
       guard let table = routeTable else { return reply(.noRoute) }
-      routing.plan = Router.route(head, routeContext, in: table, random: &worker.random, facts: &routing.facts)
+      route(in: table)
       if let selected, !admit(byFiltersOfClient: selected) { return }
     }
     follow()
@@ -268,7 +268,7 @@ extension Exchange {
       if policy?.avoidPreviousHosts ?? true { request.tried = retries.tried }
       request.prefersRemote = policy?.remoteLocalities ?? false
     }
-    if let pinned = caller.pinnedEndpoint { request = PickRequest(pinnedTo: pinned) }
+    if caller.pinnedEndpoint != nil { request = PickRequest(pinnedBy: caller) }
     guard case .endpoint(let ticket) = clusterState.balancer.pick(request, now: now, random: &worker.random) else { return nil }
     if caller.pinnedEndpoint != nil, !caller.accepts(ticket, of: snapshot.clusters[cluster]) { return nil }
     attempt.ticket = ticket

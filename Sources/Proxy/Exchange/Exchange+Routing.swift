@@ -24,11 +24,25 @@ extension Exchange {
       head, in: snapshot.gateways, at: gateway, isHTTPS: caller.isTLS, claims, random: &worker.random, facts: &routing.facts)
   }
 
+  @inline(__always) func route(in table: RouteTable) {
+    if caller.callsWorkload { return routeToWorkload() }
+    routing.plan = Router.route(head, routeContext, in: table, random: &worker.random, facts: &routing.facts)
+  }
+
+  private func routeToWorkload() {
+    routing.facts = .none
+    routing.plan = RoutePlan(route: nil, outcome: .notFound)
+    guard let local = peers.sourceLocal, let destination = caller.destination,
+      let cluster = state.ownCluster(of: destination.host, port: destination.port, seenBy: local)
+    else { return }
+    routing.plan.outcome = .forward(cluster: cluster, destination: 0)
+  }
+
   func routeAgain() {
     if isGateway {
       if let gateway = caller.gateway(in: state) { route(at: gateway, claims: pipeline?.gateway.claims) }
     } else if let table = routeTable {
-      routing.plan = Router.route(head, routeContext, in: table, random: &worker.random, facts: &routing.facts)
+      route(in: table)
     }
     if original.additions != nil { routing.facts.changesResponse = true }
   }

@@ -30,6 +30,8 @@ final class DownstreamConnectionInfo {
   var destination: Destination?
   /// The key of the endpoint whose own address it has called, as clients of a headless service do.
   var pinnedEndpoint: UInt64?
+  /// It has called that endpoint as a workload of no headless service, so that neither VirtualServices nor health checks have a say.
+  var callsWorkload = false
   /// The client has called an address that no service has, so each request's authority has to name the service.
   var routesByAuthority = false
   /// The connection was captured on its way to a port that may speak HTTP, and has not shown yet that it does.

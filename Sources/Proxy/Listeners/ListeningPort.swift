@@ -153,6 +153,20 @@ final class ListeningPort: EventHandler, TimerHandler {
     }
   }
 
+  /// The same for a captured connection that has not been accepted yet.
+  func hold(_ syn: SYNQueue.SYN) {
+    let chosen = balance.choose(for: worker.index)
+    guard chosen != worker.index, let other = worker.peer(chosen) else {
+      return CapturedOutbound(worker: worker).hold(syn, on: self)
+    }
+    balance.began(on: chosen)
+    other.loop.post { [listener, balance] in
+      balance.ended(on: chosen)
+      guard let port = other.value.ports[listener] else { return syn.decide(.accept) }
+      CapturedOutbound(worker: other.value).hold(syn, on: port)
+    }
+  }
+
   func began() { balance.began(on: worker.index) }
   func ended() { balance.ended(on: worker.index) }
 

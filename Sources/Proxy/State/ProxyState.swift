@@ -14,11 +14,15 @@ public struct ProxyState: Sendable {
   /// The JWKS that were fetched for the snapshot's token rules.
   public var keySets: [TokenRule.KeySource: JSONWebKeySet]
   public var options: ProxyOptions
+  /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
+  public var transparentWorkloads: Set<String>
 
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),
-    keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions()
+    keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions(),
+    transparentWorkloads: Set<String> = []
   ) {
+    self.transparentWorkloads = transparentWorkloads
     self.snapshot = snapshot
     self.listeners = listeners
     self.identities = identities

@@ -57,6 +57,8 @@ final class ServingState: Sendable {
   /// Index into `snapshot.localWorkloads` by `WorkloadFacts.key`.
   private let localByKey: ByteTable<Int>
   let inboundTargets: InboundTargets
+  let workloadAddresses: Lazy<WorkloadAddresses>
+  let clientAddresses: ClientAddresses
   /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
   /// made before may lead past one of them.
   let outsideSource: Int32
@@ -121,6 +123,8 @@ final class ServingState: Sendable {
     localByKey = ByteTable(local)
     let targets = InboundTargets(state.snapshot)
     inboundTargets = targets
+    workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses(snapshot) }
+    clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
     outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
     tls = TLSMaterial(
       state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, after: old?.tls)
@@ -143,6 +147,12 @@ final class ServingState: Sendable {
 
   func localWorkload(key: String) -> Int? { localByKey[Array(key.utf8)] }
   func localWorkload(of workload: WorkloadIndex) -> Int? { localByWorkload[workload] }
+
+  /// The cluster with all endpoints of a service that a local workload may call.
+  func ownCluster(of host: [UInt8], port: UInt16, seenBy local: Int) -> ClusterIndex? {
+    let table = snapshot.localWorkloads[local].outbound
+    return snapshot.tcp.indices.contains(table) ? snapshot.tcp[table].port(port)?.ownCluster(of: host) : nil
+  }
 
   /// The parser's options for connections that are opened from now on.
   func requestOptions(at port: ListeningPort) -> RequestParser.Options {

@@ -100,7 +100,9 @@ extension TCPForwarding {
 
   /// Rules by server name have the connection before those of its port.
   private func judgeHello() {
-    guard routeInput.way.isMesh, let rules = table?.port(routeInput.request.port)?.serverNames, !rules.isEmpty else {
+    guard routeInput.way.isMesh, !caller.callsWorkload, let rules = table?.port(routeInput.request.port)?.serverNames,
+      !rules.isEmpty
+    else {
       return relayUnread()
     }
     let heard = heard
@@ -209,6 +211,7 @@ extension TCPForwarding {
     }
     inner.isInner = true
     inner.pinnedEndpoint = caller.pinnedEndpoint
+    inner.callsWorkload = caller.callsWorkload
     inner.routesByAuthority = caller.routesByAuthority
     inner.sourceKey = routeInput.source.map { Array(snapshot.workloads[$0].key.utf8) }
     return inner

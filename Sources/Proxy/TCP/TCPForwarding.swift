@@ -65,7 +65,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var flags: ResponseFlags = []
   var termination = ""
   private(set) var transportFailure = ""
-  private var lastFailure: ProxyError.ConnectFailure?
+  private(set) var lastFailure: ProxyError.ConnectFailure?
   /// The answer to a refused CONNECT.
   private(set) var answer: TunnelRefusal?
   private(set) var upstreamAddressText = ""
@@ -101,7 +101,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   }
 
   func start() {
-    if routeInput.way == .mesh, routeInput.request.serverName == nil, let table,
+    if routeInput.way == .mesh, !caller.callsWorkload, routeInput.request.serverName == nil, let table,
       routeInput.isForServerName || TCPRouter.needsServerName(routeInput.request, in: table)
     {
       phase = .peeking
@@ -134,6 +134,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     switch routeInput.way {
     case .inbound: return beginAttempt()
     case .decided(let decided): plan = decided
+    case .mesh where caller.callsWorkload:
+      plan = table?.port(routeInput.request.port)?.ownCluster(of: routeInput.request.host).map { .forward($0, nil) }
     case .mesh:
       guard let local = routeInput.sourceLocal, let table, snapshot.localWorkloads.indices.contains(local) else {
         return refuse(.noRoute)
@@ -322,65 +324,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     lastMoved = now
     armIdleTimer()
     if isListening { listenToBoth(end) } else { startRelay(to: end) }
-  }
-
-  // MARK: Time
-
-  func timerFired(_ token: TimerToken) {
-    switch token {
-    case reportTimer:
-      reportTimer = .none
-      if !carriesHTTP { report() }
-    case detectionTimer:
-      detectionTimer = .none
-      detectionTimedOut()
-    case durationTimer:
-      durationTimer = .none
-      flags.insert(.durationTimeout)
-      termination = "max_connection_duration"
-      close()
-    case timer:
-      timer = .none
-      switch phase {
-      case .peeking:
-        termination = "client_hello_timeout"
-        close()
-      case .awaiting:
-        termination = "no_request"
-        close()
-      case .connecting: if let pendingRefusal { refuse(pendingRefusal) } else { connectFailed(.timedOut) }
-      case .listening, .relaying: checkIdle()
-      case .closed: break
-      }
-    default: break
-    }
-  }
-
-  private var idleLimit: Duration? {
-    let limit = limit(\.tcpIdleTimeout) ?? .seconds(3600)
-    return limit > .zero ? limit : nil
-  }
-
-  /// The cluster's setting or that of the application of this node, whichever is shorter.
-  func limit(_ setting: (ConnectionPoolPolicy) -> Duration?) -> Duration? {
-    let written = [cluster?.connectionPool, inboundAdmission?.limits?.pool].compactMap { $0.flatMap(setting) }
-    return written.filter { $0 > .zero }.min() ?? written.first
-  }
-
-  private func armIdleTimer() {
-    guard let idleLimit else { return }
-    timer = worker.loop.schedule(at: lastMoved + idleLimit, self)
-  }
-
-  private func checkIdle() {
-    guard let idleLimit, now - lastMoved >= idleLimit else { return armIdleTimer() }
-    termination = "idle_timeout"
-    close()
-  }
-
-  func cancel(_ token: inout TimerToken) {
-    if token != .none { worker.loop.cancel(token) }
-    token = .none
   }
 
   // MARK: The end

@@ -4,14 +4,14 @@ import SnapshotModel
 import Traffic
 
 extension PickRequest {
-  init(pinnedTo endpoint: UInt64) {
+  init(pinnedBy caller: DownstreamConnectionInfo) {
     self.init(hash: nil)
-    preferred = endpoint
+    (preferred, insists) = (caller.pinnedEndpoint, caller.callsWorkload)
   }
 
   init(forConnectionOf caller: DownstreamConnectionInfo, to cluster: Cluster, tried: [UInt64]) {
     self.init(hash: Self.hash(caller, cluster), tried: tried)
-    preferred = caller.pinnedEndpoint
+    (preferred, insists) = (caller.pinnedEndpoint, caller.callsWorkload)
   }
 
   /// An opaque connection can be sticky only by the source's address.

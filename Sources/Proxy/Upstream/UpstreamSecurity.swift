@@ -71,10 +71,15 @@ extension UpstreamTLS {
 }
 
 extension UpstreamConnector {
-  private func connect(to address: SocketAddress, _ security: UpstreamSecurity) throws(ProxyError.ConnectFailure) -> Socket {
+  private func connect(to address: SocketAddress, _ security: UpstreamSecurity, _ state: ServingState) throws(ProxyError
+    .ConnectFailure) -> Socket
+  {
     do throws(SystemError) {
-      if case .transparent(let client) = security { return try TransparentProxy.connect(to: address, as: client) }
-      return try Socket.connect(to: address)
+      // A Sidecar's `defaultEndpoint` may lead to loopback or a Unix socket, which no other host's address can call.
+      if case .transparent(let client) = security, address.ip?.isLoopback == false || address.isInPrivateNetwork {
+        return try TransparentProxy.connect(to: address, as: client)
+      }
+      return try Socket.connect(to: address, from: state.clientAddresses.source(for: address))
     } catch {
       throw ProxyError.ConnectFailure(errno: error.code)
     }
@@ -87,7 +92,7 @@ extension UpstreamConnector {
   ) throws(ProxyError.ConnectFailure) -> ByteStream {
     let socket =
       if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else {
-        try connect(to: address, security)
+        try connect(to: address, security, state)
       }
     if case .unix = address, state.options.refusesOwnSockets, NodeSockets.areReached(by: socket, at: address) {
       throw .unreachable

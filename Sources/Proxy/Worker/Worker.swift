@@ -21,6 +21,9 @@ final class Worker: TurnHandler {
 
   private(set) var ports: [ProxyListener: ListeningPort] = [:]
   private var names: [ProxyListener: NameServer] = [:]
+  private var synQueues: [ProxyListener: SYNQueueReader] = [:]
+  /// Shared by all workers.
+  let held: HeldConnections
   var nameTables = NameTables()
   var nameServers = HostNameServers()
   /// Questions for names that the host's name servers have not answered yet.
@@ -78,8 +81,9 @@ final class Worker: TurnHandler {
 
   init(
     loop: EventLoop, index: Int, state: ServingState, resolver: Resolver, overload: OverloadManager, budgets: RateLimitBudgets,
-    seed: UInt64
+    held: HeldConnections, seed: UInt64
   ) {
+    self.held = held
     self.budgets = budgets
     self.loop = loop
     idleSweep = IdleSweep(on: loop)
@@ -143,6 +147,7 @@ final class Worker: TurnHandler {
     ports[listener] = port
     port.resolve(in: state)
     try port.open()
+    synQueues[listener] = SYNQueueReader(of: port, on: self)
     return port.address
   }
 
@@ -152,9 +157,11 @@ final class Worker: TurnHandler {
     let port = ListeningPort(nil, at: address, for: listener, balance: balance, worker: self)
     ports[listener] = port
     port.resolve(in: state)
+    synQueues[listener] = SYNQueueReader(of: port, on: self)
   }
 
   func close(_ listener: ProxyListener) {
+    synQueues.removeValue(forKey: listener)?.close()
     names.removeValue(forKey: listener)?.close()
     guard let port = ports.removeValue(forKey: listener) else { return }
     port.drain()

@@ -29,7 +29,7 @@ final class ApplicationNetwork {
   convenience init(ofContainerAt address: IPAddress, ports: [UInt16], _ exclusions: Exclusions, for node: AdminClient) throws {
     let rules = Ruleset.namespace(inboundPorts: ports, exclusions, isOwned: true)
     try self.init(rules, sockets: Self.listen(takesInbound: !ports.isEmpty), isV6: address.isV6, for: node)
-    try Routes.virtualAddresses.add()
+    for routes in Routes.allCases { try routes.add() }
   }
 
   private init(_ rules: Ruleset, sockets: [Int32], isV6: Bool, for node: AdminClient) throws {
@@ -117,7 +117,12 @@ private final class SocketMaker: @unchecked Sendable {
   private func answer(_ node: Int32) -> Bool {
     var count: UInt8 = 0
     guard withUnsafeMutableBytes(of: &count, { Socket.read(node, into: $0) }) == .bytes(1) else { return false }
-    if count == 0 { return send(sockets, to: node) }
+    if count == 0 {
+      // No copy stays here: SYNs would go on waiting in the queue of a node that has died.
+      let netlink = [cl_queue_socket()].filter { $0 >= 0 }
+      defer { for socket in netlink { close(socket) } }
+      return send(sockets + netlink, to: node)
+    }
     let made = (0..<min(Int(count), Int(CL_DESCRIPTORS_MAX))).compactMap { _ in make() }
     defer { for socket in made { close(socket) } }
     return send(made, to: node)
@@ -126,6 +131,8 @@ private final class SocketMaker: @unchecked Sendable {
   private func make() -> Int32? {
     let socket = cl_socket_stream(isV6 ? AF_INET6 : AF_INET)
     guard socket >= 0 else { return nil }
+    // Lets the node call from a client's address.
+    _ = cl_set_transparent(socket, isV6 ? AF_INET6 : AF_INET)
     if cl_set_mark(socket, PrivateNetwork.mark) == 0 { return socket }
     close(socket)
     return nil

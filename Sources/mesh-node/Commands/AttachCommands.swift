@@ -99,6 +99,10 @@ extension Command {
     options.failsClosed = try CaptureOptions(arguments).failsClosed
     try unit.attach(options)
     var lines = ["\(unit.service) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
+    if request.takesCallersForLocal {
+      lines.append(
+        "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")
+    }
     if arguments.flag("now"), try Systemctl.property("ActiveState", of: unit.service) == "active" {
       Terminal.errorLine("restarting \(unit.service) …")
       try unit.restart()
@@ -120,7 +124,7 @@ extension Command {
     request.address = "\(address)"
     let ports = options.exclusions.capturedPorts(of: request.ports, listeningAt: address)
     let network = try ApplicationNetwork(ofContainerAt: address, ports: ports, options.exclusions, for: client)
-    defer { try? Routes.virtualAddresses.remove() }
+    defer { for routes in Routes.allCases { try? routes.remove() } }
     return try WorkloadSupervisor(
       client: client, request: request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "", network: network,
       container: container

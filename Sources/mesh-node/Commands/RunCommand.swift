@@ -31,6 +31,10 @@ extension Command {
         "protocol", "NAME", "http, http2, grpc, tcp, or auto to go by the first bytes (default: http)",
         values: .oneOf(["http", "http2", "grpc", "tcp", "auto"])),
       .value("address", "IP", "where the application listens (default: the node's address)"),
+      .value(
+        "client-address", "WHOSE",
+        "the client address it sees: caller, or local for its own (default: local on loopback, else caller)",
+        values: .oneOf(ClientAddress.allCases.map(\.rawValue))),
       .value("namespace", short: "n", "NAME", "its namespace (default: default)"),
       .value("service-account", "NAME", "the account its identity names (default: default)"),
       .value("name", "NAME", "name of the workload (default: SERVICE-VERSION)"),
@@ -171,6 +175,7 @@ extension WorkloadRequest {
       }
       labels[String(text[..<separator])] = String(text[text.index(after: separator)...])
     }
+    if let choice = arguments.value("client-address") { labels[ClientAddress.label] = choice }
   }
 }
 

@@ -27,11 +27,13 @@ extension EndpointAddress {
   /// is reached at no address that it does not listen on.
   init(_ inboundAdmission: InboundAdmission, for caller: DownstreamConnectionInfo, in state: ServingState) {
     self.init(inboundAdmission, in: state)
+    if let client = state.clientAddresses.client(of: caller, at: inboundAdmission.target) {
+      key.keep(for: client)
+      security = .transparent(client: client)
+    }
     guard caller.port.isCapturedInbound, !caller.port.isInContainer, let client = caller.address.ip,
-      let original = caller.localAddress.ip
+      let original = caller.localAddress.ip, IPAddress(host)?.isLoopback == false
     else { return }
-    // A Sidecar's `defaultEndpoint` may lead to loopback or a Unix socket, which no other host's address can call.
-    guard IPAddress(host)?.isLoopback == false else { return }
     host = original.description
     key.endpoint = UpstreamKey.endpoint("\(client) \(host)", port)
     security = .transparent(client: client)

@@ -21,12 +21,11 @@ struct CapturedOutbound {
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return worker.serveHTTP(ByteStream(socket), from: caller) }
 
-    var request = TCPRequest(host: Array(address.description.utf8), port: number, address: address.bytes)
-    if let endpoint = names.headlessEndpoint(at: request.address, port: number) {
-      (request.host, request.port) = (endpoint.host, endpoint.servicePort)
-      caller.pinnedEndpoint = endpoint.key
+    if let end = worker.held.take(.init(workload: workload, source: peer.ip, destination: original), from: peer.port) {
+      let descriptor = socket.release()
+      return end.loop.post { end.value.join(Socket(adopting: descriptor)) }
     }
-    let declared = TCPRouter.declaration(request, in: names.routes)
+    let (request, declared, _) = identify(address, number, for: caller, in: names)
     if let declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = DownstreamConnectionInfo.Destination(host: request.host, port: request.port)
       // Filters of connections have to know the protocol before they see a byte.
@@ -36,8 +35,48 @@ struct CapturedOutbound {
       }
       caller.destination = nil
     }
-    caller.routesByAuthority = declared == nil && names.authorityPorts.contains(number)
     forwardCaptured(ByteStream(socket), from: caller, to: request)
+  }
+
+  /// Calls the server before the client's `connect` returns, unless the client's first bytes decide where the connection goes.
+  func hold(_ syn: SYNQueue.SYN, on port: ListeningPort) {
+    guard case .captured(let workload) = port.listener.kind, let address = syn.destination.ip,
+      let number = syn.destination.port,
+      !worker.overload.isNearlyFull, worker.overload.level < .overloaded,
+      let names = worker.nameTables.table(ofLocalWorkload: port.localWorkload, in: worker.state)
+    else { return syn.decide(.accept) }
+    let caller = DownstreamConnectionInfo(syn.source, connectedTo: syn.destination, isTLS: false, on: port)
+    let (request, declared, isInDoubt) = identify(address, number, for: caller, in: names)
+    let isRoutedByRequests = caller.routesByAuthority || declared?.isHTTP == true && !(declared == .auto && isInDoubt)
+    guard !isRoutedByRequests, caller.callsWorkload || !TCPRouter.needsServerName(request, in: names.routes),
+      let input = routeInput(for: request, of: caller)
+    else { return syn.decide(.accept) }
+    let end = HeldEnd(syn, of: workload, worker: worker)
+    let forwarding = TCPForwarding(end, from: caller, for: input, worker: worker)
+    end.forwarding = forwarding
+    forwarding.open()
+  }
+
+  /// Finds the service that an address stands for, and notes at `caller` how its calls are routed.
+  ///
+  /// - Returns: `isInDoubt` for a workload that is not healthy.
+  private func identify(
+    _ address: IPAddress, _ port: UInt16, for caller: DownstreamConnectionInfo, in names: NameTable
+  ) -> (request: TCPRequest, declared: PortProtocol?, isInDoubt: Bool) {
+    let text = address.description
+    var request = TCPRequest(host: Array(text.utf8), port: port, address: address.bytes)
+    if let endpoint = names.headlessEndpoint(at: request.address, port: port) {
+      (request.host, request.port) = (endpoint.host, endpoint.servicePort)
+      caller.pinnedEndpoint = endpoint.key
+    }
+    if let declared = TCPRouter.declaration(request, in: names.routes) { return (request, declared, false) }
+    guard let match = worker.state.workloadAddresses.value.match(text, port: port, in: names.routes) else {
+      caller.routesByAuthority = names.authorityPorts.contains(port)
+      return (request, nil, false)
+    }
+    (request.host, request.port) = (match.host, match.servicePort)
+    (caller.pinnedEndpoint, caller.callsWorkload) = (match.key, true)
+    return (request, TCPRouter.declaration(request, in: names.routes), !match.isHealthy)
   }
 
   /// Then nothing is done before its first bytes, and the connection is spared the detour through protocol detection.
@@ -58,10 +97,14 @@ struct CapturedOutbound {
   private func forwardCaptured(
     _ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, to request: TCPRequest, received: [UInt8] = []
   ) {
-    let local = caller.port.localWorkload
-    guard worker.state.snapshot.localWorkloads.indices.contains(local) else { return }
-    let source = worker.state.snapshot.localWorkloads[local].workload
-    let input = TCPRouteInput(way: .mesh, request: request, source: source, sourceLocal: local)
+    guard let input = routeInput(for: request, of: caller) else { return }
     worker.forward(stream, from: caller, for: input, received: received)
+  }
+
+  private func routeInput(for request: TCPRequest, of caller: DownstreamConnectionInfo) -> TCPRouteInput? {
+    let local = caller.port.localWorkload
+    guard worker.state.snapshot.localWorkloads.indices.contains(local) else { return nil }
+    return TCPRouteInput(
+      way: .mesh, request: request, source: worker.state.snapshot.localWorkloads[local].workload, sourceLocal: local)
   }
 }

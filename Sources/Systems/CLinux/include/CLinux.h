@@ -5,6 +5,7 @@
 #include "CLinuxCrash.h"
 #include "CLinuxFiber.h"
 #include "CLinuxNetwork.h"
+#include "CLinuxQueue.h"
 
 #include <malloc.h>
 #include <stdbool.h>

@@ -1,0 +1,50 @@
+import Networking
+
+/// Lets the SYNs of captured calls wait in a `SYNQueue` before they are redirected, so that `connect` fails where the server is not there.
+///
+/// No guard rests on these rules: a SYN that skips its queue is redirected like any other.
+struct HoldRules: Sendable {
+  /// The processes that share a queue.
+  struct Group: Sendable {
+    /// Nil for all of the network.
+    let selector: ProcessSelector?
+    let queue: UInt16
+    let exclusions: Exclusions
+    /// Further destinations that are not redirected.
+    var listeners: [SocketAddress] = []
+
+    var chain: String { "hold_\(queue)" }
+  }
+
+  /// The first that matches decides.
+  let groups: [Group]
+  /// Rules that need the same hook, and come first: each hook costs every packet of the host.
+  var sharing: [String] = []
+
+  /// For the head of the NAT chain. Answers from there belong to the SYN's conntrack entry, so stateful firewalls let them in.
+  static let refusals = [
+    "meta mark \(SYNQueue.Verdict.reset.rawValue) \(Rule.newConnection) \(Rule.reset)",
+    "meta mark \(SYNQueue.Verdict.unreachable.rawValue) reject with icmpx host-unreachable",
+  ]
+
+  /// Without the rules that enqueue, which `Nftables` appends to each group's chain in the form that the kernel has.
+  func chains(in family: PacketTable.Family) -> [Chain] {
+    let direct =
+      [family == .ip6 ? "::1" : "127.0.0.0/8"] + Routes.virtualBlocks.filter { $0.family == family.rawValue }.map { "\($0)" }
+    // While a node takes over, the SYN meets the tables of two processes.
+    let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.unreachable.rawValue)"
+    // An untracked SYN is an inbound one that is being reinjected.
+    let isHeld =
+      "tcp flags & (syn | ack) == syn \(family) daddr != { \(direct.joined(separator: ", ")) } "
+      + "meta mark != \(decided) ct state != untracked"
+    let selection = groups.map { "\($0.selector?.match ?? "meta mark != \(PrivateNetwork.mark)") goto \($0.chain)" }
+    let own = groups.map { group in
+      let listeners = group.listeners.filter { $0.ip?.isV6 == (family == .ip6) }.compactMap(Rule.match(listener:))
+      return Chain(
+        group.chain, nil,
+        (listeners + ["tcp dport 53"]).map { "\($0) accept" } + Rule.acceptOutbound(group.exclusions, in: family))
+    }
+    let hooked = Chain("untranslated", .beforeConntrack, sharing + (groups.isEmpty ? [] : ["\(isHeld) goto hold"]))
+    return own + [Chain("hold", nil, selection), hooked]
+  }
+}

@@ -1,0 +1,53 @@
+import Networking
+
+/// Takes the SYNs that wait on their way to a captured workload's outbound port.
+final class SYNQueueReader: EventHandler, TimerHandler {
+  private let port: ListeningPort
+  private let loop: EventLoop
+  private var open: (queue: SYNQueue, registration: Registration)?
+  private var timer = TimerToken.none
+  private var pause = ProxyLimits.synQueuePauses.lowerBound
+
+  /// Nil unless this worker is the one that reads the port's queue. IPv4's listener stands for both families.
+  init?(of port: ListeningPort, on worker: Worker) {
+    guard port.isCapturedOutbound, let number = port.address.port, Int(number) % worker.workerCount == worker.index,
+      port.isInContainer ? number == PrivateNetwork.Port.calls[0] : port.address.ip == .loopback
+    else { return nil }
+    self.port = port
+    loop = worker.loop
+    takeQueue()
+  }
+
+  /// During a reload the previous process still has it.
+  private func takeQueue() {
+    if let queue = try? SYNQueue(of: port.address) {
+      if let registration = try? loop.register(queue.descriptor, self) { return open = (queue, registration) }
+      queue.leave()
+    }
+    timer = loop.schedule(after: pause, self)
+    pause = min(pause * 2, ProxyLimits.synQueuePauses.upperBound)
+  }
+
+  func ready(_ readiness: Readiness) { if timer == .none { read() } }
+
+  func timerFired(_ token: TimerToken) {
+    timer = .none
+    if open == nil { takeQueue() } else { read() }
+  }
+
+  private func read() {
+    for _ in 0..<ProxyLimits.acceptsPerTurn {
+      guard let syn = open?.queue.next() else { return }
+      port.hold(syn)
+    }
+    // More may wait, and no edge will come for those.
+    timer = loop.schedule(after: .zero, self)
+  }
+
+  func close() {
+    if timer != .none { loop.cancel(timer) }
+    guard let (queue, registration) = open.take() else { return }
+    loop.deregister(registration)
+    queue.leave()
+  }
+}

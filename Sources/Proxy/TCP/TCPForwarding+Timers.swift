@@ -1,0 +1,64 @@
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+// The time limits of an opaque connection.
+extension TCPForwarding {
+  func timerFired(_ token: TimerToken) {
+    switch token {
+    case reportTimer:
+      reportTimer = .none
+      if !carriesHTTP { report() }
+    case detectionTimer:
+      detectionTimer = .none
+      detectionTimedOut()
+    case durationTimer:
+      durationTimer = .none
+      flags.insert(.durationTimeout)
+      termination = "max_connection_duration"
+      close()
+    case timer:
+      timer = .none
+      switch phase {
+      case .peeking:
+        termination = "client_hello_timeout"
+        close()
+      case .awaiting:
+        termination = "no_request"
+        close()
+      case .connecting: if let pendingRefusal { refuse(pendingRefusal) } else { connectFailed(.timedOut) }
+      case .listening, .relaying: checkIdle()
+      case .closed: break
+      }
+    default: break
+    }
+  }
+
+  private var idleLimit: Duration? {
+    let limit = limit(\.tcpIdleTimeout) ?? .seconds(3600)
+    return limit > .zero ? limit : nil
+  }
+
+  /// The cluster's setting or that of the application of this node, whichever is shorter.
+  func limit(_ setting: (ConnectionPoolPolicy) -> Duration?) -> Duration? {
+    let written = [cluster?.connectionPool, inboundAdmission?.limits?.pool].compactMap { $0.flatMap(setting) }
+    return written.filter { $0 > .zero }.min() ?? written.first
+  }
+
+  func armIdleTimer() {
+    guard let idleLimit else { return }
+    timer = worker.loop.schedule(at: lastMoved + idleLimit, self)
+  }
+
+  private func checkIdle() {
+    guard let idleLimit, now - lastMoved >= idleLimit else { return armIdleTimer() }
+    termination = "idle_timeout"
+    close()
+  }
+
+  func cancel(_ token: inout TimerToken) {
+    if token != .none { worker.loop.cancel(token) }
+    token = .none
+  }
+}

@@ -1,0 +1,56 @@
+import Networking
+import SnapshotModel
+
+/// The source addresses from which this node calls its applications, where they are not the kernel's choice.
+struct ClientAddresses: Sendable {
+  /// By index into the snapshot's `localWorkloads`: the address of an application that can be called from a client's.
+  private var transparent: [IPAddress?] = []
+  /// For applications on loopback that must not take every caller for a local one.
+  private var fixed: [SocketAddress: IPAddress] = [:]
+
+  /// - Parameter captured: `namespace/name` of the workloads whose replies to other hosts' addresses are routed to this node.
+  init(_ snapshot: MeshSnapshot, transparent captured: Set<String>) {
+    transparent = Array(repeating: nil, count: snapshot.localWorkloads.count)
+    for (index, local) in snapshot.localWorkloads.enumerated() where snapshot.workloads.indices.contains(local.workload) {
+      let facts = snapshot.workloads[local.workload]
+      guard let registered = IPAddress(local.address) else { continue }
+      let network = PrivateNetworks.at(registered)
+      let listening = network?.application ?? registered
+      let choice = ClientAddress(labels: facts.labels)
+      let isCaptured = network != nil || captured.contains("\(facts.namespace)/\(facts.name)")
+      if choice != .local, isCaptured, !listening.isLoopback { transparent[index] = listening }
+      guard choice == .caller else { continue }
+      let own = facts.nodeAddresses.compactMap { IPAddress($0) }
+      // A Sidecar's `defaultEndpoint` may lead to loopback, too.
+      let redirected = local.inbound.compactMap { $0.flatMap { snapshot.inbound[$0].endpoints.first } }
+      let places =
+        local.ports.map { SocketAddress.ip(registered, port: $0.port) }
+        + redirected.compactMap { SocketAddress(endpoint: $0.address, port: $0.port) }
+      for place in places {
+        guard let address = place.ip == registered ? listening : place.ip, address.isLoopback else { continue }
+        fixed[place] = own.first { $0.isV6 == address.isV6 } ?? own.first
+      }
+    }
+  }
+
+  /// The address of a caller on another node, or outside a container, where the application at `target` can be called from it.
+  func client(of caller: DownstreamConnectionInfo, at target: InboundTarget) -> IPAddress? {
+    guard caller.port.isMeshInbound || caller.port.isCapturedInbound, !target.isNew,
+      let listening = transparent[target.localWorkload],
+      let client = caller.address.ip?.unmapped, client.isV6 == listening.isV6, !client.isLoopback
+    else { return nil }
+    return client
+  }
+
+  func source(for application: SocketAddress) -> IPAddress? { fixed.isEmpty ? nil : fixed[application] }
+}
+
+extension UpstreamKey {
+  /// Connections from one client's address serve no other client.
+  mutating func keep(for client: IPAddress) {
+    switch client {
+    case .v4(let bits): endpoint ^= UInt64(bits) &* 0x9E37_79B9_7F4A_7C15
+    case .v6(let high, let low): endpoint ^= (high &* 0xC2B2_AE3D_27D4_EB4F &+ low) &* 0x9E37_79B9_7F4A_7C15
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import Primitives
+import SnapshotModel
+
+/// Finds workloads by the address and port that their applications have without the mesh.
+public final class WorkloadAddresses: Sendable {
+  /// A workload's port as an endpoint of the service that it was registered with.
+  public struct Match: Hashable, Sendable {
+    public let host: [UInt8]
+    public let servicePort: UInt16
+    public let key: UInt64
+    public let isHealthy: Bool
+  }
+
+  private struct Place: Hashable {
+    let address: String
+    let port: UInt16
+  }
+
+  private let snapshot: MeshSnapshot
+  private let workloads: [Place: [WorkloadIndex]]
+
+  public init(_ snapshot: MeshSnapshot) {
+    var workloads: [Place: [WorkloadIndex]] = [:]
+    for (index, facts) in snapshot.workloads.enumerated() {
+      for address in facts.nodeAddresses {
+        for port in facts.hostPorts { workloads[Place(address: address, port: port.port), default: []].append(index) }
+      }
+    }
+    self.snapshot = snapshot
+    self.workloads = workloads
+  }
+
+  /// Nil also where the caller's table does not have the workload's service, or that service does not have the port.
+  ///
+  /// - Parameter address: in canonical text.
+  public func match(_ address: String, port: UInt16, in table: TCPRouteTable) -> Match? {
+    guard let indices = workloads[Place(address: address, port: port)] else { return nil }
+    let matches = indices.compactMap { match(workload: $0, port: port, in: table) }
+    return matches.first(where: \.isHealthy) ?? matches.first
+  }
+
+  private func match(workload: WorkloadIndex, port: UInt16, in table: TCPRouteTable) -> Match? {
+    let facts = snapshot.workloads[workload]
+    guard let service = facts.service else { return nil }
+    let host = Array("\(service).\(facts.namespace).svc.\(snapshot.settings.domain)".utf8)
+    func match(behind services: TCPRouteTable.PortTable) -> Match? {
+      guard let cluster = services.ownCluster(of: host),
+        let endpoint = snapshot.clusters[cluster].endpoints.first(where: { $0.workload == workload && $0.port == port })
+      else { return nil }
+      return Match(host: host, servicePort: services.port, key: endpoint.key, isHealthy: endpoint.health == .healthy)
+    }
+    return table.port(port).flatMap(match(behind:)) ?? table.ports.lazy.compactMap(match(behind:)).first
+  }
+}
+
+extension TCPRouteTable.PortTable {
+  /// The cluster with all endpoints of a service, wherever its VirtualServices lead.
+  public func ownCluster(of host: [UInt8]) -> ClusterIndex? {
+    guard let index = hosts[host], services.indices.contains(index) else { return nil }
+    return services[index].routes.last?.destinations.first?.cluster
+  }
+}
