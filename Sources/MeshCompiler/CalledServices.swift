@@ -8,7 +8,7 @@ extension ClusterPool {
   /// - Parameters:
   ///   - gateways: call in the name of their workload.
   ///   - leaving: policies for calls that leave the mesh, of all workloads.
-  ///   - known: hosts that the mesh has given addresses, which they keep for ever.
+  ///   - known: hosts that the mesh has given addresses, which outlive their workloads.
   ///   - metrics: are sent in the name of any of the workloads.
   mutating func findCalledServices(
     for workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ leaving: inout [Int: AccessPolicies],

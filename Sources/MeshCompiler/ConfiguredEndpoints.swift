@@ -15,6 +15,8 @@ struct ConfiguredEndpoint: Sendable, Hashable {
   let isReady: Bool
   /// Of a WorkloadEntry; empty: it names none.
   var serviceAccount = ""
+  /// Its label in DNS, below a headless Service; empty: it has none.
+  var hostname = ""
 }
 
 /// WorkloadEntries, Endpoints and EndpointSlices of a configuration, by the services they stand behind.
@@ -86,7 +88,8 @@ struct ConfiguredEndpoints {
       return group.addresses.map { address in
         ConfiguredEndpoint(
           address: address.address, ports: ports, usesTargetPorts: false, labels: [:],
-          locality: Locality(parsing: address.zone.isEmpty ? "" : "/\(address.zone)"), weight: 1, isReady: address.isReady)
+          locality: Locality(parsing: address.zone.isEmpty ? "" : "/\(address.zone)"), weight: 1, isReady: address.isReady,
+          hostname: address.hostname)
       }
     }
   }

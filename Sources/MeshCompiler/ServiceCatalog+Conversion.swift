@@ -18,6 +18,7 @@ extension ServiceCatalog {
           return Service.Port(number: $0.port, name: $0.name, protocol: spoken)
         }, addresses: service.clusterIPs)
       compiled.isHeadless = service.isHeadless
+      compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil
       return [
         Entry(
@@ -46,6 +47,7 @@ extension ServiceCatalog {
           protocol: ProtocolSelection.select(appProtocol: named, name: $0.name, number: $0.number))
       }, addresses: entry.addresses.filter { !$0.utf8.contains(0x2F) }, isExternal: entry.location == .meshExternal)
     service.blocks = entry.addresses.filter { $0.utf8.contains(0x2F) }.compactMap { AddressBlock($0) }
+    service.isDualStack = true
     service.allocatesAddress = VirtualAddress.isAllocated(to: entry, host: host, stored.object.meta)
     return Entry(
       service: service, targets: ports.map { port in port.targetPort.map { .int(Int($0)) } }, source: .entry(entry),
@@ -69,10 +71,12 @@ extension ServiceCatalog {
       }
     }
     let sorted = ports.values.map(\.port).sorted { $0.number < $1.number }
+    var service = Service(
+      host: "\(name.name).\(name.namespace).svc.\(settings.domain)", name: name.name, namespace: name.namespace,
+      origin: .registration, ports: sorted)
+    service.allocatesAddress = !sorted.isEmpty
     return Entry(
-      service: Service(
-        host: "\(name.name).\(name.namespace).svc.\(settings.domain)", name: name.name, namespace: name.namespace,
-        origin: .registration, ports: sorted), targets: sorted.map { _ in nil }, source: .workloads(selector: [:]),
+      service: service, targets: sorted.map { _ in nil }, source: .workloads(selector: [:]),
       exportTo: ["*"], definition: nil, created: .max, subjectAltNames: [])
   }
 }

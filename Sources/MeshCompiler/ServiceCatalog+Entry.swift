@@ -128,7 +128,15 @@ extension ServiceCatalog.Entry {
   func withAddress(_ address: String?) -> ServiceCatalog.Entry {
     guard let address, service.awaitsAddress else { return self }
     var service = service
-    service.addresses = service.origin == .serviceEntry ? VirtualAddress.all(address) : [address]
+    service.addresses = service.isDualStack ? VirtualAddress.all(address) : [address]
+    return ServiceCatalog.Entry(self, service: service)
+  }
+
+  /// The same entry after its host has lost a virtual address.
+  func withoutAddress(_ address: String) -> ServiceCatalog.Entry {
+    guard service.allocatesAddress, service.addresses.first == address else { return self }
+    var service = service
+    service.addresses = []
     return ServiceCatalog.Entry(self, service: service)
   }
 }

@@ -51,9 +51,15 @@ struct ServiceDefinitions {
     stale.formUnion(groups.flatMap(catalog.services(for:)).map { catalog.entries[$0].id })
   }
 
-  /// Takes virtual addresses by host. A service keeps the one that it has until it is defined anew.
+  /// Takes virtual addresses by host. A service that loses its address waits for a new one.
   mutating func use(allocated more: [String: String], freed: [String], _ catalog: ServiceCatalog) {
-    for host in freed { allocated[host] = nil }
+    for host in freed {
+      guard let address = allocated.removeValue(forKey: host) else { continue }
+      for id in (catalog.byHost[host] ?? []).map({ catalog.entries[$0].id }) {
+        byID[id] = byID[id]?.map { $0.withoutAddress(address) }
+        stale.insert(id)
+      }
+    }
     for (host, address) in more where allocated.updateValue(address, forKey: host) != address {
       stale.formUnion((catalog.byHost[host] ?? []).map { catalog.entries[$0].id })
     }

@@ -84,6 +84,7 @@ extension SnapshotCompiler {
     changedDefinitions = []
     changed.insert(.catalog)
     let changes = pool.use(services: definitions.takeUpdates())
+    dns.changedServices.formUnion(changes.entries.map(\.id))
     invalidation.add(hosts: changes.hosts)
     invalidation.renamed = changes.renamed
     // The Service of a gateway says which ports it opens.

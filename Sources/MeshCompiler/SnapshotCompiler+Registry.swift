@@ -58,6 +58,7 @@ extension SnapshotCompiler {
   /// Takes virtual addresses that were allocated since the last call, by host, and hosts that have lost theirs.
   public mutating func use(allocated: [String: String], freed: [String] = []) {
     definitions.use(allocated: allocated, freed: freed, pool.catalog)
+    dns.changedHosts.formUnion(Array(allocated.keys) + freed)
   }
 
   mutating func markServices(of record: WorkloadRecord) {

@@ -53,6 +53,7 @@ public struct SnapshotCompiler: Sendable {
   var access: AccessCompiler
   var telemetry: TelemetryCompiler
   var filters = FilterCompiler()
+  var dns = NameCompiler()
   /// nil while there is no object of the Gateway API.
   var gatewayAPI: GatewayAPI.Topology?
   var gatewayObjects: [StoredObject] = []
@@ -106,6 +107,7 @@ public struct SnapshotCompiler: Sendable {
     if ingressesAreStale { updateIngresses() }
     updateImplied()
     pool.rebuild(changedServices)
+    dns.changedServices.formUnion(changedServices)
     changedServices = []
     let wereLocal = local
     let edited = changedVirtualServices.isEmpty ? [] : virtualServices.update(changedVirtualServices, objects)
@@ -117,6 +119,7 @@ public struct SnapshotCompiler: Sendable {
       invalidation.gateways = true
     }
     updateRoutes(edited, invalidation)
+    dns.update(pool.catalog, pool.workloads, objects, allocated: definitions.allocated, domain: settings.domain)
     number += 1
     work = CompileWork(pool, routes).since(before)
     let workloads = pool.workloads
@@ -132,7 +135,7 @@ public struct SnapshotCompiler: Sendable {
       domain: settings.domain)
     let snapshot = MeshSnapshot(
       revision: revision, registryVersion: registryVersion, settings: shared, services: pool.catalog.services,
-      addressless: pool.catalog.addressless,
+      addressless: pool.catalog.addressless, names: dns.names(for: local, sidecars),
       clusters: pool.clusters, workloads: workloads.table, outbound: routes.tables, localWorkloads: own,
       gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: pool.catalog.shared.services, leaving: leaving,
       changes: SnapshotChanges(compiler: id, number: number, clusters: pool.takeChangedClusters()))

@@ -179,8 +179,8 @@ public enum ProxyLimits {
   /// DNS queries of one workload that a worker answers before its other clients have their turn.
   static let nameQueriesPerTurn = 128
   static let nameConnectionIdle: Duration = .seconds(30)
-  /// How long one of the host's name servers may take until the next one is asked. Programs wait for 5 s in all.
-  static let nameServerTimeout: Duration = .seconds(2)
+  /// Responses that wait for a client of such a connection. A zone transfer comes as fast as its server sends it.
+  static let nameOutputMax = 1 << 20
   /// Names the resolver remembers; addresses kept of one answer.
   static let resolvedNames = 4096
   static let addressesPerName = 32

@@ -14,7 +14,8 @@ public final class MeshSnapshot: Sendable {
   public let services: ChunkedArray<Service>
   /// Those of them that are headless or have no address.
   public let addressless: Set<Int>
-  /// Those of them whose workloads may stand behind another one, too: requests have to say which they are for.
+  public let names: MeshNames
+  /// Services whose workloads may stand behind another one, too: requests have to say which they are for.
   public let sharing: Set<Int>
   /// Destinations of routes: service × port × subset, and pass-through. Index = `ClusterIndex`.
   public let clusters: ClusterTable
@@ -51,7 +52,7 @@ public final class MeshSnapshot: Sendable {
 
   package init(
     revision: UInt64, registryVersion: UInt64, settings: SnapshotSettings, services: ChunkedArray<Service>,
-    addressless: Set<Int>, clusters: ClusterTable,
+    addressless: Set<Int>, names: MeshNames = MeshNames(), clusters: ClusterTable,
     workloads: WorkloadTable, outbound: [RouteTable], localWorkloads: [LocalWorkload], gateways: [GatewayListener],
     tcp: [TCPRouteTable], inbound: [Cluster] = [], sharing: Set<Int>, leaving: [Int: AccessPolicies], changes: SnapshotChanges?
   ) {
@@ -60,6 +61,7 @@ public final class MeshSnapshot: Sendable {
     self.settings = settings
     self.services = services
     self.addressless = addressless
+    self.names = names
     self.sharing = sharing
     self.clusters = clusters
     self.workloads = workloads
@@ -96,9 +98,10 @@ extension MeshSnapshot {
     services.indices.filter { isWanted(services[$0]) }.min { services[$0].precedes(services[$1]) }
   }
 
-  /// Hosts of services that wait for a virtual address.
+  /// Hosts of services and of their instances that wait for a virtual address.
   public var hostsAwaitingAddress: [String] {
     addressless.map { services[$0] }.filter(\.awaitsAddress).map(\.host)
+      + names.instanceHosts.filter { names.unclaimed[$0] == nil }
   }
 
   /// Where a service of another snapshot stands in this one; nil when it is gone.

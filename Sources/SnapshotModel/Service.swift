@@ -18,6 +18,8 @@ public struct Service: Sendable, Hashable {
   public var allocatesAddress = true
   /// Its name resolves to the addresses of its endpoints (`clusterIP: None`).
   public var isHeadless = false
+  /// Whether an allocated address comes with one of IPv6.
+  public var isDualStack = false
 
   public enum Origin: Sendable, Hashable {
     case kubernetesService, serviceEntry

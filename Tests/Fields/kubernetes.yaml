@@ -39,6 +39,14 @@ metadata: {name: sliced, labels: {kubernetes.io/service-name: sliced}}
 addressType: IPv4
 endpoints: [{addresses: [192.0.2.3], conditions: {ready: true}, zone: b}]
 ports: [{name: http, port: 8080}, {name: tcp, port: 8081}]
+# Scene: names
+{apiVersion: v1, kind: Service, metadata: {name: six}, spec: {ipFamilies: [IPv6], ports: [{name: http, port: 80}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: both}, spec: {ipFamilyPolicy: PreferDualStack, ports: [{name: http, port: 80}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: peers}, spec: {clusterIP: None, publishNotReadyAddresses: true}}
+---
+{apiVersion: v1, kind: Endpoints, metadata: {name: peers}, subsets: [{notReadyAddresses: [{ip: 192.0.2.2, hostname: first}]}]}
 # Scene: ingress
 {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: own}, spec: {controller: istio.io/ingress-controller, parameters: {kind: A, name: b}}}
 ---

@@ -9,7 +9,7 @@ import urllib.parse
 
 import needs
 import pytest
-from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, Lab, as_unit, is_refused, obstacle, shell
+from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, PROGRAMS, Lab, as_unit, is_refused, obstacle, shell
 from capture_scene import ATTACH_WEB, STRICT, TRACES, attach_running_services, dig, load, outside_calls, outside_tries
 from mesh import eventually
 
@@ -270,11 +270,42 @@ def test_names(lab):
     assert "NXDOMAIN" in dig(lab, "nobody.default.svc.cluster.local")
     for way in ("+tcp +keepopen", f"@{OUTSIDE_V6}", f"+tcp @{OUTSIDE_V6}", "@127.0.0.53"):
         assert dig(lab, f"{way} +short api www.outside.test").split() == [lab.api_address, OUTSIDE], way
-    lab.n1.run(f"echo nameserver {N2} >/etc/resolv.conf")
-    eventually(lambda: "SERVFAIL" in dig(lab, "www.outside.test"), "the node asks a server that is down")
-    assert web_calls(lab, "api:9000")["name"] == "api"
-    lab.n1.run(f"echo nameserver {OUTSIDE} >>/etc/resolv.conf")
-    eventually(lambda: OUTSIDE in dig(lab, "+short www.outside.test"), "the node asks the second server")
+
+
+def test_other_dns_requests_are_as_without_capture(lab):
+    lab.n2.copy(PROGRAMS / "name_server.py", "/opt/name_server.py")
+    lab.n2.run(f"systemd-run -q -u names python3 /opt/name_server.py {N2}")
+    eventually(lambda: "SERVFAIL" in dig(lab, f"@{N2} www.outside.test"), "the server that was asked responds")
+    assert dig(lab, f"@{N2} +tries=1 +short slow.test").split() == ["198.51.100.7"]
+    assert "UPDATE, status: NOERROR" in dig(lab, f"@{N2} +opcode=update outside.test SOA")
+    assert "NXDOMAIN" in dig(lab, "'api\\.default'") and "dnsmasq" in dig(lab, "+short version.bind CH TXT")
+    lab.n1.run(f"printf 'nameserver %s\\n' {N2} {OUTSIDE} >/etc/resolv.conf")
+    assert web_calls(lab, "www.outside.test")["name"] == "outside"
+    with lab.applied(("Sidecar", "closed", {"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}})):
+        lab.n1.run(f"echo nameserver {OUTSIDE} >/etc/resolv.conf")
+        eventually(lambda: OUTSIDE in dig(lab, f"@{N2} +short www.outside.test"), "only the host's servers are asked")
+    lab.n2.run("systemctl stop names")
+    with lab.applied(("Service", "alias", {"type": "ExternalName", "externalName": "www.outside.test"})):
+        assert dig(lab, "+short alias").split() == ["www.outside.test.", OUTSIDE]
+        assert web_calls(lab, "alias")["name"] == "outside"
+
+
+def test_names_hold_in_search_domains_and_outlive_their_workloads(lab):
+    def address():
+        return lab.n1.run(as_unit("web", "getent ahostsv4 www"), check=False).stdout.split()[:1]
+
+    lab.n1.run("echo search outside.test >>/etc/resolv.conf")
+    assert address() == [OUTSIDE]
+    lab.n2.register("www", "--port 9900")
+    virtual = eventually(lambda: address() != [OUTSIDE] and address(), "the service hides the site's name")
+    lab.n1.refuses("mesh-node services forget www", "has workloads")
+    lab.n2.run("systemctl stop run-www")
+    absent = {"name": "www", "namespace": "default", "address": virtual[0]}
+    eventually(lambda: absent in lab.n1.json("mesh-node services absent -o json"), "www has no workloads")
+    assert address() == virtual
+    lab.n1.run("mesh-node services forget www")
+    eventually(lambda: address() == [OUTSIDE], "the site's name counts again")
+    lab.n1.run(f"echo nameserver {OUTSIDE} >/etc/resolv.conf")
 
 
 def test_headless_services_of_started_commands(lab):

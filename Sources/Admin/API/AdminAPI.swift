@@ -48,6 +48,8 @@ public enum AdminAPI {
 
   public static let services = Route<NoBody, [ServiceInfo]>("GET", "/v1/services", .read)
   public static let workloads = Route<NoBody, [WorkloadInfo]>("GET", "/v1/workloads", .read)
+  public static let absentServices = Route<NoBody, [AbsentServiceInfo]>("GET", "/v1/services/absent", .read)
+  public static let forgetService = Route<ForgetServiceRequest, Reply>("POST", "/v1/services/forget", .administer)
   public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .administer)
   public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .administer)
   public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .administer)

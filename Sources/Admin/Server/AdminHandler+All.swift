@@ -48,6 +48,8 @@ extension AdminHandler {
   private static let workloads: [AdminHandler] = [
     AdminHandler(AdminAPI.services) { await ServiceDirectory(node: $0.node).services() },
     AdminHandler(AdminAPI.workloads) { ServiceDirectory(node: $0.node).workloads() },
+    AdminHandler(AdminAPI.absentServices) { try await AbsentServices(node: $0.node).list() },
+    AdminHandler(AdminAPI.forgetService) { try await AbsentServices(node: $0.node).forget($1) }.audited(as: "forget-service"),
     AdminHandler(streaming: AdminAPI.register) { try await WorkloadRegistrar(node: $0.node).register($0.request, $0.exchange) },
     AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node).withdraw($1) },
     AdminHandler(AdminAPI.workloadCredentials) {

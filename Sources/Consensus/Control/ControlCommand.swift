@@ -13,7 +13,7 @@ public enum ControlCommand: Hashable, Sendable {
   case removeTrustAnchor(fingerprint: Digest, epoch: RoleEpoch)
   /// Under the discovery role: stable addresses for service hosts.
   case allocateAddresses([AddressAllocation], epoch: RoleEpoch)
-  /// Under the discovery role: addresses of hosts that are gone.
+  /// In the epoch of the discovery role, by its holder or an operator: addresses of hosts that are gone.
   case freeAddresses([String], epoch: RoleEpoch)
   case admitNode(AdmittedNode)
   /// Removes a dead node: its admission, its authority, its posture.

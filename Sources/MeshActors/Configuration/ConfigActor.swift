@@ -252,12 +252,13 @@ public distributed actor ConfigActor: MeshActor {
       // A member vouches that the node proved the token to it, and that this is the authority it offered.
       case .joinByToken(let join): isMember(caller) && isAuthority(join.certificate)
       case .removeTrustAnchor: try isHolder(caller, of: .certificateAuthority)
-      case .allocateAddresses, .freeAddresses: try isHolder(caller, of: .discovery)
+      case .allocateAddresses: try isHolder(caller, of: .discovery)
       // Or a member vouches for a node of its cluster file, which has proved the join secret to it.
       case .admitNode(let node): isMember(caller) && cluster.view.control.posture(of: node.name) != .gone
       case .changeSettings: isMember(caller)
       // Operators issue these commands from any node.
-      case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret: isMember(caller)
+      case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses:
+        isMember(caller)
       case .assignRole, .identify: false
       case .noop: true
       }

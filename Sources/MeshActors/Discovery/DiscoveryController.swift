@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import Membership
 import Primitives
+import SnapshotModel
 import Transport
 
 /// The work of the discovery role: gives services their addresses and watches that all registries agree.
@@ -10,18 +11,23 @@ public actor DiscoveryController {
   private let system: SocketActorSystem
   /// Since when each node's registry has differed from this one's.
   private var differingSince: [NodeName: ContinuousClock.Instant] = [:]
+  private var absentNames = AbsentNames()
+  private let started = ContinuousClock.now
 
   public init(cluster: ClusterRuntime, system: SocketActorSystem) {
     self.cluster = cluster
     self.system = system
   }
 
-  /// Gives every host without an address one, for ever. Does nothing unless this node holds the role.
-  public func allocateAddresses(for hosts: [String]) async throws {
-    guard cluster.view.heldRoles.contains(.discovery), let epoch = await cluster.epoch(of: .discovery) else { return }
-    let allocations = cluster.view.control.freeAddresses(for: hosts)
-    guard !allocations.isEmpty else { return }
-    _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch))
+  /// Gives every host without an address one, and takes those of forgotten names back. Does nothing unless this node holds the role.
+  public func settleAddresses(of snapshot: MeshSnapshot) async throws {
+    guard cluster.view.heldRoles.contains(.discovery) else { return absentNames = AbsentNames() }
+    let allocations = cluster.view.control.freeAddresses(for: snapshot.hostsAwaitingAddress)
+    let expired = absentNames.expired(in: snapshot, at: .zero + started.duration(to: .now))
+      .filter { cluster.view.control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax)
+    guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
+    if !allocations.isEmpty { _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) }
+    if !expired.isEmpty { _ = try await cluster.propose(.freeAddresses(Array(expired), epoch: epoch)) }
   }
 
   /// Asks every live node for its digest and returns those that have differed for longer than `gracePeriod`.

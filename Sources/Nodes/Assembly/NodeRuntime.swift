@@ -264,16 +264,15 @@ actor NodeRuntime {
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
     for await _ in allocationWakeups.stream {
-      guard cluster.view.heldRoles.contains(.discovery), let hosts = await snapshots.serving?.snapshot.hostsAwaitingAddress,
-        !hosts.isEmpty
-      else { continue }
-      do { try await discovery.allocateAddresses(for: hosts) } catch { log.warning("allocating service addresses: \(error)") }
+      guard let snapshot = await snapshots.serving?.snapshot else { continue }
+      do { try await discovery.settleAddresses(of: snapshot) } catch { log.warning("allocating service addresses: \(error)") }
     }
   }
 
   private func watchRegistry() async {
     while !Task.isCancelled {
       try? await Task.sleep(for: .seconds(5))
+      allocationWakeups.continuation.yield()
       let lagging = await discovery.nodesOutOfStep(gracePeriod: .seconds(15))
       if lagging != outOfStep, !lagging.isEmpty {
         log.warning("the registry of \(lagging.map(\.string).joined(separator: ", ")) differs from this node's for 15 s")

@@ -1,41 +1,59 @@
+import Networking
 import Primitives
 import SnapshotModel
 import Traffic
 
-/// Answers the DNS queries of one captured workload: names of the mesh by the snapshot, others by the host's name servers.
+/// Answers the DNS requests of one captured workload: names of the mesh by the snapshot, all else by name servers.
 struct NameResponder {
   /// `WorkloadFacts.key`
   let workload: String
   private let worker: Worker
+
+  typealias Send = (_ response: [UInt8], _ isLast: Bool) -> Void
 
   init(for workload: String, _ worker: Worker) {
     self.workload = workload
     self.worker = worker
   }
 
-  /// `send` is called at most once, perhaps before this returns.
-  func answer(_ message: [UInt8], isDatagram: Bool, _ send: @escaping ([UInt8]) -> Void) {
-    let question: DNSQuestion
-    do throws(DNSQuestion.Problem) { question = try DNSQuestion(message) } catch {
-      if let reply = DNSQuestion.reply(to: message, error) { send(reply) }
-      return
+  /// - Parameters:
+  ///   - message: passes `DNSQuestion.isRequest`.
+  ///   - server: finds the name server that the application has sent it to.
+  ///   - send: is called once, perhaps before this returns; for a zone transfer once for each message, and at its end with none.
+  func answer(_ message: [UInt8], isDatagram: Bool, server: () -> SocketAddress?, _ send: @escaping Send) {
+    let snapshot = worker.state.snapshot
+    let table = worker.state.localWorkload(key: workload).map { snapshot.localWorkloads[$0].outbound }
+    let host = worker.nameForwarder.host(worker)
+    func forward(_ request: [UInt8], then: @escaping Send) {
+      // Port 53 must be no way round the limits on calls out of the mesh.
+      let asked = server().flatMap { Self.mayCallAnybody(table, snapshot) || host.servers.contains($0) ? $0 : nil }
+      worker.nameForwarder.forward(request, isDatagram: isDatagram, to: asked, worker, then: then)
     }
-    let state = worker.state
-    let names = state.localWorkload(key: workload).flatMap { worker.nameTables.table(ofLocalWorkload: $0, in: state) }
-    switch (names ?? NameTable(TCPRouteTable(), domain: state.snapshot.settings.domain)).answer(to: question.name) {
-    case .addresses(let addresses):
-      send(question.reply(addresses: addresses, seconds: NameLimits.addressSeconds, isDatagram: isDatagram))
-    case .endpoints(var addresses):
-      worker.random.shuffle(&addresses)
-      send(question.reply(addresses: addresses, seconds: NameLimits.endpointSeconds, isDatagram: isDatagram))
-    case .unknown:
-      let code: DNSQuestion.Code = names == nil ? .serverFailure : .nameError
-      send(question.reply(code, seconds: NameLimits.unknownSeconds, isDatagram: isDatagram))
-    case .elsewhere:
-      ForwardedQuestion.ask(question, message, isDatagram: isDatagram, worker) { reply in
-        send(reply ?? question.reply(.serverFailure, seconds: 0, isDatagram: isDatagram))
+    guard let question = DNSQuestion(message) else { return forward(message, then: send) }
+    switch MeshZone(table: table, in: snapshot).answer(to: question.name, question.kind, searchDomains: host.searchDomains) {
+    case .records(let records):
+      let aliases = records.prefix { $0.kind == .cname }
+      var others = Array(records[aliases.endIndex...])
+      worker.random.shuffle(&others)
+      send(question.reply(.noError, aliases + others, isDatagram: isDatagram), true)
+    case .unknown: send(question.reply(table == nil ? .serverFailure : .nameError, isDatagram: isDatagram), true)
+    case .loop: send(question.reply(.serverFailure, isDatagram: isDatagram), true)
+    case .elsewhere: forward(message, then: send)
+    // The resolvers of programs do not follow a CNAME themselves.
+    case .alias(let aliases, let target):
+      forward(question.query(for: target)) { response, isLast in
+        guard isLast else { return }
+        guard let found = DNSResponse(response, to: question.kind) else { return send(DNSQuestion.failure(of: message), true) }
+        let records = aliases + found.records.owned(by: target)
+        send(question.reply(found.code, records, isDatagram: isDatagram, isTruncated: found.isTruncated), true)
       }
     }
+  }
+
+  private static func mayCallAnybody(_ table: Int?, _ snapshot: MeshSnapshot) -> Bool {
+    guard let table, snapshot.outbound.indices.contains(table), case .passthrough = snapshot.outbound[table].fallback
+    else { return false }
+    return snapshot.leaving[AccessPolicies.otherServices] == nil
   }
 }
 

@@ -1,5 +1,6 @@
 import Networking
 import Primitives
+import Traffic
 
 /// The sockets at which the DNS queries of one captured workload arrive. Confined to its worker.
 final class NameServer: EventHandler, TimerHandler {
@@ -37,13 +38,22 @@ final class NameServer: EventHandler, TimerHandler {
     for _ in 0..<ProxyLimits.nameQueriesPerTurn {
       guard case .datagram(let count, let sender, _) = buffer.withUnsafeMutableBytes({ datagrams.receive(into: $0) })
       else { return }
-      responder.answer(Array(buffer[..<count]), isDatagram: true) { [weak self] reply in
+      let message = Array(buffer[..<count])
+      guard DNSQuestion.isRequest(message) else { continue }
+      responder.answer(message, isDatagram: true, server: { server(askedBy: sender) }) { [weak self] reply, _ in
         reply.withUnsafeBytes { _ = self?.datagrams.send($0, to: sender) }
       }
     }
     // More may wait, and no edge will come for those.
     isYielding = true
     _ = worker.loop.schedule(after: .zero, self)
+  }
+
+  /// The connections of a private network are tracked where the node cannot ask.
+  private func server(askedBy sender: SocketAddress) -> SocketAddress? {
+    if datagrams.address.isInPrivateNetwork { return nil }
+    let original = worker.nameForwarder.conntrack.originalDestination(ofDatagramFrom: sender, to: datagrams.address)
+    return original?.port == NameForwarder.port ? original : nil
   }
 
   func timerFired(_ token: TimerToken) {
@@ -62,8 +72,13 @@ final class NameConnection: EventHandler, TimerHandler {
   private var timer = TimerToken.none
   private var input: [UInt8] = []
   private var output: [UInt8] = []
+  /// The name server that the application has connected to.
+  private let server: SocketAddress?
+  private var unanswered = 0
+  private var isInputEnded = false
 
-  init(_ socket: consuming Socket, for workload: String, _ worker: Worker) {
+  init(_ socket: consuming Socket, to server: SocketAddress? = nil, for workload: String, _ worker: Worker) {
+    self.server = server
     self.socket = socket
     self.worker = worker
     responder = NameResponder(for: workload, worker)
@@ -75,8 +90,13 @@ final class NameConnection: EventHandler, TimerHandler {
     registration = try? loop.register(socket.descriptor, self)
     guard registration != nil else { return }
     worker.nameConnections[ObjectIdentifier(self)] = self
-    timer = loop.schedule(after: ProxyLimits.nameConnectionIdle, self)
+    restartTimer()
     ready(.readable)
+  }
+
+  private func restartTimer() {
+    if timer != .none { loop.cancel(timer) }
+    timer = loop.schedule(after: ProxyLimits.nameConnectionIdle, self)
   }
 
   func timerFired(_ token: TimerToken) { if token == timer { close() } }
@@ -84,29 +104,32 @@ final class NameConnection: EventHandler, TimerHandler {
   func ready(_ readiness: Readiness) {
     flush()
     var chunk = [UInt8](repeating: 0, count: 4096)
-    while registration != nil {
+    while registration != nil, !isInputEnded {
       switch chunk.withUnsafeMutableBytes({ socket.read(into: $0) }) {
       case .bytes(let count):
         input += chunk[..<count]
         answerAll()
       case .wouldBlock: return
-      case .endOfStream, .failed: return close()
+      case .endOfStream:
+        isInputEnded = true
+        flush()
+      case .failed: return close()
       }
     }
   }
 
   private func answerAll() {
-    while input.count >= 2 {
-      let length = Int(input[0]) << 8 | Int(input[1])
-      guard input.count >= 2 + length else { return }
-      let message = Array(input[2..<(2 + length)])
-      input.removeFirst(2 + length)
-      responder.answer(message, isDatagram: false) { [weak self] reply in
-        guard let self else { return }
-        output += [UInt8(truncatingIfNeeded: reply.count >> 8), UInt8(truncatingIfNeeded: reply.count)] + reply
+    while let message = input.takeMessage() {
+      guard DNSQuestion.isRequest(message) else { continue }
+      unanswered += 1
+      responder.answer(message, isDatagram: false, server: { server }) { [weak self] reply, isLast in
+        guard let self, registration != nil else { return }
+        restartTimer()
+        if isLast { unanswered -= 1 }
+        if !reply.isEmpty { output += reply.behindLength }
         flush()
         // It asks on and reads no answers.
-        if output.count > ProxyLimits.outputHighWater { close() }
+        if output.count > ProxyLimits.nameOutputMax { close() }
       }
     }
   }
@@ -116,6 +139,7 @@ final class NameConnection: EventHandler, TimerHandler {
       guard case .bytes(let count) = output.withUnsafeBytes({ socket.write($0) }) else { return }
       output.removeFirst(count)
     }
+    if isInputEnded, unanswered == 0 { close() }
   }
 
   func close() {

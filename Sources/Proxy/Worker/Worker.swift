@@ -25,9 +25,7 @@ final class Worker: TurnHandler {
   /// Shared by all workers.
   let held: HeldConnections
   var nameTables = NameTables()
-  var nameServers = HostNameServers()
-  /// Questions for names that the host's name servers have not answered yet.
-  var forwardedQuestions = 0
+  let nameForwarder = NameForwarder()
   var nameConnections: [ObjectIdentifier: NameConnection] = [:]
   private var connections: [ObjectIdentifier: any ClientConnection] = [:]
   /// Shared by all workers.

@@ -29,9 +29,14 @@ extension Command {
   }
 
   static let services = Command(
-    "services", .inspect, summary: "list services and the workloads behind them",
+    "services", .inspect, operands: "[absent | forget NAME]", summary: "list services and the workloads behind them",
+    discussion: """
+      The name of a service resolves for 30 days after its last workload has gone. `services absent` lists such names, and
+      `services forget NAME` ends one.
+      """,
     options: [watchOption, .value("namespace", short: "n", "NAME", "only this namespace")]
   ) { arguments in
+    guard arguments.operands.isEmpty else { return try absentServices(arguments) }
     let namespace = arguments.value("namespace")
     return try await watching(arguments, AdminAPI.services) { services in
       serviceLines(services.filter { namespace == nil || $0.namespace == namespace })

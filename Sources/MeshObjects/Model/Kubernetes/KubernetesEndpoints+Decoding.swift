@@ -10,10 +10,10 @@ struct EndpointsFields: FieldDecodable {
       serviceName: nil,
       groups: subsets.map { subset in
         let ready = subset.addresses.map {
-          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: true, zone: "")
+          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: true, zone: "", hostname: $0.hostname)
         }
         let waiting = subset.notReady.map {
-          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: false, zone: "")
+          KubernetesEndpoints.Address(address: AddressForm.canonical($0.ip), isReady: false, zone: "", hostname: $0.hostname)
         }
         return KubernetesEndpoints.Group(addresses: ready + waiting, ports: subset.ports)
       })
@@ -31,7 +31,9 @@ struct EndpointsFields: FieldDecodable {
   }
   private struct Item: FieldDecodable {
     let ip: String
+    let hostname: String
     init(_ fields: inout Fields) {
+      hostname = fields.endpointHostname()
       ip = fields.requiredString("ip")
       if !ip.isEmpty && !AddressForm.isAddress(ip) { fields.error("ip", "'\(ip.prefix(80))' is not an IP address") }
       fields.ignoreUnread()
@@ -54,7 +56,9 @@ struct EndpointSliceFields: FieldDecodable {
     let ports: [KubernetesEndpoints.Port] = fields.list("ports")
     fields.ignoreUnread()
     let addresses = items.flatMap { item in
-      item.addresses.map { KubernetesEndpoints.Address(address: $0, isReady: item.isReady, zone: item.zone) }
+      item.addresses.map {
+        KubernetesEndpoints.Address(address: $0, isReady: item.isReady, zone: item.zone, hostname: item.hostname)
+      }
     }
     if type != .name {
       for address in addresses where !AddressForm.isAddress(address.address) {
@@ -69,11 +73,13 @@ struct EndpointSliceFields: FieldDecodable {
     let addresses: [String]
     let isReady: Bool
     let zone: String
+    let hostname: String
     init(_ fields: inout Fields) {
       addresses = fields.strings("addresses").map(AddressForm.canonical)
       let conditions: Conditions? = fields.object("conditions")
       isReady = conditions?.isReady ?? true
       zone = fields.string("zone") ?? ""
+      hostname = fields.endpointHostname()
       fields.ignoreUnread()
     }
   }
@@ -91,5 +97,15 @@ extension KubernetesEndpoints.Port: FieldDecodable {
     name = fields.string("name") ?? ""
     port = fields.port("port") ?? 0
     fields.ignoreUnread()
+  }
+}
+
+extension Fields {
+  fileprivate mutating func endpointHostname() -> String {
+    guard let written = string("hostname"), !written.isEmpty else { return "" }
+    do throws(NameError) { return try DNSLabel(written).string } catch {
+      report.errorUnlessStored(path / "hostname", error.description, hint: nil)
+      return ""
+    }
   }
 }

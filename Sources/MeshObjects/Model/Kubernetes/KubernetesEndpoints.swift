@@ -14,6 +14,8 @@ public struct KubernetesEndpoints: Hashable, Sendable {
     public var address: String
     public var isReady: Bool
     public var zone: String
+    /// Empty: none is written.
+    public var hostname: String
   }
   public struct Port: Hashable, Sendable {
     /// The name of the Service's port; empty for a Service with one port.

@@ -27,6 +27,9 @@ extension KubernetesService: FieldDecodable {
     if config?.hasTimeout == true && !isSticky {
       fields.error("sessionAffinityConfig", "belongs to sessionAffinity: ClientIP")
     }
+    publishesNotReadyAddresses = fields.bool("publishNotReadyAddresses") ?? false
+    let (families, policy) = (fields.strings("ipFamilies"), fields.string("ipFamilyPolicy"))
+    wantsIPv6 = families.contains("IPv6") || policy == "PreferDualStack" || policy == "RequireDualStack"
     // Kubernetes owns this schema and adds to it; what is not read here does not describe the mesh.
     fields.ignoreUnread()
   }
@@ -60,9 +63,9 @@ extension KubernetesService.Port: FieldDecodable {
     port = fields.requiredPort("port")
     targetPort = fields.intOrString("targetPort")
     appProtocol = fields.text("appProtocol")
-    let transport = fields.string("protocol") ?? "TCP"
-    isUDP = transport == "UDP"
-    if !["TCP", "UDP", "SCTP"].contains(transport) { fields.error("protocol", "must be TCP, UDP or SCTP") }
+    let written = KubernetesService.Transport(rawValue: fields.string("protocol") ?? "TCP")
+    transport = written ?? .tcp
+    if written == nil { fields.error("protocol", "must be TCP, UDP or SCTP") }
     fields.ignoreUnread()
   }
 }

@@ -7,6 +7,10 @@ public struct KubernetesService: Hashable, Sendable {
   public var clusterIPs: [String]
   /// `clusterIP: None`
   public var isHeadless = false
+  /// DNS lists endpoints that are not ready, too.
+  public var publishesNotReadyAddresses = false
+  /// `ipFamilies` has IPv6, or `ipFamilyPolicy` asks for both families.
+  public var wantsIPv6 = false
   /// The name it stands for, of the mesh or outside of it.
   public var externalName: String?
   /// `sessionAffinity: ClientIP`: one client's connections and requests go to one endpoint.
@@ -19,6 +23,13 @@ public struct KubernetesService: Hashable, Sendable {
     public var port: UInt16
     public var targetPort: IntOrString?
     public var appProtocol: String?
-    public var isUDP: Bool
+    public var transport: Transport
+    public var isUDP: Bool { transport == .udp }
+  }
+
+  public enum Transport: String, Sendable {
+    case tcp = "TCP"
+    case udp = "UDP"
+    case sctp = "SCTP"
   }
 }

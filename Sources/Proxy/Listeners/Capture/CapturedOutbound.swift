@@ -16,7 +16,7 @@ struct CapturedOutbound {
     else { return }
     let original = socket.originalDestination(of: peer) ?? port.address
     guard let address = original.ip?.unmapped, let number = original.port else { return }
-    if number == Self.dnsPort { return NameConnection(socket, for: workload, worker).open() }
+    if number == Self.dnsPort { return NameConnection(socket, to: .ip(address, port: number), for: workload, worker).open() }
     let caller = DownstreamConnectionInfo(peer, connectedTo: original, isTLS: false, on: port)
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return worker.serveHTTP(ByteStream(socket), from: caller) }

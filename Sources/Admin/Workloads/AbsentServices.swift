@@ -1,0 +1,50 @@
+import Cluster
+import Consensus
+import SnapshotModel
+
+/// A service whose workloads have all gone, and whose name still resolves.
+public struct AbsentServiceInfo: Codable, Hashable, Sendable {
+  public let name: String
+  public let namespace: String
+  public let address: String
+}
+
+public struct ForgetServiceRequest: Codable, Sendable {
+  public let name: String
+  public let namespace: String
+
+  public init(name: String, namespace: String) {
+    self.name = name
+    self.namespace = namespace
+  }
+}
+
+/// Lists and forgets the names that outlive their workloads.
+struct AbsentServices {
+  let node: NodeServices
+
+  func list() async throws -> [AbsentServiceInfo] {
+    let snapshot = try await node.snapshot()
+    return snapshot.names.unclaimed.sorted { $0.key < $1.key }.compactMap { host, address in
+      MeshNames.service(ofHost: host, domain: snapshot.settings.domain).map {
+        AbsentServiceInfo(name: $0.name, namespace: $0.namespace, address: address)
+      }
+    }
+  }
+
+  func forget(_ request: ForgetServiceRequest) async throws -> AdminAPI.Reply {
+    let snapshot = try await node.snapshot()
+    let name = "\(request.name).\(request.namespace)"
+    let host = "\(name).svc.\(snapshot.settings.domain)"
+    if let service = snapshot.services.first(where: { $0.host == host }) {
+      let reason =
+        service.origin == .registration ? "has workloads; detach or stop them" : "is defined by an object; delete that"
+      throw AdminFailure(code: .conflict, message: "\(name) \(reason)")
+    }
+    guard snapshot.names.unclaimed[host] != nil else {
+      throw AdminFailure(code: .notFound, message: "the mesh has no name '\(name.prefix(130))'; see: mesh-node services absent")
+    }
+    try await ControlLog(node: node).commit(.freeAddresses([host], epoch: node.cluster.view.control.roles[.discovery].epoch))
+    return ["message": "\(name) is no name of the mesh any more"]
+  }
+}

@@ -1,0 +1,26 @@
+import Primitives
+import SnapshotModel
+
+/// Decides when a name without a service gives up its virtual address. A new holder of the discovery role counts from the start.
+struct AbsentNames {
+  /// Longer than repairs and holidays take. A name that stayed for ever would hide the site's own name of a later day.
+  static let lifetime: Duration = .seconds(30 * 86_400)
+
+  private var deadlines: [String: Instant] = [:]
+  private var lastServices = ChunkedArray<Service>()
+
+  /// The hosts to forget. Only registrations leave a name behind: that of a deleted object goes at once.
+  mutating func expired(in snapshot: MeshSnapshot, at now: Instant) -> [String] {
+    defer { lastServices = snapshot.services }
+    let absent = Set(snapshot.names.unclaimed.keys).subtracting(snapshot.names.instanceHosts)
+    deadlines = deadlines.filter { absent.contains($0.key) }
+    let new = absent.filter { deadlines[$0] == nil }
+    for host in new { deadlines[host] = now + Self.lifetime }
+    if !new.isEmpty {
+      for service in lastServices where service.origin != .registration && new.contains(service.host) {
+        deadlines[service.host] = now
+      }
+    }
+    return deadlines.filter { $0.value <= now }.keys.sorted()
+  }
+}

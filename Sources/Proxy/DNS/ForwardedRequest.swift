@@ -1,0 +1,166 @@
+import Networking
+import Primitives
+import Traffic
+
+/// A DNS request on its way to name servers, byte for byte as the application has sent it.
+///
+/// The server that the application has chosen is asked alone, and whatever it says, or its silence, is the application's to deal
+/// with. Where that server is unknown or not there, the host's servers are asked in order, and the first useful response counts.
+final class ForwardedRequest: TimerHandler {
+  fileprivate let request: [UInt8]
+  fileprivate let isDatagram: Bool
+  fileprivate let worker: Worker
+  private let kind: DNSRecord.Kind?
+  private var then: NameResponder.Send?
+  private var unasked: ArraySlice<SocketAddress> = []
+  private var attempts: [ServerAttempt] = []
+  /// The last response of a server that would not answer.
+  private var declined: [UInt8]?
+  /// A zone transfer has begun, and has as many messages as its server likes.
+  private var isTransferring = false
+  private var (deadline, nextServer) = (TimerToken.none, TimerToken.none)
+
+  init(_ request: [UInt8], isDatagram: Bool, _ worker: Worker, then: @escaping NameResponder.Send) {
+    self.request = request
+    self.isDatagram = isDatagram
+    self.worker = worker
+    self.then = then
+    kind = DNSQuestion(request)?.kind
+  }
+
+  func start(at chosen: SocketAddress?, others: [SocketAddress]) {
+    deadline = worker.loop.schedule(after: NameLimits.forwardedTimeout, self)
+    // An UPDATE is for one server.
+    if chosen == nil || kind != nil { unasked = others[...] }
+    if let chosen { ask(chosen, isChosen: true) } else { askNext() }
+  }
+
+  func giveUp() { end(with: isTransferring ? [] : declined ?? DNSQuestion.failure(of: request)) }
+
+  func timerFired(_ token: TimerToken) {
+    if token == deadline { giveUp() } else if token == nextServer { askNext() }
+  }
+
+  private func askNext() {
+    cancel(&nextServer)
+    guard let server = unasked.popFirst() else { return attempts.isEmpty ? giveUp() : () }
+    if !unasked.isEmpty { nextServer = worker.loop.schedule(after: NameLimits.nextServerDelay, self) }
+    ask(server, isChosen: false)
+  }
+
+  private func ask(_ server: SocketAddress, isChosen: Bool) {
+    let attempt = ServerAttempt(of: self, isChosen: isChosen)
+    attempts.append(attempt)
+    attempt.open(to: server)
+  }
+
+  fileprivate func failed(_ attempt: ServerAttempt) {
+    attempt.close()
+    attempts.removeAll { $0 === attempt }
+    askNext()
+  }
+
+  fileprivate func received(_ response: [UInt8], from attempt: ServerAttempt) {
+    if DNSQuestion.declines(response) {
+      if attempt.isChosen { return end(with: response) }
+      declined = response
+      return failed(attempt)
+    }
+    guard !isDatagram, kind == .axfr || kind == .ixfr else { return end(with: response) }
+    for other in attempts where other !== attempt { other.close() }
+    (attempts, unasked, isTransferring) = ([attempt], [], true)
+    cancel(&deadline)
+    deadline = worker.loop.schedule(after: NameLimits.forwardedTimeout, self)
+    then?(response, false)
+  }
+
+  private func end(with response: [UInt8]) {
+    for attempt in attempts { attempt.close() }
+    attempts = []
+    cancel(&deadline)
+    cancel(&nextServer)
+    then.take()?(response, true)
+  }
+
+  private func cancel(_ timer: inout TimerToken) {
+    if timer != .none { worker.loop.cancel(timer) }
+    timer = .none
+  }
+}
+
+/// The socket of one request to one server. Its port is the kernel's random choice, as the application's would have been.
+private final class ServerAttempt: EventHandler {
+  let isChosen: Bool
+  private let owner: ForwardedRequest
+  private var socket: Socket?
+  private var registration: Registration?
+  private var unsent: [UInt8]
+  private var received: [UInt8] = []
+
+  init(of owner: ForwardedRequest, isChosen: Bool) {
+    self.owner = owner
+    self.isChosen = isChosen
+    unsent = owner.isDatagram ? owner.request : owner.request.behindLength
+  }
+
+  func open(to server: SocketAddress) {
+    do throws(SystemError) {
+      let made = try owner.isDatagram ? Socket.datagrams(to: server) : Socket.connect(to: server)
+      registration = try owner.worker.loop.register(made.descriptor, self)
+      socket = consume made
+      if owner.isDatagram { send() }
+    } catch { owner.failed(self) }
+  }
+
+  private func send() {
+    while !unsent.isEmpty {
+      switch unsent.withUnsafeBytes({ socket?.write($0) }) {
+      case .bytes(let count): unsent.removeFirst(count)
+      case .wouldBlock, nil: return
+      case .endOfStream, .failed: return owner.failed(self)
+      }
+    }
+  }
+
+  func ready(_ readiness: Readiness) {
+    send()
+    let buffer = owner.worker.relayScratch
+    while registration != nil {
+      switch socket?.read(into: buffer) {
+      case .bytes(let count): take(Array(buffer[..<count]))
+      case .wouldBlock, nil: return
+      case .endOfStream, .failed: return owner.failed(self)
+      }
+    }
+  }
+
+  private func take(_ bytes: [UInt8]) {
+    if owner.isDatagram { return pass(bytes) }
+    received += bytes
+    while registration != nil, let message = received.takeMessage() { pass(message) }
+  }
+
+  private func pass(_ message: [UInt8]) {
+    if DNSQuestion.isResponse(message, to: owner.request) { owner.received(message, from: self) }
+  }
+
+  func close() {
+    if let registration { owner.worker.loop.deregister(registration) }
+    registration = nil
+    socket = nil
+  }
+}
+
+/// DNS messages on a connection (RFC 1035, 4.2.2).
+extension [UInt8] {
+  var behindLength: [UInt8] { [UInt8(truncatingIfNeeded: count >> 8), UInt8(truncatingIfNeeded: count)] + self }
+
+  /// Removes the first message, if it is whole.
+  mutating func takeMessage() -> [UInt8]? {
+    guard count >= 2 else { return nil }
+    let end = 2 + (Int(self[0]) << 8 | Int(self[1]))
+    guard count >= end else { return nil }
+    defer { removeFirst(end) }
+    return Array(self[2..<end])
+  }
+}
