@@ -29,6 +29,10 @@ extension ProcessTests {
       #expect(checked.status == 0 && checked.output.hasPrefix("0 of "), "\(checked)")
       let closed = try cluster.command(["policy", "check", "-f", "-"], input: Self.nothing)
       #expect(closed.status == 79 && closed.output.contains("/details/{*}"), "\(closed)")
+      let foreseen = try cluster.command(["apply", "--dry-run", "-f", "-"], input: Self.nothing)
+      #expect(foreseen.status == 0 && foreseen.output == "authorizationpolicy/nothing created (dry run)\n", "\(foreseen)")
+      #expect(foreseen.errors.contains("this change would refuse") && foreseen.errors.contains("/details/{*}"), "\(foreseen)")
+      try Self.allowCallers(cluster)
 
       let tried = try cluster.command(["policy", "suggest", "--dry-run"], node: "n1").output
       #expect(tried.contains("istio.io/dry-run"))
@@ -39,7 +43,7 @@ extension ProcessTests {
       for node in ["n1", "n2"] { #expect(try cluster.get("/details/7", through: node).status == 200) }
       #expect(try cluster.get("/details", through: "n1").status == 403)
       let latest = try cluster.command(["explain", "--latest"], node: "n2").output
-      #expect(latest.contains(#/istio-system/istio-ingressgateway +default/details +denied +1 /#), "\(latest)")
+      #expect(latest.contains(#/istio-system/istio-ingressgateway +default/details +denied /#), "\(latest)")
       try eventually("top to name the refusal") {
         try cluster.command(["top"], node: "n2").output.contains(
           "No ALLOW rule admits calls from istio-system/istio-ingressgateway")
@@ -49,6 +53,31 @@ extension ProcessTests {
       let explained = try cluster.command(stranger, node: "n1").output
       #expect(explained.contains("denied by default/details-v1"), "\(explained)")
       #expect(explained.contains("would allow it if the caller were cluster.local/ns/"), "\(explained)")
+    }
+
+    /// Leaves details without a policy.
+    private static func allowCallers(_ cluster: TestCluster) throws {
+      func allow(_ words: String...) throws -> (status: Int32, output: String, errors: String) {
+        let result = try cluster.command(["allow"] + words, node: "n2")
+        return (result.status, result.output, result.errors)
+      }
+      let planned = try allow("shop/batch", "details", "--dry-run")
+      #expect(planned.output.contains("cluster.local/ns/shop/sa/batch") && !planned.output.contains("revision"), "\(planned)")
+      #expect(planned.errors.contains("first ALLOW policy of details") && planned.errors.contains("would refuse"), "\(planned)")
+      #expect(try cluster.get("/details/0", through: "n1").status == 200)
+
+      #expect(try allow("shop/batch", "details").output.contains("authorizationpolicy/allow-details created"))
+      #expect(try cluster.get("/details/0", through: "n1").status == 403)
+      let added = try allow("istio-ingressgateway", "details")
+      #expect(added.output.contains("sa/batch") && added.output.contains("ns/istio-system") && added.errors.isEmpty, "\(added)")
+      #expect(try cluster.get("/details/0", through: "n1").status == 200)
+
+      let removed = try allow("shop/batch", "istio-ingressgateway", "details", "--remove")
+      #expect(removed.errors.contains("admits nobody now") && removed.errors.contains("this change refuses"), "\(removed)")
+      #expect(try cluster.get("/details/0", through: "n1").status == 403)
+      #expect(try allow("shop/batch", "details", "--remove").errors.contains("has no rule for"))
+      #expect(try allow("shop/batch", "detials").errors.contains("did you mean 'details'?"))
+      #expect(try cluster.command(["delete", "--wait", "authorizationpolicy", "allow-details"]).status == 0)
     }
 
     @Test func `a token on the command line is explained and logged nowhere`() throws {

@@ -27,7 +27,10 @@ import Testing
 
   @Test func `refused calls are a problem of their service for a minute`() {
     let health = Self.health(Self.counts(Self.denied), after: 20_000)
-    #expect(health.problems.map(\.text) == ["No ALLOW rule admits calls from batch and web to db"])
+    #expect(
+      health.problems.map(\.text) == [
+        "No ALLOW rule admits calls from batch and web to db; to admit them: mesh-node allow batch web db"
+      ])
     #expect(health.problems.first?.since == Self.start && health.problems.first?.service == "default/db")
     #expect(health.services == [.failing])
     #expect(Self.health(Self.counts(Self.denied), after: 70_000).problems.isEmpty)

@@ -46,6 +46,7 @@ struct ConfigurationChanges {
   func change(_ change: ConfigChange, wait: Bool, milliseconds: Int) async throws -> ApplyReport {
     let started = ContinuousClock.now
     let deadline = started + .milliseconds(max(1, min(milliseconds, 600_000)))
+    let access = await AccessChange.of(change, on: node)
     let reply: ConfigReply
     do { reply = try await node.configuration.submit(change, deadline: deadline) } catch let error as MeshError {
       guard error.code == .tooLarge else { throw error }
@@ -67,13 +68,14 @@ struct ConfigurationChanges {
       revision: reply.revision,
       changes: reply.changes,
       findings: reply.findings.map(FindingInfo.init), serving: [], lagging: [], elapsedMilliseconds: 0)
+    async let forecast = access?.forecast(on: node)
     if wait {
       report.take(await node.serving.wait(for: reply.revision, deadline: deadline))
     }
     report.elapsedMilliseconds = started.duration(to: .now).inMilliseconds
+    report.recordedCalls = await forecast
     return report
   }
-
 }
 
 extension FindingInfo {

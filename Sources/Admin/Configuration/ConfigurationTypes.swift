@@ -145,6 +145,8 @@ public struct ApplyReport: Codable, Sendable, Hashable {
   /// With `wait`: why nodes of `lagging` will not serve it soon, and members that nobody waited for.
   public var unopened: [UnopenedPortInfo]?
   public var unreached: [UnreachedNode]?
+  /// The recorded calls that pass before the change and not after it; nil for a change without policies.
+  public var recordedCalls: PolicyCheckAnswer?
 }
 
 public struct FindingInfo: Codable, Sendable, Hashable {

@@ -72,17 +72,7 @@ struct ExplainCaller {
   private static func identity(
     _ text: String, in namespace: String, _ snapshot: MeshSnapshot, _ trustDomain: String
   ) throws -> SPIFFEID {
-    let parts = text.split(separator: "/", omittingEmptySubsequences: false)
-    do throws(NameError) {
-      if text.hasPrefix("spiffe://") { return try SPIFFEID(parsing: text) }
-      if parts.count > 2 { return try SPIFFEID(parsing: "spiffe://\(text)") }
-      if parts.count == 2 {
-        return try SPIFFEID.workload(
-          trustDomain: trustDomain, namespace: String(parts[0]), serviceAccount: String(parts[1]))
-      }
-    } catch {
-      throw AdminFailure(code: .invalid, message: "'\(text)' is nobody's identity: \(error)")
-    }
+    if text.contains("/") { return try identity(written: text, trustDomain) }
     let named = snapshot.workloads.first { $0.namespace == namespace && ($0.name == text || $0.app == text) }
     guard let id = named.flatMap({ try? SPIFFEID(parsing: $0.principal) }) else {
       throw AdminFailure(
@@ -91,5 +81,16 @@ struct ExplainCaller {
           + "an identity is written namespace/serviceaccount or spiffe://…")
     }
     return id
+  }
+
+  /// `namespace/serviceaccount`, or a SPIFFE id with or without its scheme.
+  static func identity(written text: String, _ trustDomain: String) throws(AdminFailure) -> SPIFFEID {
+    let parts = text.split(separator: "/", omittingEmptySubsequences: false)
+    do throws(NameError) {
+      guard parts.count == 2 else { return try SPIFFEID(parsing: text.hasPrefix("spiffe://") ? text : "spiffe://\(text)") }
+      return try SPIFFEID.workload(trustDomain: trustDomain, namespace: String(parts[0]), serviceAccount: String(parts[1]))
+    } catch {
+      throw AdminFailure(code: .invalid, message: "'\(text)' is nobody's identity: \(error)")
+    }
   }
 }

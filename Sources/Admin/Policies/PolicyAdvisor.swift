@@ -31,7 +31,7 @@ struct PolicyAdvisor {
   }
 
   /// Labels that tell a workload from others, the most usual first.
-  private static let selectingLabels = ["app", "app.kubernetes.io/name", "service.istio.io/canonical-name"]
+  static let selectingLabels = ["app", "app.kubernetes.io/name", "service.istio.io/canonical-name"]
 
   private static func remarks(_ suggestion: PolicySuggestion, _ nodes: [RecordingNode], _ shared: [SharedAccount]) -> [String] {
     let others = shared.isEmpty ? "and no others to these workloads" : "and the same calls by others of their service accounts"
@@ -79,8 +79,8 @@ struct PolicyAdvisor {
     return answer
   }
 
-  private func recordedCalls() async -> (CallCollection.Outcome, [RecordingNode]) {
-    let outcome = await CallCollection(cluster: node.cluster, system: node.system).collect(within: .seconds(5))
+  func recordedCalls(within timeout: Duration = .seconds(5)) async -> (CallCollection.Outcome, [RecordingNode]) {
+    let outcome = await CallCollection(cluster: node.cluster, system: node.system).collect(within: timeout)
     var nodes = outcome.missing.map { RecordingNode(name: $0.string, since: nil, problem: $1, missed: 0) }
     for (name, report) in outcome.reports {
       let off = "its cluster file sets callRecord to false"
@@ -94,7 +94,7 @@ struct PolicyAdvisor {
 }
 
 extension PolicyCheckAnswer.Line {
-  fileprivate init(_ call: RecordedCall, _ reason: String) {
+  init(_ call: RecordedCall, _ reason: String) {
     self.init(
       caller: call.caller, namespace: call.namespace, workload: call.workload, port: call.port, protocol: call.protocol,
       method: call.method, path: call.path, host: call.host, count: call.count - call.refused, reason: reason)

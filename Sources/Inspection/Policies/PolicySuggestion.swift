@@ -49,7 +49,7 @@ public struct PolicySuggestion: Hashable, Sendable {
     }
     policies = groups.sorted { $0.key < $1.key }.map { target, calls in
       Policy(
-        namespace: target.namespace, name: Self.name(target.value), selector: [target.label: target.value],
+        namespace: target.namespace, name: "\(Self.objectName(target.value))-callers", selector: [target.label: target.value],
         rules: Self.rules(calls))
     }
   }
@@ -62,9 +62,9 @@ public struct PolicySuggestion: Hashable, Sendable {
   }
 
   /// A label's value may have characters that names have not.
-  private static func name(_ value: String) -> String {
+  static func objectName(_ value: String) -> String {
     let bytes = value.utf8.map { ASCII.isLowerAlphanumeric(ASCII.lowercased($0)) ? ASCII.lowercased($0) : 0x2D }
-    return "\(String(decoding: bytes.prefix(50), as: UTF8.self))-callers"
+    return String(decoding: bytes.prefix(50), as: UTF8.self)
   }
 
   // MARK: Rules

@@ -36,7 +36,7 @@ struct RefusalFinding {
     let calls = service == .unknown ? "calls from \(callers)" : "calls from \(callers) to \(service.name)"
     let detail = refusals.min { $0.sinceLast < $1.sinceLast }?.detail ?? ""
     return switch reason {
-    case .denied: detail.hasSuffix("[none]") ? "No ALLOW rule admits \(calls)" : "A policy denies \(calls) (\(detail))"
+    case .denied: detail.hasSuffix("[none]") ? "No ALLOW rule admits \(calls)\(remedy)" : "A policy denies \(calls) (\(detail))"
     case .invalidToken: "A RequestAuthentication refuses the tokens of \(calls) (\(detail))"
     case .mutualTLSRequired:
       "STRICT mutual TLS refuses plaintext \(calls); bring the callers into the mesh, or make the port PERMISSIVE"
@@ -48,6 +48,14 @@ struct RefusalFinding {
     case .filterFailed: "A failing filter or authorizer refuses \(calls) (\(detail))"
     default: "The mesh refuses \(calls) (\(reason.rawValue))"
     }
+  }
+
+  /// Empty where a caller has no identity.
+  private var remedy: String {
+    let callers = refusals.map(\.call.caller)
+    guard service.isInMesh, callers.allSatisfy(\.isInMesh), callers.count <= 4 else { return "" }
+    let namespace = service.namespace == "default" ? "" : " -n \(service.namespace)"
+    return "; to admit them: mesh-node allow \(callers.map(name).joined(separator: " ")) \(service.name)\(namespace)"
   }
 
   private func name(_ caller: RefusedCall.Party) -> String { caller.namespace == service.namespace ? caller.name : caller.id }

@@ -283,6 +283,10 @@ public actor SnapshotPublisher {
   /// The access policies as they would be with these objects added.
   public func accessPreview(with objects: [StoredObject]) -> AccessPreview { compiler.accessPreview(with: objects) }
 
+  public func accessPreview(with objects: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
+    compiler.accessPreview(with: objects, without: gone)
+  }
+
   public func recordedCalls() async -> CallReport { await runtime.recordedCalls() }
 
   /// No listener is opened before `openListeners`.

@@ -37,11 +37,15 @@ public struct AccessPreview: Sendable {
 
 extension SnapshotCompiler {
   /// Who may call whom once these objects are there as well. Policies that are only to be tried count as if they were in force.
-  public func accessPreview(with new: [StoredObject]) -> AccessPreview {
+  public func accessPreview(with new: [StoredObject]) -> AccessPreview { accessPreview(with: new.map(\.enforced), without: []) }
+
+  /// Who may call whom after a change, in which dry-run policies decide nothing.
+  public func accessPreview(with new: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
     var (objects, access) = (objects, access)
     let seen = new.filter { discovery.namespaces.contains($0.key) }
-    for object in seen { _ = objects.put(object.enforced) }
-    access.update(Set(seen.map(\.key)), objects)
+    for object in seen { _ = objects.put(object) }
+    for key in gone { _ = objects.remove(key) }
+    access.update(Set(seen.map(\.key) + gone), objects)
     access.use(pool.catalog, objects)
     return AccessPreview(access, &objects, pool)
   }

@@ -13,7 +13,8 @@ extension Command {
   static let apply = Command(
     "apply", .configure, mainOptions: "-f FILE|FOLDER|- ...", summary: "create or change configuration from Istio YAML",
     discussion: """
-      All documents of all files form one change: it is accepted as a whole or refused as a whole.
+      All documents of all files form one change: it is accepted as a whole or refused as a whole. For policies, STRICT too, standard
+      error lists the recorded calls that the change refuses: see them first with --dry-run.
       examples:
         mesh-node apply -f routes.yaml --wait
         mesh-node apply -f config/ --dry-run
@@ -153,11 +154,12 @@ enum ConfigSources {
 
 /// Shows what a change came to. One that was waited for has failed while nodes do not serve it.
 func conclude(_ report: ApplyReport, as format: OutputFormat, dryRun: Bool, waited: Bool) throws -> ExitStatus {
+  report.recordedCalls?.warn(isDryRun: dryRun)
   try show(report, as: format) { reportLines($0, dryRun: dryRun, waited: waited) }
   return waited && !report.lagging.isEmpty ? .failed : .done
 }
 
-private func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] {
+func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] {
   var lines: [String] = []
   for change in report.changes {
     let subject =

@@ -60,21 +60,10 @@ extension Command {
   }
 
   private static func lines(_ answer: PolicyCheckAnswer) -> [String] {
-    func table(_ calls: [PolicyCheckAnswer.Line], _ reason: String) -> [String] {
-      var table = Table("CALLS", "CALLER", "WORKLOAD", "PORT", "METHOD", "HOST", "PATH", reason)
-      for call in calls {
-        let caller = call.caller.isEmpty ? "without identity" : call.caller.replacing("spiffe://", with: "")
-        table.row(
-          "\(call.count)", caller, "\(call.namespace)/\(call.workload)", "\(call.port)",
-          call.protocol == "tcp" ? "tcp" : call.method, call.host, call.path, call.reason)
-      }
-      return table.lines
-    }
-    func sum(_ calls: [PolicyCheckAnswer.Line]) -> UInt64 { calls.reduce(0) { $0 &+ $1.count } }
-    var lines = ["\(sum(answer.refused)) of \(answer.calls) recorded calls would be refused"]
-    if !answer.refused.isEmpty { lines += table(answer.refused, "WHY") }
+    var lines = ["\(answer.refused.calls) of \(answer.calls) recorded calls would be refused"]
+    if !answer.refused.isEmpty { lines += answer.refused.table("WHY") }
     if !answer.open.isEmpty {
-      lines += ["\(sum(answer.open)) calls are decided by what the record does not hold"] + table(answer.open, "WHAT")
+      lines += ["\(answer.open.calls) calls are decided by what the record does not hold"] + answer.open.table("WHAT")
     }
     return lines
   }

@@ -1,0 +1,72 @@
+import Inspection
+import MeshActors
+import MeshCompiler
+import MeshObjects
+import SnapshotModel
+import Telemetry
+
+/// Who may call whom before a change of policies, and after it.
+struct AccessChange: Sendable {
+  let before: AccessPreview
+  let after: AccessPreview
+
+  /// A change must not wait long for its forecast: it may be the one that frees a stuck compiler, or a node may be away.
+  private static let patience: Duration = .seconds(1)
+  private static let kinds: Set<ObjectKind> = [.authorizationPolicy, .peerAuthentication, .requestAuthentication]
+
+  /// Nil for a change that touches no policy. Has to be called before the change is submitted.
+  static func of(_ change: ConfigChange, on node: NodeServices) async -> AccessChange? {
+    func objects(_ sources: [ConfigSource]) -> [MeshObject] {
+      sources.contains(where: mayHavePolicies) ? ChangeSet(sources, defaultNamespace: change.namespace).objects : []
+    }
+    var (added, removed) = ([StoredObject](), [ObjectKey]())
+    switch change.operation {
+    case .apply(let sources, _): added = objects(sources).map { StoredObject($0, created: .max) }
+    case .delete(let names, let sources, _):
+      removed = objects(sources).map(\.key)
+      removed += names.compactMap { name in
+        ObjectKind(named: name.kind).map { ObjectKey(kind: $0, namespace: name.namespace, name: name.name) }
+      }
+    case .rollBack: return nil
+    }
+    guard (added.map(\.key) + removed).contains(where: { kinds.contains($0.kind) }) else { return nil }
+    let (results, sink) = AsyncStream.makeStream(of: AccessChange?.self)
+    Task { [added, removed] in
+      let before = await node.snapshots.accessPreview(with: [])
+      sink.yield(AccessChange(before: before, after: await node.snapshots.accessPreview(with: added, without: removed)))
+    }
+    let timer = Task { if (try? await Task.sleep(for: patience)) != nil { sink.yield(nil) } }
+    defer { timer.cancel() }
+    for await result in results { return result }
+    return nil
+  }
+
+  /// Spares a large change of routes a second parse.
+  private static func mayHavePolicies(_ source: ConfigSource) -> Bool {
+    let bytes = source.bytes
+    for index in bytes.indices where bytes[index] == UInt8(ascii: "A") {
+      if bytes[index...].starts(with: "AuthorizationPolicy".utf8) || bytes[index...].starts(with: "Authentication".utf8) {
+        return true
+      }
+    }
+    return false
+  }
+
+  /// The recorded calls that pass now and would not afterwards.
+  func forecast(on node: NodeServices) async -> PolicyCheckAnswer {
+    let (outcome, nodes) = await PolicyAdvisor(node: node).recordedCalls(within: Self.patience)
+    var answer = PolicyCheckAnswer(nodes: nodes)
+    for call in outcome.calls where call.count > call.refused {
+      let policies = after.policies(for: call)
+      let present = PolicyCheck.answer(to: call, by: before.policies(for: call))
+      if case .refused = present { continue }
+      if !policies.isEmpty { answer.calls &+= call.count - call.refused }
+      switch PolicyCheck.answer(to: call, by: policies) {
+      case .refused(let reason): answer.refused.append(PolicyCheckAnswer.Line(call, reason))
+      case .open(let reason) where present == .allowed: answer.open.append(PolicyCheckAnswer.Line(call, reason))
+      case .open, .allowed: break
+      }
+    }
+    return answer
+  }
+}

@@ -1,0 +1,34 @@
+/// `mesh-node allow`'s question.
+public struct AllowRequest: Codable, Sendable, Hashable {
+  /// Applications, `namespace/serviceaccount` or SPIFFE ids.
+  public var callers: [String]
+  /// An application, a workload or a service.
+  public var target: String
+  public var namespace: String
+  /// Of the target's workloads; empty: all.
+  public var ports: [UInt16]
+  /// Takes the callers out of the policy.
+  public var remove: Bool
+  public var dryRun: Bool
+  public var timeoutMilliseconds: Int
+
+  public init(
+    callers: [String], target: String, namespace: String, ports: [UInt16], remove: Bool, dryRun: Bool, timeoutMilliseconds: Int
+  ) {
+    self.callers = callers
+    self.target = target
+    self.namespace = namespace
+    self.ports = ports
+    self.remove = remove
+    self.dryRun = dryRun
+    self.timeoutMilliseconds = timeoutMilliseconds
+  }
+}
+
+public struct AllowAnswer: Codable, Sendable, Hashable {
+  /// The whole AuthorizationPolicy, as YAML.
+  public var policy: String
+  /// Consequences that the policy does not show.
+  public var notes: [String]
+  public var report: ApplyReport
+}

@@ -1,0 +1,89 @@
+import Primitives
+import SnapshotModel
+
+/// The application that `allow` writes a policy for.
+struct AllowTarget {
+  let namespace: String
+  let label: (key: String, value: String)
+  /// Never empty.
+  let workloads: [WorkloadFacts]
+  /// The ports on which those are called through services.
+  let ports: Set<UInt16>
+
+  /// - Parameter text: `db` or `shop/db`.
+  init(_ text: String, in defaultNamespace: String, _ snapshot: MeshSnapshot) throws(AdminFailure) {
+    let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
+    let (namespace, name) = parts.count == 2 ? (parts[0], parts[1]) : (defaultNamespace, text)
+    let found = snapshot.workloads(named: name, in: namespace)
+    guard let first = found.first else {
+      throw AdminFailure(
+        code: .notFound,
+        message: "no workload of '\(name)' runs in namespace \(namespace)"
+          + (snapshot.suggestion(for: name) ?? "; mesh-node services lists those that do"))
+    }
+    let key = PolicyAdvisor.selectingLabels.first { key in
+      first.labels[key] != nil && found.allSatisfy { $0.labels[key] == first.labels[key] }
+    }
+    guard let key, let value = first.labels[key] else {
+      throw AdminFailure(
+        code: .invalid, message: "the workloads of '\(name)' share no label 'app' to select them by: name each application")
+    }
+    let selected = snapshot.workloads.filter { $0.namespace == namespace && $0.labels[key] == value }
+    (self.namespace, label, workloads) = (namespace, (key, value), selected)
+    ports = Set(
+      snapshot.endpoints { $0.namespace == namespace && [name, value].contains($0.name) }.map(\.port))
+  }
+}
+
+/// Finds the identities of the callers that `allow` names.
+struct AllowedCallers {
+  let snapshot: MeshSnapshot
+  let namespace: String
+  let trustDomain: String
+
+  /// The SPIFFE ids of a caller.
+  ///
+  /// - Parameter others: identities of callers that do not run now, such as timers. Asked for only where no workload has the name.
+  func identities(of text: String, others: () async -> Set<String>) async throws(AdminFailure) -> Set<String> {
+    let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+    var running =
+      parts.count > 2 ? [] : snapshot.workloads(named: parts.last ?? "", in: parts.count == 2 ? parts[0] : namespace)
+    if running.isEmpty, parts.count == 1 {
+      let seen = await others().filter { $0.hasSuffix("/ns/\(namespace)/sa/\(text)") }
+      if !seen.isEmpty { return seen }
+      // A gateway has a namespace of its own, which people do not think of.
+      running = snapshot.workloads.filter { $0.namespace == "istio-system" && $0.isNamed(text) }
+    }
+    if !running.isEmpty { return Set(running.map(\.principal)) }
+    guard parts.count == 1 else { return ["\(try ExplainCaller.identity(written: text, trustDomain))"] }
+    throw AdminFailure(
+      code: .notFound,
+      message: "no workload of '\(text)' runs in namespace \(namespace), and none has called"
+        + (snapshot.suggestion(for: text) ?? "; name its service account instead: \(namespace)/\(text)"))
+  }
+}
+
+extension WorkloadFacts {
+  fileprivate func isNamed(_ text: String) -> Bool { [name, app, canonicalService].contains(text) }
+}
+
+extension MeshSnapshot {
+  /// By their own name or their application's, or else by the service that they stand behind.
+  fileprivate func workloads(named name: String, in namespace: String) -> [WorkloadFacts] {
+    let named = workloads.filter { $0.namespace == namespace && !name.isEmpty && $0.isNamed(name) }
+    guard named.isEmpty else { return named }
+    return endpoints { $0.namespace == namespace && $0.name == name }.compactMap(\.workload).map { workloads[$0] }
+  }
+
+  fileprivate func endpoints(of isWanted: (Service) -> Bool) -> [Endpoint] {
+    let hosts = services.filter(isWanted).map { "|\($0.host)" }
+    // By name, as a look at a cluster compiles it.
+    return clusters.indices.filter { hosts.contains(where: clusters.name($0).hasSuffix) }.flatMap {
+      clusters.peek($0).endpoints
+    }
+  }
+
+  fileprivate func suggestion(for name: String) -> String? {
+    Spelling.nearest(to: name, among: workloads.map(\.canonicalService).filter { $0 != name }).map { "; did you mean '\($0)'?" }
+  }
+}

@@ -1,0 +1,138 @@
+import Cluster
+import Consensus
+import Inspection
+import MeshActors
+import MeshCompiler
+import MeshObjects
+import Primitives
+import SnapshotModel
+import Telemetry
+
+/// Answers `allow`: adds callers to an application's AuthorizationPolicy, or takes them out.
+struct CallerAdmission {
+  let node: NodeServices
+  let client: AuditedClient?
+
+  /// A stored object is far smaller.
+  private static let policyLimits = JSONValue.Limits(bytes: 4 << 20, depth: 64, values: 1 << 20)
+  /// For this node's copy of the configuration to catch up with another writer.
+  private static let conflictPause: Duration = .milliseconds(50)
+
+  /// The policy is read, changed and written, so a change that came between begins it anew.
+  func allow(_ request: AllowRequest) async throws -> AllowAnswer {
+    guard !request.callers.isEmpty else { throw AdminFailure(code: .invalid, message: "name at least one caller") }
+    let deadline = ContinuousClock.now + .milliseconds(max(1, min(request.timeoutMilliseconds, 600_000)))
+    while true {
+      do { return try await attempt(request) } catch let failure as AdminFailure where failure.code == .conflict {
+        guard ContinuousClock.now < deadline else { throw failure }
+        try await Task.sleep(for: Self.conflictPause)
+      }
+    }
+  }
+
+  private func attempt(_ request: AllowRequest) async throws -> AllowAnswer {
+    let snapshot = try await node.snapshot()
+    let target = try AllowTarget(request.target, in: request.namespace, snapshot)
+    let control = node.cluster.view.control
+    var policy = try stored(for: target, in: control)
+    let identities = try await identities(request, snapshot, besides: policy.principals)
+    let (principals, ports) = (Set(identities.map { $0.replacing("spiffe://", with: "") }), Set(request.ports))
+    if !request.remove {
+      policy.admit(principals, at: ports)
+    } else if !policy.remove(principals, at: ports) {
+      throw AdminFailure(
+        code: .notFound,
+        message: "\(Self.title(target)) has no rule for \(principals.sorted().joined(separator: ", "))"
+          + (ports.isEmpty ? "" : " with just these ports; without --port the caller leaves every rule"))
+    }
+    let changes = ConfigurationChanges(node: node, client: client)
+    let change = ConfigChange(
+      .apply([ConfigSource(name: "", bytes: policy.json)], isStrict: false), isDryRun: request.dryRun,
+      namespace: target.namespace, author: changes.author, expectedRevision: control.revision.number)
+    let access = await AccessChange.of(change, on: node)
+    let report = try await changes.change(change, wait: !request.dryRun, milliseconds: request.timeoutMilliseconds)
+    var notes = access.map { Self.notes(on: $0, request, target, identities) } ?? []
+    notes += await Self.notes(on: policy, request, target, node.sharedAccounts().filter { identities.contains($0.principal) })
+    return AllowAnswer(policy: try MeshObject.decode(canonical: policy.json).yaml, notes: notes, report: report)
+  }
+
+  private static func title(_ target: AllowTarget) -> String {
+    "AuthorizationPolicy \(target.namespace)/\(CallerPolicy.name(for: target.label.value))"
+  }
+
+  private func stored(for target: AllowTarget, in control: ControlState) throws -> CallerPolicy {
+    var policy = CallerPolicy(namespace: target.namespace, selecting: target.label)
+    let kind = ObjectKind.authorizationPolicy
+    let key = RecordKey(
+      group: kind.group, kind: kind.rawValue, namespace: target.namespace, name: CallerPolicy.name(for: target.label.value))
+    guard let stored = control.objects[key] else { return policy }
+    guard policy.adopt(try JSONValue(parsing: stored.bytes, limits: Self.policyLimits)) else {
+      throw AdminFailure(
+        code: .invalid,
+        message:
+          "\(Self.title(target)) exists, and is no ALLOW policy that selects just \(target.label.key)=\(target.label.value): "
+          + "change it with mesh-node edit, or store it under another name")
+    }
+    return policy
+  }
+
+  private func identities(_ request: AllowRequest, _ snapshot: MeshSnapshot, besides admitted: Set<String>) async throws
+    -> Set<String>
+  {
+    let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: node.settings.trustDomain)
+    var identities: Set<String> = []
+    for text in request.callers {
+      let found = try await callers.identities(of: text) {
+        let seen = await PolicyAdvisor(node: node).recordedCalls().0.calls.map(\.caller)
+        return Set(seen + admitted.map { "spiffe://\($0)" })
+      }
+      identities.formUnion(found)
+    }
+    return identities
+  }
+
+  // MARK: Notes
+
+  private static func notes(on access: AccessChange, _ request: AllowRequest, _ target: AllowTarget, _ identities: Set<String>)
+    -> [String]
+  {
+    let name = target.label.value
+    func call(from caller: String, port: UInt16) -> RecordedCall {
+      RecordedCall(from: caller, to: (target.namespace, target.workloads[0].name, name), port: port, protocol: "tcp")
+    }
+    var notes: [String] = []
+    if access.before.policies(for: call(from: "", port: 0)).allSatisfy({ $0.requests.allow == nil }) {
+      notes.append(
+        "this is the first ALLOW policy of \(name): it shuts out every caller that it does not name, also gateways and clients "
+          + "outside the mesh" + (request.ports.isEmpty ? "" : ", and closes the other ports"))
+    }
+    let ports = request.ports.isEmpty ? target.ports.sorted() : request.ports
+    for identity in identities.sorted() {
+      let answers = ports.map { call(from: identity, port: $0) }.map {
+        PolicyCheck.answer(to: $0, by: access.after.policies(for: $0))
+      }
+      if request.remove {
+        if answers.contains(.allowed) { notes.append("another rule or policy still admits \(identity) to \(name)") }
+      } else {
+        for case .refused(let reason) in answers.prefix(1) { notes.append("\(identity) is refused all the same: \(reason)") }
+      }
+    }
+    return notes
+  }
+
+  private static func notes(on policy: CallerPolicy, _ request: AllowRequest, _ target: AllowTarget, _ shared: [SharedAccount])
+    -> [String]
+  {
+    var notes = shared.map { "\($0.reason); \(SharedAccount.hint)" }
+    for port in request.ports where !request.remove && !target.ports.isEmpty && !target.ports.contains(port) {
+      let known = target.ports.sorted().map { "\($0)" }.joined(separator: ", ")
+      notes.append("no service of \(target.label.value) leads to port \(port); its workloads listen on \(known)")
+    }
+    if !policy.hasRules {
+      notes.append(
+        "the policy admits nobody now; to remove it: mesh-node delete authorizationpolicy "
+          + "\(CallerPolicy.name(for: target.label.value)) -n \(target.namespace)")
+    }
+    return notes
+  }
+}

@@ -1,0 +1,99 @@
+import Primitives
+
+/// The AuthorizationPolicy that `mesh-node allow` keeps for one application: a rule with its callers for each set of ports.
+///
+/// It works on the object's JSON, so that rules and labels which people have added stay as they are.
+public struct CallerPolicy: Sendable {
+  private var object: [String: JSONValue]
+  private var spec: [String: JSONValue]
+  private var rules: [JSONValue]
+
+  public static func name(for application: String) -> String { "allow-\(PolicySuggestion.objectName(application))" }
+
+  /// A policy without rules, which admits nobody.
+  public init(namespace: String, selecting label: (key: String, value: String)) {
+    object = [
+      "apiVersion": .string("security.istio.io/v1"), "kind": .string("AuthorizationPolicy"),
+      "metadata": .object(["name": .string(Self.name(for: label.value)), "namespace": .string(namespace)]),
+    ]
+    spec = ["action": .string("ALLOW"), "selector": .object(["matchLabels": .object([label.key: .string(label.value)])])]
+    rules = []
+  }
+
+  /// Continues a stored policy. False where that has another action or selector, so that a rule in it would mean something else.
+  public mutating func adopt(_ stored: JSONValue) -> Bool {
+    guard case .object(let fields) = stored, case .object(let written)? = fields["spec"],
+      written["action"] ?? .string("ALLOW") == spec["action"], written["selector"] == spec["selector"]
+    else { return false }
+    (object, spec, rules) = (fields, written, written["rules"]?.array ?? [])
+    return true
+  }
+
+  public var hasRules: Bool { !rules.isEmpty }
+
+  public var json: [UInt8] {
+    var (object, spec) = (object, spec)
+    spec["rules"] = rules.isEmpty ? nil : .array(rules)
+    object["spec"] = .object(spec)
+    return JSONValue.object(object).text
+  }
+
+  /// - Parameters:
+  ///   - principals: without the scheme.
+  ///   - ports: empty for all.
+  public mutating func admit(_ principals: Set<String>, at ports: Set<UInt16>) {
+    if principals.isEmpty { return }
+    guard let index = rules.firstIndex(where: { CallerRule($0)?.ports == ports }), var rule = CallerRule(rules[index]) else {
+      return rules.append(CallerRule(principals: principals, ports: ports).json)
+    }
+    rule.principals.formUnion(principals)
+    rules[index] = rule.json
+  }
+
+  /// Takes callers out of the rule for these ports, or without ports out of every rule. False where no rule had one of them.
+  public mutating func remove(_ principals: Set<String>, at ports: Set<UInt16>) -> Bool {
+    let before = rules
+    rules = rules.compactMap { written in
+      guard var rule = CallerRule(written), ports.isEmpty || rule.ports == ports, !rule.principals.isDisjoint(with: principals)
+      else { return written }
+      rule.principals.subtract(principals)
+      // A source without principals would match everybody.
+      return rule.principals.isEmpty ? nil : rule.json
+    }
+    return rules != before
+  }
+
+  /// Of the rules that `admit` writes.
+  public var principals: Set<String> { Set(rules.compactMap(CallerRule.init).flatMap(\.principals)) }
+}
+
+/// A rule that names principals, perhaps ports, and nothing else.
+private struct CallerRule {
+  var principals: Set<String>
+  var ports: Set<UInt16>
+
+  var json: JSONValue {
+    func list(_ part: String, _ field: String, _ values: [String]) -> JSONValue {
+      .array([.object([part: .object([field: .array(values.map(JSONValue.string))])])])
+    }
+    var rule = ["from": list("source", "principals", principals.sorted())]
+    if !ports.isEmpty { rule["to"] = list("operation", "ports", ports.sorted().map { "\($0)" }) }
+    return .object(rule)
+  }
+}
+
+extension CallerRule {
+  init?(_ rule: JSONValue) {
+    func values(_ list: JSONValue?, _ part: String, _ field: String) -> [String]? {
+      guard let items = list?.array, items.count == 1, case .object(let fields)? = items[0][part], fields.count == 1 else {
+        return nil
+      }
+      return fields[field]?.array?.compactMap(\.string)
+    }
+    guard case .object(let fields) = rule, let principals = values(fields["from"], "source", "principals"), !principals.isEmpty
+    else { return nil }
+    let ports = (values(fields["to"], "operation", "ports") ?? []).compactMap { UInt16($0) }
+    guard fields.count == (ports.isEmpty ? 1 : 2) else { return nil }
+    self.init(principals: Set(principals), ports: Set(ports))
+  }
+}

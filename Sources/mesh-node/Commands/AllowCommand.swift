@@ -1,0 +1,49 @@
+import Admin
+import MeshObjects
+import Primitives
+
+extension Command {
+  static let allow = Command(
+    "allow", .configure, operands: "CALLER ... TARGET", summary: "let applications call another, and shut out the rest",
+    discussion: """
+      Writes the AuthorizationPolicy allow-TARGET, or adds the callers to it, shows it, and waits until every node serves it. With its
+      first ALLOW policy a target refuses all other callers, so name them in one command; --dry-run lists the recorded calls that
+      would be refused. A caller is an application, NAMESPACE/SERVICEACCOUNT or a SPIFFE id.
+      examples:
+        mesh-node allow web worker db --dry-run
+        mesh-node allow monitoring/prometheus db --port 9187
+        mesh-node allow worker db --remove
+      """,
+    options: [
+      .value("port", "PORT", "only this port, on which the target's application listens; repeatable"),
+      .flag("remove", "take the callers out of the policy"),
+      .flag("dry-run", "show the policy and what it would refuse, without applying it"),
+      timeoutOption, namespaceOption,
+    ]
+  ) { arguments in
+    guard arguments.operands.count >= 2, let target = arguments.operands.last else {
+      throw UsageError("say who may call whom: mesh-node allow CALLER TARGET, for example mesh-node allow web db")
+    }
+    let ports = try arguments.allValues("port").map { text throws(UsageError) in
+      guard let port = UInt16(text), port > 0 else { throw UsageError("--port is a number from 1 to 65535, not '\(text)'") }
+      return port
+    }
+    let (format, timeout) = (try arguments.format, try arguments.duration("timeout", default: .seconds(10)))
+    let request = AllowRequest(
+      callers: arguments.operands.dropLast(), target: target, namespace: arguments.value("namespace") ?? "default",
+      ports: ports,
+      remove: arguments.flag("remove"), dryRun: arguments.flag("dry-run"), timeoutMilliseconds: Int(timeout.inMilliseconds))
+    let answer = try AdminClient(arguments).call(AdminAPI.allow, request, timeout: timeout + .seconds(10))
+    for note in answer.notes { Terminal.errorLine(Terminal.styled("note: ", .yellow) + Terminal.clean(note)) }
+    answer.report.recordedCalls?.warn(isDryRun: request.dryRun)
+    try show(answer, as: format) { answer in
+      let policy = answer.policy.split(separator: "\n").map { Terminal.clean(String($0)) }
+      // A dry run prints nothing but YAML, for a file or for `apply`.
+      guard !request.dryRun else { return policy }
+      var report = answer.report
+      for index in report.changes.indices { report.changes[index].detail = nil }
+      return policy + [""] + reportLines(report, dryRun: false, waited: true)
+    }
+    return answer.report.lagging.isEmpty ? .done : .failed
+  }
+}

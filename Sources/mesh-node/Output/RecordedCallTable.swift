@@ -1,0 +1,48 @@
+import Admin
+
+extension [PolicyCheckAnswer.Line] {
+  var calls: UInt64 { reduce(0) { $0 &+ $1.count } }
+
+  /// - Parameter reason: the head of the last column.
+  func table(_ reason: String) -> [String] {
+    var table = Table("CALLS", "CALLER", "WORKLOAD", "PORT", "METHOD", "HOST", "PATH", reason)
+    for call in self {
+      let caller = call.caller.isEmpty ? "without identity" : call.caller.replacing("spiffe://", with: "")
+      table.row(
+        "\(call.count)", caller, "\(call.namespace)/\(call.workload)", "\(call.port)",
+        call.protocol == "tcp" ? "tcp" : call.method, call.host, call.path, call.reason)
+    }
+    return table.lines
+  }
+}
+
+extension PolicyCheckAnswer {
+  private static let rowsShown = 20
+
+  /// Says on standard error which recorded calls a change refuses. A change that refuses none is silent, but for a dry run.
+  func warn(isDryRun: Bool) {
+    guard !refused.isEmpty || isDryRun else { return }
+    let warning = Terminal.styled("warning: ", .yellow)
+    func rows(_ lines: [Line], _ reason: String) -> [String] {
+      let more = lines.count - Self.rowsShown
+      return (Array(lines.prefix(Self.rowsShown)).table(reason) + (more > 0 ? ["and \(more) more; -o json has all"] : []))
+        .map { "  " + $0 }
+    }
+    var lines: [String] = []
+    if !refused.isEmpty {
+      lines.append("\(warning)this change \(isDryRun ? "would refuse" : "refuses") \(refused.calls) of \(calls) recorded calls")
+      lines += rows(refused, "WHY")
+    } else if open.isEmpty, calls > 0 {
+      lines.append("this change would refuse none of \(calls) recorded calls")
+    }
+    if !open.isEmpty {
+      lines += ["\(warning)it may refuse \(open.calls) calls by attributes that the record lacks"] + rows(open, "WHAT")
+    }
+    for node in nodes {
+      if let problem = node.problem {
+        lines.append("\(warning)the calls to \(node.name) are missing: \(Terminal.clean(problem))")
+      }
+    }
+    for line in lines { Terminal.errorLine(line) }
+  }
+}
