@@ -15,4 +15,6 @@ public enum CaptureLimits {
   public static let takeoverTimeout: Duration = .seconds(30)
   /// Pairs of an address and a STRICT port whose resets the kernel counts between two readings; further ones are reset uncounted.
   static let resetCallersMax = 1_024
+  /// For a handshake over loopback, which the kernel completes within `connect` unless a rule drops it.
+  static let probeTimeout: Duration = .milliseconds(500)
 }

@@ -135,6 +135,22 @@ def test_applications_see_the_address_of_their_caller(lab):
     lab.n2.run("systemctl stop 'run-sees*'")
 
 
+def test_check_names_the_rule_that_a_firewall_for_outgoing_traffic_needs(lab):
+    def errors():
+        lines = json.loads(lab.n1.run("mesh-node check -o json 2>/dev/null", check=False).stdout)
+        return [line["remedy"] for line in lines if (line["area"], line["outcome"]) == ("firewall", "error")]
+
+    lab.n1.run("nft -f -", input=f"""table inet site {{ chain out {{
+        type filter hook output priority filter; policy drop
+        oif lo accept; ct state established,related accept; th dport {{ 15008, 15010 }} accept; ip daddr {OUTSIDE} accept
+    }}; }}""")
+    assert web_tries(lab, f"--connect-timeout 0.5 {OUTSIDE}").returncode != 0
+    remedy, = errors()
+    lab.n1.run(remedy)
+    assert web_calls(lab, "www.outside.test")["name"] == "outside" and errors() == []
+    lab.n1.run("nft delete table inet site")
+
+
 def test_only_the_workload_uses_its_port(lab):
     listeners = lab.n1.json("mesh-node status -o json")["listeners"]
     addresses = [entry["address"] for entry in listeners if entry["kind"] == "captured" and "/web-v1" in entry["detail"]]

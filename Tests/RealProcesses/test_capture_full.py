@@ -110,6 +110,14 @@ def firewall(lab, name, start, allow, reload, stop):
 
 def test_ufw(lab):
     firewall(lab, "ufw", "ufw logging off; ufw --force enable", "ufw allow ", "ufw reload", "ufw disable")
+    lab.n1.run(f"ufw --force reset; ufw logging off; ufw default deny outgoing; ufw allow mesh-node; ufw allow out to {OUTSIDE}; ufw --force enable")
+    advice = lab.n1.run("mesh-node check", check=False).stdout
+    for rule in ("ufw allow out mesh-node", "ufw allow out to 127.0.0.1"):
+        assert rule in advice
+        lab.n1.run(rule)
+    for url, name in (("www.outside.test", "outside"), ("api:9000", "api")):
+        assert lab.n1.json(as_unit("web", f"{CURL} {url}"))["name"] == name
+    lab.n1.run("ufw disable")
 
 
 def test_firewalld(lab):

@@ -1,5 +1,6 @@
 import Capture
 import FoundationEssentials
+import Networking
 import Nodes
 
 /// Looks for nftables chains that would keep traffic from the node. Whether packets pass shows only on another host.
@@ -29,8 +30,11 @@ enum FirewallChecks {
       let listing = try? JSONDecoder().decode(Listing.self, from: Data(json.utf8))
     else { return [.skipped(.firewall, "the packet rules cannot be read", fix: "run this as root, with nftables installed")] }
     let chains = listing.nftables.compactMap(\.chain)
-    let problems = chains.compactMap { dropping($0, ports) ?? translating($0) } + orphaned(among: Set(chains.map(\.table)))
-    return problems.isEmpty ? [.ok(.firewall, "no chain drops the node's ports by default, or precedes capture")] : problems
+    let problems =
+      chains.compactMap { dropping($0, ports) ?? translating($0) } + orphaned(among: Set(chains.map(\.table)))
+      + blockingCapture(chains)
+    return problems.isEmpty
+      ? [.ok(.firewall, "no chain drops the node's ports by default, or precedes or stops capture")] : problems
   }
 
   /// The kernel removes an owned table with its node; the base table stays.
@@ -46,14 +50,38 @@ enum FirewallChecks {
   }
 
   private static func dropping(_ chain: Chain, _ ports: MeshPorts) -> CheckResult? {
-    guard chain.hook == "input", chain.policy == "drop" else { return nil }
+    guard chain.hook == "input" || chain.hook == "output", chain.policy == "drop" else { return nil }
     let rules = (try? ChildProcess.output(of: ["nft", "list", "table", chain.family, chain.table])) ?? ""
     let numbers = Set(rules.split { !$0.isNumber }.compactMap { UInt16($0) })
     guard let port = [ports.mesh, ports.link].first(where: { !numbers.contains($0) }) else { return nil }
+    let isInput = chain.hook == "input"
+    let hasProfile = rules.contains("chain ufw") && (ports.mesh, ports.link) == (MeshPorts().mesh, MeshPorts().link)
     return .warning(
       .firewall, "chain \(chain.path) drops by default, and no rule names port \(port)",
-      why: "other nodes may not reach this one",
-      fix: "accept TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) from them")
+      why: isInput ? "other nodes may not reach this one" : "this node may not reach the others",
+      fix: "accept TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) \(isInput ? "from" : "to") them"
+        + (hasProfile ? ": ufw allow \(isInput ? "" : "out ")mesh-node" : ""))
+  }
+
+  private static func blockingCapture(_ chains: [Chain]) -> [CheckResult] {
+    let filters = chains.filter { $0.type == "filter" && $0.hook == "output" && !$0.table.hasPrefix("mesh") }
+    guard !filters.isEmpty, let blocked = try? RedirectProbe.blockedAddresses(), !blocked.isEmpty else { return [] }
+    let rules = blocked.map { address in
+      let family = address.isV6 ? "ip6" : "ip"
+      if chains.contains(where: { $0.name.hasPrefix("ufw") }) { return "ufw allow out to \(address)" }
+      let own = filters.filter { $0.family == family || $0.family == "inet" }
+      guard let chain = own.first(where: { $0.policy == "drop" }) ?? own.first, chain.name != "OUTPUT" else {
+        return "\(family)tables -I OUTPUT -d \(address) -j ACCEPT"
+      }
+      return "nft insert rule \(chain.path) \(family) daddr \(address) accept"
+    }
+    let finding =
+      "the firewall stops connections that are redirected to \(blocked.map(\.description).joined(separator: " and "))"
+    let why =
+      "captured calls and DNS queries fail, also to destinations that it allows; a rule for the interface lo does not match them"
+    let fix = rules.joined(separator: "; ")
+    let captures = chains.contains { $0.table.hasPrefix(HostRules.ownedTablePrefix) }
+    return [captures ? .error(.firewall, finding, why: why, fix: fix) : .warning(.firewall, finding, why: why, fix: fix)]
   }
 
   private static func translating(_ chain: Chain) -> CheckResult? {
