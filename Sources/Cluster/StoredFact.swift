@@ -14,6 +14,8 @@ public enum StoredFact {
   static let addressBook = "address-book"
   /// The settings of the cluster file when the log last had its edits.
   public static let fileSettings = "file-settings"
+  /// The record of calls at the last reload, as JSON.
+  public static let recordedCalls = "recorded-calls"
   /// Which outbound port belongs to which workload.
   public static let outboundPorts = "outbound-ports"
   /// The workloads that were registered, for a process that resumes their listeners.

@@ -87,7 +87,11 @@ enum ActorTargets {
     // part(_:); may read much.
     MeshTarget("$s10MeshActors14DiagnosisActorC4partyAA0C4PartVSSYaKFTE", order: .concurrent) {
       (actor: DiagnosisActor, name: String) in try await actor.part(name)
-    }
+    },
+    // inspect(_:_:)
+    MeshTarget("$s10MeshActors14DiagnosisActorC7inspectySays5UInt8VGSS_AGtYaKFTE", order: .concurrent) {
+      (actor: DiagnosisActor, subject: String, question: [UInt8]) in try await actor.inspect(subject, question)
+    },
   ]
   static let modules = [
     // part(_:_:)

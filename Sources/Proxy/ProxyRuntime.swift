@@ -28,6 +28,7 @@ public final class ProxyRuntime: Sendable {
     var open: [ProxyListener: SocketAddress] = [:]
     var generation: UInt64 = 0
     var serving: ServingState?
+    var earlierCalls: CallReport?
   }
 
   /// Starts so many worker threads, serving `state` but for its listeners, which `publish` opens.
@@ -259,11 +260,15 @@ public final class ProxyRuntime: Sendable {
   /// The calls to workloads and gateways of this node.
   public func recordedCalls() async -> CallReport {
     let workers = await collect { (calls: $0.telemetry.calls, reading: $0.telemetry.metrics.reading) }
+    let (serving, earlier) = book.withLock { ($0.serving, $0.earlierCalls) }
     return CallReport(
-      of: workers.map { ($0.calls, $0.reading.flowLabels) }, since: startedMilliseconds, now: EventLoop.monotonicNow(),
-      milliseconds: wallClockMilliseconds(),
-      book.withLock { $0.serving })
+      of: workers.map { ($0.calls, $0.reading.flowLabels) },
+      after: earlier ?? CallReport(since: startedMilliseconds, calls: []), now: EventLoop.monotonicNow(),
+      milliseconds: wallClockMilliseconds(), serving)
   }
+
+  /// Adds the calls that the node's previous process has recorded.
+  public func continueRecord(of earlier: CallReport) { book.withLock { $0.earlierCalls = earlier } }
 
   /// The calls that each worker has refused since the last time.
   public func takeRefusals() async -> [RefusalCounts] { await collect { exchange(&$0.refusalCounts, with: RefusalCounts()) } }

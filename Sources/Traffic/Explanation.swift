@@ -149,7 +149,7 @@ extension Explanation {
       reasons: reasons.isEmpty ? ["has no conditions"] : reasons)
   }
 
-  private static func split(_ destinations: [WeightedDestination]) -> [Share] {
+  static func split(_ destinations: [WeightedDestination]) -> [Share] {
     let total = destinations.reduce(0.0) { $0 + Double($1.weight) }
     return destinations.map { destination in
       let percent = destinations.count == 1 ? 100 : total > 0 ? 100 * Double(destination.weight) / total : 0
@@ -186,28 +186,33 @@ extension Explanation {
       let text = String(decoding: location, as: UTF8.self)
       return Verdict(kind: .redirect, sentence: "redirected to \(text)", status: redirect.status, flags: "-")
     case .forward(let destinations):
-      let existing = destinations.compactMap(\.cluster)
-      let isGatewayAPI = route.origin?.isGatewayAPI ?? false
-      if existing.isEmpty {
-        let names = destinations.map(\.clusterName).joined(separator: ", ")
-        return verdict(.noCluster(isGatewayAPI: isGatewayAPI), .noCluster, "no such destination: \(names)")
-      }
-      func areThere(_ health: EndpointHealth) -> Bool {
-        existing.contains { cluster in
-          let cluster = snapshot.clusters.peek(cluster)
-          return cluster.discovery == .originalDestination || cluster.endpoints.contains { $0.health == health }
-        }
-      }
-      let names = existing.map { snapshot.clusters.name($0) }.joined(separator: ", ")
-      if areThere(.healthy) { return Verdict(kind: .forward, sentence: "forwarded to \(names)", status: nil, flags: "-") }
-      guard areThere(.unreachable) else {
-        return verdict(.noHealthyUpstream, .forward, "forwarded, but no endpoint is healthy")
-      }
-      // As the balancer does: what this node has lost sight of may answer all the same.
-      return Verdict(
-        kind: .forward, sentence: "forwarded to \(names), although no node of its endpoints is in sight", status: nil,
-        flags: "-")
+      return verdict(ofForwardingTo: destinations, isGatewayAPI: route.origin?.isGatewayAPI ?? false, snapshot)
     }
+  }
+
+  static func verdict(ofForwardingTo destinations: [WeightedDestination], isGatewayAPI: Bool, _ snapshot: MeshSnapshot)
+    -> Verdict
+  {
+    let existing = destinations.compactMap(\.cluster)
+    if existing.isEmpty {
+      let names = destinations.map(\.clusterName).joined(separator: ", ")
+      return verdict(.noCluster(isGatewayAPI: isGatewayAPI), .noCluster, "no such destination: \(names)")
+    }
+    func areThere(_ health: EndpointHealth) -> Bool {
+      existing.contains { cluster in
+        let cluster = snapshot.clusters.peek(cluster)
+        return cluster.discovery == .originalDestination || cluster.endpoints.contains { $0.health == health }
+      }
+    }
+    let names = existing.map { snapshot.clusters.name($0) }.joined(separator: ", ")
+    if areThere(.healthy) { return Verdict(kind: .forward, sentence: "forwarded to \(names)", status: nil, flags: "-") }
+    guard areThere(.unreachable) else {
+      return verdict(.noHealthyUpstream, .forward, "forwarded, but no endpoint is healthy")
+    }
+    // As the balancer does: what this node has lost sight of may answer all the same.
+    return Verdict(
+      kind: .forward, sentence: "forwarded to \(names), although no node of its endpoints is in sight", status: nil,
+      flags: "-")
   }
 }
 

@@ -107,6 +107,7 @@ extension GatewayListener {
 extension Explanation.Place {
   /// Nil where nobody has written anything about it.
   fileprivate var answer: Explanation.Access? {
+    if call.request == nil { return answerToConnection }
     if policies.requests.isEmpty && policies.tokens.isEmpty { return nil }
     var answer = Explanation.Access(place: name, isAllowed: true, reason: "no policy denies it", token: token.token)
     if let refusal = token.refusal {
@@ -114,6 +115,14 @@ extension Explanation.Place {
       return answer
     }
     if !policies.requests.isEmpty { answer.decide(by: policies.requests, on: call) }
+    return answer
+  }
+
+  private var answerToConnection: Explanation.Access? {
+    if policies.connections.isEmpty { return nil }
+    var answer = Explanation.Access(place: name, isAllowed: true, reason: "no policy denies it")
+    answer.decide(by: policies.connections, on: call)
+    answer.status = nil
     return answer
   }
 }

@@ -54,24 +54,26 @@ public enum TCPRouter {
   public static func route(
     _ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, random: inout SeededGenerator
   ) -> TCPPlan {
-    guard let port = table.port(request.port) else { return stranger(fallback) }
+    rule(for: request, in: table).map { plan($0, &random) } ?? stranger(fallback)
+  }
+
+  static func rule(for request: TCPRequest, in table: TCPRouteTable) -> TCPRoute? {
+    guard let port = table.port(request.port) else { return nil }
     let found = port.service(host: request.host, address: request.address)
     if let name = request.serverName {
       let own = found.map { port.services[$0].serverNames }
-      if let route = first(own ?? [], name, request.address) ?? first(port.serverNames, name, request.address) {
-        return plan(route, &random)
-      }
+      if let route = first(own ?? [], name, request.address) ?? first(port.serverNames, name, request.address) { return route }
     }
-    guard let found else { return stranger(fallback) }
+    guard let found else { return nil }
     let service = port.services[found]
-    let address = request.address.isEmpty ? service.address : request.address
-    guard let route = service.routes.first(where: { $0.admits(address) }) else { return stranger(fallback) }
-    return plan(route, &random)
+    return rule(among: service.routes, address: request.address.isEmpty ? service.address : request.address)
   }
+
+  static func rule(among routes: [TCPRoute], address: [UInt8]) -> TCPRoute? { routes.first { $0.admits(address) } }
 
   /// At a gateway that ends TLS, or speaks none.
   public static func route(_ routes: [TCPRoute], address: [UInt8], random: inout SeededGenerator) -> TCPPlan {
-    routes.first { $0.admits(address) }.map { plan($0, &random) } ?? .noRoute
+    rule(among: routes, address: address).map { plan($0, &random) } ?? .noRoute
   }
 
   /// At a gateway that passes TLS through.

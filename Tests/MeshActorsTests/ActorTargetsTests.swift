@@ -83,7 +83,10 @@ import Transport
   }
 
   @Test func `the targets of DiagnosisActor are the calls it takes`() async throws {
-    let recorded = try await DiagnosisActor.recordTargets { actor in _ = try? await actor.part("log") }
+    let recorded = try await DiagnosisActor.recordTargets { actor in
+      _ = try? await actor.part("log")
+      _ = try? await actor.inspect("explain", [])
+    }
     #expect(Set(recorded) == signatures(DiagnosisActor.targets))
   }
 }

@@ -53,6 +53,13 @@ extension ProcessTests {
       let explained = try cluster.command(stranger, node: "n1").output
       #expect(explained.contains("denied by default/details-v1"), "\(explained)")
       #expect(explained.contains("would allow it if the caller were cluster.local/ns/"), "\(explained)")
+
+      // details runs on n1.
+      let connection = try cluster.command(["explain", "--from", "details", "tcp://details:9080"], node: "n2")
+      #expect(connection.output.hasPrefix("a connection to details, port 9080\n"), "\(connection)")
+      #expect(connection.output.contains("verdict       denied by default/details-v1"), "\(connection)")
+      let portless = try cluster.command(["explain", "--from", "details", "tcp://details"], node: "n2")
+      #expect(portless.status == 1 && portless.errors.contains("say which port"), "\(portless)")
     }
 
     /// Leaves details without a policy.

@@ -51,7 +51,7 @@ import Testing
 extension ProcessTests {
   @Suite struct ReachablePorts {
     @Test func underStrictAnApplicationOnAllAddressesIsNamedWithTheRemedy() throws {
-      let cluster = try TestCluster(nodes: 1)
+      let cluster = try TestCluster(nodes: 2)
       try cluster.initialize()
       try cluster.startAll()
       try cluster.run("ratings", on: "n1", port: 9081)
@@ -71,8 +71,10 @@ extension ProcessTests {
       let shown = try notes()
       #expect(shown.count == 1 && shown[0].contains(said) && shown[0].contains("--address 127.0.0.1"), "\(shown)")
       for command in [["describe", "service", "details"], ["describe", "workload", "details-v1"], ["analyze"]] {
-        #expect(try cluster.command(command).output.contains(said), "\(command)")
+        #expect(try cluster.command(command, node: "n1").output.contains(said), "\(command)")
       }
+      let elsewhere = try cluster.command(["analyze"], node: "n2")
+      #expect(elsewhere.output.contains(said) && elsewhere.output.contains("(node n1)"), "\(elsewhere)")
     }
   }
 }

@@ -136,4 +136,33 @@ import Traffic
     let told = seen.withLock { $0 }
     #expect(told.map(\.path) == ["/a"] && told.first?.workload == "default/reviews" && told.first?.status == 200, "\(told)")
   }
+
+  @Test func `a tap of a mirror's service is told the copies`() async throws {
+    let seen = Mutex<[PastRequest]>([])
+    let question = TapQuestion(number: 1, filter: TapFilter(service: "shadow"))
+    let route = """
+      apiVersion: networking.istio.io/v1
+      kind: VirtualService
+      metadata: {name: reviews}
+      spec: {hosts: [reviews], http: [{route: [{destination: {host: reviews}}], mirror: {host: shadow}}]}
+      """
+    _ = try await ConfiguredMesh.run(
+      route, [.client(), .server("reviews", Origin.text("here")), .server("shadow", Origin.text("copy"), on: "n2")],
+      before: { runtimes in
+        for runtime in runtimes.values { _ = await runtime.tap(question) }
+      }
+    ) { mesh in
+      mesh.ask("client", "reviews/a")
+    } afterwards: { runtimes in
+      _ = try? await eventually("the copy to be told") {
+        for runtime in runtimes.values {
+          let report = await runtime.tap(question)
+          seen.withLock { $0 += report.requests }
+        }
+        return seen.withLock { !$0.isEmpty }
+      }
+    }
+    let told = seen.withLock { $0 }
+    #expect(told.map { "\($0.service) \($0.path) \($0.status) \($0.details)" } == ["default/shadow /a 200 mirror"])
+  }
 }

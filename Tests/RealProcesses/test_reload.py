@@ -150,6 +150,16 @@ def test_reloads_fail_no_request_and_keep_open_connections(mesh):
         eventually(lambda: all(map(has_ended, replaced)), "the replaced processes end", 60)
 
 
+def test_the_record_of_calls_outlasts_a_reload(mesh):
+    def record():
+        answer = mesh.ask("policy", "suggest", node="n2")
+        return answer["nodes"][1]["since"], [policy for policy in answer["policies"] if policy["name"] == "front-callers"][0]["rules"][0]["calls"]
+
+    since, calls = record()
+    mesh.ask("reload", node="n2")
+    assert record()[0] == since and record()[1] >= calls
+
+
 def test_no_endpoint_reaches_the_sockets_that_a_reload_handed_over(mesh):
     mesh.ask("reload")
     path = pathlib.Path(mesh.directory, "own-socket.yaml")

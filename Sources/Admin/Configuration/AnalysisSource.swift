@@ -10,15 +10,17 @@ import SnapshotModel
 struct AnalysisSource {
   let node: NodeServices
 
-  func live() async throws -> LiveConfiguration {
+  /// - Parameter query: `hosts=all` for the reachable ports of other nodes, too.
+  func live(_ query: QueryParameters) async throws -> LiveConfiguration {
     let objects = node.cluster.view.control.sortedObjects.compactMap { _, stored in
       (try? MeshObject.decode(canonical: stored.bytes))?.yaml
     }
+    let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
       credentialProblems: credentialProblems(),
-      reachablePorts: await node.snapshots.serving?.reachablePorts(.ofThisHost), sharedAccounts: await node.sharedAccounts())
+      reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing)
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.

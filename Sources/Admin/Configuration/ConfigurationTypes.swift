@@ -58,10 +58,12 @@ public struct LiveConfiguration: Codable, Sendable {
   /// Problems of the certificates in Secrets, by `namespace/name`: the objects lack their values. nil from nodes that do not
   /// report them.
   public var credentialProblems: [String: String]?
-  /// Ports of applications on the node's host; nil from nodes that do not look.
+  /// Ports of applications on the node's host, or on all hosts; nil from nodes that do not look.
   public var reachablePorts: [ReachablePort]?
   /// nil from nodes that do not look.
   public var sharedAccounts: [SharedAccount]?
+  /// Nodes whose ports are missing.
+  public var missing: [MissingNode]?
 }
 
 /// `mesh-node describe`.

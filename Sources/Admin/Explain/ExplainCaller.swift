@@ -16,12 +16,12 @@ struct ExplainCaller {
   /// The workload that is asked for, or with only an identity, one that has it, or one that is near to it.
   init(_ request: ExplainRequest, _ snapshot: MeshSnapshot, on node: NodeName, trustDomain: String) throws {
     guard let text = request.caller else {
-      self.init(try Self.sender(request, snapshot, on: node))
+      self.init(try Self.sender(request, snapshot))
       return
     }
     let identity = try Self.identity(text, in: request.namespace, snapshot, trustDomain)
     if request.from != nil {
-      self.init(try Self.sender(request, snapshot, on: node), as: identity)
+      self.init(try Self.sender(request, snapshot), as: identity)
       return
     }
     let namespace = identity.workload?.namespace
@@ -46,9 +46,7 @@ struct ExplainCaller {
   }
 
   /// The named workload, or one of the named service, on this node.
-  private static func sender(
-    _ request: ExplainRequest, _ snapshot: MeshSnapshot, on node: NodeName
-  ) throws -> LocalWorkload {
+  private static func sender(_ request: ExplainRequest, _ snapshot: MeshSnapshot) throws -> LocalWorkload {
     let name = request.from ?? ""
     let local = snapshot.localWorkloads.filter { !$0.isGateway }
     let match = local.first { workload in
@@ -56,16 +54,12 @@ struct ExplainCaller {
       return facts.namespace == request.namespace && (facts.name == name || facts.app == name)
     }
     if let match { return match }
-    let elsewhere = snapshot.workloads.filter { $0.namespace == request.namespace && ($0.name == name || $0.app == name) }
-    if let other = elsewhere.first {
-      throw AdminFailure(
-        code: .notFound, message: "\(name) does not run on node \(node); ask where it runs: --node \(other.node)")
-    }
-    let names = local.map { snapshot.workloads[$0.workload].name }.sorted().joined(separator: ", ")
+    let names = snapshot.workloads.filter { $0.namespace == request.namespace }.flatMap { [$0.app, $0.name] }
     throw AdminFailure(
       code: .notFound,
       message: "there is no workload or service '\(name)' in namespace \(request.namespace); "
-        + (names.isEmpty ? "none runs here: ask another node with --node" : "here run \(names)"))
+        + (Spelling.nearest(to: name, among: names.filter { $0 != name }).map { "did you mean '\($0)'?" }
+          ?? "for a caller that does not run: --as \(request.namespace)/\(name)"))
   }
 
   /// A name of the mesh, `namespace/serviceaccount`, or a SPIFFE id with or without its scheme.

@@ -55,6 +55,8 @@ public struct ExplainAnswer: Codable, Sendable {
 struct ExplainTarget {
   var head: RequestHead
   let isHTTPS: Bool
+  /// The mesh reads no request in it: TCP, or TLS that does not end at a gateway.
+  let isOpaque: Bool
   /// In lower case, without port.
   let host: String
   let port: UInt16
@@ -66,10 +68,11 @@ struct ExplainTarget {
       scheme = rest[..<end.lowerBound].lowercased()
       rest = rest[end.upperBound...]
     }
-    guard scheme == "http" || scheme == "https" else {
-      throw AdminFailure(code: .invalid, message: "'\(scheme)' is not a scheme that is routed by URL: use http or https")
+    guard ["http", "https", "tcp"].contains(scheme) else {
+      throw AdminFailure(code: .invalid, message: "'\(scheme)' is not a scheme that the mesh knows: use http, https or tcp")
     }
     isHTTPS = scheme == "https"
+    isOpaque = scheme == "tcp" || isHTTPS && request.gatewayPort == nil
     let authority = rest.prefix { $0 != "/" && $0 != "?" }
     var path = String(rest.dropFirst(authority.count))
     if !path.hasPrefix("/") { path = "/" + path }
@@ -88,26 +91,19 @@ struct ExplainTarget {
     }
     self.head = head
     host = String(decoding: head.headers.copy(head.host), as: UTF8.self).lowercased()
-    port = head.port ?? (isHTTPS ? 443 : 80)
+    guard let port = head.port ?? (scheme == "tcp" ? request.gatewayPort : isHTTPS ? 443 : 80) else {
+      throw AdminFailure(code: .invalid, message: "say which port: tcp://\(host):PORT")
+    }
+    self.port = port
   }
 
   /// As policies see it.
   func call(from caller: ExplainCaller?, to address: String, port: UInt16) -> InboundCall<RequestHead> {
     let source = caller?.address ?? []
     return InboundCall(
-      head,
+      isOpaque ? nil : head,
       PolicyAttributes(
         peer: caller.map { PeerIdentity($0.identity) }, sourceAddress: source, remoteAddress: source,
         destinationAddress: AddressBlock(address)?.address ?? [], destinationPort: port))
-  }
-
-  /// Why there is nothing to explain of a workload's own TLS.
-  var isOpaque: AdminFailure {
-    AdminFailure(
-      code: .invalid,
-      message: """
-        an application encrypts what it asks of https:// itself: the mesh sees a connection to \(host):\(port), which goes by \
-        tls and tcp rules, not by URL; see: mesh-node config clusters --fqdn \(host)
-        """)
   }
 }

@@ -1,6 +1,7 @@
 import Cluster
 import HTTPCodec
 import Inspection
+import Membership
 import MeshActors
 import Primitives
 import SnapshotModel
@@ -11,15 +12,26 @@ struct RequestExplainer {
   let node: NodeServices
   private var limits: RateLimitExplainer { RateLimitExplainer(node: node) }
 
+  /// Only the sender's node has its routes.
   func explain(_ request: ExplainRequest) async throws -> ExplainAnswer {
+    let senders = try await node.snapshot().workloads.filter { facts in
+      facts.namespace == request.namespace && (facts.name == request.from || facts.app == request.from)
+    }.map(\.node).sorted()
+    guard !senders.contains(node.name), let first = senders.first else { return try await explainHere(request) }
+    let live = senders.first { node.cluster.view.member($0)?.state.isLive == true }
+    return try await NodeInspection(node: node).explain(request, on: live ?? first)
+  }
+
+  func explainHere(_ request: ExplainRequest) async throws -> ExplainAnswer {
     let snapshot = try await node.snapshot()
     var target = try ExplainTarget(request)
+    guard request.caller == nil || request.gatewayPort == nil else {
+      throw AdminFailure(code: .invalid, message: "clients of a gateway have no identity of the mesh: ask without a caller")
+    }
+    if target.isOpaque { return try await ConnectionExplainer(node: node).explain(request, target, snapshot) }
     var explanation: Explanation
     let caller: ExplainCaller
     if let port = request.gatewayPort {
-      guard request.caller == nil else {
-        throw AdminFailure(code: .invalid, message: "clients of a gateway have no identity of the mesh: ask without a caller")
-      }
       let gateway = try gateway(port, for: target, snapshot)
       let entrance = await place(
         "the gateway", gateway.access(for: target.head, isHTTPS: target.isHTTPS), target.call(from: nil, to: "", port: port))
@@ -30,15 +42,23 @@ struct RequestExplainer {
       explanation.add([entrance], isBeforeRoutes: true)
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
-      guard !target.isHTTPS else { throw target.isOpaque }
       caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
       explanation = Explanation(
         target.head, RequestContext(port: target.port), in: snapshot.outbound[caller.sender.outbound], snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
+    return await answer(request, target, explanation, from: caller, snapshot)
+  }
+
+  /// Adds the policies of the receivers to the explanation of the route.
+  func answer(
+    _ request: ExplainRequest, _ target: ExplainTarget, _ routed: Explanation, from caller: ExplainCaller,
+    _ snapshot: MeshSnapshot
+  ) async -> ExplainAnswer {
+    var explanation = routed
     let places = await receivers(of: target, by: explanation, from: caller, snapshot)
     explanation.add(places.map(\.place))
-    explanation.add(places.flatMap(\.limits))
+    if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
     return ExplainAnswer(
       text: explanation.text, explanation: explanation, notes: await node.notes(about: host),
@@ -113,5 +133,4 @@ struct RequestExplainer {
     }
     return chosen
   }
-
 }

@@ -9,6 +9,8 @@ public struct ReachablePort: Codable, Sendable, Hashable {
   public var workload: String
   /// Where its application listens.
   public var address: String
+  /// Set in `analyze`, which has the ports of all nodes.
+  public var node: String?
 
   public var reason: String {
     """

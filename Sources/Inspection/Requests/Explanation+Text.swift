@@ -5,8 +5,10 @@ import Traffic
 extension Explanation {
   /// Lines for a terminal: the request, each rule with its verdict, the split, the policies and the endpoints.
   public var text: String {
-    var lines = ["\(method) \(target) for \(authority), port \(port)"]
-    lines.append(virtualHost.map { "virtual host  \($0)" } ?? "virtual host  none")
+    var lines =
+      method == Self.connectionMethod && target.isEmpty
+      ? ["a connection to \(authority), port \(port)", "service       \(virtualHost ?? "none")"]
+      : ["\(method) \(target) for \(authority), port \(port)", "virtual host  \(virtualHost ?? "none")"]
     for rule in rules {
       let origin = rule.origin.map { " (\($0))" } ?? ""
       lines.append("  \(rule.isDeciding ? "✓" : "✗") route \(rule.name)\(origin)")

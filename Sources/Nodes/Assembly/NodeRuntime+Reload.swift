@@ -106,6 +106,7 @@ extension NodeRuntime {
     await workloads.freeze()
     await snapshots.close()
     let descriptors = DescriptorStore.shared.freeze()
+    await KeptCalls(proxy: proxy, storage: parts.storage).save()
     await stopControlPlane()
     await closeStorage()
     return descriptors

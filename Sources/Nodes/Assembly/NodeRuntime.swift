@@ -123,7 +123,11 @@ actor NodeRuntime {
     diagnosis = DiagnosisActor(actorSystem: system) { [weak self] part in
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeReport(node: services).files(ofPart: part)
+    } inspection: { [weak self] subject, question in
+      guard let self else { throw MeshError(.unavailable, "the node ends") }
+      return try await NodeInspection(node: services).answer(subject, question)
     }
+    KeptCalls(proxy: proxy, storage: parts.storage).restore(isResuming: parts.isResuming)
     await workloads.require(certificatesOf: identities)
     if parts.isResuming { await holdListeners() }
     do {

@@ -52,9 +52,9 @@ extension MeshSnapshot {
 }
 
 extension CallReport {
-  /// Merges the records of all workers.
+  /// Merges the records of all workers, and that of the node's previous process.
   init(
-    of workers: [(calls: CallRecord, flows: [FlowLabels])], since: UInt64, now: Instant, milliseconds: UInt64,
+    of workers: [(calls: CallRecord, flows: [FlowLabels])], after earlier: CallReport, now: Instant, milliseconds: UInt64,
     _ serving: ServingState?
   ) {
     let reports = workers.map { $0.calls.report($0.flows, now: now, milliseconds: milliseconds) }
@@ -62,10 +62,11 @@ extension CallReport {
     if let snapshot = serving?.snapshot {
       for index in all.indices where all[index].isGateway { all[index].gateways = snapshot.gateways(called: all[index]) }
     }
+    let isOff = serving?.options.recordsCalls == false
+    if !isOff, !earlier.calls.isEmpty { all = RecordedCall.merged(all + earlier.calls) }
     let shown = Array(all.prefix(TelemetryLimits.reportedCallsMax))
     let rest = all.dropFirst(shown.count).reduce(0) { $0 &+ $1.count }
     self.init(
-      since: since, calls: shown, missed: reports.reduce(rest) { $0 &+ $1.missed },
-      isOff: serving?.options.recordsCalls == false)
+      since: earlier.since, calls: shown, missed: reports.reduce(rest &+ earlier.missed) { $0 &+ $1.missed }, isOff: isOff)
   }
 }

@@ -7,10 +7,12 @@ import Traffic
 final class Mirror: ClusterCallObserver {
   private let worker: Worker
   private let bytes: Int
+  private let tap: MirrorTap?
 
-  private init(_ worker: Worker, _ bytes: Int) {
+  private init(_ worker: Worker, _ bytes: Int, _ tap: MirrorTap?) {
     self.worker = worker
     self.bytes = bytes
+    self.tap = tap
   }
 
   /// A copy that cannot be sent at once is dropped.
@@ -30,14 +32,17 @@ final class Mirror: ClusterCallObserver {
     let terms = ClusterCall.Terms(timeout: ProxyLimits.mirrorTime, isGRPC: exchange.isGRPC, isMirror: true)
     let call = ClusterCall(
       head, body: body, requestMessages: exchange.grpc?.requestMessages.count ?? 0, to: cluster, from: source, terms, worker,
-      for: Mirror(worker, body.count))
+      for: Mirror(worker, body.count, MirrorTap(of: exchange, head, bodyBytes: body.count, to: cluster)))
     guard let call else { return worker.mirrors.end(body.count) }
     call.begin()
   }
 
-  func callResponded(_ head: borrowing ResponseHead) {}
+  func callResponded(_ head: borrowing ResponseHead) { tap?.status = UInt16(clamping: head.status) }
   func callReceived(_ bytes: UnsafeBufferPointer<UInt8>) {}
-  func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) { worker.mirrors.end(bytes) }
+  func callEnded(_ error: ProxyError?, trailers: HeaderBlock?) {
+    worker.mirrors.end(bytes)
+    tap?.tell(error, on: worker)
+  }
 }
 
 /// The copies that one worker has in flight.

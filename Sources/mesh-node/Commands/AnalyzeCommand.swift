@@ -112,7 +112,8 @@ private struct Analysis {
     // The findings that admission would report for the files, and has reported for the live objects that stay.
     let changes = ChangeSet(files, defaultNamespace: namespace ?? "default")
     if isLive {
-      let live = try AdminClient(arguments).call(AdminAPI.live)
+      let live = try AdminClient(arguments).call(AdminAPI.live, query: "hosts=all")
+      Command.warn(ofMissing: live.missing ?? [])
       input.nodesOpenPorts = true
       input.isolatesTenants = live.isolatesTenants == true
       input.use(credentialProblems: live.credentialProblems ?? [:])
@@ -123,7 +124,7 @@ private struct Analysis {
       found += (live.reachablePorts ?? []).map { port in
         Finding(
           severity: .warning, code: Finding.Code.reachablePort, object: "Pod \(port.namespace)/\(port.workload)",
-          reason: port.reason,
+          reason: port.reason + (port.node.map { " (node \($0))" } ?? ""),
           hint: ReachablePort.hint)
       }
       found += (live.sharedAccounts ?? []).map(\.finding)

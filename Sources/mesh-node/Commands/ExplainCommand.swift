@@ -16,11 +16,12 @@ extension Command {
         mesh-node explain --as default/bookinfo-reviews DELETE http://ratings:9080/ratings/0
         mesh-node explain --gateway 8080 --token @token.jwt http://bookinfo.example/productpage
         mesh-node explain --gateway 443 https://shop.example/
+        mesh-node explain --from web tcp://db:5432
         mesh-node explain --latest
         mesh-node explain 359d2a3e-8a62-4ce1-8b07-59c1049b6722
       """,
     options: [
-      .value("from", "WORKLOAD", "the workload or service that sends the request"),
+      .value("from", "WORKLOAD", "the workload or service that sends the request, on any node"),
       .value("as", "WHO", "whom policies see as the caller: a workload, NAMESPACE/SERVICEACCOUNT or a SPIFFE id"),
       .value("gateway", "PORT", "or: the gateway port that receives it"),
       .value("header", short: "H", "NAME=VALUE", "a request header, also written as curl takes it; repeatable"),

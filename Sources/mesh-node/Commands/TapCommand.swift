@@ -77,7 +77,8 @@ extension RequestLine {
     call += String(repeating: " ", count: max(0, width - call.count))
     let rest =
       `protocol` == "tcp"
-      ? "TCP \(detail), \(requestBytes) bytes there, \(responseBytes) back" : "\(method) \(path)  \(id)"
+      ? "TCP \(detail), \(requestBytes) bytes there, \(responseBytes) back"
+      : "\(method) \(path)  \(id)\(detail == "mirror" ? "  (mirror)" : "")"
     let note = hasFailed && `protocol` != "tcp" && flags != "-" ? "  \(flags)" : ""
     return "\(clock)  \(hasFailed ? Terminal.styled(outcome, .red) : outcome)  \(padded(took, to: 8))  "
       + Terminal.clean("\(call)  \(rest)\(note)")

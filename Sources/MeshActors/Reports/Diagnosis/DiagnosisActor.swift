@@ -9,14 +9,24 @@ public distributed actor DiagnosisActor: MeshActor {
   public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let files: @Sendable (String) async throws -> [DiagnosisPart.File]
+  private let inspection: @Sendable (String, [UInt8]) async throws -> [UInt8]
 
   /// - Parameter files: returns the files of a part of the report by its name, without secrets.
-  public init(actorSystem: SocketActorSystem, files: @escaping @Sendable (String) async throws -> [DiagnosisPart.File]) {
+  public init(
+    actorSystem: SocketActorSystem, files: @escaping @Sendable (String) async throws -> [DiagnosisPart.File],
+    inspection: @escaping @Sendable (String, [UInt8]) async throws -> [UInt8]
+  ) {
     self.files = files
+    self.inspection = inspection
     self.actorSystem = actorSystem
   }
 
   public distributed func part(_ name: String) async throws -> DiagnosisPart { DiagnosisPart(files: try await files(name)) }
+
+  /// Answers a part of `explain` or `analyze` for another node. Question and answer are JSON.
+  public distributed func inspect(_ subject: String, _ question: [UInt8]) async throws -> [UInt8] {
+    try await inspection(subject, question)
+  }
 }
 
 /// Some files of a report.

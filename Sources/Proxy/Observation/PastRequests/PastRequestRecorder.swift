@@ -261,3 +261,41 @@ struct ConnectionTap {
     }
   }
 }
+
+/// Shows the copy for a mirror to taps, as a call to the mirror's service.
+final class MirrorTap {
+  var status: UInt16 = 0
+  private var request: PastRequest
+  private let began: Instant
+
+  /// Nil while nobody taps.
+  init?(of exchange: Exchange, _ head: RequestHead, bodyBytes: Int, to cluster: ClusterIndex) {
+    let snapshot = exchange.snapshot
+    guard exchange.worker.kept.isTapped, snapshot.clusters.indices.contains(cluster) else { return nil }
+    func text(_ range: Range<Int>?) -> String {
+      range.map { head.headers.text($0.prefix(PastRequestLimits.textBytesMax)) } ?? ""
+    }
+    began = exchange.now
+    request = PastRequest(
+      id: text(head.headers.value(.requestID)), side: exchange.isGateway ? .gateway : .caller,
+      protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockMicroseconds(), duration: 0,
+      source: snapshot.name(ofWorkload: exchange.peers.source), revision: snapshot.revision)
+    request.service = snapshot.clusters[cluster].service.map(snapshot.name(ofService:)) ?? ""
+    (request.method, request.path, request.host) = (text(head.methodName), text(head.path), text(head.authority))
+    (request.details, request.requestBytes) = ("mirror", UInt64(head.receivedBytes + bodyBytes))
+  }
+
+  func tell(_ error: ProxyError?, on worker: Worker) {
+    let failure = error.map { LocalReply($0) }
+    var told = request
+    (told.status, told.flags) = (failure?.status ?? status, failure?.flags.text ?? "-")
+    told.duration = (worker.loop.now.nanoseconds &- began.nanoseconds) / 1000
+    let (method, path) = (Array(told.method.utf8), Array(told.path.utf8))
+    worker.kept.pass(at: worker.loop.now, workers: worker.workerCount) { filter in
+      filter.admits(method: method.span, path: path.span, status: told.status, isFailed: told.hasFailed)
+        && filter.admits(caller: told.source, service: told.service, workload: "")
+    } _: {
+      told
+    }
+  }
+}

@@ -1,0 +1,93 @@
+import Cluster
+import FoundationEssentials
+import Membership
+import MeshActors
+import Primitives
+import Transport
+
+/// Questions that only one node can answer, as it alone has a workload's routes and its host's sockets. They travel as the JSON of
+/// the admin socket, which every version reads.
+public struct NodeInspection: Sendable {
+  private enum Subject: String { case explain, reachablePorts }
+
+  private struct Reply<Answer: Codable>: Codable {
+    var answer: Answer?
+    var failure: AdminFailure?
+  }
+
+  private static let timeout: Duration = .seconds(5)
+
+  let node: NodeServices
+
+  public init(node: NodeServices) { self.node = node }
+
+  // MARK: Asking
+
+  func explain(_ request: ExplainRequest, on other: NodeName) async throws -> ExplainAnswer {
+    try await ask(other, .explain, Array(JSONEncoder().encode(request)))
+  }
+
+  /// With the live nodes that did not answer.
+  func reachablePorts(ofAllNodes: Bool) async -> (ports: [ReachablePort], missing: [MissingNode]) {
+    let others = node.cluster.view.members.filter { ofAllNodes && $0.state.isLive && $0.name != node.name }.map(\.name)
+    var (ports, missing) = (await ownReachablePorts(), [NodeName: String]())
+    await withTaskGroup(of: (NodeName, Result<[ReachablePort], AdminFailure>).self) { group in
+      for other in others {
+        group.addTask {
+          do { return (other, .success(try await ask(other, .reachablePorts, []))) } catch {
+            return (other, .failure(AdminFailure(error)))
+          }
+        }
+      }
+      for await (other, result) in group {
+        switch result {
+        case .success(let found): ports += found
+        case .failure(let failure): missing[other] = failure.message
+        }
+      }
+    }
+    return (ports.sorted { ($0.node ?? "", $0.address) < ($1.node ?? "", $1.address) }, RequestSearch.list(missing))
+  }
+
+  private func ask<Answer: Codable>(_ other: NodeName, _ subject: Subject, _ question: [UInt8]) async throws -> Answer {
+    let bytes: [UInt8]
+    do {
+      bytes = try await RemoteCall.with(timeout: Self.timeout) {
+        try await DiagnosisActor.on(other, using: node.system).inspect(subject.rawValue, question)
+      }
+    } catch let error as MeshError {
+      let reason =
+        [.unknownTarget, .unknownActor].contains(error.code) ? "is of an earlier version" : "is not reached: \(error.message)"
+      throw AdminFailure(code: .unavailable, message: "node \(other) \(reason); ask on its host")
+    }
+    let reply = try JSONDecoder().decode(Reply<Answer>.self, from: Data(bytes))
+    guard let answer = reply.answer else { throw reply.failure ?? AdminFailure(code: .internal, message: "an empty answer") }
+    return answer
+  }
+
+  // MARK: Answering
+
+  public func answer(_ subject: String, _ question: [UInt8]) async throws -> [UInt8] {
+    do {
+      switch Subject(rawValue: subject) {
+      case .explain:
+        let request = try JSONDecoder().decode(ExplainRequest.self, from: Data(question))
+        return try Self.encoded(Reply(answer: await RequestExplainer(node: node).explainHere(request)))
+      case .reachablePorts: return try Self.encoded(Reply(answer: await ownReachablePorts()))
+      case nil: throw AdminFailure(code: .notFound, message: "node \(node.name) is of an earlier version; ask on its host")
+      }
+    } catch {
+      return try Self.encoded(Reply<Bool>(failure: AdminFailure(error)))
+    }
+  }
+
+  private static func encoded(_ reply: some Encodable) throws -> [UInt8] { Array(try JSONEncoder().encode(reply)) }
+
+  private func ownReachablePorts() async -> [ReachablePort] {
+    await (node.snapshots.serving?.reachablePorts(.ofThisHost) ?? []).map { port in
+      var port = port
+      port.node = node.name.string
+      return port
+    }
+  }
+}

@@ -1,0 +1,48 @@
+import HTTPCodec
+import MeshActors
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// Answers `explain` for an opaque connection: `tcp://db:5432`, and TLS that an application speaks itself.
+struct ConnectionExplainer {
+  let node: NodeServices
+
+  func explain(_ request: ExplainRequest, _ target: ExplainTarget, _ snapshot: MeshSnapshot) async throws -> ExplainAnswer {
+    guard request.headers.isEmpty, request.token == nil else {
+      throw AdminFailure(
+        code: .invalid,
+        message: "the mesh sees only a connection to \(target.host):\(target.port), not its headers or tokens: ask without them"
+      )
+    }
+    let host = AddressForm.unbracketed(target.host[...])
+    let connection = TCPRequest(
+      host: Array(host.utf8), port: target.port, address: IPAddress(host)?.unmapped.bytes ?? [],
+      serverName: target.isHTTPS ? Array(host.utf8) : nil)
+    var explanation: Explanation
+    let caller: ExplainCaller
+    if let port = request.gatewayPort {
+      let (gateway, routes) = try server(at: port, snapshot)
+      explanation = Explanation(connection, atGatewayBy: routes, snapshot)
+      caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
+      let call = target.call(from: nil, to: "", port: port)
+      explanation.add([Explanation.Place("the gateway", gateway.access, TokenKeys(), call, at: 0)], isBeforeRoutes: true)
+    } else {
+      caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
+      let table = caller.sender.outbound
+      explanation = Explanation(connection, in: snapshot.tcp[table], fallback: snapshot.outbound[table].fallback, snapshot)
+      if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
+    }
+    return await RequestExplainer(node: node).answer(request, target, explanation, from: caller, snapshot)
+  }
+
+  private func server(at port: UInt16, _ snapshot: MeshSnapshot) throws(AdminFailure) -> (GatewayListener, [TCPRoute]) {
+    for gateway in snapshot.gateways where gateway.port == port {
+      if case .tcp(let routes) = gateway.role { return (gateway, routes) }
+    }
+    throw AdminFailure(
+      code: .notFound,
+      message: "node \(node.name) opens no gateway port \(port) of protocol TCP; see: mesh-node config listeners")
+  }
+}
