@@ -37,21 +37,27 @@ public final class Nftables {
 
   /// Replaces tables in one transaction, after `commands`.
   public func load(_ rules: Ruleset, after commands: String = "") throws(CaptureError) {
-    do { try run(commands + rules.replacement(reinjects: true)) } catch {
-      try run(commands + rules.replacement(reinjects: false))
+    let table = rules.table.name
+    let places = PacketTable.Family.single.flatMap { family in rules.hold.groups.map { (family: family, group: $0) } }
+    let enqueuing =
+      hasQueue ? places.map { "add rule \($0.family) \(table) \($0.group.chain) \(Self.enqueue($0.group.queue))\n" } : []
+    do { try run(commands + rules.replacement(reinjects: true) + enqueuing.joined()) } catch {
+      try run(commands + rules.replacement(reinjects: false) + enqueuing.joined())
     }
-    holdsSYNs = enqueue(rules.hold.groups, in: rules.table.name)
-  }
-
-  /// Some kernels have iptables' NFQUEUE, but not nftables' `queue`.
-  private func enqueue(_ groups: [HoldRules.Group], in table: String) -> Bool {
-    let places = PacketTable.Family.single.flatMap { family in groups.map { (family: family, group: $0) } }
-    let rules = places.map { "add rule \($0.family) \(table) \($0.group.chain) queue num \($0.group.queue) bypass\n" }
-    return rules.isEmpty || (try? run(rules.joined())) != nil
+    holdsSYNs =
+      hasQueue
       || places.allSatisfy {
         cl_queue_add_compatible_rule(socket, $0.family == .ip6, table, $0.group.chain, $0.group.queue) == 0
       }
   }
+
+  private static func enqueue(_ queue: UInt16) -> String { "queue num \(queue) bypass" }
+
+  /// Some kernels have only iptables' NFQUEUE, which takes a transaction of its own.
+  private lazy var hasQueue: Bool = {
+    let probe = PacketTable(family: .ip, name: "mesh_probe", isOwned: false, chains: [Chain("probe", nil, [Self.enqueue(0)])])
+    return (try? run(probe.definition + probe.removal)) != nil
+  }()
 
   /// Of the family `inet`.
   public func tableNames() throws(CaptureError) -> [String] {

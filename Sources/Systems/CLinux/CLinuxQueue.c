@@ -84,7 +84,9 @@ int cl_queue_socket(void) {
 int cl_queue_bind(int fd, uint16_t queue, uint32_t length) {
   int on = 1, bytes = length * MESSAGE_BYTES / 2;
   setsockopt(fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof on);
-  if (setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof bytes) < 0) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes);
+  if (setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &bytes, sizeof bytes) < 0) {
+    setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof bytes);
+  }
   request request = {0};
   struct nfqnl_msg_config_params copying = {.copy_range = htonl(COPIED_BYTES), .copy_mode = NFQNL_COPY_PACKET};
   begin_command(&request, queue, NFQNL_CFG_CMD_BIND);
@@ -111,7 +113,8 @@ static void set_address(struct sockaddr_storage *storage, int family, const void
   if (family == AF_INET6) memcpy(&v6->sin6_addr, address, sizeof v6->sin6_addr);
 }
 
-static void read_addresses(const char *packet, size_t size, struct sockaddr_storage *source, struct sockaddr_storage *destination) {
+static void read_addresses(const char *packet, size_t size, struct sockaddr_storage *source,
+                           struct sockaddr_storage *destination) {
   const struct ip *v4 = (const struct ip *)packet;
   const struct ip6_hdr *v6 = (const struct ip6_hdr *)packet;
   if (size < sizeof *v4) return;
@@ -158,7 +161,8 @@ int cl_queue_add_compatible_rule(int nftables_fd, bool is_v6, const char *table,
   struct xt_NFQ_info_v3 target = {.queuenum = queue, .queues_total = 1, .flags = NFQ_FLAG_BYPASS};
   request request = {0};
   begin_message(&request, NFNL_MSG_BATCH_BEGIN, 0, AF_UNSPEC, NFNL_SUBSYS_NFTABLES);
-  begin_message(&request, NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND, is_v6 ? NFPROTO_IPV6 : NFPROTO_IPV4, 0);
+  uint8_t family = is_v6 ? NFPROTO_IPV6 : NFPROTO_IPV4;
+  begin_message(&request, NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND, family, 0);
   add_text(&request, NFTA_RULE_TABLE, table);
   add_text(&request, NFTA_RULE_CHAIN, chain);
   struct nlattr *expressions = begin_nest(&request, NFTA_RULE_EXPRESSIONS);
