@@ -1,58 +1,71 @@
-/// A systemd service that is a workload, and the files that make it one.
+/// A systemd unit that is a workload, and the files that make it one.
 ///
 /// The service moves into a slice of its own, below the one it had. Its own control group is new at each start; the slice's stays, so
 /// rules are in place before the first process runs, and hold over restarts of the service while the node is away.
+///
+/// The registration of a socket or timer lasts as long as that unit is active, whether its service runs or not.
 public struct AttachedUnit: Hashable, Sendable {
   private static let optionsDirectory = "/etc/mesh/workloads"
-  private static let unitsDirectory = "/etc/systemd/system"
+  static let unitsDirectory = "/etc/systemd/system"
   private static let suffix = ".service"
   private static let sliceSuffix = ".slice"
-  private static let optionsSuffix = ".env"
 
-  /// Without `.service`.
+  public enum Kind: String, CaseIterable, Sendable { case service, socket, timer }
+
+  /// Without `.service`, but with `.socket` or `.timer`.
   public let name: String
+  public let kind: Kind
+  /// The unit that runs the application. That of a socket or timer may have another name, or be a template.
+  public var service: String
 
   public init(_ text: String) throws(CaptureError) {
     name = text.hasSuffix(Self.suffix) ? String(text.dropLast(Self.suffix.count)) : text
+    kind = Kind.allCases.first { text.hasSuffix(".\($0)") } ?? .service
+    service = (kind == .service ? name : String(name.dropLast(kind.rawValue.count + 1))) + Self.suffix
     let isValid = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.@".contains($0)) }
-    guard isValid, let first = name.first, first.isLetter || first.isNumber, !name.hasSuffix("@"),
+    guard isValid, let first = name.first, first.isLetter || first.isNumber, !service.hasSuffix("@\(Self.suffix)"),
       name.utf8.count <= CaptureLimits.unitNameBytesMax
     else {
       throw CaptureError(
-        "a unit is named like reviews.service or reviews@1.service, in at most \(CaptureLimits.unitNameBytesMax) letters, digits "
+        "a unit is named like reviews.service, reviews@1.service or reviews.socket, in at most \(CaptureLimits.unitNameBytesMax) letters, digits "
           + "and -_.@, not \(text.debugDescription)")
     }
-    guard name != "mesh-node", !name.hasPrefix("mesh-workload@"), !name.hasPrefix("mesh-withdraw@") else {
+    guard name != "mesh-node", !["mesh-workload@", "mesh-withdraw@", "mesh-container@"].contains(where: name.hasPrefix) else {
       throw CaptureError("\(text) is a part of the mesh itself: name the application's unit")
     }
   }
 
   /// Those of this host.
-  public static var all: [AttachedUnit] {
-    SystemFile.names(in: optionsDirectory).filter { $0.hasSuffix(optionsSuffix) }.compactMap {
-      try? AttachedUnit(String($0.dropLast(optionsSuffix.count)))
-    }
-  }
+  public static var all: [AttachedUnit] { OptionsFile.names(in: optionsDirectory).compactMap { try? AttachedUnit($0) } }
 
-  public var service: String { name + Self.suffix }
+  /// With its suffix.
+  public var unit: String { kind == .service ? service : name }
+  /// The default of `--service`.
+  public var serviceName: String { ServiceName.made(of: unit.dropLast(kind.rawValue.count + 1).prefix { $0 != "@" }) }
   /// Holds the registration, from before the service starts until it has stopped.
-  public var workloadService: String { "mesh-workload@\(service)" }
-  /// Is stopped ahead of the service, and then withdraws the workload.
-  public var withdrawService: String { "mesh-withdraw@\(service)" }
+  public var workloadService: String { "mesh-workload@\(name)\(Self.suffix)" }
+  /// Is stopped ahead of the unit, and then withdraws the workload.
+  public var withdrawService: String { "mesh-withdraw@\(name)\(Self.suffix)" }
 
-  public var dropInPath: String { "\(Self.unitsDirectory)/\(service).d/mesh.conf" }
-  private var workloadDropInPath: String { "\(Self.unitsDirectory)/\(workloadService).d/mesh.conf" }
-  private var optionsPath: String { "\(Self.optionsDirectory)/\(name)\(Self.optionsSuffix)" }
-  private var nameServicePath: String { "\(Self.unitsDirectory)/\(service).d/mesh.nsswitch" }
-  /// The drop-in, which puts the others to use, comes last.
-  public var paths: [String] { [optionsPath, nameServicePath, workloadDropInPath, dropInPath] }
+  public var dropInPath: String { Self.dropInPath(of: service) }
+  public var optionsFile: OptionsFile { OptionsFile(named: name, in: Self.optionsDirectory) }
+  private static func dropInPath(of unit: String) -> String { "\(unitsDirectory)/\(unit).d/mesh.conf" }
+  private static func nameServicePath(beside dropIn: String) -> String { dropIn.dropLast("conf".count) + "nsswitch" }
 
   private var header: String { "# Written by `mesh-node attach`, removed by `mesh-node detach \(name)`." }
-  public var hasForeignDropIn: Bool { SystemFile.text(dropInPath)?.contains(header) == false }
+  public func isForeign(_ path: String) -> Bool { path.hasSuffix(".conf") && SystemFile.text(path)?.contains(header) == false }
+
+  /// The drop-ins that were written for it, each after the file that may lie beside it.
+  public var writtenPaths: [String] {
+    SystemFile.names(in: Self.unitsDirectory).filter { $0.hasSuffix(".d") }.map { Self.dropInPath(of: String($0.dropLast(2))) }
+      .filter { SystemFile.text($0)?.contains(header) == true }.flatMap { [Self.nameServicePath(beside: $0), $0] }
+  }
 
   public struct Options: Sendable {
     /// The slice that the service is in now.
     public var slice = "system.slice"
+    /// `UnitFacts.resourceShares`
+    public var resourceShares: [String] = []
     /// Arguments of `mesh-node run` and `mesh-node withdraw`.
     public var run: [String] = []
     public var withdraw: [String] = []
@@ -66,20 +79,47 @@ public struct AttachedUnit: Hashable, Sendable {
 
   /// Contents by path.
   public func files(_ options: Options) -> [String: String] {
-    let slices = slices(below: options.slice)
     let slice = slice(below: options.slice)
-    var dropIn = [
-      header, "[Unit]", "\(options.failsClosed ? "Requires" : "Wants")=\(workloadService)", "After=\(workloadService)",
-      "Wants=\(withdrawService)", "", "[Service]", "Slice=\(slice)",
-    ]
-    if options.nameServiceSwitch != nil { dropIn.append("BindReadOnlyPaths=\(nameServicePath):\(NameServiceSwitch.path)") }
-    if options.hidesNSCD { dropIn.append("InaccessiblePaths=-\(NameServiceSwitch.nscdDirectory)") }
-    let run = ["--cgroup=\(slices.joined(separator: "/"))"] + options.run
-    let environment = [header, "RUN_OPTIONS=\(Self.variable(run))", "WITHDRAW_OPTIONS=\(Self.variable(options.withdraw))"]
-    var files = [dropInPath: dropIn, workloadDropInPath: [header, "[Service]", "Slice=\(slice)"], optionsPath: environment]
-      .mapValues { $0.joined(separator: "\n") + "\n" }
-    files[nameServicePath] = options.nameServiceSwitch
+    let run = ["--cgroup=\(slices(below: options.slice).joined(separator: "/"))"] + options.run
+    var dropIns = [service: serviceDropIn(options), workloadService: ["[Service]", "Slice=\(slice)"]]
+    // The service's start fails for good with this one's, and after a power cut the node's peers may take minutes.
+    if options.failsClosed { dropIns[workloadService]?.append("TimeoutStartSec=5min") }
+    if !options.resourceShares.isEmpty { dropIns[slice] = ["[Slice]"] + options.resourceShares }
+    if kind != .service {
+      dropIns[name] = triggerDropIn(options)
+      dropIns[workloadService]? += ["", "[Unit]", "Description=Mesh workload of \(name)", "PartOf=\(name)"]
+      let withdrawal = ["[Unit]", "Description=Withdrawal of \(name) from the mesh", "PartOf=\(name)", "After=\(name)"]
+      dropIns[withdrawService] = withdrawal + (isTemplate ? [] : ["After=\(service)"])
+    }
+    var lines = Dictionary(uniqueKeysWithValues: dropIns.map { (Self.dropInPath(of: $0.key), $0.value) })
+    lines[optionsFile.path] = [OptionsFile.line("RUN_OPTIONS", run), OptionsFile.line("WITHDRAW_OPTIONS", options.withdraw)]
+    var files = lines.mapValues { ([header] + $0).joined(separator: "\n") + "\n" }
+    files[Self.nameServicePath(beside: dropInPath)] = options.nameServiceSwitch
     return files
+  }
+
+  /// The service of a socket with `Accept=yes`, which has an instance for each connection.
+  public var isTemplate: Bool { service.hasSuffix("@\(Self.suffix)") }
+
+  private func serviceDropIn(_ options: Options) -> [String] {
+    var lines = ["[Unit]", "\(options.failsClosed ? "Requires" : "Wants")=\(workloadService)", "After=\(workloadService)"]
+    if kind == .service { lines.append("Wants=\(withdrawService)") }
+    lines += ["", "[Service]", "Slice=\(slice(below: options.slice))"]
+    if options.nameServiceSwitch != nil {
+      lines.append("BindReadOnlyPaths=\(Self.nameServicePath(beside: dropInPath)):\(NameServiceSwitch.path)")
+    }
+    if options.hidesNSCD { lines.append("InaccessiblePaths=-\(NameServiceSwitch.nscdDirectory)") }
+    return lines
+  }
+
+  private func triggerDropIn(_ options: Options) -> [String] {
+    let lines = ["[Unit]", "Wants=\(workloadService) \(withdrawService)"]
+    guard kind == .socket, options.failsClosed else { return lines }
+    // Sockets open before any service starts, the node included, and would queue plain text. This one leaves that order.
+    return lines + [
+      "DefaultDependencies=no", "Requires=sysinit.target \(workloadService)", "After=sysinit.target \(workloadService)",
+      "Conflicts=shutdown.target", "Before=shutdown.target",
+    ]
   }
 
   /// The slice that the service moves into.
@@ -87,18 +127,10 @@ public struct AttachedUnit: Hashable, Sendable {
 
   /// From the outermost to its own. Dashes in a slice's name separate its ancestors (systemd.slice(5)).
   private func slices(below parent: String) -> [String] {
-    let own = "mesh_" + name.map { $0 == "-" ? #"\x2d"# : $0 == "@" ? #"\x40"# : String($0) }.joined()
+    let stem = service.dropLast(Self.suffix.count + (isTemplate ? 1 : 0))
+    let own = "mesh_" + stem.map { $0 == "-" ? #"\x2d"# : $0 == "@" ? #"\x40"# : String($0) }.joined()
     var parts = parent.dropLast(Self.sliceSuffix.count).split(separator: "-").map(String.init)
     if parts.last != own { parts.append(own) }
     return parts.indices.map { parts[...$0].joined(separator: "-") + Self.sliceSuffix }
-  }
-
-  /// systemd unquotes twice: when it reads the file, and when it splits the variable into arguments.
-  private static func variable(_ arguments: [String]) -> String {
-    func escape(_ text: String, _ special: String) -> String {
-      text.unicodeScalars.map { special.unicodeScalars.contains($0) ? "\\\($0)" : String($0) }.joined()
-    }
-    let words = arguments.map { "'\(escape($0, #"\'"#))'" }
-    return "\"\(escape(words.joined(separator: " "), "\\\"$`"))\""
   }
 }

@@ -21,7 +21,7 @@ public struct Ruleset: Sendable {
 /// A table in the language of nft(8).
 struct PacketTable: Hashable, Sendable {
   enum Family: String {
-    case inet, ip, ip6
+    case inet, ip, ip6, bridge
 
     static let single: [Family] = [.ip, .ip6]
   }
@@ -56,6 +56,7 @@ struct Chain: Hashable {
     case reroute = "route hook output priority mangle"
     case output = "filter hook output priority filter"
     case prerouting = "filter hook prerouting priority mangle"
+    case bridgePorts = "filter hook postrouting priority filter"
     case input = "filter hook input priority filter"
     /// After the host's firewall and NAT. Only the confirmation of the conntrack entry follows, at the highest priority.
     case afterFirewall = "filter hook input priority 2147483645"

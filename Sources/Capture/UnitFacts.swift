@@ -1,7 +1,8 @@
 import Glibc
+import Networking
 import Primitives
 
-/// The properties of a systemd service that decide whether its slice can be captured.
+/// The properties of a systemd unit that decide whether and how it is attached.
 public struct UnitFacts: Sendable {
   private static let containerEngines: Set<Substring> = ["docker", "docker-compose", "podman", "podman-compose", "nerdctl"]
   private static let startingVerbs: Set<Substring> = ["run", "start", "up", "play"]
@@ -21,6 +22,29 @@ public struct UnitFacts: Sendable {
 
   /// Why attaching the service would not capture its application, and what to attach instead; nil when it would.
   public var obstacle: String? { ownNetwork ?? wrapper ?? container ?? escapedProcess }
+
+  /// The service that a socket or timer starts: a template with `Accept=yes`. nil when it starts another kind of unit.
+  public var triggeredService: String? {
+    if self["Accept"] == "yes" { return self["Id"].dropLast(".socket".count).prefix { $0 != "@" } + "@.service" }
+    return self["Triggers"].split(separator: " ").first { $0.hasSuffix(".service") }.map(String.init)
+  }
+
+  /// The TCP addresses of a socket unit, from lines like `[::]:7000 (Stream)`.
+  public var listeners: [SocketAddress] {
+    properties["Listen", default: []].filter { $0.hasSuffix(" (Stream)") }.compactMap {
+      try? SocketAddress(parsing: String($0.prefix { $0 != " " }))
+    }.filter { $0.port != nil }
+  }
+
+  /// Settings that count only among the groups of one parent, or up to the parent's own value. The service's slice needs them, too.
+  public var resourceShares: [String] {
+    let weights = ["CPUWeight", "CPUShares", "IOWeight", "BlockIOWeight", "MemoryLow"].flatMap { [$0, "Startup\($0)"] }
+    let names = weights + ["MemoryMin", "IODeviceWeight", "BlockIODeviceWeight", "IODeviceLatencyTargetUSec"]
+    return names.flatMap { name in
+      properties[name[...], default: []].filter { !["[not set]", "0", "\(UInt64.max)"].contains($0) }
+        .map { "\(name.replacing("USec", with: "Sec"))=\($0)" }
+    }
+  }
 
   private var service: String { self["Id"] }
 
@@ -70,7 +94,8 @@ public struct UnitFacts: Sendable {
       let instead =
         isOnHost
         ? "run --capture host --cgroup PATH, with the path in /proc/$(\(inspect) '{{.State.Pid}}' CONTAINER)/cgroup"
-        : "attach --pid $(\(inspect) '{{.State.Pid}}' CONTAINER) --service NAME --port PORT"
+        : engine == "nerdctl"
+          ? "attach --pid $(\(inspect) '{{.State.Pid}}' CONTAINER) --service NAME --port PORT" : "attach --container NAME"
       return "\(service) starts a container, which runs outside the unit; capture the container: mesh-node \(instead)"
     }
     return nil

@@ -48,7 +48,9 @@ struct MeshNode {
       if name == Command.start.name { try Signals.install(adding: [NodeProcess.restartSignal]) }
       if [Command.run, .demo].contains(where: { $0.name == name }) { try Signals.install() }
       if name == Command.exec.name { try Signals.install(adding: ForegroundCommand.forwardedSignals) }
-      if name == Command.attach.name, rest.contains(where: { $0.hasPrefix("--pid") }) { try Signals.install() }
+      if name == Command.attach.name, rest.contains(where: { $0.hasPrefix("--pid") || $0.hasPrefix("--foreground") }) {
+        try Signals.install()
+      }
     } catch { finish(usage: "\(error)", command: name) }
     Task { @concurrent in await run(command, rest) }
     // An asynchronous `main` would wait with all signals unblocked (dispatch_main on Linux), and be killed by them.

@@ -17,9 +17,28 @@ import Testing
     #expect(unit.files(options)[unit.dropInPath]?.contains("\nSlice=\(slice)\n") == true)
   }
 
-  @Test(arguments: ["", "../a", "a/b", "a\nExecStart=x", "%n", "-a", "a@", "mesh-node.service", "mesh-workload@a"])
+  @Test(arguments: ["", "../a", "a/b", "a\nExecStart=x", "%n", "-a", "a@", "a@.socket", "mesh-node.service", "mesh-workload@a"])
   func `other names are refused`(name: String) {
     #expect(throws: CaptureError.self) { try AttachedUnit(name) }
+  }
+
+  @Test(arguments: [
+    ("php8.2-fpm", "php8-2-fpm"), ("db@15-main", "db"), ("My_app_.service", "my-app"), ("invoice.socket", "invoice"),
+  ])
+  func `a name of the mesh is made of the unit's`(unit: String, name: String) throws {
+    #expect(try AttachedUnit(unit).serviceName == name)
+  }
+
+  @Test func `a socket holds the registration, and with fail-closed opens after it`() throws {
+    var unit = try AttachedUnit("stock.socket")
+    unit.service = "stock@.service"
+    var options = AttachedUnit.Options()
+    func dropIn(_ name: String) -> String { unit.files(options)["/etc/systemd/system/\(name).d/mesh.conf"] ?? "" }
+    #expect(dropIn("stock.socket").contains("Wants=mesh-workload@stock.socket.service"))
+    #expect(dropIn("stock@.service").contains("Slice=system-mesh_stock.slice"))
+    #expect(!dropIn("stock@.service").contains("mesh-withdraw") && !dropIn("stock.socket").contains("After="))
+    options.failsClosed = true
+    #expect(dropIn("stock.socket").contains("After=sysinit.target mesh-workload@stock.socket.service"))
   }
 
   @Test(

@@ -1,3 +1,4 @@
+import Networking
 import Testing
 
 @testable import Capture
@@ -12,13 +13,32 @@ import Testing
     ("/opt/a", "PrivateNetwork=yes", "attach --pid"), ("/opt/a", "NetworkNamespacePath=/run/netns/absent", "attach --pid"),
     ("/sbin/ip netns exec blue /opt/a", "", "attach --pid"),
     ("/bin/true", "ConsistsOf=mesh-workload@a.service a@15-main.service", "; attach a@15-main.service"),
-    ("/usr/bin/true", "", "the unit that runs it"), ("/usr/bin/docker run -p 80:80 a", "", "attach --pid $(docker inspect"),
-    ("/bin/sh -c exec docker-compose up -d", "", "attach --pid $(docker inspect"),
-    ("/usr/bin/podman run --cgroups=split a", "", "attach --pid $(podman inspect"),
+    ("/usr/bin/true", "", "the unit that runs it"), ("/usr/bin/docker run -p 80:80 a", "", "attach --container"),
+    ("/bin/sh -c exec docker-compose up -d", "", "attach --container"),
+    ("/usr/bin/podman run --cgroups=split a", "", "attach --container"),
+    ("/usr/bin/nerdctl run a", "", "attach --pid $(nerdctl inspect"),
     ("/usr/bin/docker run --network host a", "", "--cgroup PATH"),
   ])
   func `a unit whose application is elsewhere names what to attach`(command: String, properties: String, advice: String) {
     #expect(obstacle(command, properties)?.contains(advice) == true)
+  }
+
+  @Test func `only shares that are set go to the slice`() {
+    let facts = UnitFacts(
+      shown: """
+        CPUWeight=idle\nStartupCPUWeight=[not set]\nIOWeight=500\nMemoryLow=0\nMemoryMin=4096\nMemoryMax=8192
+        IODeviceLatencyTargetUSec=/dev/sda 25ms
+        """)
+    #expect(
+      facts.resourceShares == ["CPUWeight=idle", "IOWeight=500", "MemoryMin=4096", "IODeviceLatencyTargetSec=/dev/sda 25ms"])
+  }
+
+  @Test func `a socket names its TCP ports and its service`() {
+    let listen = ["[::]:7000 (Stream)", "/run/a.sock (Stream)", "0.0.0.0:53 (Datagram)", "127.0.0.1:7001 (Stream)"]
+    let facts = UnitFacts(shown: "Id=a.socket\nTriggers=b.service\n" + listen.map { "Listen=\($0)\n" }.joined())
+    #expect(facts.listeners.map(\.port) == [7000, 7001] && facts.triggeredService == "b.service")
+    #expect(UnitFacts(shown: "Id=a.socket\nAccept=yes").triggeredService == "a@.service")
+    #expect(UnitFacts(shown: "Id=a.timer\nTriggers=a.target").triggeredService == nil)
   }
 
   @Test(arguments: [

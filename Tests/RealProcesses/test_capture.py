@@ -403,6 +403,56 @@ def test_at_boot_the_first_process_is_captured(lab):
     lab.n1.run("systemctl daemon-reload; systemctl start web; rm /etc/systemd/system/web.service.d/first.conf; systemctl daemon-reload")
 
 
+def test_exec_stands_in_for_its_command(lab):
+    for start in ("", "runuser -u nobody -g mesh --"):
+        assert lab.n1.json(f"{start} mesh-node exec --service-account admin -- {CURL} api:9000")["identity"] == "admin"
+    assert lab.n1.text("mesh-node exec --user nobody -- sh -c 'id -un; cat - /dev/fd/5; exit 7' < <(echo a) 5</etc/hostname || echo $?").split() \
+        == ["nobody", "a", "n1", "7"]
+    assert lab.n1.run("mesh-node exec -- absent", check=False).returncode == 127
+    killed = ("import subprocess; p = subprocess.Popen(['mesh-node', 'exec', '--', 'sh', '-c', 'echo; exec sleep 600'], stdout=-1); "
+              "p.stdout.readline(); p.terminate(); print(p.wait())")
+    assert lab.n1.text(f"python3 -c {shlex.quote(killed)}") == "-15"
+    assert lab.n1.run("timeout 60 python3", input=(PROGRAMS / "terminal.py").read_text()).stdout.strip() == "5"
+    assert lab.n1.text("find /sys/fs/cgroup -name 'mesh-default-exec*'") == ""
+
+
+def test_calls_wake_socket_activated_services(lab):
+    units = {
+        "invoice.socket": "[Socket]\nListenStream=7100",
+        "invoice.service": "[Service]\nExecStart=python3 -c \"import socket; socket.socket(fileno=3).accept()[0].send(b'paid')\"",
+        "stock.socket": "[Socket]\nListenStream=7101\nAccept=yes",
+        "stock@.service": f"[Service]\nStandardInput=socket\nExecStart={CURL} web:8000",
+    }
+    for name, text in units.items():
+        lab.n2.write(f"/etc/systemd/system/{name}", f"{text}\n")
+    lab.n2.run("""systemctl start invoice.socket stock.socket
+        mesh-node attach invoice.socket --protocol tcp --fail-closed --now
+        mesh-node attach stock.socket --service-account stock --protocol tcp --now""")
+    lab.n2.refuses("mesh-node attach invoice", "attached as invoice.socket")
+    # As at boot, only the sockets start.
+    lab.n2.run("systemctl stop invoice.socket stock.socket mesh-workload@{invoice,stock}.socket.service; systemctl start invoice.socket stock.socket")
+    for service in ("invoice", "stock"):
+        lab.n1.await_service(service)
+    assert lab.n2.text("systemctl is-active invoice || true; systemctl show -P NAccepted stock.socket").split() == ["inactive", "0"]
+    for _ in range(2):
+        assert lab.n1.text(as_unit("web", greeting("invoice", 7100))) == "paid"
+        assert lab.n1.json(as_unit("web", greeting("stock", 7101)))["identity"] == "stock"
+    eventually(lambda: "default/stock" in lab.n2.text("mesh-node edges web") and "default/web" in lab.n2.text("mesh-node edges invoice"), "the calls are counted")
+    warnings = lab.n2.text("mesh-node detach invoice.socket stock.socket; systemctl stop invoice.socket stock.socket")
+    assert "its callers are default/web" in warnings and "it has called default/web" in warnings, warnings
+
+
+def test_timers_need_no_port_and_keep_their_shares(lab):
+    lab.n2.write("/etc/systemd/system/report1.0.timer", "[Timer]\nOnActiveSec=1d\n")
+    lab.n2.write("/etc/systemd/system/report1.0.service", "[Service]\nType=oneshot\nCPUWeight=20\nIOWeight=30\nMemoryLow=1M\n"
+                 f"StandardOutput=file:/run/report\nExecStart={CURL} web:8000\n")
+    lab.n2.run("systemctl start report1.0.timer; mesh-node attach report1.0.timer --service-account report --now")
+    assert lab.n2.json("systemctl start report1.0.service; cat /run/report")["identity"] == "report"
+    eventually(lambda: lab.n1.succeeds("mesh-node workloads | grep 'report1-0-v1 .* healthy'"), "the workload is healthy between two runs")
+    assert lab.n2.text("systemctl show -P CPUWeight,IOWeight,MemoryLow system-mesh_report1.0.slice").split() == ["20", "30", "1048576"]
+    lab.n2.run("mesh-node detach report1.0.timer; systemctl stop report1.0.timer")
+
+
 def test_containers_are_joined_by_process_id(lab):
     lab.n1.run("systemd-run -q -u box -p Type=exec -p PrivateNetwork=yes python3 /opt/app.py box 8000")
     pid = lab.n1.text("systemctl show --value -p MainPID box")

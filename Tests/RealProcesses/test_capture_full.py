@@ -16,7 +16,7 @@ from mesh import eventually
 MACHINE_PACKAGES = "default-jdk-headless golang-go musl-tools".split()
 HOST_PACKAGES = {
     "databases": "postgresql mariadb-server redis-server", "clients": "postgresql-client mariadb-client-core redis-tools",
-    "resolved": "systemd-resolved libnss-resolve nscd", "ufw": "ufw", "firewalld": "firewalld", "podman": "podman crun",
+    "resolved": "systemd-resolved libnss-resolve nscd", "ufw": "ufw", "firewalld": "firewalld", "podman": "podman crun netavark iptables",
 }
 
 
@@ -126,16 +126,49 @@ def test_firewalld(lab):
 
 
 def test_podman(lab):
+    """By the API that Docker has, too."""
     install(lab, lab.n2, "podman")
-    tool = "podman --storage-driver vfs --root /srv/storage --runroot /run/storage"
-    lab.n2.write("/etc/containers/containers.conf", "[containers]\ndefault_sysctls = []\ndefault_ulimits = []\n")
-    lab.n2.run(f"""mkdir -p /srv/box/etc; cp -a /bin /lib* /srv/box
-        {tool} run -d --name box --network none --cgroups disabled -v /usr:/usr:ro -v /opt:/opt:ro --rootfs /srv/box python3 /opt/app.py box 8000
-        systemd-run -q mesh-node attach --pid $({tool} inspect -f '{{{{.State.Pid}}}}' box) --service box --service-account box --port 8000""")
-    lab.n1.await_service("box")
-    assert lab.n1.json(as_unit("web", f"{CURL} box:8000/via/api:9000"))["identity"] == "box"
-    lab.n2.run(f"{tool} kill box")
-    lab.n1.await_service("box", 0)
+    lab.n2.write("/etc/containers/containers.conf", "[containers]\ndefault_sysctls = []\ndefault_ulimits = []\nkeyring = false\n")
+    lab.n2.write("/etc/containers/storage.conf", '[storage]\ndriver = "vfs"\ngraphroot = "/srv/storage"\nrunroot = "/run/storage"\n')
+    run = "podman run -d --stop-timeout 0 --cgroups disabled -v /usr:/usr:ro -v /opt:/opt:ro"
+    box = "--rootfs /srv/box python3 /opt/app.py box 8000"
+    lab.n2.run(f"""mkdir -p /srv/box/etc; cp -a /bin /lib* /srv/box; rm -f /etc/cni/net.d/*
+        {run} --name my_box -p 8088:8000 {box}; {run} --name other -p 8089:8000 {box}""")
+    lab.n2.refuses("mesh-node attach --container my_box --port 8088", "--port 8000 --service-port 8088")
+    lab.n2.run("mesh-node attach --container my_box --service-account box --fail-closed")
+
+    def is_in_mesh(name):
+        eventually(lambda: '"identity": "box"' in lab.n1.run(as_unit("web", f"{CURL} {name}:8000/via/api:9000"), check=False).stdout, name, 90)
+
+    def neighbour_tries():
+        address = lab.n2.text("podman inspect -f '{{.NetworkSettings.IPAddress}}' my_box")
+        return lab.n2.run(f"nsenter --net -t $(podman inspect -f '{{{{.State.Pid}}}}' other) {CURL} -m 2 {address}:8000", check=False)
+
+    is_in_mesh("my-box")
+    assert outside_calls(f"{N2}:8088")["name"] == "box" and neighbour_tries().returncode == 0
+    with lab.applied(STRICT):
+        assert outside_tries(f"{N2}:8088").returncode != 0 and neighbour_tries().returncode != 0
+        # As at boot: the container runs before anything captures it.
+        lab.n2.run("systemctl stop mesh-container@my_box")
+        for step in ("true", "podman stop my_box; podman start my_box"):
+            lab.n2.run(step)
+            eventually(lambda: lab.n2.succeeds(f"nsenter --net -t $(podman inspect -f '{{{{.State.Pid}}}}' my_box) {CURL} localhost:8000"), "it listens")
+            assert outside_tries(f"-m 2 {N2}:8088").returncode != 0 and neighbour_tries().returncode != 0
+        assert outside_calls(f"{N2}:8089")["name"] == "box", "other containers are as before"
+        lab.n2.run("systemctl start mesh-container@my_box")
+        is_in_mesh("my-box")
+        lab.n2.run(f"podman rm -f my_box; {run} --name my_box -p 8088:8000 {box}")
+        is_in_mesh("my-box")
+        assert outside_tries(f"{N2}:8088").returncode != 0
+        lab.n2.run("mesh-node detach --container my_box")
+        assert outside_calls(f"{N2}:8088")["name"] == "box" and "mesh_closed" not in lab.n2.text("nft list tables")
+    lab.n2.run(f"""mesh-node attach --container-label app=crate --service-account box --port 8000
+        for name in a b; do {run} --name crate-$name --label app=crate {box}; done""")
+    lab.n1.await_service("crate", 2)
+    is_in_mesh("crate")
+    lab.n2.run("podman kill crate-a")
+    lab.n1.await_service("crate", 1)
+    lab.n2.run("mesh-node detach --container-label app=crate; podman rm -af")
 
 
 def test_the_container_of_the_daemon_set(lab):

@@ -170,10 +170,11 @@ int cl_make_all_local(const struct sockaddr *own) {
   return code ? code : v6 ? other : 0;
 }
 
+int cl_enter_network(int namespace_fd) { return setns(namespace_fd, CLONE_NEWNET) < 0 ? -errno : 0; }
+
 int cl_join_network(int namespace_fd) {
   int code = open_door();
-  if (code) return code;
-  return setns(namespace_fd, CLONE_NEWNET) < 0 ? -errno : 0;
+  return code ? code : cl_enter_network(namespace_fd);
 }
 
 /// Adds or removes a route or rule. Finding it as wanted is no error.

@@ -12,6 +12,21 @@ enum Systemctl {
     UnitFacts(shown: try ChildProcess.output(of: ["systemctl", "show", unit]))
   }
 
+  static func facts(ofLoaded unit: String) throws -> UnitFacts {
+    let facts = try facts(of: unit)
+    guard facts["LoadState"] == "loaded" else {
+      throw CommandFailure("systemd has no unit \(unit); see: systemctl list-unit-files")
+    }
+    return facts
+  }
+
+  /// - Parameter instance: of one of the package's templates.
+  static func requirePackaged(_ instance: String) throws {
+    guard try property("LoadState", of: instance) != "loaded" else { return }
+    throw CommandFailure(
+      "systemd has no unit \(instance.prefix { $0 != "@" })@.service: install the mesh-node package, which has it")
+  }
+
   static func property(_ name: String, of unit: String) throws -> String {
     let output = try ChildProcess.output(of: ["systemctl", "show", "--value", "--property", name, unit])
     return String(output.split(separator: "\n").last ?? "")

@@ -1,88 +1,97 @@
 import Capture
-import Cluster
-import Glibc
-import Nodes
 
-/// Writes and removes the files that make a systemd service a workload.
+/// Writes and removes the files that make a systemd unit a workload.
 extension AttachedUnit {
-  func attach(_ options: Options) throws {
+  /// Asks systemd for the unit, and for the service that it starts.
+  mutating func resolve() throws -> UnitFacts {
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; start the application with: mesh-node run --capture host -- COMMAND")
     }
+    let facts = try Systemctl.facts(ofLoaded: unit)
+    guard kind != .service else { return facts }
+    guard let triggered = facts.triggeredService else {
+      throw CommandFailure("\(unit) starts no service, but \(facts["Triggers"]): attach the services themselves")
+    }
+    // Its name goes into files, like that of the unit.
+    _ = try AttachedUnit(triggered.replacing("@.", with: "."))
+    service = triggered
+    return facts
+  }
+
+  /// systemd shows only instances of a template.
+  private var shownService: String { isTemplate ? service.replacing("@.", with: "@mesh.") : service }
+
+  func attach(_ options: Options) throws {
     guard ControlGroup.mountPoint != nil else {
       throw CommandFailure("this host has no cgroup v2 hierarchy; capture by user: mesh-node run --capture host --user NAME")
     }
-    let facts = try Systemctl.facts(of: service)
-    guard facts["LoadState"] == "loaded" else {
-      throw CommandFailure("systemd has no unit \(service); see: systemctl list-unit-files --type service")
-    }
-    guard try Systemctl.property("LoadState", of: workloadService) == "loaded" else {
-      throw CommandFailure("systemd has no unit mesh-workload@.service: install the mesh-node package, which has it")
-    }
+    let facts = try Systemctl.facts(ofLoaded: shownService)
+    try Systemctl.requirePackaged(workloadService)
     if let obstacle = facts.obstacle { throw CommandFailure(obstacle) }
-    try requireOwnDropIn()
+    if let other = Self.all.first(where: { $0.name != name && $0.writtenPaths.contains(dropInPath) }) {
+      throw CommandFailure("\(service) is attached as \(other.unit) already; first: mesh-node detach \(other.unit)")
+    }
     var options = options
     options.slice = facts["Slice"]
+    options.resourceShares = facts.resourceShares
     options.nameServiceSwitch = NameServiceSwitch.replacement
     options.hidesNSCD = NameServiceSwitch.hasNSCD
-    try write(files(options))
+    let files = files(options)
+    if let path = files.keys.first(where: isForeign) {
+      throw CommandFailure("\(path) was not written by mesh-node: give it another name")
+    }
+    for path in writtenPaths where files[path] == nil { try UnitFile.remove(path) }
+    // First the options, by which `detach` finds the rest; last the drop-in, which puts the others to use.
+    let order = [optionsFile.path] + files.keys.filter { $0 != optionsFile.path && $0 != dropInPath } + [dropInPath]
+    for path in order { try UnitFile.write(files[path] ?? "", to: path) }
     try Systemctl.run("daemon-reload")
-    let loaded = try Systemctl.facts(of: service)
-    guard loaded["Slice"] == slice(below: options.slice) else {
+    if let problem = try problemOfLoaded(options) {
       try detach()
+      throw CommandFailure(problem)
+    }
+  }
+
+  private func problemOfLoaded(_ options: Options) throws -> String? {
+    let loaded = try Systemctl.facts(of: shownService)
+    guard loaded["Slice"] == slice(below: options.slice) else {
       let others = loaded["DropInPaths"].split(separator: " ").filter { $0 != dropInPath }.joined(separator: ", ")
-      throw CommandFailure(
-        "another drop-in keeps \(service) in \(loaded["Slice"]), where it is not captured; "
-          + "give the one with Slice= a name that sorts before mesh.conf, such as 10-slice.conf: \(others)")
+      return "another drop-in keeps \(service) in \(loaded["Slice"]), where it is not captured; "
+        + "give the one with Slice= a name that sorts before mesh.conf, such as 10-slice.conf: \(others)"
+    }
+    guard kind == .socket, options.failsClosed else { return nil }
+    let later = try Systemctl.property("Before", of: unit).split(separator: " ")
+    return later.first { ["sockets.target", "basic.target", "sysinit.target"].contains(String($0)) }.map {
+      "\(unit) is ordered before \($0), so it cannot wait for the node: attach it without --fail-closed"
     }
   }
 
+  /// A socket stays open meanwhile, and a timer's job is not interrupted.
   func restart() throws {
-    try Systemctl.run("restart", service)
+    switch kind {
+    case .service: try Systemctl.run("restart", service)
+    case .socket where !isTemplate: try Systemctl.run("try-restart", workloadService, service)
+    case .socket, .timer: try Systemctl.run("try-restart", workloadService)
+    }
+    if kind != .service { _ = try? Systemctl.run("start", workloadService, withdrawService) }
     guard try Systemctl.property("ActiveState", of: workloadService) == "active" else {
-      throw CommandFailure("\(service) runs, but is not captured yet; see: journalctl -u \(workloadService)")
+      throw CommandFailure("\(unit) runs, but is not captured yet; see: journalctl -u \(workloadService)")
     }
   }
 
-  /// The service keeps running, outside the mesh.
+  func requireAttached() throws {
+    guard !Self.all.contains(where: { $0.name == name }) else { return }
+    let attached = Self.all.map(\.name).joined(separator: ", ")
+    throw CommandFailure("\(unit) is not attached; \(attached.isEmpty ? "no unit is" : "these are: \(attached)")")
+  }
+
+  /// The unit keeps running, outside the mesh.
   func detach() throws {
-    guard Self.all.contains(self) else {
-      let attached = Self.all.map(\.name).joined(separator: ", ")
-      throw CommandFailure("\(service) is not attached; \(attached.isEmpty ? "no unit is" : "these are: \(attached)")")
-    }
-    try requireOwnDropIn()
     // First, or the service would be stopped with a workload that it requires.
-    try Self.remove(dropInPath)
+    for path in writtenPaths { try UnitFile.remove(path) }
     if Systemctl.isRunning {
       try Systemctl.run("daemon-reload")
       _ = try? Systemctl.run("stop", withdrawService, workloadService)
     }
-    for path in paths { try Self.remove(path) }
-    if Systemctl.isRunning { try Systemctl.run("daemon-reload") }
+    try UnitFile.remove(optionsFile.path)
   }
-
-  private func requireOwnDropIn() throws {
-    guard hasForeignDropIn else { return }
-    throw CommandFailure("\(dropInPath) was not written by mesh-node: give it another name")
-  }
-
-  private func write(_ files: [String: String]) throws {
-    umask(0o022)
-    for path in paths {
-      guard let text = files[path] else {
-        unlink(path)
-        continue
-      }
-      for directory in [Self.directory(of: Self.directory(of: path)), Self.directory(of: path)] { mkdir(directory, 0o755) }
-      try replaceFile(path, with: Array(text.utf8), mode: 0o644)
-    }
-  }
-
-  /// With its directory, when that is empty then.
-  private static func remove(_ path: String) throws {
-    guard unlink(path) == 0 || errno == ENOENT else { throw CommandFailure("cannot remove \(path): \(errorText(errno))") }
-    rmdir(directory(of: path))
-  }
-
-  private static func directory(of path: String) -> String { String(path[..<(path.lastIndex(of: "/") ?? path.endIndex)]) }
 }

@@ -1,49 +1,72 @@
 import Admin
 import Capture
 import Glibc
-import Nodes
-import Primitives
+import Networking
 
 extension Command {
   static let attach = Command(
-    "attach", .run, operands: "UNIT | --pid PID",
-    summary: "make a systemd service or a container a workload, without changing it",
+    "attach", .run, operands: "UNIT | --container NAME | --pid PID",
+    summary: "make a systemd unit or a container a workload, without changing it",
     discussion: """
-      For a UNIT it writes a drop-in: from its next start on, the service's connections and DNS queries are captured. The
-      unit's name is the default of --service.
-      With --pid it captures the network of a container, and runs until the container ends. Both need root.
+      For a service, socket or timer it writes drop-ins: from its next start on, the service's connections and DNS queries are
+      captured. Containers of podman and Docker are captured at once, and again after each restart. The name of the unit or
+      container is the default of --service; a socket's or container's ports are the default of --port.
+      With --pid it captures the network of a process, and runs until that ends. All need root.
       examples:
         mesh-node attach reviews --service-account reviews --version v2 --port 9080 --now
         mesh-node attach postgresql@15-main --service db --service-account db --port 5432 --protocol tcp --fail-closed
-        mesh-node attach --pid $(podman inspect -f '{{.State.Pid}}' web) --service web --service-account web --port 8000
+        mesh-node attach invoice.socket --service-account invoice --now
+        mesh-node attach --container web --service-account web
       """,
-    options: workloadOptions + [
-      .flag("now", "restart UNIT, if it runs"), .value("pid", "PID", "a process of the container"),
+    options: AttachOptions.all + ContainerSelector.options + [
+      .flag("now", "capture UNIT at once, which restarts a running service"),
+      .value("engine-socket", "FILE", "the socket of the container engine (default: Docker's or podman's)"),
+      .flag("foreground", "follow the containers in this process, instead of installing a unit that does"),
+      .value("pid", "PID", "a process whose network to capture"),
     ]
   ) { arguments in
-    guard arguments.operands.count == (arguments.value("pid") == nil ? 1 : 0) else {
-      throw UsageError("name one unit, or a container's process: mesh-node attach UNIT --port PORT")
+    let selectors = try ContainerSelector.all(in: arguments)
+    guard arguments.operands.count + selectors.count + arguments.allValues("pid").count == 1 else {
+      throw UsageError("name one unit, container or process: mesh-node attach UNIT --port PORT")
+    }
+    guard !selectors.isEmpty || !arguments.flag("foreground") && arguments.value("engine-socket") == nil else {
+      throw UsageError("--engine-socket and --foreground are for --container and --container-label")
     }
     try requireRoot(arguments)
-    return try arguments.operands.first.map { try attachUnit(AttachedUnit($0), arguments) } ?? attachContainer(arguments)
+    if let selector = selectors.first { return try attachContainers(AttachedContainers(selector), arguments) }
+    return try arguments.operands.first.map { try attachUnit(AttachedUnit($0), arguments) } ?? attachProcess(arguments)
   }
 
   static let detach = Command(
-    "detach", .run, operands: "UNIT... | --all", summary: "take attached systemd services out of the mesh",
+    "detach", .run, operands: "UNIT... | --container NAME | --all",
+    summary: "take attached units and containers out of the mesh",
     discussion: """
-      Withdraws the workloads and removes their drop-ins. The services keep running.
+      Withdraws the workloads and removes what attach has written. The applications keep running. It names the calls of the last
+      15 minutes that now fail.
       examples:
         mesh-node detach reviews
+        mesh-node detach --container web
         mesh-node detach --all
       """,
-    options: [.flag("all", "all attached units, and the rules and routes that a stopped node has left")]
+    options: ContainerSelector.options + [
+      .flag("all", "all attached units and containers, and the rules and routes that a stopped node has left")
+    ]
   ) { arguments in
     let isAll = arguments.flag("all")
-    guard isAll == arguments.operands.isEmpty else { throw UsageError("name the units to detach, or say --all") }
+    let selectors = try ContainerSelector.all(in: arguments)
+    guard isAll == (arguments.operands.isEmpty && selectors.isEmpty) else {
+      throw UsageError("name the units to detach, or say --all")
+    }
     try requireRoot(arguments)
     let units = isAll ? AttachedUnit.all : try arguments.operands.map { try AttachedUnit($0) }
+    let containers = isAll ? AttachedContainers.all : selectors.map(AttachedContainers.init)
+    for unit in units { try unit.requireAttached() }
+    for attached in containers { try attached.requireAttached() }
+    let broken = BrokenCalls(of: units.map(\.optionsFile) + containers.map(\.optionsFile), client: try? AdminClient(arguments))
     for unit in units { try unit.detach() }
-    var lines = units.map { "\($0.service) is detached" }
+    for attached in containers { try attached.detach() }
+    for warning in broken.warnings { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
+    var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()
       lines.append(isClean ? "no capture rules are left" : "the running node removes its rules with its last captured workload")
@@ -68,11 +91,6 @@ extension Command {
     return try report(["\(name): \(message)"], arguments)
   }
 
-  /// Those of `run` that are not about starting a command.
-  private static var workloadOptions: [CommandOption] {
-    Command.run.options.filter { !["capture", "cgroup", "user", "stop-timeout", "forward"].contains($0.name) }
-  }
-
   private static func requireRoot(_ arguments: Arguments) throws {
     guard geteuid() == 0 else { throw CommandFailure("only root can do this: sudo mesh-node \(arguments.command) …") }
   }
@@ -82,40 +100,59 @@ extension Command {
     return .done
   }
 
-  private static func attachUnit(_ unit: AttachedUnit, _ arguments: Arguments) throws -> ExitStatus {
-    let file = try ClusterFile.load(arguments)
-    guard let path = realpath(file.path, nil) else { throw CommandFailure("\(file.path): \(errorText(errno))") }
-    defer { free(path) }
-    let node = try file.chosenNode(arguments)
-    let place = ["--config=\(String(cString: path))", "--node=\(node.name)"]
-    let given = workloadOptions.flatMap { option in
-      arguments.flag(option.name) ? ["--\(option.name)"] : arguments.allValues(option.name).map { "--\(option.name)=\($0)" }
-    }
+  private static func attachUnit(_ named: AttachedUnit, _ arguments: Arguments) throws -> ExitStatus {
+    var unit = named
+    let facts = try unit.resolve()
+    let workload = try AttachOptions(arguments, defaults: ["--service=\(unit.serviceName)"] + socketDefaults(facts, arguments))
+    let request = workload.request
     var options = AttachedUnit.Options()
-    options.run = place + (arguments.value("service") == nil ? ["--service=\(unit.name.prefix { $0 != "@" })"] : []) + given
-    let request = try WorkloadRequest(Arguments(options.run, for: .run))
-    try request.validate(nodeAddress: node.address)
-    options.withdraw = place + ["--namespace=\(request.namespace)", request.workloadName]
+    options.run = workload.run
+    options.withdraw = workload.place + ["--namespace=\(request.namespace)", request.workloadName]
     options.failsClosed = try CaptureOptions(arguments).failsClosed
     try unit.attach(options)
-    var lines = ["\(unit.service) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
+    var lines = ["\(unit.unit) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
     if request.takesCallersForLocal {
       lines.append(
         "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")
     }
-    if arguments.flag("now"), try Systemctl.property("ActiveState", of: unit.service) == "active" {
-      Terminal.errorLine("restarting \(unit.service) …")
+    if arguments.flag("now"), try Systemctl.property("ActiveState", of: unit.unit) == "active" {
+      if unit.kind == .service { Terminal.errorLine("restarting \(unit.service) …") }
       try unit.restart()
-    } else {
+    } else if unit.kind == .service {
       lines.append("it is captured from its next start: systemctl restart \(unit.service)")
+    } else {
+      lines.append("it is captured from the next start of \(unit.unit) or its service; --now does it at once")
+    }
+    if let socket = facts["TriggeredBy"].split(separator: " ").first(where: { $0.hasSuffix(".socket") }), request.port != 0 {
+      lines.append("while it is stopped, no call of the mesh starts it; for that, detach it and attach \(socket)")
     }
     return try report(lines, arguments)
   }
 
-  private static func attachContainer(_ arguments: Arguments) throws -> ExitStatus {
+  /// A socket unit says where it listens. A health check that connects would keep its service running.
+  private static func socketDefaults(_ facts: UnitFacts, _ arguments: Arguments) -> [String] {
+    let wanted = arguments.value("port") == nil ? nil : (try? WorkloadRequest(arguments, defaultService: ""))?.port
+    guard let address = facts.listeners.first(where: { wanted == nil || $0.port == wanted })?.ip else { return [] }
+    let ports = facts.listeners.filter { $0.ip == address || $0.ip?.isUnspecified == true }.compactMap(\.port)
+    let hasCheck = ["health-path", "health-grpc", "health-exec"].contains { arguments.value($0) != nil }
+    return Set(ports).sorted().map { "--port=\($0)" } + (address.isUnspecified ? [] : ["--address=\(address)"])
+      + (hasCheck ? [] : ["--health-listening"])
+  }
+
+  private static func attachContainers(_ attached: AttachedContainers, _ arguments: Arguments) throws -> ExitStatus {
+    let socketPath = arguments.value("engine-socket")
+    let isForeground = arguments.flag("foreground")
+    // At boot the guard has to stand before the engine runs.
+    let known = isForeground ? socketPath.map { (ContainerEngine(socketPath: $0), [EngineContainer]()) } : nil
+    let (engine, containers) = try known ?? attached.findEngine(socketPath: socketPath)
+    let plan = try ContainerPlan(attached.selector, arguments, engine: engine, containers: containers)
+    return try isForeground ? ContainerFollower(plan).run() : report(attached.attach(plan, containers: containers), arguments)
+  }
+
+  private static func attachProcess(_ arguments: Arguments) throws -> ExitStatus {
     let options = try CaptureOptions(arguments)
     guard !options.failsClosed, !arguments.flag("now") else {
-      throw UsageError("--fail-closed and --now are for units; a container's connections wait while no node runs")
+      throw UsageError("--fail-closed and --now are not for --pid, whose rules last as long as this command")
     }
     let client = try AdminClient(arguments)
     var request = try WorkloadRequest(arguments)

@@ -24,7 +24,10 @@ const char *cl_private_network_name(void);
 /// redirected. `own` is also the source of connections of its family. Returns 0 or `-errno`.
 int cl_make_all_local(const struct sockaddr *own);
 
-/// Opens the socket of `cl_private_network_door`, then moves the calling thread into the network namespace behind a descriptor.
+/// Moves the calling thread into the network namespace behind a descriptor. Returns 0 or `-errno`.
+int cl_enter_network(int namespace_fd);
+
+/// The same, after opening the socket of `cl_private_network_door`.
 int cl_join_network(int namespace_fd);
 
 /// Adds or removes a route for a prefix through the loopback interface. In a table other than 0 (main) the prefix becomes local.

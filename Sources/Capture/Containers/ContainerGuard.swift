@@ -1,0 +1,57 @@
+import Networking
+
+/// The rules of `--fail-closed` for containers. They have no owner, and so hold while no process of the mesh runs.
+///
+/// An engine opens a container's ports before anybody can enter its network. So a gate on the host holds connections to every veth
+/// interface that it does not know, until each selected container has a seal in its own network. Both drop the SYN instead of
+/// refusing it: the client's next one finds the container captured.
+public struct ContainerGuard: Sendable {
+  private let tableName: String
+  private let ports: [UInt16]
+  private let exclusions: Exclusions
+
+  public init(_ selector: ContainerSelector, ports: [UInt16], exclusions: Exclusions) {
+    tableName = Self.tableName(selector)
+    self.ports = ports
+    self.exclusions = exclusions
+  }
+
+  private static func tableName(_ selector: ContainerSelector) -> String {
+    "mesh_closed_" + selector.instance.replacing(":", with: "/")
+  }
+
+  /// On bridges, it sees published ports, the host's own programs and neighbouring containers alike.
+  ///
+  /// - Parameter interfaces: their indexes, which unlike names and addresses are not reused.
+  func gate(admitting interfaces: Set<UInt32>) -> PacketTable {
+    let known = interfaces.isEmpty ? "" : "oif != { \(interfaces.sorted().map(String.init).joined(separator: ", ")) } "
+    let rules = ports.isEmpty ? [] : ["tcp dport \(Rule.set(ports)) \(Rule.newConnection) oifname \"veth*\" \(known)drop"]
+    return PacketTable(family: .bridge, name: tableName, isOwned: false, chains: [Chain("gate", .bridgePorts, rules)])
+  }
+
+  /// Lets pass only the connections that the rules of capture have led to the node.
+  var seal: PacketTable {
+    let inbound = Rule.inbound(to: ports, exclusions, ["\(Rule.newConnection) socket transparent 0 drop"])
+    var outbound = ["meta mark \(PrivateNetwork.mark) accept", "fib daddr type local accept"]
+    outbound += Rule.acceptOutbound(exclusions) + ["\(Rule.newConnection) drop"]
+    return PacketTable(
+      name: tableName, isOwned: false,
+      chains: [Chain("inbound", .beforeDelivery, inbound), Chain("outbound", .output, outbound)])
+  }
+
+  public func loadGate(admitting interfaces: Set<UInt32>, by host: Nftables) throws(CaptureError) {
+    try host.run(gate(admitting: interfaces).replacement)
+  }
+
+  public func hasGate(_ host: Nftables) -> Bool { (try? host.run("list table bridge \(tableName)")) != nil }
+
+  public func loadSeal(in network: NetworkNamespace) throws(CaptureError) { try network.nftables().run(seal.replacement) }
+
+  /// Removes the gate and all seals. Returns whether there was a gate.
+  @discardableResult
+  public static func lift(_ selector: ContainerSelector) -> Bool {
+    let name = tableName(selector)
+    for network in NetworkNamespace.others { _ = try? network.nftables().run("delete table inet \(name)") }
+    return (try? Nftables().run("delete table bridge \(name)")) != nil
+  }
+}

@@ -1,0 +1,46 @@
+import CLinux
+import Glibc
+
+/// The network namespace of a process.
+public struct NetworkNamespace: Sendable {
+  private static let ownPath = "/proc/thread-self/ns/net"
+
+  private let path: String
+  private let inode: ino_t
+
+  /// nil when the process has ended.
+  public init?(ofProcess process: pid_t) {
+    path = "/proc/\(process)/ns/net"
+    guard let status = SystemFile.status(path) else { return nil }
+    inode = status.st_ino
+  }
+
+  public var isOwn: Bool { SystemFile.status(Self.ownPath)?.st_ino == inode }
+
+  /// Each one that has a process, except that of the calling thread.
+  static var others: [NetworkNamespace] {
+    var seen: Set<ino_t> = []
+    return SystemFile.names(in: "/proc").compactMap { pid_t($0).flatMap(NetworkNamespace.init) }
+      .filter { seen.insert($0.inode).inserted && !$0.isOwn }
+  }
+
+  /// The indexes of the calling thread's network interfaces.
+  public static var ownInterfaces: Set<UInt32> {
+    guard let list = if_nameindex() else { return [] }
+    defer { if_freenameindex(list) }
+    return Set(sequence(first: list) { $0 + 1 }.lazy.map(\.pointee.if_index).prefix { $0 != 0 })
+  }
+
+  /// A session with its packet filter. The calling thread enters the namespace to open it, and returns.
+  func nftables() throws(CaptureError) -> Nftables {
+    let (own, other) = (open(Self.ownPath, O_RDONLY | O_CLOEXEC), open(path, O_RDONLY | O_CLOEXEC))
+    defer { for descriptor in [own, other] where descriptor >= 0 { close(descriptor) } }
+    let code = own < 0 || other < 0 ? -errno : cl_enter_network(other)
+    guard code == 0 else { throw CaptureError("enter \(path)", code: -code) }
+    defer {
+      let returned = cl_enter_network(own)
+      precondition(returned == 0, "a thread may return to the network that it came from")
+    }
+    return try Nftables()
+  }
+}

@@ -1,0 +1,28 @@
+/// An `EnvironmentFile=` whose variables hold the arguments of a unit's commands.
+public struct OptionsFile: Sendable {
+  private static let suffix = ".env"
+
+  public let path: String
+
+  init(named name: String, in directory: String) { path = "\(directory)/\(name)\(Self.suffix)" }
+
+  static func names(in directory: String) -> [String] {
+    SystemFile.names(in: directory).filter { $0.hasSuffix(suffix) }.map { String($0.dropLast(suffix.count)) }
+  }
+
+  /// systemd unquotes twice: when it reads the file, and when it splits the variable into arguments.
+  static func line(_ variable: String, _ arguments: [String]) -> String {
+    func escape(_ text: String, _ special: String) -> String {
+      text.unicodeScalars.map { special.unicodeScalars.contains($0) ? "\\\($0)" : String($0) }.joined()
+    }
+    let words = arguments.map { "'\(escape($0, #"\'"#))'" }
+    return "\(variable)=\"\(escape(words.joined(separator: " "), "\\\"$`"))\""
+  }
+
+  /// The service that the arguments name. Such names need no escapes.
+  public var service: (namespace: String, name: String)? {
+    let words = SystemFile.text(path)?.split(separator: "'") ?? []
+    func value(_ option: String) -> String? { words.last { $0.hasPrefix(option) }.map { String($0.dropFirst(option.count)) } }
+    return value("--service=").map { (value("--namespace=") ?? "default", $0) }
+  }
+}

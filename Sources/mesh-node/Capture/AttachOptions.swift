@@ -1,0 +1,32 @@
+import Admin
+import Glibc
+import Nodes
+import Primitives
+
+/// The options of `attach` that describe a workload, as a unit passes them on.
+struct AttachOptions {
+  /// Those of `run` that are not about starting a command.
+  static let all = Command.run.options.filter { !["capture", "cgroup", "user", "stop-timeout", "forward"].contains($0.name) }
+
+  /// The cluster file and the node.
+  let place: [String]
+  /// With `place`.
+  let run: [String]
+  let request: WorkloadRequest
+
+  /// - Parameter defaults: each like `--name=value`; it counts unless that option is given.
+  init(_ arguments: Arguments, defaults: [String]) throws {
+    let file = try ClusterFile.load(arguments)
+    guard let path = realpath(file.path, nil) else { throw CommandFailure("\(file.path): \(errorText(errno))") }
+    defer { free(path) }
+    let node = try file.chosenNode(arguments)
+    let given = Self.all.flatMap { option in
+      arguments.flag(option.name) ? ["--\(option.name)"] : arguments.allValues(option.name).map { "--\(option.name)=\($0)" }
+    }
+    let named = Set(given.map { $0.prefix { $0 != "=" } })
+    place = ["--config=\(String(cString: path))", "--node=\(node.name)"]
+    run = place + defaults.filter { !named.contains($0.prefix { $0 != "=" }) } + given
+    request = try WorkloadRequest(Arguments(run, for: .run))
+    try request.validate(nodeAddress: node.address)
+  }
+}

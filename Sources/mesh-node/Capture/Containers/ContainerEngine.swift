@@ -1,0 +1,68 @@
+import Capture
+import FoundationEssentials
+import Glibc
+import HTTPCodec
+import Networking
+
+/// A client of Docker's Engine API, which podman serves, too. It only reads. Paths carry no version, as no version is served by
+/// both old podman and new Docker.
+struct ContainerEngine {
+  static let docker = ContainerEngine(socketPath: "/run/docker.sock")
+  static let podman = ContainerEngine(socketPath: "/run/podman/podman.sock")
+  /// An engine answers for a container only when it has finished starting or stopping it.
+  private static let timeout: Duration = .seconds(30)
+
+  let socketPath: String
+
+  /// podman has no daemon.
+  var socketUnit: String? { socketPath == Self.podman.socketPath ? "podman.socket" : nil }
+
+  /// The stopped ones, too.
+  func containers(_ selector: ContainerSelector) throws -> [EngineContainer] {
+    guard let summaries: [EngineContainer.Summary] = try get("/containers/json?all=1") else {
+      throw failure("it has no /containers/json")
+    }
+    return try summaries.compactMap { summary in
+      guard let name = summary.name, selector.matches(name: name, labels: summary.labels ?? [:]) else { return nil }
+      guard summary.id.allSatisfy(\.isHexDigit) else { throw failure("the id of \(name) is not hexadecimal") }
+      // It may have been removed meanwhile.
+      return try get("/containers/\(summary.id)/json").map { EngineContainer(name: name, $0) }
+    }
+  }
+
+  /// Becomes readable when a container has started.
+  func startEvents() throws -> BlockingConnection {
+    // {"type":["container"],"event":["start"]}
+    try request("/events?filters=%7B%22type%22%3A%5B%22container%22%5D%2C%22event%22%3A%5B%22start%22%5D%7D")
+  }
+
+  /// nil for 404.
+  private func get<Value: Decodable>(_ target: String) throws -> Value? {
+    let connection = try request(target)
+    let response: HTTPResponse
+    do { response = try connection.readResponse(bodyBytesMax: CommandLineLimits.answerBytesMax) } catch {
+      throw failure("\(error)")
+    }
+    guard response.status != 404 else { return nil }
+    guard response.status == 200 else {
+      throw failure("status \(response.status): \(String(decoding: response.body.prefix(300), as: UTF8.self))")
+    }
+    do { return try JSONDecoder().decode(Value.self, from: Data(response.body)) } catch {
+      throw failure("its response to \(target) cannot be read: \(error)")
+    }
+  }
+
+  private func request(_ target: String) throws -> BlockingConnection {
+    do throws(BlockingConnection.Failure) {
+      let connection = try BlockingConnection(family: AF_UNIX, timeout: Self.timeout)
+      let code = SocketAddress.unix(path: socketPath).withSockaddr { connect(connection.descriptor, $0, $1) == 0 ? 0 : errno }
+      guard code == 0 else { throw .system(errno: code ?? ENAMETOOLONG) }
+      try connection.send(Array("GET \(target) HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".utf8))
+      return connection
+    } catch { throw failure("\(error)") }
+  }
+
+  private func failure(_ reason: String) -> CommandFailure {
+    CommandFailure("the container engine at \(socketPath): \(reason)")
+  }
+}
