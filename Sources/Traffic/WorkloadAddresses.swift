@@ -16,14 +16,18 @@ public final class WorkloadAddresses: Sendable {
     let port: UInt16
   }
 
+  /// The port differs from the place's where a container's is published.
+  private typealias Target = (workload: WorkloadIndex, port: UInt16)
+
   private let snapshot: MeshSnapshot
-  private let workloads: [Place: [WorkloadIndex]]
+  private let workloads: [Place: [Target]]
 
   public init(_ snapshot: MeshSnapshot) {
-    var workloads: [Place: [WorkloadIndex]] = [:]
+    var workloads: [Place: [Target]] = [:]
     for (index, facts) in snapshot.workloads.enumerated() {
+      let ports = facts.hostPorts.isEmpty ? PublishedPorts.all(in: facts.labels) : facts.hostPorts.map { ($0.port, $0.port) }
       for address in facts.nodeAddresses {
-        for port in facts.hostPorts { workloads[Place(address: address, port: port.port), default: []].append(index) }
+        for (outer, inner) in ports { workloads[Place(address: address, port: outer), default: []].append((index, inner)) }
       }
     }
     self.snapshot = snapshot
@@ -34,8 +38,8 @@ public final class WorkloadAddresses: Sendable {
   ///
   /// - Parameter address: in canonical text.
   public func match(_ address: String, port: UInt16, in table: TCPRouteTable) -> Match? {
-    guard let indices = workloads[Place(address: address, port: port)] else { return nil }
-    let matches = indices.compactMap { match(workload: $0, port: port, in: table) }
+    guard let targets = workloads[Place(address: address, port: port)] else { return nil }
+    let matches = targets.compactMap { match(workload: $0.workload, port: $0.port, in: table) }
     return matches.first(where: \.isHealthy) ?? matches.first
   }
 

@@ -18,11 +18,12 @@ import Testing
 
   @Test func `published ports come before exposed ones, and UDP is left out`() throws {
     let text = """
-      {"State": {"Pid": 0}, "Config": {"ExposedPorts": {"22/tcp": {}, "53/udp": {}, "80/tcp": {}}},
+      {"NetworkSettings": {"Ports": {"443/tcp": [{"HostIp": "::", "HostPort": "32768"}, {"HostIp": "127.0.0.1", "HostPort": "1"}]}},
+       "State": {"Pid": 0}, "Config": {"ExposedPorts": {"22/tcp": {}, "53/udp": {}, "80/tcp": {}}},
        "HostConfig": {"PortBindings": {"80/tcp": [{"HostIp": "", "HostPort": "8088"}], "443/tcp": [{"HostPort": ""}], "9/tcp": null}}}
       """
     let container = EngineContainer(name: "a", try JSONDecoder().decode(EngineContainer.Details.self, from: Data(text.utf8)))
-    #expect(container.ports == [80, 443, 22] && container.published == [8088: 80] && container.process == nil)
+    #expect(container.ports == [80, 443, 22] && container.published == [8088: 80, 32768: 443] && container.process == nil)
   }
 
   @Test func `the alias of a link is no name`() throws {

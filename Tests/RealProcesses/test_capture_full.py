@@ -148,6 +148,7 @@ def test_podman(lab):
     assert outside_calls(f"{N2}:8088")["name"] == "box" and neighbour_tries().returncode == 0
     with lab.applied(STRICT):
         assert outside_tries(f"{N2}:8088").returncode != 0 and neighbour_tries().returncode != 0
+        assert lab.n1.json(as_unit("web", f"{CURL} {N2}:8088"))["identity"] == "web"
         # As at boot: the container runs before anything captures it.
         lab.n2.run("systemctl stop mesh-container@my_box")
         for step in ("true", "podman stop my_box; podman start my_box"):

@@ -53,6 +53,14 @@ import Testing
     #expect(called(address, in: snapshot) == nil && called("10.0.0.2", in: snapshot) == nil)
   }
 
+  @Test func `a published port leads to the container's`() throws {
+    var container = try workload("db", on: 2, at: "127.115.0.2")
+    container.labels[PublishedPorts.label(ofHostPort: 8088)] = "6000"
+    container.labels[PublishedPorts.label(ofHostPort: 8089)] = "22"
+    let snapshot = try compile([container])
+    #expect([8088, 8089, 6000].map { called("10.0.0.2", $0, in: snapshot) } == ["10.0.0.2", nil, nil])
+  }
+
   @Test func `a VirtualService does not lead the call elsewhere`() throws {
     let route = """
       {apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: db},

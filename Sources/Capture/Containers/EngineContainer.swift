@@ -16,11 +16,14 @@ public struct EngineContainer: Sendable {
 
   /// `GET /containers/ID/json`
   public struct Details: Decodable {
-    private enum CodingKeys: String, CodingKey { case state = "State", config = "Config", hostConfig = "HostConfig" }
+    private enum CodingKeys: String, CodingKey {
+      case state = "State", config = "Config", hostConfig = "HostConfig", network = "NetworkSettings"
+    }
 
     fileprivate let state: State
     fileprivate let config: Ports?
     fileprivate let hostConfig: Ports?
+    fileprivate let network: Ports?
   }
 
   fileprivate struct State: Decodable {
@@ -31,10 +34,12 @@ public struct EngineContainer: Sendable {
 
   /// By keys like `80/tcp`.
   fileprivate struct Ports: Decodable {
-    private enum CodingKeys: String, CodingKey { case exposed = "ExposedPorts", bindings = "PortBindings" }
+    private enum CodingKeys: String, CodingKey { case exposed = "ExposedPorts", bindings = "PortBindings", actual = "Ports" }
 
     let exposed: [String: [String: String]?]?
     let bindings: [String: [[String: String]]?]?
+    /// While it runs, with the host ports that the engine has chosen.
+    let actual: [String: [[String: String]]?]?
   }
 
   public let name: String
@@ -42,17 +47,19 @@ public struct EngineContainer: Sendable {
   public let process: pid_t?
   /// Its published TCP ports, then those that it only exposes.
   public let ports: [UInt16]
-  /// The container's port, by the host's.
+  /// The container's port, by the host's. Ports that only one address of the host has are left out.
   public let published: [UInt16: UInt16]
 
   public init(name: String, _ details: Details) {
     func tcpPort(_ key: String) -> UInt16? { key.hasSuffix("/tcp") ? UInt16(key.dropLast("/tcp".count)) : nil }
     var published: [UInt16: UInt16] = [:]
     var bound: Set<UInt16> = []
-    for (key, bindings) in details.hostConfig?.bindings ?? [:] {
+    for (key, bindings) in [details.hostConfig?.bindings, details.network?.actual].compactMap(\.self).joined() {
       guard let port = tcpPort(key), let bindings, !bindings.isEmpty else { continue }
       bound.insert(port)
-      for outer in bindings.compactMap({ $0["HostPort"].flatMap { UInt16($0) } }) where outer != 0 { published[outer] = port }
+      for binding in bindings where ["", "0.0.0.0", "::"].contains(binding["HostIp"] ?? "") {
+        if let outer = binding["HostPort"].flatMap({ UInt16($0) }), outer != 0 { published[outer] = port }
+      }
     }
     self.name = name
     self.published = published

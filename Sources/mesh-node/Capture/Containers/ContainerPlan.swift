@@ -1,6 +1,7 @@
 import Admin
 import Capture
 import Networking
+import SnapshotModel
 
 /// What `attach --container` is to do, with the defaults that the engine's containers give.
 struct ContainerPlan {
@@ -51,7 +52,9 @@ struct ContainerPlan {
 
   /// Of `attach --pid`.
   func arguments(for container: EngineContainer) -> [String] {
-    arguments.filter { $0 != "--fail-closed" } + ["--name=\(workloadName(of: container))"]
+    let published = container.published.filter { request.ports.contains($0.value) }
+    return arguments.filter { $0 != "--fail-closed" } + ["--name=\(workloadName(of: container))"]
+      + published.map { "--label=\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
   }
 }
 
