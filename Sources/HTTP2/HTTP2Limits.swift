@@ -35,6 +35,8 @@ public struct HTTP2Limits: Hashable, Sendable {
   public var streamSendBuffer = 64 * 1024
   /// The same for all streams of a connection together.
   public var connectionSendBuffer = 1024 * 1024
+  /// The reset after an early response waits for a round trip. Other nodes need no such care.
+  public var delaysResetAfterResponse = true
 
   public init() {}
 
@@ -54,6 +56,7 @@ public struct HTTP2Limits: Hashable, Sendable {
     limits.message.headBytes += 128 * 32 + 12 * 1024
     limits.message.trailerBytes += 128 * 32
     limits.continuations += 1
+    limits.delaysResetAfterResponse = false
     return limits
   }()
 }

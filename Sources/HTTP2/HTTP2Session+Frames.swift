@@ -240,6 +240,9 @@ extension HTTP2Session {
     let number = withUnsafeBytes(of: payload) { UInt64(bigEndian: $0.loadUnaligned(as: UInt64.self)) }
     if number == Self.shutdownPing {
       if shutdown == .announced { finishShutdown() }
+    } else if role == .server, number >> 32 == Self.earlyResponsePing {
+      guard let stream = stream(Int32(truncatingIfNeeded: number)), stream.sendEnds, stream.pending == 0 else { return }
+      if !stream.messageHasEnded { endEarly(stream) }
     } else {
       events?.pongReceived(number, on: self)
     }
@@ -318,12 +321,26 @@ extension HTTP2Session {
   }
 
   /// A response that is complete before its request: the rest of the request is not wanted (RFC 9113 8.1). Tunnels go on.
+  ///
+  /// curl 7.88 drops a response that it reads together with that reset. So the reset waits for the answer to a PING, by which
+  /// time a short request has ended anyway.
   private func messageSent(_ id: Int32) {
     guard role == .server, let stream = stream(id), !stream.messageHasEnded, !stream.isExtendedConnect,
       stream.method != .connect
     else {
       return
     }
+    guard limits.delaysResetAfterResponse, stream.refusal == nil else { return endEarly(stream) }
+    // Neither the pong nor a reset by which the client stops sending is a flood.
+    controlFrames.give(1)
+    resets.give(1)
+    ping(Self.earlyResponsePing << 32 | UInt64(UInt32(bitPattern: id)))
+  }
+
+  /// The upper half of such a PING; the lower half is the stream.
+  private static let earlyResponsePing: UInt64 = 0x646F_6E65
+
+  private func endEarly(_ stream: HTTP2Stream) {
     check(nghttp2_submit_rst_stream(session, Self.noFlags, stream.id, HTTP2Code.noError.rawValue))
   }
 

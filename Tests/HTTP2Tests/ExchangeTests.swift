@@ -253,6 +253,17 @@ import Testing
     #expect(pair.client.seen == [.response(1, 413, ends: true), .closed(1, .noError, isNotProcessed: false)])
   }
 
+  @Test func `Such a response comes without the reset, which waits for a round trip`() throws {
+    let pair = Pair()
+    pair.server.recorder.onRequest = { stream, session in session.respond(stream, response(401), ends: true) }
+    _ = try #require(pair.client.session.request(request("POST /"), ends: false))
+    #expect(pair.server.take(pair.client.flush()) == nil)
+    #expect(pair.client.take(pair.server.flush()) == nil)
+    #expect(pair.client.seen == [.response(1, 401, ends: true)])
+    pair.run()
+    #expect(pair.client.seen.last == .closed(1, .noError, isNotProcessed: false))
+  }
+
   @Test func `A reset stream is cut for the peer, and silent for whoever reset it`() throws {
     let pair = Pair()
     let stream = try #require(pair.client.session.request(request("POST /"), ends: false))
