@@ -54,6 +54,18 @@ import Testing
     #expect(sessions.viewer(cookie: second.cookie, key: second.key, at: start + .seconds(3)) == nil)
   }
 
+  @Test mutating func `stored sessions keep their age, and end when the clock was set back`() throws {
+    var sessions = DashboardSessions()
+    let session = try open(&sessions)
+    let (then, hour): (UInt64, UInt64) = (1_800_000_000_000, 3_600_000)
+    func isOpen(at milliseconds: UInt64) -> Bool {
+      var next = DashboardSessions()
+      next.restore(sessions.stored(at: start, then), at: start, milliseconds)
+      return next.viewer(cookie: session.cookie, key: session.key, at: start)?.client.credentials.user == getuid()
+    }
+    #expect(isOpen(at: then + 11 * hour) && !isOpen(at: then + 13 * hour) && !isOpen(at: then - hour))
+  }
+
   private mutating func open(
     _ sessions: inout DashboardSessions, at now: ContinuousClock.Instant? = nil
   ) throws -> (cookie: String, key: String) {
@@ -133,6 +145,15 @@ extension ProcessTests {
       #expect(try page.file("/", host: "mesh.example:\(page.port)").status == 421)
       #expect(try page.ask("POST", "explain", body: "{}", more: ["origin: http://mesh.example"]).status == 403)
       #expect(try page.ask("GET", "config", more: ["sec-fetch-site: same-site"]).status == 403)
+      await cluster.stop()
+    }
+
+    @Test func `a session outlives a restart of its node`() async throws {
+      let cluster = try HostedCluster(nodes: 1)
+      let page = try Page(of: try await cluster.start("n1"))
+      await cluster.stop()
+      _ = try await cluster.start("n1")
+      #expect(try page.ask("GET", "config").status == 200)
       await cluster.stop()
     }
 

@@ -132,6 +132,24 @@ def test_the_map_shows_bookinfo_and_the_address_no_code(page):
     assert page.run("location.hash") == "#map"
 
 
+@pytest.mark.parametrize("size", [17, 50])
+def test_no_line_of_a_busy_map_passes_under_a_box(page, size):
+    calls = sorted({(i // 3, i) for i in range(1, size - 2)} | {(i, size - 3 - i % 2) for i in range(1, size - 5, 2)} | {(5, 0)})
+    shape = {"services": [["default", f"service-{i}", "service", ["v1"]] for i in range(size)], "calls": calls}
+    found = page.run("""Promise.all([import('./picture.js'), import('./plan.js')]).then(([{ picture }, { planned }]) => {
+      const plan = planned(picture(SHAPE, {})), path = document.createElementNS('http://www.w3.org/2000/svg', 'path')
+      const boxes = plan.spots.map((spot, i) => ({ ...plan.sizes[i], ...spot }))
+      const within = (x, y) => boxes.filter(box => x > box.x + 1 && x < box.x + box.width - 1 && y > box.y && y < box.y + box.height).length
+      const hidden = plan.lines.filter(line => {
+        path.setAttribute('d', line.path)
+        return Array.from({ length: 40 }, (_, i) => path.getPointAtLength(path.getTotalLength() * i / 40)).some(({ x, y }) => within(x, y))
+      })
+      return { hidden: hidden.length, overlaid: boxes.filter(box => within(box.x + 2, box.y + 1) > 1).length, boxes: boxes.length, height: plan.height }
+    })""".replace("SHAPE", json.dumps(shape)))
+    assert (found["hidden"], found["overlaid"], found["boxes"]) == (0, 0, size)
+    assert found["height"] > 500
+
+
 def test_every_view_is_drawn(page, pytestconfig):
     for view in VIEWS:
         show(page, view)
@@ -171,6 +189,22 @@ def test_a_weight_is_moved_by_one_change_and_undone_from_the_history(mesh, page)
     page.click(".back .main")
     page.wait("/is served by/.test(document.querySelector('.back')?.textContent)", "the way back to be served")
     assert "weight: 5\n" not in mesh.command("get", "virtualservice", "reviews", "-o", "yaml")
+
+
+def test_the_refusals_of_the_mesh_are_listed_by_caller(mesh, page, tmp_path):
+    policy = """apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {name: closed}
+spec: {selector: {matchLabels: {app: details}}}
+"""
+    (tmp_path / "closed.yaml").write_text(policy)
+    mesh.command("apply", "-f", str(tmp_path / "closed.yaml"))
+    try:
+        page.wait("/productpage → details.*denied by a policy/.test(document.querySelector('.refusals')?.textContent)", "the refusals on the map")
+        show(page, "service?name=default/details")
+        page.wait("document.querySelector('[aria-label=\"Refused by the mesh\"]')?.textContent.includes('default/productpage')", "their table")
+    finally:
+        mesh.command("delete", "authorizationpolicy", "closed")
 
 
 def test_a_dead_workload_is_seen(mesh, page):

@@ -1,11 +1,23 @@
+import Cluster
 import Networking
+import Primitives
 import Synchronization
 
 /// The sessions and the address of one node's dashboard.
 public final class Dashboard: Sendable {
   private let sessions = Mutex(DashboardSessions())
   private let place = Mutex<SocketAddress?>(nil)
+  private let storedAt = Mutex<ContinuousClock.Instant?>(nil)
+  private let sessionFile: String
+  private let clock: WallClock
   let review = ConfigurationReview()
+
+  /// - Parameter directory: the node's data directory.
+  init(directory: String, clock: WallClock) {
+    (sessionFile, self.clock) = ("\(directory)/dashboard-sessions", clock)
+    let stored = StoredSession.all(in: sessionFile)
+    sessions.withLock { $0.restore(stored, at: .now, clock.milliseconds()) }
+  }
 
   /// Where its server listens; nil when it could not.
   var address: SocketAddress? { place.withLock { $0 } }
@@ -30,11 +42,23 @@ public final class Dashboard: Sendable {
 
   func open(_ code: String) -> (cookie: String, key: String)? {
     var random = SystemRandomNumberGenerator()
-    return sessions.withLock { $0.open(code, at: .now, using: &random) }
+    guard let session = sessions.withLock({ $0.open(code, at: .now, using: &random) }) else { return nil }
+    store(unlessWithin: .zero)
+    return session
   }
 
   func viewer(cookie: String, key: String) -> DashboardViewer? {
-    sessions.withLock { $0.viewer(cookie: cookie, key: key, at: .now) }
+    guard let viewer = sessions.withLock({ $0.viewer(cookie: cookie, key: key, at: .now) }) else { return nil }
+    store(unlessWithin: DashboardLimits.storeInterval)
+    return viewer
+  }
+
+  private func store(unlessWithin interval: Duration) {
+    storedAt.withLock { last in
+      if let last, last.duration(to: .now) < interval { return }
+      last = .now
+      StoredSession.store(sessions.withLock { $0.stored(at: .now, clock.milliseconds()) }, in: sessionFile)
+    }
   }
 }
 

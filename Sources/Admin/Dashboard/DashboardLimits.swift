@@ -11,6 +11,8 @@ public enum DashboardLimits {
   /// Ends a session even while it is in use, so that a user who has lost access to the admin socket loses the page within a
   /// day.
   static let sessionLifetime: Duration = .seconds(24 * 3600)
+  /// Between two writes of the sessions' last use, which only has to be exact beside `idleMax`.
+  static let storeInterval: Duration = .seconds(600)
   /// Sessions, and codes that wait to be used, of all users of a host; the one that was used last longest ago gives way.
   static let sessionsMax = 64
   /// Objects whose difference one answer holds: more would not be read.

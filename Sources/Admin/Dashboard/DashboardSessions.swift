@@ -68,6 +68,29 @@ struct DashboardSessions {
     return session.viewer
   }
 
+  /// - Parameter milliseconds: `now`, since 1970.
+  func stored(at now: ContinuousClock.Instant, _ milliseconds: UInt64) -> [StoredSession] {
+    func time(_ instant: ContinuousClock.Instant) -> UInt64 {
+      milliseconds - min(milliseconds, UInt64(max(0, instant.duration(to: now).inMilliseconds)))
+    }
+    return sessions.filter { !$0.value.isOver(at: now) }.map { cookie, session in
+      let client = session.viewer.client
+      return StoredSession(
+        cookieHash: cookie, keyHash: session.key, process: client.credentials.process, user: client.credentials.user,
+        group: client.credentials.group, login: client.login, begun: time(session.begun), used: time(session.used))
+    }
+  }
+
+  /// Takes over the sessions of an earlier process. A session of the future has ended: the clock was set back, and its age is unknown.
+  mutating func restore(_ stored: [StoredSession], at now: ContinuousClock.Instant, _ milliseconds: UInt64) {
+    for one in stored.prefix(DashboardLimits.sessionsMax) where max(one.begun, one.used) <= milliseconds {
+      let client = AuditedClient(PeerCredentials(process: one.process, user: one.user, group: one.group), login: one.login)
+      sessions[one.cookieHash] = Session(
+        viewer: DashboardViewer(client: client), key: one.keyHash, begun: now - .milliseconds(milliseconds - one.begun),
+        used: now - .milliseconds(milliseconds - one.used))
+    }
+  }
+
   private static func secret(_ random: inout some RandomNumberGenerator) -> Secret {
     hexString((0..<16).map { _ in UInt8.random(in: .min ... .max, using: &random) })
   }

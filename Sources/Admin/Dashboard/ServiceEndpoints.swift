@@ -76,6 +76,10 @@ struct ServiceEndpoints {
         versions: versions.map { version in (version, counted.count { $0.version == version && $0.health == .healthy }) }))
   }
 
+  func count(of service: String, version: String) -> Int {
+    places[service]?.count { $0.version == version && $0.health != .leaving } ?? 0
+  }
+
   /// Services that lost their last endpoint with this node.
   func orphans(of node: NodeName) -> [String] {
     places.filter { _, places in

@@ -17,6 +17,9 @@ struct AuditedClient: Sendable {
     login = text.flatMap { parseDecimal($0.prefix { $0 != 0x0A }, max: UInt64(uid_t.max - 1)) }.map { uid_t($0) }
   }
 
+  /// As it was known earlier.
+  init(_ credentials: PeerCredentials, login: uid_t?) { (self.credentials, self.login) = (credentials, login) }
+
   var user: String { Self.name(of: credentials.user) }
 
   /// The user, and behind `sudo` also the one who has logged in.

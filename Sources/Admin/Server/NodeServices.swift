@@ -57,13 +57,15 @@ public struct NodeServices: Sendable {
 
 /// The caches and sessions that the admin API keeps between requests.
 public struct AdminState: Sendable {
-  public let dashboard = Dashboard()
+  public let dashboard: Dashboard
   let overview: OverviewCache
   let gatewayConditions = GatewayConditions()
 
   public init(
-    _ traffic: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher, clock: WallClock
+    _ traffic: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher, clock: WallClock,
+    directory: String
   ) {
+    dashboard = Dashboard(directory: directory, clock: clock)
     overview = OverviewCache(traffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
   }
 }

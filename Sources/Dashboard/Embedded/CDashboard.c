@@ -12,6 +12,9 @@ static const unsigned char app_js[] = {
 static const unsigned char chart_js[] = {
 #embed "../Page/chart.js"
 };
+static const unsigned char condition_js[] = {
+#embed "../Page/condition.js"
+};
 static const unsigned char config_js[] = {
 #embed "../Page/config.js"
 };
@@ -23,6 +26,9 @@ static const unsigned char dom_js[] = {
 };
 static const unsigned char finder_js[] = {
 #embed "../Page/finder.js"
+};
+static const unsigned char flowing_js[] = {
+#embed "../Page/flowing.js"
 };
 static const unsigned char format_js[] = {
 #embed "../Page/format.js"
@@ -85,6 +91,7 @@ static const dashboard_file files[] = {
     FILE_OF(map, js), FILE_OF(nodes, js), FILE_OF(panel, js), FILE_OF(parts, js),
     FILE_OF(picture, js), FILE_OF(place, js), FILE_OF(plan, js), FILE_OF(question, js),
     FILE_OF(service, js), FILE_OF(services, js), FILE_OF(state, js), FILE_OF(style, css),
+    FILE_OF(condition, js), FILE_OF(flowing, js),
 };
 
 size_t dashboard_file_count(void) { return sizeof files / sizeof *files; }

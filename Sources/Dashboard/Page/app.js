@@ -22,10 +22,13 @@ async function fetchAll(everything) {
   try {
     const wanted = view().needs(state.place.args).filter(([path, args, once]) => everything || !once || !(keyOf(path, args) in state.got))
     const [now, ...answers] = await Promise.all([ask('now'), ...wanted.map(([path, args, , body]) => ask(path, args, body))])
-    if (state.now && now.shape !== state.now.shape) state.got.shape = await ask('shape')
+    const numbers = answers[wanted.findIndex(([path]) => path === 'numbers')], known = answers[wanted.findIndex(([path]) => path === 'shape')] || state.got.shape
+    const shape = known && known.shape !== (numbers || now).shape ? await ask('shape') : known
+    if (numbers && shape && numbers.shape !== shape.shape) return // They are of two moments: the next turn asks again.
     if (state.now && now.revision !== state.now.revision) for (const key in state.got) if (/^(config|object|change)/.test(key)) delete state.got[key]
     state.now = now
     wanted.forEach(([path, args], i) => { state.got[keyOf(path, args)] = answers[i] })
+    if (shape && shape !== state.got.shape) { state.got.shape = shape; if (!numbers) delete state.got.numbers }
     state.lost = state.ended = null
   } catch (error) {
     if (error instanceof Ended) state.ended = true
@@ -66,7 +69,7 @@ function frame(content) {
 // Who has no session is told how to get one; the node says nothing else.
 const closed = () => h('main', { key: 'closed', class: 'closed' }, h('h1', { tabindex: -1 }, state.now ? 'Your session has ended' : 'Open this page from a terminal'),
   h('p', null, 'On the host of this node, type'), h('pre', null, h('code', null, `mesh-node dashboard${state.now ? ` --node ${state.now.node}` : ''}`)),
-  h('p', { class: 'sub' }, 'It opens this page for whoever may use the node. A session ends after twelve hours without a look, after a day, and when the node is restarted.'))
+  h('p', { class: 'sub' }, 'It opens this page for whoever may use the node. A session ends after twelve hours without a look, or after a day.'))
 
 let content = null, drawnAt = null
 function draw() {

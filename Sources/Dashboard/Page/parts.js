@@ -6,7 +6,7 @@ import { to } from './place.js'
 export const levels = ['', 'risk', 'broken']
 
 const shapes = {
-  lock: 'M5 7V5a3 3 0 0 1 6 0v2M4 7h8v6H4Z', open: 'M5 7V5a3 3 0 0 1 5.8-1M4 7h8v6H4Z', fine: 'm3.5 8.5 3 3 6-7',
+  lock: 'M5.5 7V5a2.5 2.5 0 0 1 5 0v2M4 7.5h8v5.5H4ZM5 9h6M5 10.3h6M5 11.6h6', open: 'M8.5 7.5V4a2.8 2.8 0 0 1 5.6 0v1.5M2 7.5h8V13H2Z', fine: 'm3.5 8.5 3 3 6-7',
   risk: 'M8 2.5 14.5 13.5H1.5ZM8 6.5v3.2M8 11.6v.2', broken: 'M8 1.8 14.2 8 8 14.2 1.8 8ZM8 5v3.6M8 10.6v.2', more: 'm4 6 4 4 4-4', on: 'M3 8h10M9 4l4 4-4 4', none: 'M4 8h8',
 }
 const drawn = {}

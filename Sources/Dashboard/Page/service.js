@@ -1,9 +1,11 @@
 // One service: how it does, what decides where its requests go, and the way to shift them between versions.
 import { ask } from './api.js'
 import { changeMarks, chart } from './chart.js'
+import { condition, figure, reasonOf, refusalsOf } from './condition.js'
 import { h } from './dom.js'
 import { lasting, percent, rate, time, when } from './format.js'
 import { badge, cautions, difference, icon, levels, objectLink, outcome, serviceLink, table } from './parts.js'
+import { callId } from './panel.js'
 import { read } from './picture.js'
 import { to } from './place.js'
 import { got, keep, keyOf, state } from './state.js'
@@ -17,26 +19,36 @@ export const service = {
       h('p', { class: 'empty' }, name || 'The address names none', '. It may have been withdrawn. ', h('a', { href: to('services') }, 'All services'))]
     const failed = s.failures.filter(isFailed), slow = s.failures.filter(one => !isFailed(one))
     const marks = changeMarks(s.changes), problems = state.now.problems.filter(problem => problem.service === s.id)
-    const one = (title, values, write, more = {}) => chart({ title, lines: [{ name: title, values, ...more }], write, marks, tall: true, ...s.series, ...more })
+    const own = read(state.got.shape).byId.get(s.id), { tone, words } = own ? condition(own, state.got.numbers) : { tone: s.level, words: 'New' }
+    const refused = refusalsOf(state.got.numbers, one => one.into === s.id || one.from === s.id), calls = s.isTCP ? 'Connections' : 'Requests'
+    const share = state.width < 1100 || s.isTCP ? 0.45 : 0.22
+    const one = (title, values, write, more = {}) => chart({ title, lines: [{ name: title, values, ...more }], write, marks, share, tall: true, ...s.series, ...more })
     return [
       h('div', { class: 'bar', key: 'bar' }, h('h1', { tabindex: -1 }, s.name), h('p', { class: 'hint' }, s.port ? `${s.host}:${s.port}` : s.host),
-        badge(s.level, ['Answers as usual', 'At risk', 'Requests fail'][s.level]),
-        h('a', { class: 'end', href: to('map', { focus: s.id }) }, 'On the map'), h('a', { href: to('ask', { url: `http://${s.name}${s.port ? `:${s.port}` : ''}/` }) }, 'Ask about a request')),
-      h('section', { class: 'charts', key: 'charts', 'aria-label': 'Last 15 minutes' },
-        one('Requests', s.series.rate, rate), one('Failures', s.series.failed, percent, { kind: 'failures', least: 5 }),
-        chart({ title: 'Time, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: time, marks, tall: true, ...s.series }),
-        one('Under way at once', s.series.busy, n => `${n < 10 ? n.toFixed(1) : Math.round(n)} requests`)),
+        badge(tone, words),
+        h('a', { class: 'end', href: to('map', { focus: s.id }) }, 'On the map'),
+        s.isTCP ? null : h('a', { href: to('ask', { url: `http://${s.name}${s.port ? `:${s.port}` : ''}/` }) }, 'Ask about a request')),
+      h('section', { class: `charts ${s.isTCP ? 'pair' : ''}`, key: 'charts', 'aria-label': 'Last 15 minutes' },
+        one(calls, s.series.rate, rate), one('Failures', s.series.failed, percent, { kind: 'failures', least: 5 }),
+        s.isTCP ? null : chart({ title: 'Time, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: time, marks, share,
+          tall: true, ...s.series }),
+        s.isTCP ? null : one('Under way at once', s.series.busy, n => `${n < 10 ? n.toFixed(1) : Math.round(n)} requests`)),
       h('section', { key: 'why', class: `why ${levels[s.level]}` },
-        problems.length || failed.length ? null : h('p', null, icon('fine'), 'No request failed in the last minutes.'),
+        problems.length || failed.length ? null : refused.length ? h('p', null, 'The mesh has refused calls in the last 15 minutes.')
+          : s.series.failed.some(Boolean) ? h('p', null, `${calls} have failed in the last 15 minutes.`) : h('p', null, icon('fine'), 'No call failed in the last 15 minutes.'),
         problems.map((problem, i) => h('p', { key: i }, icon('on'), h('a', { href: '#' + problem.link }, problem.text), ', ', lasting(problem.since))),
         requests('Latest requests that failed or were refused: ', failed), requests('Latest slow ones: ', slow)),
+      refused.length ? h('section', { key: 'refused' }, h('h2', null, 'Refused by the mesh'),
+        table('Refused by the mesh', ['Caller', 'Service', 'Reason', 'Detail', ['Last minute', 'number'], ['15 minutes', 'number']],
+          refused.map(one => ({ key: `${one.from} ${one.into} ${one.reason}`, level: one.minute ? 1 : 0,
+            cells: [one.from, one.into, reasonOf(one), h('code', { title: one.detail }, one.detail), one.minute, one.all] })))) : null,
       s.kind === 'service' ? versions(s) : null,
-      s.kind === 'service' ? h('section', { key: 'routes' }, h('h2', null, 'Routes in force'), routes(s)) : null,
+      s.kind === 'service' && !s.isTCP ? h('section', { key: 'routes' }, h('h2', null, 'Routes in force'), routes(s)) : null,
       s.endpoints.length ? h('section', { key: 'endpoints' }, h('h2', null, 'Endpoints'),
-        table('Endpoints', ['Endpoint', 'Version', 'Node', 'Reached by', 'Health', ['Requests', 'number'], ['Failures', 'number'], ['p99', 'number']],
+        table('Endpoints', ['Endpoint', 'Version', 'Node', 'Reached by', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
           s.endpoints.map(e => ({ key: e.address, level: e.level,
             cells: [h('code', null, e.address), e.version, h('a', { href: to('nodes', { node: e.node }) }, e.node), e.via, e.health, rate(e.rate), percent(e.failed),
-              time(e.p99)] })))) : null,
+              ...s.isTCP ? [] : [time(e.p99)]] })))) : null,
       h('div', { class: 'three', key: 'around' }, around(s),
         h('section', null, h('h2', null, 'Policies'),
           h('dl', { class: 'pairs' }, s.policies.map(p => h('div', { key: p.name }, h('dt', null, p.name),
@@ -65,7 +77,7 @@ function around(s) {
     calls.length ? h('ul', { class: 'rows' }, [...calls].sort((a, b) => mesh.shape.calls[a][end] - mesh.shape.calls[b][end]).slice(0, 12).map(i => {
       const other = mesh.services[mesh.shape.calls[i][end]], [all, failed, p99, , level] = numbers.calls[i]
       return h('li', { key: other.id, class: ['', 'risk', 'broken'][level] }, serviceLink(other.id, other.name), h('span', null, rate(all)),
-        h('span', null, level === 2 ? `${percent(failed)} fail` : time(p99)))
+        h('span', null, figure(numbers, callId(mesh, i), level, failed, p99)))
       }), calls.length > 12 ? h('li', null, h('a', { href: to('map', { focus: s.id }) }, `and ${calls.length - 12} more, on the map`)) : null) : h('p', { class: 'sub' }, none))
   return own ? [list('Called by', own.into, 0, 'Nobody in the last 15 minutes'), list('Calls', own.out, 1, 'Nobody in the last 15 minutes')] : null
 }
@@ -99,7 +111,8 @@ function versions(s) {
   const names = rule?.object?.startsWith('HTTPRoute') ? edit.backends || rule.split.map(part => part.version) : s.versions.map(v => v.name)
   const shared = rule?.split.some(part => names.includes(part.version)) // Else equal shares.
   const live = whole(Object.fromEntries(names.map(name => [name, shared ? rule.split.find(part => part.version === name)?.percent || 0 : 1])))
-  const weights = edit.weights || live, changed = names.some(name => weights[name] !== live[name]), several = names.length > 1
+  const weights = edit.weights || live, changed = names.some(name => weights[name] !== live[name]),
+    several = names.length > 1 && !s.isTCP // The weights that the page writes are those of HTTP routes.
   const question = weights => ({ service: s.id, origin: rule?.origin, weights })
   const look = async next => {
     keep(key, { ...edit, done: null, ...next })
@@ -126,12 +139,13 @@ function versions(s) {
     h('div', null, h('h2', null, 'Versions'), s.rules.length > 1 ? h('label', { class: 'sub' }, 'Weights in route ',
       h('select', { value: String(at), onchange: event => look({ asked: true, rule: Number(event.target.value), weights: undefined, backends: undefined }) },
         s.rules.map((r, i) => h('option', { key: i, value: i, selected: i === at }, r.name)))) : h('p', { class: 'sub' },
-        rule ? `Weights in route ${rule.name}` : several ? 'No route yet: moving a weight makes one' : names.length ? 'All requests go to the one version' : 'No workload is behind this service'),
+        rule ? `Weights in route ${rule.name}` : several ? 'No route yet: moving a weight makes one' : names.length > 1 ? 'Weights of connections are set by a tcp route'
+          : names.length ? 'All calls go to the one version' : 'No workload is behind this service'),
       table('Versions', ['Version', ['Gets now', 'number'], ['Endpoints up', 'number'], 'Weight'],
         names.map(name => {
           const v = s.versions.find(v => v.name === name)
           return { key: name, level: v && v.up < v.all ? 1 : 0,
-            cells: [name || 'no version', v ? percent(v.share) : '–', v ? `${v.up} of ${v.all}` : '–', several ? slider(name) : percent(100)] }
+            cells: [name || 'no version', v ? percent(v.share) : '–', v ? `${v.up} of ${v.all}` : '–', several ? slider(name) : names.length > 1 ? '–' : percent(100)] }
         }))),
     several ? h('div', { class: 'change' }, h('h2', null, changed ? 'This would change' : 'As configured'),
       h('div', { class: 'room' }, plan?.error ? h('p', { class: 'broken said-no' }, icon('broken'), plan.error) : (changed || rule) && plan?.diffs ? [cautions(plan), plan.diffs.map(difference)]

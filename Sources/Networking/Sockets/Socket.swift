@@ -91,6 +91,8 @@ public struct PeerCredentials: Hashable, Sendable {
   public var process: pid_t
   public var user: uid_t
   public var group: gid_t
+
+  public init(process: pid_t, user: uid_t, group: gid_t) { (self.process, self.user, self.group) = (process, user, group) }
 }
 
 // The calls themselves, also for those who keep a plain descriptor.

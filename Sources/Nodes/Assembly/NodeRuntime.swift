@@ -87,7 +87,8 @@ actor NodeRuntime {
 
     ownTraffic = TrafficRecorder(proxy: proxy, capture: snapshots.hostCapture, clock: clock)
     meshTraffic = TrafficCollection(cluster: cluster, system: system, clock: clock)
-    adminState = AdminState(meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock)
+    adminState = AdminState(
+      meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, directory: file.dataDirectory(of: node))
     modules = parts.modules(system, cluster, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [

@@ -3,7 +3,9 @@ import Consensus
 import HTTPCodec
 import Inspection
 import Membership
+import MeshActors
 import Primitives
+import Telemetry
 
 /// The state of the mesh, for the line on top of each view.
 struct MeshNow: Encodable {
@@ -46,9 +48,12 @@ struct MapPanel {
       nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate))
   }
 
-  /// `services`: namespace, name, `service`, `gateway` or `outside`, and versions. `calls`: from and to, as indices into them.
+  /// `services`: namespace, name, `service`, `gateway` or `outside`, versions, and for the address of a node's host that node.
+  /// `calls`: from and to, as indices into them.
   func shape() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
+    let members = node.cluster.view.members.filter { $0.state != .left }
+    let hosts = Dictionary(members.flatMap { member in member.hosts.all.map { ($0, member.name.string) } }) { min($0, $1) }
     return DashboardTable.answer(
       shape: overview.shape,
       [
@@ -63,6 +68,9 @@ struct MapPanel {
                 // A service without versions is shown with one unnamed version.
                 row.list { list in
                   for version in service.versions.isEmpty ? [""] : service.versions.map(\.name) { list.text(version) }
+                }
+                if service.party.kind == .outside, let host = hosts[AddressForm.unbracketed(service.party.name)] {
+                  row.text(host)
                 }
               }
             }
@@ -83,8 +91,9 @@ struct MapPanel {
   }
 
   /// In the order of the shape that they name. `calls`: requests a second, percent that fail, p99 in milliseconds, 0 where some travel in
-  /// the clear, else 2, and the level. `services`: level, requests a second, percent that fail, p99, endpoints that answer, all, and
-  /// percent by version.
+  /// the clear, else 2, and the level. `services`: level, requests a second, percent that fail, p99, endpoints that answer, all,
+  /// percent by version, and where some are down the same two counts by version. `refusals`: caller, service, reason, detail, the count
+  /// of the last minute and that of 15 minutes.
   func numbers() async -> HTTPResponse {
     let overview = await node.state.overview.overview()
     let (graph, health) = (overview.graph, overview.health)
@@ -115,10 +124,12 @@ struct MapPanel {
                 row.list { list in
                   for share in service.versions.isEmpty ? [100] : graph.shares(of: index) { list.number(share) }
                 }
+                if service.endpointsUp < service.endpoints { row.addEndpoints(of: service, overview.endpoints) }
               }
             }
           }
         ),
+        ("refusals", { table in for refusal in overview.traffic.refusals { table.add(refusal) } }),
       ])
   }
 }
@@ -128,5 +139,25 @@ extension DashboardTable {
     number(flow.rate)
     number(flow.numbers.failedShare * 100)
     number(flow.p99)
+  }
+
+  fileprivate mutating func addEndpoints(of service: MeshGraph.Service, _ endpoints: ServiceEndpoints) {
+    list { versions in
+      for version in service.versions {
+        versions.list { pair in
+          pair.whole(version.endpointsUp)
+          pair.whole(endpoints.count(of: service.party.id, version: version.name))
+        }
+      }
+    }
+  }
+
+  fileprivate mutating func add(_ refusal: RecentRefusal) {
+    list { row in
+      for text in [refusal.call.caller.id, refusal.call.service.id, refusal.call.reason.rawValue, refusal.detail] {
+        row.text(text)
+      }
+      for count in [refusal.lastMinute, refusal.count] { row.whole(Int(clamping: count)) }
+    }
   }
 }

@@ -45,6 +45,8 @@ struct ServiceView: Encodable {
   /// nil where it has none that is known.
   var port: UInt16?
   var level: Int
+  /// Its calls are connections, which have no status and no duration.
+  var isTCP: Bool
   var series: RecentSeries
   var changes: [MeshRecent.Change]
   var versions: [Version]
@@ -79,16 +81,23 @@ struct ServicePanel {
     return ServiceView(
       id: id, name: service.party.name, kind: "\(service.party.kind)", host: known?.host ?? service.party.name,
       port: known?.ports.first?.number ?? (service.party.kind == .gateway ? snapshot?.gateways.first?.port : nil),
-      level: overview.health.services[index].rawValue,
+      level: overview.health.services[index].rawValue, isTCP: Self.isTCP(known, numbers),
       series: RecentSeries(ofService: numbers, at: node.clock.milliseconds()),
       changes: changes(touching: service.party, overview.traffic.events),
       versions: zip(service.versions, shares).map { version, share in
         ServiceView.Version(
           name: version.name, share: DashboardTable.short(share), up: version.endpointsUp,
-          all: places.count { $0.version == version.name && $0.health != .leaving })
+          all: overview.endpoints.count(of: id, version: version.name))
       }, rules: await rules, endpoints: places.map { endpoint($0, of: id, received[$0.workload], overview) },
       policies: known.flatMap { service in snapshot.map { Self.policies(of: service, $0) } } ?? [],
       ignored: await ignored(known?.host), failures: await latest)
+  }
+
+  /// By its calls, or without any by its ports.
+  private static func isTCP(_ service: Service?, _ numbers: [CallNumbers]) -> Bool {
+    if numbers.contains(where: { $0.requests > 0 }) { return numbers.allSatisfy { $0.durations.percentile(0.5) == nil } }
+    guard let ports = service?.ports, !ports.isEmpty else { return false }
+    return ports.allSatisfy { !$0.protocol.isHTTP && $0.protocol != .auto }
   }
 
   private static func workloads(at places: [ServiceEndpoints.Place]) -> [NodeName: [String]] {
