@@ -494,6 +494,21 @@ def test_a_private_network_opens_no_port_on_the_host(lab):
         lab.n1.run("systemctl stop run-own")
 
 
+def test_adopt_attaches_what_it_has_planned(lab):
+    lab.n1.add_service("legacy", 8400)
+    plan = lab.n1.json("mesh-node adopt --name legacy=old -o json")
+    step = next(step for step in plan["steps"] if step["program"] == "legacy.service")
+    assert (step["service"], [port["number"] for port in step["ports"]], step["done"]) == ("old", [8400, 8401], False)
+    assert {"program": "web.service", "reason": "is attached already"} in plan["skipped"]
+    assert not lab.n1.succeeds("test -e /etc/mesh/workloads/legacy.env")
+    lab.n1.refuses("mesh-node adopt legacyy", "did you mean 'legacy'")
+    assert f"mesh-node {' '.join(step['arguments'])}" in lab.n1.text("mesh-node adopt legacy --name legacy=old --yes").splitlines()
+    assert lab.n1.json(f"{CURL} localhost:8400/via/api:9000")["identity"] == "old"
+    lab.n2.await_service("old", 2)
+    lab.n1.run("mesh-node detach legacy; systemctl stop legacy")
+    eventually(lambda: not dig(lab, "+short old"), "detach has ended the name")
+
+
 def test_mistakes_are_refused_and_change_nothing(lab):
     lab.n1.add_service("other", 8500)
     lab.n1.run("runuser -u games -g mesh -- mesh-node run --service free --capture host --port 8600 -- true")

@@ -175,6 +175,8 @@ private func istio(_ kind: String, _ name: String, _ spec: String) -> String {
     #expect(mesh.ask("all") == ["192.0.2.11", "192.0.2.12"] && mesh.ask("db-1.all") == ["192.0.2.12"])
     #expect(mesh.ask("_sql._tcp.db", .srv) == ["5432 db-0.db.\(Self.zone)."] && mesh.ask("_sql._tcp.all", .srv).count == 2)
     #expect(mesh.ask("12.2.0.192.in-addr.arpa", .ptr) == ["db-1.all.\(Self.zone)."])
+    let table = NameTable(mesh.snapshot.tcp[mesh.snapshot.localWorkloads[0].outbound], in: mesh.snapshot)
+    #expect([11, 12].map { table.headlessEndpoint(at: [192, 0, 2, $0], port: 5432)?.isPublishedUnready } == [false, true])
   }
 
   @Test func `every endpoint has a hostname of its own`() throws {

@@ -23,6 +23,10 @@ public struct ForgetServiceRequest: Codable, Sendable {
 struct AbsentServices {
   let node: NodeServices
 
+  /// The holder of the discovery role gives the address out again until it has heard that the last workload has gone.
+  private static let gossipDelay: Duration = .milliseconds(300)
+  private static let attemptsMax = 10
+
   func list() async throws -> [AbsentServiceInfo] {
     let snapshot = try await node.snapshot()
     return snapshot.names.unclaimed.sorted { $0.key < $1.key }.compactMap { host, address in
@@ -33,18 +37,23 @@ struct AbsentServices {
   }
 
   func forget(_ request: ForgetServiceRequest) async throws -> AdminAPI.Reply {
-    let snapshot = try await node.snapshot()
     let name = "\(request.name).\(request.namespace)"
-    let host = "\(name).svc.\(snapshot.settings.domain)"
-    if let service = snapshot.services.first(where: { $0.host == host }) {
-      let reason =
-        service.origin == .registration ? "has workloads; detach or stop them" : "is defined by an object; delete that"
-      throw AdminFailure(code: .conflict, message: "\(name) \(reason)")
+    for attempt in 0..<Self.attemptsMax {
+      let snapshot = try await node.snapshot()
+      let host = "\(name).svc.\(snapshot.settings.domain)"
+      if let service = snapshot.services.first(where: { $0.host == host }) {
+        throw service.origin == .registration
+          ? AdminFailure(code: .conflict, message: "\(name) has workloads; detach or stop them")
+          : AdminFailure(code: .invalid, message: "\(name) is defined by an object; delete that")
+      }
+      guard attempt > 0 || snapshot.names.unclaimed[host] != nil else {
+        throw AdminFailure(
+          code: .notFound, message: "the mesh has no name '\(name.prefix(130))'; see: mesh-node services absent")
+      }
+      try await ControlLog(node: node).commit(.freeAddresses([host], epoch: node.cluster.view.control.roles[.discovery].epoch))
+      try await Task.sleep(for: Self.gossipDelay)
+      if node.cluster.view.control.addresses[host] == nil { return ["message": "\(name) is no name of the mesh any more"] }
     }
-    guard snapshot.names.unclaimed[host] != nil else {
-      throw AdminFailure(code: .notFound, message: "the mesh has no name '\(name.prefix(130))'; see: mesh-node services absent")
-    }
-    try await ControlLog(node: node).commit(.freeAddresses([host], epoch: node.cluster.view.control.roles[.discovery].epoch))
-    return ["message": "\(name) is no name of the mesh any more"]
+    throw AdminFailure(code: .conflict, message: "the node with the discovery role still knows workloads of \(name); try again")
   }
 }

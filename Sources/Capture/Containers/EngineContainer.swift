@@ -43,6 +43,7 @@ public struct EngineContainer: Sendable {
   }
 
   public let name: String
+  public let labels: [String: String]
   /// nil while it is stopped.
   public let process: pid_t?
   /// Its published TCP ports, then those that it only exposes.
@@ -50,7 +51,7 @@ public struct EngineContainer: Sendable {
   /// The container's port, by the host's. Ports that only one address of the host has are left out.
   public let published: [UInt16: UInt16]
 
-  public init(name: String, _ details: Details) {
+  public init(name: String, labels: [String: String] = [:], _ details: Details) {
     func tcpPort(_ key: String) -> UInt16? { key.hasSuffix("/tcp") ? UInt16(key.dropLast("/tcp".count)) : nil }
     var published: [UInt16: UInt16] = [:]
     var bound: Set<UInt16> = []
@@ -62,6 +63,7 @@ public struct EngineContainer: Sendable {
       }
     }
     self.name = name
+    self.labels = labels
     self.published = published
     process = details.state.process > 0 ? details.state.process : nil
     ports = bound.sorted() + Set((details.config?.exposed ?? [:]).keys.compactMap(tcpPort)).subtracting(bound).sorted()

@@ -25,7 +25,7 @@ extension ClusterFile {
   }
 
   /// IP addresses of this host's interfaces.
-  private static func addressesOfThisHost() -> Set<String> {
+  public static func addressesOfThisHost() -> Set<String> {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard getifaddrs(&first) == 0 else { return [] }
     defer { freeifaddrs(first) }

@@ -8,6 +8,8 @@ public struct NameTable: Sendable {
     public let host: [UInt8]
     public let servicePort: UInt16
     public let key: UInt64
+    /// It is not healthy, and has its name by `publishNotReadyAddresses`: peers call it to become ready.
+    public let isPublishedUnready: Bool
     let targetPort: UInt16
     let isHealthy: Bool
   }
@@ -35,12 +37,15 @@ public struct NameTable: Sendable {
   private mutating func addEndpoints(of service: TCPService, port: UInt16, in snapshot: MeshSnapshot) {
     guard let cluster = service.routes.last?.destinations.first?.cluster else { return }
     var virtual: [String: [UInt8]] = [:]
-    for instance in snapshot.names.services[service.host]?.instances?.value.all ?? [] {
+    let instances = snapshot.names.services[service.host]?.instances?.value.all ?? []
+    let publishesAll = !instances.isEmpty && instances.allSatisfy(\.isReady)
+    for instance in instances {
       if let key = instance.workload?.key { virtual[key] = snapshot.names.virtualAddress(of: instance) }
     }
     for endpoint in snapshot.clusters[cluster].endpoints {
       let found = HeadlessEndpoint(
-        host: Array(service.host.utf8), servicePort: port, key: endpoint.key, targetPort: endpoint.port,
+        host: Array(service.host.utf8), servicePort: port, key: endpoint.key,
+        isPublishedUnready: publishesAll && endpoint.health != .healthy, targetPort: endpoint.port,
         isHealthy: endpoint.health == .healthy)
       let real = ServiceInstance.capturedAddress(among: [endpoint.address, endpoint.mesh?.address ?? ""])
       let own = endpoint.workload.flatMap { virtual[snapshot.workloads[$0].key] }

@@ -31,22 +31,13 @@ enum NetworkChecks {
   }
 
   static func lookup(of name: String) -> CheckResult {
-    var hints = addrinfo()
-    hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-    var list: UnsafeMutablePointer<addrinfo>?
-    let code = getaddrinfo(name, nil, &hints, &list)
-    guard code == 0, let list else {
+    do {
+      return .ok(.dns, "\(name) resolves to \(try IPAddress.lookUp(name).map { "\($0)" }.joined(separator: ", "))")
+    } catch {
       return .error(
-        .dns, "\(name) does not resolve: \(String(cString: gai_strerror(code)))", why: "it cannot be called by name",
+        .dns, error.message, why: "it cannot be called by name",
         fix: "check the name and the servers in /etc/resolv.conf; names of the mesh resolve only in captured workloads")
     }
-    defer { freeaddrinfo(list) }
-    let addresses = sequence(first: list.pointee) { $0.ai_next?.pointee }.map { entry in
-      var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-      getnameinfo(entry.ai_addr, entry.ai_addrlen, &text, socklen_t(NI_MAXHOST), nil, 0, NI_NUMERICHOST)
-      return String(decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
-    }
-    return .ok(.dns, "\(name) resolves to \(addresses.joined(separator: ", "))")
   }
 
   /// - Parameter severity: of a node that does not answer.

@@ -1,4 +1,5 @@
 import Admin
+import Glibc
 
 extension Command {
   /// `services absent` and `services forget NAME`.
@@ -22,5 +23,27 @@ extension Command {
     let reply = try AdminClient(arguments).call(AdminAPI.forgetService, request, timeout: .seconds(30))
     try show(reply, as: arguments.format) { [$0["message"] ?? "forgotten"] }
     return .done
+  }
+}
+
+extension AdminClient {
+  /// Ends the name of a service whose last workload was just detached. Returns a warning when the name stays.
+  func forgetDetached(_ name: String, in namespace: String) -> String? {
+    // The node takes a moment to drop the registration.
+    for _ in 0..<30 {
+      guard let all = try? call(AdminAPI.workloads) else { break }
+      if all.contains(where: { $0.namespace == namespace && $0.service == name && $0.health != "leaving" }) { return nil }
+      do {
+        _ = try call(AdminAPI.forgetService, ForgetServiceRequest(name: name, namespace: namespace), timeout: .seconds(5))
+        return nil
+      } catch {
+        let code = (error as? AdminFailure)?.code
+        if code == .notFound || code == .invalid { return nil }
+        guard code == .conflict else { break }
+        usleep(100_000)
+      }
+    }
+    return
+      "\(name) may still be a name of the mesh, which hides the site's own: mesh-node services forget \(name) -n \(namespace)"
   }
 }

@@ -62,10 +62,12 @@ extension Command {
     let containers = isAll ? AttachedContainers.all : selectors.map(AttachedContainers.init)
     for unit in units { try unit.requireAttached() }
     for attached in containers { try attached.requireAttached() }
-    let broken = BrokenCalls(of: units.map(\.optionsFile) + containers.map(\.optionsFile), client: try? AdminClient(arguments))
+    let (files, client) = (units.map(\.optionsFile) + containers.map(\.optionsFile), try? AdminClient(arguments))
+    let (broken, services) = (BrokenCalls(of: files, client: client), files.compactMap(\.service))
     for unit in units { try unit.detach() }
     for attached in containers { try attached.detach() }
-    for warning in broken.warnings { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
+    let kept = services.compactMap { client?.forgetDetached($0.name, in: $0.namespace) }
+    for warning in broken.warnings + kept { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
     var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()

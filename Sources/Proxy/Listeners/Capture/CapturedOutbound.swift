@@ -67,7 +67,7 @@ struct CapturedOutbound {
     var request = TCPRequest(host: Array(text.utf8), port: port, address: address.bytes)
     if let endpoint = names.headlessEndpoint(at: request.address, port: port) {
       (request.host, request.port) = (endpoint.host, endpoint.servicePort)
-      caller.pinnedEndpoint = endpoint.key
+      (caller.pinnedEndpoint, caller.callsWorkload) = (endpoint.key, endpoint.isPublishedUnready)
     }
     if let declared = TCPRouter.declaration(request, in: names.routes) { return (request, declared, false) }
     guard let match = worker.state.workloadAddresses.value.match(text, port: port, in: names.routes) else {

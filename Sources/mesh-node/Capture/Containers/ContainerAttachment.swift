@@ -20,9 +20,7 @@ extension AttachedContainers {
       if let unit = engine.socketUnit, Systemctl.isRunning, try Systemctl.property("LoadState", of: unit) == "loaded" {
         try Systemctl.run("start", unit)
       }
-      // The package podman-docker makes Docker's socket a link to podman's.
-      var status = stat()
-      guard lstat(engine.socketPath, &status) == 0, status.st_mode & S_IFMT == S_IFSOCK else { continue }
+      guard engine.hasSocket else { continue }
       do { found.append((engine, try engine.containers(selector))) } catch { failure = error }
     }
     let having = found.filter { !$0.containers.isEmpty }

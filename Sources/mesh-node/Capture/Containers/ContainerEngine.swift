@@ -17,16 +17,24 @@ struct ContainerEngine {
   /// podman has no daemon.
   var socketUnit: String? { socketPath == Self.podman.socketPath ? "podman.socket" : nil }
 
+  /// Not by a link: the package podman-docker makes Docker's socket one to podman's.
+  var hasSocket: Bool {
+    var status = stat()
+    return lstat(socketPath, &status) == 0 && status.st_mode & S_IFMT == S_IFSOCK
+  }
+
+  func containers(_ selector: ContainerSelector) throws -> [EngineContainer] { try containers(where: selector.matches) }
+
   /// The stopped ones, too.
-  func containers(_ selector: ContainerSelector) throws -> [EngineContainer] {
+  func containers(where isWanted: (_ name: String, _ labels: [String: String]) -> Bool) throws -> [EngineContainer] {
     guard let summaries: [EngineContainer.Summary] = try get("/containers/json?all=1") else {
       throw failure("it has no /containers/json")
     }
     return try summaries.compactMap { summary in
-      guard let name = summary.name, selector.matches(name: name, labels: summary.labels ?? [:]) else { return nil }
+      guard let name = summary.name, isWanted(name, summary.labels ?? [:]) else { return nil }
       guard summary.id.allSatisfy(\.isHexDigit) else { throw failure("the id of \(name) is not hexadecimal") }
       // It may have been removed meanwhile.
-      return try get("/containers/\(summary.id)/json").map { EngineContainer(name: name, $0) }
+      return try get("/containers/\(summary.id)/json").map { EngineContainer(name: name, labels: summary.labels ?? [:], $0) }
     }
   }
 

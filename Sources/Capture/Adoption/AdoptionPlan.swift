@@ -1,0 +1,47 @@
+/// The `attach` commands that bring a host's programs into the mesh.
+public struct AdoptionPlan: Encodable, Sendable {
+  public struct Port: Encodable, Hashable, Sendable {
+    public let number: UInt16
+    /// `auto`, `tcp` or `tls`
+    public let `protocol`: String
+  }
+
+  public struct Step: Encodable, Sendable {
+    public let kind: HostSurvey.Program.Kind
+    /// The unit or container.
+    public let program: String
+    /// Also the name of its service account.
+    public let service: String
+    public let ports: [Port]
+    /// Of `mesh-node`.
+    public let arguments: [String]
+    /// What would break, and why.
+    public let warnings: [String]
+    /// Whether the command has run and the workload is healthy.
+    public var done = false
+  }
+
+  public struct Skipped: Encodable, Sendable {
+    public let program: String
+    public let reason: String
+  }
+
+  /// In the order in which they are to run: servers before their callers.
+  public var steps: [Step] = []
+  public var skipped: [Skipped] = []
+  /// About the whole host.
+  public var warnings: [String] = []
+}
+
+/// What the operator has said about an adoption. Programs are named as `attach` names them, a service with or without `.service`.
+public struct AdoptionWishes: Sendable {
+  /// These and no others, also where the planner would skip them; empty: the planner chooses.
+  public var only: [String] = []
+  public var except: [String] = []
+  /// Service names, by program.
+  public var names: [String: String] = [:]
+  /// Further arguments of every command.
+  public var options: [String] = []
+
+  public init() {}
+}

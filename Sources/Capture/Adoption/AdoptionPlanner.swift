@@ -1,0 +1,282 @@
+import Networking
+import Primitives
+
+/// Decides which programs of a host become workloads, and how. Calls are to go where they went before, and a port on loopback stays
+/// out of the reach of other hosts.
+public struct AdoptionPlanner {
+  private typealias Program = HostSurvey.Program
+
+  private let survey: HostSurvey
+  private let wishes: AdoptionWishes
+  private let lookUp: (String) -> [IPAddress]
+
+  /// - Parameter lookUp: the addresses of a name for a program of the host that is not captured.
+  public init(_ survey: HostSurvey, _ wishes: AdoptionWishes, lookUp: @escaping (String) -> [IPAddress]) {
+    self.survey = survey
+    self.wishes = wishes
+    self.lookUp = lookUp
+  }
+
+  public func plan() throws(CaptureError) -> AdoptionPlan {
+    try checkWishes()
+    var plan = AdoptionPlan()
+    var chosen: [Program] = []
+    for program in survey.programs.sorted(by: { $0.id < $1.id }) where isConsidered(program) {
+      if let reason = reasonToSkip(program) {
+        plan.skipped.append(.init(program: program.id, reason: reason))
+      } else {
+        chosen.append(program)
+      }
+    }
+    var taken = Set(survey.workloads.filter { $0.node == survey.node }.map(\.app)).union(wishes.names.values)
+    let steps = chosen.map { program in
+      let name = name(of: program, among: chosen, taken: taken)
+      taken.insert(name.text)
+      return step(for: program, as: name.text, warnings: name.warnings)
+    }
+    plan.steps = steps.sorted { (Self.rank($0), $0.program) < (Self.rank($1), $1.program) }
+    plan.warnings = survey.gaps
+    if !survey.guards.isEmpty, !steps.isEmpty {
+      plan.warnings.append(
+        "\(Self.list(survey.guards)) may refuse calls of and to these programs at once; adopt all hosts before STRICT and policies"
+      )
+    }
+    return plan
+  }
+
+  private func checkWishes() throws(CaptureError) {
+    for word in wishes.only + wishes.except + wishes.names.keys.sorted()
+    where !survey.programs.contains(where: { $0.isCalled(word) }) {
+      let near = Spelling.nearest(to: word, among: survey.programs.map(\.attachName)).map { "; did you mean '\($0)'?" }
+      throw CaptureError("no unit or container '\(word.prefix(100))' is active on this host\(near ?? "")")
+    }
+    for name in wishes.names.values.sorted() {
+      guard !name.isEmpty, ServiceName.made(of: name) == name else {
+        throw CaptureError("'\(name.prefix(100))' is no name of a service: use lower-case letters, digits and '-'")
+      }
+      guard wishes.names.values.count(where: { $0 == name }) == 1 else {
+        throw CaptureError("two programs cannot both be '\(name)'; attach a second instance with its own --name or --version")
+      }
+    }
+  }
+
+  // MARK: Choosing
+
+  /// False for the many units that no operator would look for in the plan.
+  private func isConsidered(_ program: Program) -> Bool {
+    if !wishes.only.isEmpty { return isNamed(program) }
+    let software = KnownSoftware(program)
+    if software.belongsToMesh { return false }
+    if program.isAttached || program.kind == .container || !program.listeners.isEmpty { return true }
+    if program.kind == .process { return !program.servers.isEmpty }
+    return !software.belongsToHost && (program.kind == .service || program.isLocal)
+  }
+
+  private func isNamed(_ program: Program) -> Bool { wishes.only.contains(where: program.isCalled) }
+
+  private func reasonToSkip(_ program: Program) -> String? {
+    let software = KnownSoftware(program)
+    if program.isAttached { return "is attached already" }
+    if wishes.except.contains(where: program.isCalled) { return "is named by --except" }
+    if let obstacle = program.obstacle { return obstacle }
+    if software.belongsToMesh { return "is a part of the mesh" }
+    if program.kind == .process {
+      let ports = Set(program.listeners.compactMap(\.port)).sorted().map { "\($0)" }
+      return
+        "\(ports.isEmpty ? "makes calls" : "listens on \(Self.list(ports))") outside any service; start it with mesh-node run or exec"
+    }
+    if let other = substitute(for: program) { return "\(other.id) stands for it" }
+    if isNamed(program) { return nil }
+    if software.belongsToHost, program.kind != .container { return "belongs to the host, which must not depend on the mesh" }
+    if program.kind != .service || !ports(of: program).offered.isEmpty || !program.servers.isEmpty { return nil }
+    if software.isDataStore { return "listens on loopback only, where no call passes the mesh" }
+    let mayCall = program.isLocal || software.runsJobs || !program.listeners.isEmpty
+    return mayCall ? nil : "has no port and no connection; if it makes calls: mesh-node adopt \(program.attachName)"
+  }
+
+  /// A service and the socket or timer that starts it are one workload.
+  private func substitute(for program: Program) -> Program? {
+    func hasOwnPorts(_ service: Program, besides trigger: Program) -> Bool {
+      !Set(ports(of: service).offered).isSubset(of: ports(of: trigger).offered)
+    }
+    if program.kind == .service {
+      return survey.programs.first { other in
+        other.starts(program) && (other.isAttached || isConsidered(other) && !hasOwnPorts(program, besides: other))
+      }
+    }
+    return survey.programs.first { other in
+      if program.starts(other) { return other.isAttached || hasOwnPorts(other, besides: program) }
+      guard program.starts != nil, other.starts == program.starts, other.id != program.id else { return false }
+      let isFirst = (program.listeners.count, other.id) < (other.listeners.count, program.id)
+      return other.isAttached || isConsidered(other) && isFirst
+    }
+  }
+
+  // MARK: Ports
+
+  private struct Ports {
+    var offered: [UInt16] = []
+    /// Where the program listens, unless that is the node's address.
+    var address: IPAddress?
+    var onLoopback: [UInt16] = []
+    var onOtherAddresses: [UInt16] = []
+    var ephemeral: [UInt16] = []
+  }
+
+  private func ports(of program: Program) -> Ports {
+    func numbers(_ isWanted: (IPAddress) -> Bool) -> Set<UInt16> {
+      Set(program.listeners.filter { $0.ip.map(isWanted) == true }.compactMap(\.port))
+    }
+    func reachable(at address: IPAddress) -> Set<UInt16> {
+      numbers { program.kind == .container ? !$0.isLoopback : $0 == address || $0.isUnspecified && ($0.isV6 || !address.isV6) }
+    }
+    var ports = Ports()
+    let open = numbers { !$0.isLoopback }
+    // The first of those that have the most ports.
+    let bound = program.listeners.compactMap(\.ip) + survey.ownAddresses.filter { !$0.isV6 }.sorted { "\($0)" < "\($1)" }
+    let candidates = [survey.nodeAddress] + bound.filter { !$0.isLoopback && !$0.isUnspecified }
+    let best = candidates.max { reachable(at: $0).count < reachable(at: $1).count } ?? survey.nodeAddress
+    var offered = reachable(at: best)
+    ports.address = best == survey.nodeAddress ? nil : best
+    ports.onLoopback = numbers(\.isLoopback).subtracting(open).sorted()
+    ports.onOtherAddresses = open.subtracting(offered).sorted()
+    // A port in this range is taken as chosen by the kernel, unless the program has no other.
+    let drawn = offered.filter { survey.ephemeralPorts.contains($0) && $0 != Self.grpcPort }
+    if drawn.count < offered.count, program.kind != .socket {
+      ports.ephemeral = drawn.sorted()
+      offered.subtract(drawn)
+    }
+    ports.offered = offered.sorted()
+    return ports
+  }
+  private static let grpcPort: UInt16 = 50_051
+
+  // MARK: Names
+
+  /// A service hides the site's name, so the planner takes no name that leads elsewhere today, or to all ports of the host.
+  private func name(of program: Program, among chosen: [Program], taken: Set<String>) -> (text: String, warnings: [String]) {
+    let wished = wishes.names.first { program.isCalled($0.key) }?.value
+    var name = wished ?? program.defaultName
+    if wished == nil, taken.contains(name) || chosen.contains(where: { $0.id != program.id && $0.defaultName == name }) {
+      name = ServiceName.made(of: program.attachName)
+    }
+    var warnings: [String] = []
+    let offered = ports(of: program).offered
+    let host = ServiceName.made(of: survey.hostname.prefix { $0 != "." })
+    let addresses = offered.isEmpty ? [] : lookUp(name)
+    let isHostName = name == host && !offered.isEmpty
+    let leadsElsewhere = !addresses.isEmpty && !addresses.contains(where: survey.isOwn)
+    let today = isHostName ? "is this host's name" : "is the site's name of \(Self.list(addresses.map { "\($0)" }))"
+    if wished == nil, isHostName || leadsElsewhere {
+      warnings.append("\(name) \(today), so the service has another; to take it over: --name \(program.attachName)=\(name)")
+      name = ServiceName.made(of: "\(name)-\(isHostName ? "service" : host)")
+    } else if leadsElsewhere {
+      warnings.append("\(name) \(today): captured programs that call it come to this service instead")
+    } else if isHostName || !addresses.isEmpty {
+      let ports = Self.list(offered.map { "\($0)" })
+      warnings.append("\(name) is a name of this host: for captured programs it leads to \(ports) only, and to no other port")
+    }
+    let base = name
+    var number = 1
+    while wished == nil, taken.contains(name) {
+      number += 1
+      name = "\(base)-\(number)"
+    }
+    let others = Set(survey.workloads.filter { $0.app == name && $0.node != survey.node }.map(\.node)).sorted()
+    if !others.isEmpty {
+      let shares = offered.isEmpty ? "its identity" : "its identity, and the calls to that name"
+      warnings.append(
+        "shares \(shares) with \(name) of \(Self.list(others)); to keep them apart: --name \(program.attachName)=NAME")
+    }
+    return (name, warnings)
+  }
+
+  // MARK: Steps
+
+  private func step(for program: Program, as name: String, warnings: [String]) -> AdoptionPlan.Step {
+    let software = KnownSoftware(program)
+    let found = ports(of: program)
+    let ports = found.offered.map { AdoptionPlan.Port(number: $0, protocol: software.protocolName(of: $0) ?? "auto") }
+    var arguments = ["attach"] + (program.kind == .container ? ["--container"] : []) + [program.attachName]
+    arguments += ["--service", name, "--service-account", name]
+    for port in ports {
+      // A further port without a name speaks what the first speaks.
+      let portName =
+        port.protocol == ports[0].protocol ? "" : "\(port.protocol == "auto" ? "port" : port.protocol)-\(port.number)="
+      arguments += ["--port", "\(portName)\(port.number)"]
+    }
+    if let first = ports.first {
+      if first.protocol != "auto" { arguments += ["--protocol", first.protocol] }
+      if let address = found.address { arguments += ["--address", "\(address)"] }
+      // Servers log a check that connects and says nothing, and MariaDB blocks its host in the end.
+      if program.kind == .service { arguments.append("--health-listening") }
+    }
+    arguments += wishes.options + (program.kind == .container ? [] : ["--now"])
+    return AdoptionPlan.Step(
+      kind: program.kind, program: program.id, service: name, ports: ports, arguments: arguments,
+      warnings: restartWarnings(program) + warnings + portWarnings(program, found))
+  }
+
+  private func restartWarnings(_ program: Program) -> [String] {
+    guard program.kind == .service else { return [] }
+    var warnings: [String] = []
+    if !program.clients.isEmpty { warnings.append("its restart ends open connections of clients: \(program.clients.count)") }
+    if KnownSoftware(program).keepsDataInMemory { warnings.append("its restart loses the data that it has only in memory") }
+    if !program.dependents.isEmpty { warnings.append("systemd restarts \(Self.list(program.dependents)) with it") }
+    return warnings
+  }
+
+  private func portWarnings(_ program: Program, _ ports: Ports) -> [String] {
+    var warnings: [String] = []
+    func note(_ numbers: some Collection<UInt16>, _ text: (String) -> String) {
+      if !numbers.isEmpty { warnings.append(text(Self.list(numbers.sorted().map { "\($0)" }))) }
+    }
+    let unguarded = "outside the mesh, and open under STRICT"
+    note(ports.onLoopback) { "port \($0) is on loopback, and stays this host's own" }
+    note(ports.onOtherAddresses) { "port \($0) is at another address than the rest: it stays \(unguarded)" }
+    note(ports.ephemeral) { "port \($0) seems to be another at each start: it stays \(unguarded)" }
+    note(program.datagramPorts.filter { !survey.ephemeralPorts.contains($0) }) { "UDP port \($0) stays \(unguarded)" }
+    if KnownSoftware(program).opensPorts { warnings.append("the ports of its data connections stay \(unguarded)") }
+    let strangers = Set(program.clients.filter { !survey.isOwn($0) && !survey.meshAddresses.contains($0) }.map { "\($0)" })
+    if !strangers.isEmpty, program.kind != .container {
+      warnings.append("STRICT and ALLOW policies will refuse its clients outside the mesh: \(Self.list(strangers.sorted()))")
+    } else {
+      note(KnownSoftware.publicPorts.intersection(ports.offered)) {
+        "STRICT and ALLOW policies will refuse browsers at port \($0), unless they make an exception"
+      }
+    }
+    guard program.kind == .container else { return warnings }
+    note(Set(ports.offered).subtracting(program.publishedPorts)) {
+      "port \($0) is not published; all workloads of the mesh can call it, until a policy says otherwise"
+    }
+    if survey.programs.contains(where: { $0.kind == .container && $0.id != program.id }) {
+      warnings.append("it finds other containers by name only as services of the mesh, since the engine's DNS is not asked")
+    }
+    return warnings
+  }
+
+  /// Databases and brokers, other servers, web servers, then programs that only call.
+  private static func rank(_ step: AdoptionPlan.Step) -> Int {
+    if step.ports.isEmpty { return 3 }
+    if step.ports.contains(where: { KnownSoftware.publicPorts.contains($0.number) }) { return 2 }
+    return step.ports[0].protocol == "tcp" ? 0 : 1
+  }
+
+  private static func list(_ items: [String]) -> String {
+    let shown = 6
+    return items.prefix(shown).joined(separator: ", ") + (items.count > shown ? " and \(items.count - shown) more" : "")
+  }
+}
+
+extension HostSurvey.Program {
+  fileprivate var attachName: String { kind == .service ? String(id.dropLast(".service".count)) : id }
+  fileprivate var defaultName: String { KnownSoftware(self).name(isPackaged: !isLocal && kind != .container) }
+
+  fileprivate func isCalled(_ word: String) -> Bool { word == id || word == attachName }
+
+  /// Also the instances of a template.
+  fileprivate func starts(_ other: HostSurvey.Program) -> Bool {
+    guard let starts, other.kind == .service else { return false }
+    return starts == other.id || starts.hasSuffix("@.service") && other.id.hasPrefix(starts.dropLast(".service".count))
+  }
+}

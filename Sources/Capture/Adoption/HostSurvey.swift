@@ -1,0 +1,86 @@
+import Networking
+
+/// What runs on a host, and what the mesh has already: the input of `AdoptionPlanner`.
+public struct HostSurvey: Sendable {
+  /// A systemd unit, a container, or a process that is in neither.
+  public struct Program: Sendable {
+    public enum Kind: String, Codable, Sendable { case service, socket, timer, container, process }
+
+    public let kind: Kind
+    /// A unit's name with its suffix, a container's name, or `COMMAND[PID]`.
+    public let id: String
+    /// The name under which others know a container, such as that of its Compose service.
+    public var alias: String?
+    /// The service that a socket or timer starts.
+    public var starts: String?
+    /// Its unit file is the operator's, not a package's.
+    public var isLocal = false
+    public var isAttached = false
+    /// Why `attach` would refuse it.
+    public var obstacle: String?
+    /// Running services that systemd restarts with it.
+    public var dependents: [String] = []
+    /// TCP.
+    public var listeners: [SocketAddress] = []
+    /// Those of a container that the host passes on to it.
+    public var publishedPorts: Set<UInt16> = []
+    public var datagramPorts: Set<UInt16> = []
+    /// The other ends of its open connections: those that it has accepted, and those that it has made.
+    public var clients: [IPAddress] = []
+    public var servers: [SocketAddress] = []
+
+    public init(_ kind: Kind, _ id: String) {
+      self.kind = kind
+      self.id = id
+    }
+
+    /// Sorts its sockets into listeners, clients and servers.
+    public mutating func add(tcp: [KernelSocket], udp: [KernelSocket]) {
+      listeners += tcp.filter { $0.state == .listening }.map(\.local)
+      let ports = Set(listeners.map(\.port))
+      for socket in tcp where socket.state == .established {
+        if !ports.contains(socket.local.port) {
+          servers.append(socket.remote)
+        } else if let client = socket.remote.ip {
+          clients.append(client)
+        }
+      }
+      datagramPorts.formUnion(
+        udp.filter { $0.state == .unconnected && $0.local.ip?.isLoopback == false }.compactMap(\.local.port))
+    }
+  }
+
+  /// A workload of the namespace into which programs are adopted.
+  public struct Workload: Sendable {
+    public let app: String
+    public let node: String
+
+    public init(app: String, node: String) {
+      self.app = app
+      self.node = node
+    }
+  }
+
+  public let hostname: String
+  public let node: String
+  public let nodeAddress: IPAddress
+  public var programs: [Program] = []
+  /// Of this host's interfaces, and of all nodes.
+  public var ownAddresses: Set<IPAddress> = []
+  public var meshAddresses: Set<IPAddress> = []
+  /// The ports that the kernel chooses from for a program that names none.
+  public var ephemeralPorts: ClosedRange<UInt16> = 32_768...60_999
+  public var workloads: [Workload] = []
+  /// STRICT PeerAuthentications and AuthorizationPolicies that are in force, as `kind/name`.
+  public var guards: [String] = []
+  /// What could not be looked at.
+  public var gaps: [String] = []
+
+  public init(hostname: String, node: String, nodeAddress: IPAddress) {
+    self.hostname = hostname
+    self.node = node
+    self.nodeAddress = nodeAddress
+  }
+
+  func isOwn(_ address: IPAddress) -> Bool { address.isLoopback || address == nodeAddress || ownAddresses.contains(address) }
+}

@@ -1,0 +1,120 @@
+import Admin
+import Capture
+import Glibc
+import Networking
+import Nodes
+
+extension Command {
+  static let adopt = Command(
+    "adopt", .run, operands: "[PROGRAM...]", summary: "find the applications of this host, and attach them all",
+    discussion: """
+      Looks at the units, containers and sockets of this host, and prints an attach command for each application, with what
+      would break and why. It changes nothing without --yes, which runs the commands one after the other and restarts each
+      service once. A PROGRAM is a unit or a container; naming some adopts only those. It needs root and a running node.
+      examples:
+        mesh-node adopt
+        mesh-node adopt --name postgresql@15-main=db --except cron --yes
+      """,
+    options: [
+      .flag("yes", "run the commands"),
+      .value("name", "PROGRAM=NAME", "the name of its service and its account; repeatable"),
+      .value("except", "PROGRAM", "leave it as it is; repeatable"),
+      .value("namespace", short: "n", "NAME", "the namespace of the workloads (default: default)"),
+      .flag("fail-closed", "as for attach"),
+      .value("timeout", "TIME", "how long each application may take to become healthy (default: 2m)"),
+    ]
+  ) { arguments in
+    let (wishes, format) = (try AdoptionWishes(arguments), try arguments.format)
+    let timeout = try arguments.duration("timeout", default: .seconds(120))
+    guard geteuid() == 0 else { throw CommandFailure("only root sees the sockets of all programs: sudo mesh-node adopt") }
+    guard Systemctl.isRunning else {
+      throw CommandFailure("systemd does not run here; start each application with: mesh-node run --capture host -- COMMAND")
+    }
+    let node = try ClusterFile.load(arguments).chosenNode(arguments)
+    let surveyor = HostSurveyor(
+      client: try AdminClient(arguments), nodeAddress: IPAddress(node.address) ?? .any,
+      namespace: arguments.value("namespace") ?? "default")
+    var plan = try AdoptionPlanner(surveyor.survey(), wishes) { (try? IPAddress.lookUp($0)) ?? [] }.plan()
+    if format == .table { for line in plan.lines(isRun: arguments.flag("yes")) { Terminal.line(line) } }
+    defer { if format != .table { try? show(plan, as: format) { _ in [] } } }
+    guard arguments.flag("yes") else { return .done }
+    for (index, step) in plan.steps.enumerated() {
+      Terminal.errorLine("attaching \(step.program) as \(step.service) …")
+      try await step.run(surveyor, timeout: timeout)
+      plan.steps[index].done = true
+    }
+    if format == .table, !plan.steps.isEmpty { Terminal.line("adopted: \(plan.steps.map(\.service).joined(separator: ", "))") }
+    return .done
+  }
+}
+
+extension AdoptionWishes {
+  fileprivate init(_ arguments: Arguments) throws(UsageError) {
+    self.init()
+    only = arguments.operands
+    except = arguments.allValues("except")
+    for text in arguments.allValues("name") {
+      let parts = text.split(separator: "=")
+      guard parts.count == 2 else { throw UsageError("--name is PROGRAM=NAME, like postgresql@15-main=db, not '\(text)'") }
+      names[String(parts[0])] = String(parts[1])
+    }
+    options = ["namespace", "config", "node"].flatMap { name in arguments.value(name).map { ["--\(name)", $0] } ?? [] }
+    if arguments.flag("fail-closed") { options.append("--fail-closed") }
+  }
+}
+
+extension AdoptionPlan.Step {
+  /// Returns when the workload is healthy, so that no two applications are down at once.
+  fileprivate func run(_ surveyor: HostSurveyor, timeout: Duration) async throws {
+    let undo = "mesh-node detach \(kind == .container ? "--container " : "")\(program)"
+    do { try ChildProcess.output(of: ["/proc/self/exe"] + arguments) } catch let failure as CommandFailure {
+      let reason = failure.message.replacing("/proc/self/exe", with: "mesh-node")
+      throw CommandFailure("\(reason)the adoption has stopped; to go on without it: --except \(program)")
+    }
+    let deadline = ContinuousClock.now + timeout
+    while true {
+      let workload = try? surveyor.client.call(AdminAPI.workloads).first {
+        $0.node == surveyor.client.node && $0.namespace == surveyor.namespace && $0.serviceAccount == service
+      }
+      if workload?.health == "healthy" { return }
+      guard ContinuousClock.now < deadline else {
+        throw CommandFailure(
+          "\(program) is attached, but \(workload?.health ?? "not registered") after \(timeout), so the adoption has stopped\n"
+            + "see its log; mesh-node adopt --yes goes on with the rest, and this undoes it: \(undo)")
+      }
+      try await Task.sleep(for: .milliseconds(200))
+    }
+  }
+
+  /// For a shell.
+  fileprivate var commandLine: String {
+    let words = arguments.map { word in
+      let isPlain = !word.isEmpty && word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:=@/".contains($0)) }
+      return isPlain ? word : "'\(word.replacing("'", with: #"'\''"#))'"
+    }
+    return (["mesh-node"] + words).joined(separator: " ")
+  }
+}
+
+extension AdoptionPlan {
+  /// A shell script: all but the commands is a comment.
+  fileprivate func lines(isRun: Bool) -> [String] {
+    func comment(_ text: String, _ style: Terminal.Style = .dim) -> String {
+      Terminal.styled("# \(Terminal.clean(text))", style)
+    }
+    var lines: [String] = []
+    for step in steps {
+      let ports = step.ports.map { "\($0.number)/\($0.protocol)" }.joined(separator: ", ")
+      lines.append(
+        comment("\(step.program) becomes \(step.service), \(ports.isEmpty ? "which only makes calls" : "at \(ports)")", .bold))
+      lines += step.warnings.map { comment("  ! \($0)", .yellow) } + [Terminal.clean(step.commandLine), ""]
+    }
+    if !skipped.isEmpty {
+      lines += [comment("left as they are:", .bold)] + skipped.map { comment("  \($0.program): \($0.reason)") } + [""]
+    }
+    lines += warnings.map { comment("! \($0)", .yellow) }
+    if steps.isEmpty { return lines + [comment("there is nothing to attach")] }
+    return lines
+      + (isRun ? [] : [comment("nothing has changed; --yes runs these commands, which restart each running service once")])
+  }
+}

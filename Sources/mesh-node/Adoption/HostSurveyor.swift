@@ -1,0 +1,138 @@
+import Admin
+import Capture
+import Glibc
+import Networking
+import Nodes
+
+/// Asks systemd, /proc, the container engines and the node what runs on this host.
+struct HostSurveyor {
+  private typealias Program = HostSurvey.Program
+
+  let client: AdminClient
+  let nodeAddress: IPAddress
+  let namespace: String
+
+  /// Their processes hold the ports that containers publish.
+  private static let portHolders: Set<String> = ["conmon", "docker-proxy", "aardvark-dns"]
+
+  func survey() throws -> HostSurvey {
+    var survey = HostSurvey(
+      hostname: HostFile.text("/proc/sys/kernel/hostname") ?? "", node: client.node, nodeAddress: nodeAddress)
+    survey.ownAddresses = Set(ClusterFile.addressesOfThisHost().compactMap { IPAddress($0) })
+    let range = HostFile.text("/proc/sys/net/ipv4/ip_local_port_range")?.split(whereSeparator: \.isWhitespace) ?? []
+    if range.count == 2, let low = UInt16(range[0]), let high = UInt16(range[1]), low <= high {
+      survey.ephemeralPorts = low...high
+    }
+    try addMesh(to: &survey)
+    survey.programs = try unitsAndProcesses()
+    for engine in [ContainerEngine.docker, .podman] {
+      do { survey.programs += try containers(of: engine) } catch let failure as CommandFailure {
+        survey.gaps.append("the plan lacks containers: \(failure.message)")
+      }
+    }
+    return survey
+  }
+
+  private func addMesh(to survey: inout HostSurvey) throws {
+    let members = try client.call(AdminAPI.members)
+    survey.meshAddresses = Set(members.flatMap { [$0.address, $0.secondAddress ?? ""] }.compactMap { IPAddress($0) })
+    survey.workloads = try client.call(AdminAPI.workloads).filter { $0.namespace == namespace }
+      .map { HostSurvey.Workload(app: $0.service ?? $0.serviceAccount, node: $0.node) }
+    survey.guards = try client.objects("kind=PeerAuthentication,AuthorizationPolicy")
+      .filter {
+        [namespace, "istio-system"].contains($0.namespace) && ($0.kind != "PeerAuthentication" || $0.json.contains("STRICT"))
+      }
+      .map { "\($0.kind.lowercased())/\($0.name)" }
+  }
+
+  // MARK: Units
+
+  private func unitsAndProcesses() throws -> [Program] {
+    let shown = try ChildProcess.output(of: ["systemctl", "show", "*.service", "*.socket", "*.timer"])
+    let facts = Dictionary(shown.split(separator: "\n\n").map { UnitFacts(shown: String($0)) }.map { ($0["Id"], $0) }) {
+      first, _ in
+      first
+    }
+    let running = facts.filter { ["running", "listening", "waiting"].contains($0.value["SubState"]) }
+    let attached = Set(AttachedUnit.all.map(\.unit))
+    var unclaimed = ProcessSockets.all.filter { $0.pid != 1 && !Self.portHolders.contains($0.command) }
+    var programs: [Program] = []
+    for (id, unit) in running {
+      guard let kind = id.split(separator: ".").last.flatMap({ Program.Kind(rawValue: String($0)) }) else { continue }
+      var program = Program(kind, id)
+      program.isAttached = attached.contains(id)
+      program.isLocal = !["/lib/", "/usr/lib/", "/run/systemd/generator"].contains(where: unit["FragmentPath"].hasPrefix)
+      program.listeners = unit.listeners
+      if kind == .service {
+        // A user's own services and terminals are not those of user@.service.
+        let group = id.hasPrefix("user@") ? "" : unit["ControlGroup"]
+        let own = unclaimed.partition { !group.isEmpty && "\($0.controlGroup)/".hasPrefix("\(group)/") }
+        program.add(unclaimed[own...])
+        unclaimed.removeSubrange(own...)
+        let bound = ["RequiredBy", "BoundBy", "ConsistsOf"].flatMap { unit[$0[...]].split(separator: " ").map(String.init) }
+        program.dependents = Set(bound).filter { $0.hasSuffix(".service") && running[$0] != nil }.sorted()
+      } else {
+        program.starts = unit.triggeredService
+        guard program.starts != nil else { continue }
+      }
+      program.obstacle = Self.obstacle(unit) ?? (program.starts.map { facts[$0]?.obstacle } ?? unit.obstacle)
+      programs.append(program)
+    }
+    // The processes of one server share its sockets; those of an SSH session have none that is of interest.
+    let strays = Dictionary(grouping: unclaimed.filter { !["sshd", "sshd-session", "mesh-node"].contains($0.command) }) {
+      "\($0.controlGroup) \($0.command)"
+    }
+    for processes in strays.values {
+      guard let first = processes.min(by: { $0.pid < $1.pid }) else { continue }
+      var program = Program(.process, "\(first.command)[\(first.pid)]")
+      program.add(processes[...])
+      programs.append(program)
+    }
+    return programs
+  }
+
+  private static func obstacle(_ unit: UnitFacts) -> String? {
+    if unit["Transient"] == "yes" { return "is a transient unit, which no restart brings back" }
+    if unit["RefuseManualStop"] == "yes" { return "refuses a restart; attach it without --now, for its next start" }
+    do { _ = try AttachedUnit(unit["Id"]) } catch { return "\(error)" }
+    return nil
+  }
+
+  // MARK: Containers
+
+  private func containers(of engine: ContainerEngine) throws -> [Program] {
+    // podman answers only behind its socket unit, which is left as it was.
+    var started: String?
+    if let unit = engine.socketUnit, try Systemctl.property("LoadState", of: unit) == "loaded",
+      try Systemctl.property("ActiveState", of: unit) != "active"
+    {
+      try Systemctl.run("start", unit)
+      started = unit
+    }
+    defer { if let started { _ = try? Systemctl.run("stop", started) } }
+    guard engine.hasSocket else { return [] }
+    let attached = AttachedContainers.all.map(\.selector)
+    var networks: [UInt64: String] = [:]
+    return try engine.containers { _, _ in true }.sorted { $0.name < $1.name }.compactMap { container in
+      guard let process = container.process else { return nil }
+      var program = Program(.container, container.name)
+      program.alias = container.labels["com.docker.compose.service"]
+      program.publishedPorts = Set(container.published.values)
+      program.isAttached = attached.contains { $0.matches(name: container.name, labels: container.labels) }
+      program.obstacle = ContainerPlan.obstacle(container)
+      guard program.obstacle == nil, let network = ProcessSockets.inode(ofLink: "/proc/\(process)/ns/net", kind: "net") else {
+        return program
+      }
+      if let first = networks[network] { program.obstacle = "shares the network of \(first), and is one workload with it" }
+      networks[network] = networks[network] ?? container.name
+      program.add(tcp: ProcessSockets.tables("tcp", of: "\(process)"), udp: ProcessSockets.tables("udp", of: "\(process)"))
+      return program
+    }
+  }
+}
+
+extension HostSurvey.Program {
+  fileprivate mutating func add(_ processes: ArraySlice<ProcessSockets>) {
+    add(tcp: Array(Set(processes.flatMap(\.tcp))), udp: Array(Set(processes.flatMap(\.udp))))
+  }
+}

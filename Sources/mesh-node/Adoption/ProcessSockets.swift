@@ -1,0 +1,60 @@
+import Cluster
+import Glibc
+import Networking
+
+/// A process of this host with the TCP and UDP sockets that it has in the host's network.
+struct ProcessSockets {
+  let pid: pid_t
+  let command: String
+  /// Below the root of cgroup v2.
+  let controlGroup: String
+  let tcp: [KernelSocket]
+  let udp: [KernelSocket]
+
+  /// A line has some 150 bytes, so this is more than a million sockets.
+  private static let tableBytesMax = 256 << 20
+
+  /// Those that have any.
+  static var all: [ProcessSockets] {
+    func byInode(_ transport: String) -> [UInt64: KernelSocket] {
+      Dictionary(tables(transport, of: "self").map { ($0.inode, $0) }) { first, _ in first }
+    }
+    let (tcp, udp) = (byInode("tcp"), byInode("udp"))
+    return names(in: "/proc").compactMap { name in
+      guard let pid = pid_t(name), pid != getpid() else { return nil }
+      let inodes = Set(names(in: "/proc/\(pid)/fd").compactMap { inode(ofLink: "/proc/\(pid)/fd/\($0)", kind: "socket") })
+      guard inodes.contains(where: { tcp[$0] != nil || udp[$0] != nil }) else { return nil }
+      let group = HostFile.lines("/proc/\(pid)/cgroup")?.first { $0.hasPrefix("0::") }?.dropFirst(3) ?? ""
+      return ProcessSockets(
+        pid: pid, command: HostFile.text("/proc/\(pid)/comm") ?? "", controlGroup: String(group),
+        tcp: inodes.compactMap { tcp[$0] }, udp: inodes.compactMap { udp[$0] })
+    }
+  }
+
+  /// The sockets of both families in the network of a process.
+  static func tables(_ transport: String, of process: String) -> [KernelSocket] {
+    [transport, transport + "6"].flatMap { file -> [KernelSocket] in
+      let text = (try? readFile("/proc/\(process)/net/\(file)", bytesMax: tableBytesMax)) ?? []
+      return text.split(separator: 0x0A).compactMap(KernelSocket.init)
+    }
+  }
+
+  /// Of a link like `socket:[4711]`.
+  static func inode(ofLink path: String, kind: String) -> UInt64? {
+    var target = [CChar](repeating: 0, count: 64)
+    let count = readlink(path, &target, target.count)
+    let text = String(decoding: target.prefix(max(0, count)).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    return text.hasPrefix("\(kind):[") ? UInt64(text.dropFirst(kind.count + 2).dropLast()) : nil
+  }
+
+  private static func names(in path: String) -> [String] {
+    guard let directory = opendir(path) else { return [] }
+    defer { closedir(directory) }
+    var names: [String] = []
+    while let entry = readdir(directory) {
+      let start = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
+      names.append(String(cString: start.assumingMemoryBound(to: CChar.self)))
+    }
+    return names
+  }
+}
