@@ -163,9 +163,11 @@ extension AdminClient {
     return try call(AdminAPI.withdraw, body, timeout: .seconds(15))["message"] ?? "withdrawn"
   }
 
-  /// Throws when this user may not reach the socket, running node or not.
+  /// Whether this user may not reach the socket, running node or not.
+  var isForbidden: Bool { access(socketPath, W_OK) != 0 && errno == EACCES }
+
   func requirePermission(for command: String) throws {
-    guard access(socketPath, W_OK) != 0, errno == EACCES else { return }
+    guard isForbidden else { return }
     throw CommandFailure(
       """
       \(HostUser.current) may not use the admin socket of node \(node), \(socketPath)
