@@ -198,6 +198,7 @@ final class SmallHTTPConnection: EventHandler {
   private var output: [UInt8] = []
   private var written = 0
   private var isAnswering = false
+  private var hasClientEnded = false
   private var closesWhenWritten = false
   private var closeAction: (@Sendable () -> Void)?
   private var writtenAction: ((Bool) -> Void)?
@@ -269,6 +270,10 @@ final class SmallHTTPConnection: EventHandler {
         reader.receive(chunk[..<count])
         answerIfWhole()
       case .wouldBlock: return
+      case .endOfStream where isAnswering && closeAction == nil:
+        // A half-closed client still gets its response, but no stream, which would have nothing to end it.
+        if !exchange(&hasClientEnded, with: true) { closeUnlessRead() }
+        return
       case .endOfStream, .failed: return close()
       }
     }
@@ -297,6 +302,7 @@ final class SmallHTTPConnection: EventHandler {
   }
 
   func onClose(_ action: @escaping @Sendable () -> Void) {
+    if hasClientEnded { close() }
     if registration == nil { action() } else { closeAction = action }
   }
 
@@ -311,6 +317,7 @@ final class SmallHTTPConnection: EventHandler {
   func whenWritten(_ action: @escaping (Bool) -> Void) {
     guard registration != nil, backlog > 0 else { return action(registration != nil) }
     writtenAction = action
+    if let deadline { loop.cancel(deadline) }
     deadline = loop.schedule(after: ServerLimits.requestTimeout) { [weak self] in self?.close() }
   }
 

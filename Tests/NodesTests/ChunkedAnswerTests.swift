@@ -47,10 +47,11 @@ import Testing
     }
   }
 
-  @Test func `a client of HTTP/1.0 gets the parts without chunks`() throws {
+  @Test func `a half-closed client of HTTP/1.0 gets the parts without chunks`() throws {
     try serve(parts: 2) { port, _ in
       let client = try RawClient("127.0.0.1", port)
       client.send("GET / HTTP/1.0\r\n\r\n")
+      client.shutDownSending()
       var bytes: [UInt8] = []
       while let more = client.receive() { bytes += more }
       let isWhole = bytes.elementsEqual(
