@@ -1,4 +1,5 @@
 import Primitives
+import Telemetry
 import Testing
 
 @testable import Inspection
@@ -36,6 +37,20 @@ import Testing
     }
 
     var health: MeshHealth { MeshHealth(MeshGraph(services, calls), facts) }
+  }
+
+  @Test(arguments: [(RefusedCall.Reason.denied, UInt16(0), 1), (.filterFailed, 503, 1), (.denied, 500, 2)])
+  func `refused calls are not blamed on the service, and its own failures are`(
+    reason: RefusedCall.Reason, status: UInt16, problems: Int
+  ) {
+    var (mesh, counts, history) = (Mesh(), RefusalCounts(), RefusalHistory())
+    mesh.call("reviews", "ratings", 10, failures: 10, fault: CallFault(flags: [], status: status))
+    let parties = ["reviews", "ratings"].map { RefusedCall.Party(namespace: "default", name: $0) }
+    counts.add(RefusedCall(from: parties[0], to: parties[1], reason), count: 40, detail: "")
+    history.add(counts, at: Self.now)
+    mesh.facts.refusals = history.recent(at: Self.now)
+    #expect(mesh.health.problems.count == problems)
+    #expect(mesh.health.problems.first?.text.contains("calls from reviews to ratings") == true)
   }
 
   @Test func `a mesh at work has nothing to say`() {

@@ -222,9 +222,7 @@ public struct MeshHealth: Sendable {
       }
       var flow = CallFlow()
       for line in graph.services[service].callers where lines[line] == .failing { flow.add(graph.lines[line].flow) }
-      // The caller's node sees a denied connection as one that failed. The sentence about the refusal says why.
-      let denied = facts.refusals.filter { $0.call.service.id == party.id && $0.call.reason == .denied }
-      if flow.fault?.status == 0, denied.reduce(0, { $0 &+ $1.lastMinute }) > flow.minute.failures / 2 { continue }
+      if areRefusals(flow, at: service) { continue }
       let change = change(before: flow.failingSince)
       let after = change.map { ", since revision \($0.revision)" } ?? ""
       say(
@@ -244,14 +242,25 @@ public struct MeshHealth: Sendable {
     }
   }
 
+  /// Callers' nodes count some refusals as failures of the service, which has never seen these calls.
+  private func areRefusals(_ flow: CallFlow, at service: Int) -> Bool {
+    let reasons: [RefusedCall.Reason] = flow.fault?.status == 0 ? [.denied, .noRoute] : [.registryOnly, .filterFailed]
+    let refused = facts.refusals.filter { reasons.contains($0.call.reason) && index(of: $0.call.service) == service }
+    return refused.reduce(0) { $0 &+ $1.lastMinute } > flow.minute.failures / 2
+  }
+
+  private func index(of party: RefusedCall.Party) -> Int? {
+    graph.index(of: party.isInMesh ? party.id : "outside/\(party.name)")
+  }
+
   /// - Parameter place: among the problems. Refusals stand before failing calls, which they often cause.
   private mutating func judgeRefusals(insertingAt place: Int) {
     let (findings, first) = (RefusalFinding.all(in: facts.refusals), problems.count)
     for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
-      let service = graph.index(of: finding.service.id)
+      let service = index(of: finding.service)
       say(
         finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
-        service == nil ? "map" : Self.link("service", "name", finding.service.id), service: service)
+        service.map { Self.link("service", "name", graph.services[$0].party.id) } ?? "map", service: service)
     }
     let more = findings.dropFirst(InspectionLimits.refusalProblemsMax)
     if let level = more.first?.level {
@@ -262,7 +271,7 @@ public struct MeshHealth: Sendable {
     problems.removeSubrange(grave)
     problems.insert(contentsOf: moved, at: place)
     for refusal in facts.refusals where refusal.lastMinute > 0 {
-      guard let service = graph.index(of: refusal.call.service.id) else { continue }
+      guard let service = index(of: refusal.call.service) else { continue }
       let (level, caller) = (RefusalFinding.level(of: refusal), graph.index(of: refusal.call.caller.id))
       services[service] = max(services[service], level)
       for line in graph.services[service].callers where graph.lines[line].from == caller {
