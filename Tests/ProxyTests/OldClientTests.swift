@@ -70,10 +70,11 @@ import Testing
   @Test func `without Host the called address is the authority, and an outbound port has none`() async throws {
     let check = "OPTIONS / HTTP/1.0\r\n\r\n"
     let origin = Origin.text("here")
-    var mesh = TestMesh.database([TestMesh.endpoint(closedPort())])
-    let reviews = mesh.cluster("reviews", endpoints: [TestMesh.endpoint(origin.port, key: 2)])
-    mesh.clusters?.append(reviews)
-    mesh.routes = [TestMesh.route(TestMesh.forward((1, 1)))]
+    var mesh = Self.mesh(origin)
+    let route = TCPRoute(origin: nil, destinations: [WeightedDestination(cluster: 0, clusterName: "c", weight: 1)])
+    let service = TCPService(host: mesh.cluster().host, protocol: .http, address: [], routes: [route])
+    let hosts = NameIndex([(Array("reviews".utf8), 0)])
+    mesh.tcp = [TCPRouteTable(ports: [TCPRouteTable.PortTable(port: 80, services: [service], hosts: hosts, serverNames: [])])]
     func status(at kind: ProxyListener.Kind, _ request: String) async throws -> Int? {
       try await mesh.serve(kind) { TestClient(port: $0).request(request)?.status }.0
     }
