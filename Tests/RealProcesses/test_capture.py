@@ -85,13 +85,17 @@ def test_outside_hosts_and_other_programs_are_as_before(lab):
 
 def test_calls_by_address_go_to_that_workload_by_mutual_tls(lab):
     elsewhere = ("VirtualService", "api", {"hosts": ["api"], "http": [{"directResponse": {"status": 418}}]})
-    with lab.applied(STRICT, DENY_SECRET, elsewhere):
+    with lab.applied(STRICT, elsewhere):
         assert web_calls(lab, f"{N2}:9000") == {"name": "api", "client": N1, "identity": "web"}
         assert lab.n1.json(as_unit("web", greeting(N2, 9001))) == {"name": "api", "client": N1}
-        assert "403" in web_tries(lab, f"{N2}:9000/secret").stdout
+        with lab.applied(DENY_SECRET):
+            assert "403" in web_tries(lab, f"{N2}:9000/secret").stdout
         assert "418" in web_tries(lab, "api:9000").stdout
         assert web_calls(lab, f"{N1}:8000")["identity"] == "web"
         assert is_refused(lab.n1.run(f"{CURL} {N2}:9000", check=False)), "a program that is not captured"
+        lab.n2.register("ill", "--port 7200 --health-exec false --user nobody --capture host -- python3 /opt/app.py ill 7200")
+        eventually(lambda: '"identity": "web"' in web_tries(lab, f"{N2}:7200").stdout, "a workload that is not healthy is called")
+        lab.n2.run("systemctl stop run-ill")
 
 
 def test_connect_ends_as_without_capture(lab):

@@ -38,7 +38,8 @@ final class SYNQueueReader: EventHandler, TimerHandler {
   private func read() {
     for _ in 0..<ProxyLimits.acceptsPerTurn {
       guard let syn = open?.queue.next() else { return }
-      port.hold(syn)
+      // During a reload the next process may accept the socket, and the server would get a second connection that stays empty.
+      if DescriptorStore.shared.isFrozen { syn.decide(.accept) } else { port.hold(syn) }
     }
     // More may wait, and no edge will come for those.
     timer = loop.schedule(after: .zero, self)
