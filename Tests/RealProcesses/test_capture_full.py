@@ -80,6 +80,13 @@ def test_databases_with_their_own_units(lab):
             assert not lab.n1.succeeds(f"runuser -u www-data -- {client}")
             shell(f"{CURL} {N2}:15020/metrics | grep ^istio_tcp_connections_opened | grep {service}-v1 | grep web-v1 | grep mutual_tls")
             lab.n2.run(f"systemctl stop {unit}")
+        # As it was set up without the mesh: by address, after a server that is down, and for the application's host alone.
+        lab.n2.run(f"""cd /etc/postgresql/15/main; echo "listen_addresses = '*'" >conf.d/site.conf
+            printf '%s\\n' 'local all all peer' 'host all all {N1}/32 scram-sha-256' >pg_hba.conf
+            mesh-node attach postgresql@15-main --service pg --port 5432 --protocol tcp; systemctl start postgresql@15-main""")
+        lab.n1.await_service("pg")
+        assert lab.n1.text(as_unit("web", f"psql -At postgres://shop:shop@{OUTSIDE},{N2}/postgres -c 'select inet_client_addr()'")) == N1
+        lab.n2.run("systemctl stop postgresql@15-main")
 
 
 def test_resolved_and_nscd(lab):

@@ -52,7 +52,7 @@ enum FirewallChecks {
   private static func dropping(_ chain: Chain, _ ports: MeshPorts) -> CheckResult? {
     guard chain.hook == "input" || chain.hook == "output", chain.policy == "drop" else { return nil }
     let rules = (try? ChildProcess.output(of: ["nft", "list", "table", chain.family, chain.table])) ?? ""
-    let numbers = Set(rules.split { !$0.isNumber }.compactMap { UInt16($0) })
+    let numbers = Set(words(reachedFrom: chain.name, in: rules).compactMap { UInt16($0) })
     guard let port = [ports.mesh, ports.link].first(where: { !numbers.contains($0) }) else { return nil }
     let isInput = chain.hook == "input"
     let hasProfile = rules.contains("chain ufw") && (ports.mesh, ports.link) == (MeshPorts().mesh, MeshPorts().link)
@@ -61,6 +61,21 @@ enum FirewallChecks {
       why: isInput ? "other nodes may not reach this one" : "this node may not reach the others",
       fix: "accept TCP \(ports.mesh), TCP \(ports.link) and UDP \(ports.link) \(isInput ? "from" : "to") them"
         + (hasProfile ? ": ufw allow \(isInput ? "" : "out ")mesh-node" : ""))
+  }
+
+  /// Of a chain, the chains that it leads to, and the table's sets, which are listed first.
+  private static func words(reachedFrom start: String, in table: String) -> [Substring] {
+    let blocks = table.split(separator: "\n\tchain ")
+    func name(_ block: Substring) -> Substring { block.prefix { !$0.isWhitespace } }
+    var unvisited = Dictionary(blocks.dropFirst().map { (name($0), $0) }) { first, _ in first }
+    var pending = blocks.prefix(1) + [unvisited.removeValue(forKey: start[...]) ?? ""]
+    var words: [Substring] = []
+    while let block = pending.popLast() {
+      let found = block.split { $0.isWhitespace || $0 == "," }
+      pending += found.compactMap { unvisited.removeValue(forKey: $0) }
+      words += found.flatMap { $0.split { !$0.isNumber } }
+    }
+    return words
   }
 
   private static func blockingCapture(_ chains: [Chain]) -> [CheckResult] {
