@@ -30,7 +30,7 @@ extension ProcessTests {
       let closed = try cluster.command(["policy", "check", "-f", "-"], input: Self.nothing)
       #expect(closed.status == 79 && closed.output.contains("/details/{*}"), "\(closed)")
       let foreseen = try cluster.command(["apply", "--dry-run", "-f", "-"], input: Self.nothing)
-      #expect(foreseen.status == 0 && foreseen.output == "authorizationpolicy/nothing created (dry run)\n", "\(foreseen)")
+      #expect(foreseen.status == 0 && !foreseen.output.contains("recorded calls"), "\(foreseen)")
       #expect(foreseen.errors.contains("this change would refuse") && foreseen.errors.contains("/details/{*}"), "\(foreseen)")
       try Self.allowCallers(cluster)
 

@@ -145,6 +145,7 @@ import Traffic
       kind: VirtualService
       metadata: {name: reviews}
       spec: {hosts: [reviews], http: [{route: [{destination: {host: reviews}}], mirror: {host: shadow}}]}
+
       """
     _ = try await ConfiguredMesh.run(
       route, [.client(), .server("reviews", Origin.text("here")), .server("shadow", Origin.text("copy"), on: "n2")],

@@ -65,7 +65,7 @@ import Testing
   @Test func `a scanner takes no room from workloads, and no refusal is lost`() {
     var history = RefusalHistory()
     let scanned = (0..<300).map { RefusedCall(from: RefusedCall.Party(name: "fd00::\($0)"), to: Self.party("db"), .noRoute) }
-    history.add(Self.counts(scanned, each: 1), at: Self.start)
+    for call in scanned { history.add(Self.counts([call], each: 1), at: Self.start) }
     #expect(history.metric.series.count == TelemetryLimits.refusedOutsidersMax + 1)
     let workloads = (0..<900).map { RefusedCall(from: Self.party("caller-\($0)"), to: Self.party("db"), .denied) }
     history.add(Self.counts(workloads, each: 1), at: Self.start)

@@ -31,19 +31,13 @@ public struct NodeInspection: Sendable {
   func reachablePorts(ofAllNodes: Bool) async -> (ports: [ReachablePort], missing: [MissingNode]) {
     let others = node.cluster.view.members.filter { ofAllNodes && $0.state.isLive && $0.name != node.name }.map(\.name)
     var (ports, missing) = (await ownReachablePorts(), [NodeName: String]())
-    await withTaskGroup(of: (NodeName, Result<[ReachablePort], AdminFailure>).self) { group in
-      for other in others {
-        group.addTask {
-          do { return (other, .success(try await ask(other, .reachablePorts, []))) } catch {
-            return (other, .failure(AdminFailure(error)))
-          }
-        }
-      }
-      for await (other, result) in group {
-        switch result {
-        case .success(let found): ports += found
-        case .failure(let failure): missing[other] = failure.message
-        }
+    let replies = await askAll(others) { other -> Result<[ReachablePort], AdminFailure> in
+      do { return .success(try await ask(other, .reachablePorts, [])) } catch { return .failure(AdminFailure(error)) }
+    }
+    for reply in replies {
+      switch reply.value {
+      case .success(let found): ports += found
+      case .failure(let failure): missing[reply.key] = failure.message
       }
     }
     return (ports.sorted { ($0.node ?? "", $0.address) < ($1.node ?? "", $1.address) }, RequestSearch.list(missing))

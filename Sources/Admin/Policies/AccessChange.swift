@@ -11,7 +11,7 @@ struct AccessChange: Sendable {
   let after: AccessPreview
 
   /// A change must not wait long for its forecast: it may be the one that frees a stuck compiler, or a node may be away.
-  private static let patience: Duration = .seconds(1)
+  private static let timeout: Duration = .seconds(1)
   private static let kinds: Set<ObjectKind> = [.authorizationPolicy, .peerAuthentication, .requestAuthentication]
 
   /// Nil for a change that touches no policy. Has to be called before the change is submitted.
@@ -35,7 +35,7 @@ struct AccessChange: Sendable {
       let before = await node.snapshots.accessPreview(with: [])
       sink.yield(AccessChange(before: before, after: await node.snapshots.accessPreview(with: added, without: removed)))
     }
-    let timer = Task { if (try? await Task.sleep(for: patience)) != nil { sink.yield(nil) } }
+    let timer = Task { if (try? await Task.sleep(for: timeout)) != nil { sink.yield(nil) } }
     defer { timer.cancel() }
     for await result in results { return result }
     return nil
@@ -54,7 +54,7 @@ struct AccessChange: Sendable {
 
   /// The recorded calls that pass now and would not afterwards.
   func forecast(on node: NodeServices) async -> PolicyCheckAnswer {
-    let (outcome, nodes) = await PolicyAdvisor(node: node).recordedCalls(within: Self.patience)
+    let (outcome, nodes) = await PolicyAdvisor(node: node).recordedCalls(within: Self.timeout)
     var answer = PolicyCheckAnswer(nodes: nodes)
     for call in outcome.calls where call.count > call.refused {
       let policies = after.policies(for: call)
