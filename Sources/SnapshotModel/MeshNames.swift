@@ -25,6 +25,11 @@ public struct MeshNames: Sendable {
   /// `ServiceInstance.addressHost` of all instances.
   public var instanceHosts: [String] { services.values.flatMap { $0.instances?.value.all.compactMap(\.addressHost) ?? [] } }
 
+  public func unclaimedHost(at address: [UInt8]) -> String? {
+    guard address.count == 4, address[0] == 240, let text = AddressForm.text(of: address) else { return nil }
+    return unclaimed.first { $0.value == text }?.key
+  }
+
   /// The service that a host of `unclaimed` is left of; nil for that of an instance.
   public static func service(ofHost host: String, domain: String) -> (name: String, namespace: String)? {
     let suffix = ".svc.\(domain)"

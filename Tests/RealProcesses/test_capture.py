@@ -322,7 +322,8 @@ def test_names_hold_in_search_domains_and_outlive_their_workloads(lab):
     lab.n2.run("systemctl stop run-www")
     absent = {"name": "www", "namespace": "default", "address": virtual[0]}
     eventually(lambda: absent in lab.n1.json("mesh-node services absent -o json"), "www has no workloads")
-    assert address() == virtual
+    assert address() == virtual and web_tries(lab, "www:9900").returncode != 0
+    eventually(lambda: "www.default" in lab.n1.text("mesh-node top --once"), "the call is counted under the service's name")
     lab.n1.run("mesh-node services forget www")
     eventually(lambda: address() == [OUTSIDE], "the site's name counts again")
     lab.n1.run(f"echo nameserver {OUTSIDE} >/etc/resolv.conf")
@@ -342,6 +343,18 @@ def test_headless_services_of_started_commands(lab):
         lab.n2.run("systemctl stop run-db")
         eventually(lambda: dig(lab, "+short db").split() == [N1], "db has one address")
     lab.n1.run("systemctl stop run-db")
+
+
+def test_instances_in_private_networks_of_one_host_have_their_own_addresses(lab):
+    names = ("store-1", "store-2")
+    for name in names:
+        lab.n2.run(f"systemd-run -q --collect -u {name} -p KillMode=mixed mesh-node run --service store --name {name} --port 6379 "
+                   f"--capture private --user nobody -- python3 /opt/app.py {name} 6379")
+    with lab.applied(("Service", "store", {"clusterIP": "None", "selector": {"app": "store"}, "ports": [{"name": "tcp-store", "port": 6379}]})):
+        eventually(lambda: dig(lab, "+short store").count("240.240.") == 2, "each has an address", 90)
+        assert [web_calls(lab, f"{name}.store:6379")["name"] for name in names] == list(names)
+        assert "6379 store-2.store.default.svc.cluster.local." in dig(lab, "+short _tcp-store._tcp.store SRV")
+    lab.n2.run("systemctl stop store-1 store-2")
 
 
 def test_a_service_is_drained_before_it_restarts(lab):

@@ -97,7 +97,8 @@ extension PolicyCheckAnswer.Line {
   init(_ call: RecordedCall, _ reason: String) {
     self.init(
       caller: call.caller, namespace: call.namespace, workload: call.workload, port: call.port, protocol: call.protocol,
-      method: call.method, path: call.path, host: call.host, count: call.count - call.refused, reason: reason)
+      method: call.method, path: call.path, host: call.host, count: call.count - call.refused, reason: reason,
+      last: call.last)
   }
 }
 

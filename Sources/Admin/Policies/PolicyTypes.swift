@@ -60,5 +60,7 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
     public var count: UInt64
     /// The policy, or what would have to be different.
     public var reason: String
+    /// Of the latest of these calls, in milliseconds since 1970; nil from nodes that do not say.
+    public var last: UInt64?
   }
 }

@@ -78,7 +78,7 @@ public struct AdoptionPlanner {
     let software = KnownSoftware(program)
     if program.isAttached { return "is attached already" }
     if wishes.except.contains(where: program.isCalled) { return "is named by --except" }
-    if let obstacle = program.obstacle { return obstacle }
+    if let obstacle = program.obstacle { return String(obstacle.trimmingPrefix("\(program.id) ")) }
     if software.belongsToMesh { return "is a part of the mesh" }
     if program.kind == .process {
       let ports = Set(program.listeners.compactMap(\.port)).sorted().map { "\($0)" }

@@ -143,6 +143,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       let index = routeInput.table ?? snapshot.localWorkloads[local].outbound
       let fallback = snapshot.outbound.indices.contains(index) ? snapshot.outbound[index].fallback : .notFound
       plan = TCPRouter.route(routeInput.request, in: table, fallback: fallback, random: &worker.random)
+      // The address of a service without workloads is no server outside the mesh.
+      if case .passthrough = plan, let host = snapshot.names.unclaimedHost(at: routeInput.request.address) {
+        (routeInput.request.host, plan) = (Array(host.utf8), .noRoute)
+      }
     }
     switch plan {
     case .forward(let cluster, _), .passthrough(let cluster):

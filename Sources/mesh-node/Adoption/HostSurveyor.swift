@@ -24,11 +24,18 @@ struct HostSurveyor {
       survey.ephemeralPorts = low...high
     }
     try addMesh(to: &survey)
-    survey.programs = try unitsAndProcesses()
+    let processes = ProcessSockets.all
+    survey.programs = try units(and: processes)
     for engine in [ContainerEngine.docker, .podman] {
       do { survey.programs += try containers(of: engine) } catch let failure as CommandFailure {
         survey.gaps.append("the plan lacks containers: \(failure.message)")
       }
+    }
+    let holder = processes.first { Self.portHolders.contains($0.command) }
+    if let holder, survey.gaps.isEmpty, !survey.programs.contains(where: { $0.kind == .container }) {
+      survey.gaps.append(
+        "the plan lacks containers: \(holder.command) runs, but no engine lists any at \(ContainerEngine.docker.socketPath) or "
+          + "\(ContainerEngine.podman.socketPath); is its socket unit masked, or the engine rootless?")
     }
     return survey
   }
@@ -47,7 +54,7 @@ struct HostSurveyor {
 
   // MARK: Units
 
-  private func unitsAndProcesses() throws -> [Program] {
+  private func units(and processes: [ProcessSockets]) throws -> [Program] {
     let shown = try ChildProcess.output(of: ["systemctl", "show", "*.service", "*.socket", "*.timer"])
     let facts = Dictionary(shown.split(separator: "\n\n").map { UnitFacts(shown: String($0)) }.map { ($0["Id"], $0) }) {
       first, _ in
@@ -55,7 +62,7 @@ struct HostSurveyor {
     }
     let running = facts.filter { ["running", "listening", "waiting"].contains($0.value["SubState"]) }
     let attached = Set(AttachedUnit.all.map(\.unit))
-    var unclaimed = ProcessSockets.all.filter { $0.pid != 1 && !Self.portHolders.contains($0.command) }
+    var unclaimed = processes.filter { $0.pid != 1 && !Self.portHolders.contains($0.command) }
     var programs: [Program] = []
     for (id, unit) in running {
       guard let kind = id.split(separator: ".").last.flatMap({ Program.Kind(rawValue: String($0)) }) else { continue }

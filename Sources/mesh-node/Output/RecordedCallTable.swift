@@ -1,16 +1,18 @@
 import Admin
+import Glibc
 
 extension [PolicyCheckAnswer.Line] {
   var calls: UInt64 { reduce(0) { $0 &+ $1.count } }
 
   /// - Parameter reason: the head of the last column.
   func table(_ reason: String) -> [String] {
-    var table = Table("CALLS", "CALLER", "WORKLOAD", "PORT", "METHOD", "HOST", "PATH", reason)
+    var table = Table("CALLS", "CALLER", "WORKLOAD", "PORT", "METHOD", "HOST", "PATH", "LAST", reason)
     for call in self {
       let caller = call.caller.isEmpty ? "without identity" : call.caller.replacing("spiffe://", with: "")
       table.row(
         "\(call.count)", caller, "\(call.namespace)/\(call.workload)", "\(call.port)",
-        call.protocol == "tcp" ? "tcp" : call.method, call.host, call.path, call.reason)
+        call.protocol == "tcp" ? "tcp" : call.method, call.host, call.path,
+        call.last.map { age(Double(time(nil)) - Double($0) / 1000) + " ago" } ?? "", call.reason)
     }
     return table.lines
   }
