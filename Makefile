@@ -74,6 +74,9 @@ bench-kubernetes: build ## the Kubernetes API: lists of 1,000 objects, 100 watch
 capture: $(BUILT) ## applications that know no proxy, on hosts with systemd: FULL=1 for the heavier peers (root)
 	$(if $(FULL),PYTHON_MODULES=yaml) $(call rings,capture$(if $(FULL),_full))
 
+shop: $(BUILT) ## a shop of Debian's packages without and with the mesh: what differs, default deny, reboots (root)
+	$(call rings,shop --whole)
+
 bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
 	@scripts/install-tools dnsperf nginx wrk
 	$(call python) Tests/RealProcesses/capture_bench.py $(RELEASE)/mesh-node

@@ -23,6 +23,7 @@ def pytest_addoption(parser):
     add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack: an earlier version, to run on the IPv4 host")
     add("--envoy", action="store_true", help="gateway_api: the gateway and the sidecars are Envoys")
     add("--shots", metavar="FOLDER", help="dashboard: take pictures of every view, light and dark, wide and narrow")
+    add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot")
     add("--large", type=int, default=10_000_000_000, metavar="BYTES", help="clients: the size of the large bodies")
     add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls, a multiple of 20")
     add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")

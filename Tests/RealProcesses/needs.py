@@ -21,6 +21,7 @@ import debian
 import kubernetes_tools
 import namespaces
 import pytest
+import shop
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CONFORMANCE = pathlib.Path(os.environ.get("MESH_CONFORMANCE") or ROOT.parent / "shared/conformance").resolve()
@@ -80,7 +81,7 @@ def debian_image(packages: Sequence[str] = (), base: str = debian.IMAGE) -> str:
 
 
 if __name__ == "__main__":
-    for download in (xds_packages, kubernetes_clients, debian_image):
+    for download in (xds_packages, kubernetes_clients, functools.partial(debian_image, shop.CORE)):
         # The ring tries again, and reports the reason.
         with contextlib.suppress(pytest.skip.Exception):
             download()

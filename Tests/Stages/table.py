@@ -57,6 +57,7 @@ STAGES = [
     suites("processes", "--filter", PROCESSES),
     suites("sockets", "--skip", "|".join([CONFIGURATION, PROTOCOLS, PROCESSES])),
     ring("capture"),
+    ring("shop"),
     ring("xds"),
     ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),
     ring("filters", "filters", "filters_host", "filters_scripts"),
