@@ -75,13 +75,13 @@ import Testing
     let service = TCPService(host: mesh.cluster().host, protocol: .http, address: [], routes: [route])
     let hosts = NameIndex([(Array("reviews".utf8), 0)])
     mesh.tcp = [TCPRouteTable(ports: [TCPRouteTable.PortTable(port: 80, services: [service], hosts: hosts, serverNames: [])])]
-    func status(at kind: ProxyListener.Kind, _ request: String) async throws -> Int? {
-      try await mesh.serve(kind) { TestClient(port: $0).request(request)?.status }.0
+    let forward = ProxyListener.Kind.forward(workload: "default/client@n1", host: "reviews", port: 80)
+    let (status, _) = try await mesh.serve(forward) { TestClient(port: $0).request(check)?.status }
+    #expect(status == 200 && origin.requests.first?.contains("host: reviews:80\r\n") == true)
+    let (statuses, _) = try await mesh.run { port in
+      [check, "GET http://reviews/ HTTP/1.0\r\n\r\n"].map { TestClient(port: port).request($0)?.status }
     }
-    #expect(try await status(at: .forward(workload: "default/client@n1", host: "reviews", port: 80), check) == 200)
-    #expect(origin.requests.first?.contains("host: reviews:80\r\n") == true)
-    #expect(try await status(at: TestMesh.client, check) == 400)
-    #expect(try await status(at: TestMesh.client, "GET http://reviews/ HTTP/1.0\r\n\r\n") == 200)
+    #expect(statuses == [400, 200])
   }
 
   @Test func `a half-closed client gets the responses to all of its requests`() async throws {
