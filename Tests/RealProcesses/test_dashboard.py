@@ -132,8 +132,12 @@ def test_the_map_shows_bookinfo_and_the_address_no_code(page):
     assert page.run("location.hash") == "#map"
 
 
-@pytest.mark.parametrize("size", [17, 50])
-def test_no_line_of_a_busy_map_passes_under_a_box(page, size):
+def test_no_line_of_a_busy_map_passes_under_a_box(page):
+    for size in (17, 50):
+        check_busy_map(page, size)
+
+
+def check_busy_map(page, size):
     calls = sorted({(i // 3, i) for i in range(1, size - 2)} | {(i, size - 3 - i % 2) for i in range(1, size - 5, 2)} | {(5, 0)})
     shape = {"services": [["default", f"service-{i}", "service", ["v1"]] for i in range(size)], "calls": calls}
     found = page.run("""Promise.all([import('./picture.js'), import('./plan.js')]).then(([{ picture }, { planned }]) => {

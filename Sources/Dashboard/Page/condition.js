@@ -8,7 +8,7 @@ export const whereOutside = s => s.host ? `host of node ${s.host}` : 'outside th
 // Addresses outside the mesh and gateways are no services.
 export function census(list) {
   const of = test => list.filter(test).length, hosts = of(s => s.host), outside = of(s => s.kind === 'outside') - hosts
-  return [count(of(s => s.kind === 'service'), 'service'), hosts && `${count(hosts, 'host')} of nodes`, outside && `${outside} outside the mesh`].filter(Boolean).join(', ')
+  return [count(of(s => s.kind === 'service'), 'service'), hosts && count(hosts, 'host of a node', 'hosts of nodes'), outside && `${outside} outside the mesh`].filter(Boolean).join(', ')
 }
 
 export const refusalsOf = (numbers, test) => numbers.refusals.map(([from, into, reason, detail, minute, all]) => ({ from, into, reason, detail, minute, all })).filter(test)
