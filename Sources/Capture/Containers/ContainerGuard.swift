@@ -33,7 +33,7 @@ public struct ContainerGuard: Sendable {
   var seal: PacketTable {
     let inbound = Rule.inbound(to: ports, exclusions, ["\(Rule.newConnection) socket transparent 0 drop"])
     var outbound = ["meta mark \(PrivateNetwork.mark) accept", "fib daddr type local accept", "ct direction reply accept"]
-    outbound += Rule.acceptOutbound(exclusions) + ["\(Rule.newConnection) drop"]
+    outbound += Rule.acceptOutbound(exclusions) + ["tcp flags & (syn | ack) == syn drop"]
     return PacketTable(
       name: tableName, isOwned: false,
       chains: [Chain("inbound", .beforeDelivery, inbound), Chain("outbound", .output, outbound)])
