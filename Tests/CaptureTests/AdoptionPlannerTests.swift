@@ -90,7 +90,8 @@ extension AdoptionPlan {
 
   @Test func `a socket or timer stands for its service`() throws {
     let plan = try adopt(
-      unit("invoice.socket", "[::]:7000") { $0.starts = "invoice.service" }, unit("invoice.service", "[::]:7000"),
+      unit("invoice.socket", "[::]:7000") { $0.starts = "invoice.service" },
+      unit("invoice.service", "[::]:7000") { $0.clients = [.loopback] },
       unit("stock.socket", "[::]:7001") { $0.starts = "stock@.service" }, unit("stock@3.service") { $0.isLocal = true },
       unit("report.timer") { ($0.starts, $0.isLocal) = ("report.service", true) },
       unit("api.socket") { ($0.starts, $0.isLocal) = ("api.service", true) }, unit("api.service", "0.0.0.0:9000"))
@@ -99,6 +100,7 @@ extension AdoptionPlan {
         "api as api --port 9000", "invoice.socket as invoice --port 7000", "stock.socket as stock --port 7001",
         "report.timer as report",
       ])
+    #expect(plan.steps[1].warnings == ["its restart ends open connections of clients: 1"])
   }
 
   @Test func `no name is taken that leads elsewhere today`() throws {

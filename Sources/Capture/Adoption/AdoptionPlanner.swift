@@ -25,7 +25,7 @@ public struct AdoptionPlanner {
       if let reason = reasonToSkip(program) {
         plan.skipped.append(.init(program: program.id, reason: reason))
       } else {
-        chosen.append(program)
+        chosen.append(withItsService(program))
       }
     }
     var taken = Set(survey.workloads.filter { $0.node == survey.node }.map(\.app)).union(wishes.names.values)
@@ -87,7 +87,11 @@ public struct AdoptionPlanner {
     }
     if let other = substitute(for: program) { return "\(other.id) stands for it" }
     if isNamed(program) { return nil }
-    if software.belongsToHost, program.kind != .container { return "belongs to the host, which must not depend on the mesh" }
+    if software.belongsToHost, program.kind != .container {
+      let open = ports(of: program).offered.map { "\($0)" }
+      return "belongs to the host, which must not depend on the mesh"
+        + (open.isEmpty ? "" : "; port \(Self.list(open)) stays open")
+    }
     if program.kind != .service || !ports(of: program).offered.isEmpty || !program.servers.isEmpty { return nil }
     if software.isDataStore { return "listens on loopback only, where no call passes the mesh" }
     let mayCall = program.isLocal || software.runsJobs || !program.listeners.isEmpty
@@ -110,6 +114,16 @@ public struct AdoptionPlanner {
       let isFirst = (program.listeners.count, other.id) < (other.listeners.count, program.id)
       return other.isAttached || isConsidered(other) && isFirst
     }
+  }
+
+  /// The running service of a socket has its clients, and is restarted for it.
+  private func withItsService(_ program: Program) -> Program {
+    guard program.kind == .socket, let service = survey.programs.first(where: { $0.id == program.starts }) else {
+      return program
+    }
+    var program = program
+    (program.clients, program.dependents, program.datagramPorts) = (service.clients, service.dependents, service.datagramPorts)
+    return program
   }
 
   // MARK: Ports
@@ -218,7 +232,7 @@ public struct AdoptionPlanner {
   }
 
   private func restartWarnings(_ program: Program) -> [String] {
-    guard program.kind == .service else { return [] }
+    guard program.kind != .container else { return [] }
     var warnings: [String] = []
     if !program.clients.isEmpty { warnings.append("its restart ends open connections of clients: \(program.clients.count)") }
     if KnownSoftware(program).keepsDataInMemory { warnings.append("its restart loses the data that it has only in memory") }
