@@ -3,14 +3,19 @@ import CLinux
 import Glibc
 
 /// Runs the command of `exec` while its registration is held. Caller and terminal deal with the command as if they had started it.
-struct ForegroundCommand {
+final class ForegroundCommand {
   static let forwardedSignals: [Int32] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2]
   /// A node that has just started waits up to 20 s for its peers, and a certificate may take 10 s more.
   private static let registrationTimeout: Duration = .seconds(30)
 
-  let connection: RegistrationConnection
-  /// Taken when another command registers the same name at the same time.
-  let spareName: String
+  private let connection: RegistrationConnection
+  private var spareNames: [String]
+
+  /// - Parameter spareNames: for when another command registers the same name at the same time.
+  init(connection: RegistrationConnection, spareNames: [String]) {
+    self.connection = connection
+    self.spareNames = spareNames
+  }
 
   func run(_ command: [String], as user: HostUser?, workloadSocket: String) throws -> ChildProcess.ExitReason {
     let deadline = ContinuousClock.now + Self.registrationTimeout
@@ -57,9 +62,9 @@ struct ForegroundCommand {
     // The node may be restarting.
     if connection.isDue { try? connection.open() }
     do { _ = try connection.events() } catch let failure as AdminFailure
-      where failure.code == .conflict && connection.request.name != spareName
+      where failure.code == .conflict && !spareNames.isEmpty
     {
-      connection.request.name = spareName
+      connection.request.name = spareNames.removeFirst()
     }
   }
 

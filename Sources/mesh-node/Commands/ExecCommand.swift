@@ -37,29 +37,29 @@ extension Command {
     guard options.isEmpty || mode == .host else { throw UsageError("--exclude and --fail-closed need --capture host") }
     let user = try arguments.value("user").flatMap { try HostUser.other(named: $0, toStart: command[0]) }
     var request = try WorkloadRequest(arguments, defaultService: "exec")
-    let uniqueName = "exec-pid-\(getpid())"
-    request.name = uniqueName
+    // Names its control group.
+    request.name = "exec-pid-\(getpid())"
     try request.validate(nodeAddress: node.address)
     try client.requirePermission(for: "exec")
     // Before anything is changed: it may begin this program anew.
     let network = mode == .private ? try ApplicationNetwork(with: applicationAddress(node.address), for: client) : nil
-    let name = try freeName(in: request.namespace, at: client)
+    let names = try freeNames(in: request.namespace, at: client)
     let captured = mode == .host ? CapturedProcesses(startedFor: request, as: user) : nil
     defer { captured?.removeGroup() }
     request.hostCapture = captured.map { options.request(for: $0.selector) }
-    request.name = name
+    request.name = names[0]
     bypassNameDaemons()
     let connection = RegistrationConnection(client: client, request: request, network: network, user: user)
-    return try ForegroundCommand(connection: connection, spareName: uniqueName)
+    return try ForegroundCommand(connection: connection, spareNames: Array(names.dropFirst()))
       .run(command, as: user, workloadSocket: file.workloadSocketPath(of: node))
   }
 
-  /// Numbers are reused: each name of a workload is a label of metrics, and cron may run a command every minute.
-  private static func freeName(in namespace: String, at client: AdminClient) throws -> String {
+  /// The lowest free one, then a few at random for commands that start together. Numbers are reused: each name of a workload is a label
+  /// of metrics, and cron may run a command every minute.
+  private static func freeNames(in namespace: String, at client: AdminClient) throws -> [String] {
     let taken = Set(
       try client.call(AdminAPI.workloads).filter { $0.node == client.node && $0.namespace == namespace }.map(\.name))
-    var number = 1
-    while taken.contains("exec-\(number)") { number += 1 }
-    return "exec-\(number)"
+    let free = (1...taken.count + 64).map { "exec-\($0)" }.filter { !taken.contains($0) }
+    return [free[0]] + free.dropFirst().shuffled().prefix(8)
   }
 }
