@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import pathlib
-import shlex
 import socket
 import subprocess
 import sys
@@ -94,6 +93,8 @@ class Shop(contextlib.ExitStack):
 
     def open(self):
         self.directory = self.enter_context(tempfile.TemporaryDirectory(prefix="mesh-shop-"))
+        self.packaging = self.enter_context(
+            subprocess.Popen([ROOT / "scripts/package", self.program, self.directory], env=ENVIRONMENT | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}))
         self.enter_context(namespaces.own_host())
         self.become_site()
         self.store, self.back, self.front = (self.add_host(name) for name in ("store", "back", "front"))
@@ -146,7 +147,7 @@ class Shop(contextlib.ExitStack):
         return host
 
     def form_cluster(self):
-        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {shlex.join([f'{ROOT}/scripts/package', self.program, self.directory])}")
+        assert self.packaging.wait() == 0
         for host in self.hosts:
             host.copy(f"{self.directory}/mesh-node.deb", "/opt/mesh-node.deb")
             host.run("dpkg -i /opt/mesh-node.deb; rm /opt/mesh-node.deb")

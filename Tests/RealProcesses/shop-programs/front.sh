@@ -12,7 +12,7 @@ END
 echo 'Tea and cups' >/var/www/html/index.html
 unit worker.service '[Service]' User=nobody 'ExecStart=sleep infinity' '[Install]' WantedBy=multi-user.target
 unit report.service '[Service]' Type=oneshot User=nobody 'ExecStart=curl -sSf -m 10 -d "" http://app:8000/report/timer'
-unit report.timer '[Timer]' OnActiveSec=1 OnUnitInactiveSec=5 AccuracySec=100ms '[Install]' WantedBy=multi-user.target
+unit report.timer '[Timer]' OnActiveSec=1 OnUnitInactiveSec=3 AccuracySec=100ms '[Install]' WantedBy=multi-user.target
 start nginx worker report.timer
 [ -n "$WHOLE" ] || exit 0
 

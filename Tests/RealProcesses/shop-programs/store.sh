@@ -14,6 +14,7 @@ printf '%s\n' '[storage]' 'driver = "vfs"' 'graphroot = "/var/lib/containers/sto
   >/etc/containers/storage.conf
 printf '%s\n' '[containers]' 'keyring = false' 'default_ulimits = []' 'pids_limit = 0' '[network]' 'network_backend = "netavark"' \
   >/etc/containers/containers.conf
+systemctl -q unmask podman.service podman.socket
 install -D /bin/busybox /srv/pictures/busybox
 echo 'a teapot' >/srv/pictures/index.html
 tar -c -C /srv/pictures . | podman import -q - pictures
