@@ -35,6 +35,10 @@ def shop(request, mesh_node):
         yield shop
 
 
+def calls(shop):
+    return WHOLE_CALLS if shop.is_whole else CORE_CALLS
+
+
 def admitted():
     """The manual's table, as (subject, "without" or "with", pattern)."""
     rows = [line.split("|")[1:4] for line in (ROOT / MANUAL).read_text().splitlines() if line.startswith("| ")][1:]
@@ -100,7 +104,7 @@ def test_adopt_one_host_after_the_other(shop):
 
 
 def test_strict_and_default_deny(shop):
-    for service, callers in (WHOLE_CALLS if shop.is_whole else CORE_CALLS).items():
+    for service, callers in calls(shop).items():
         shop.store.run(f"mesh-node allow {callers} {service}")
     objects = [{"apiVersion": "security.istio.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec} for kind, name, spec in POLICIES]
     shop.store.run("mesh-node apply --wait -f -", input="\n---\n".join(map(json.dumps, objects)))
@@ -125,5 +129,7 @@ def test_a_reboot_opens_no_port(shop):
             for host in order:
                 host.__enter__()
             shop.await_orders()
+            for service in calls(shop):
+                shop.front.await_service(service)
         compare(shop.before, shop.survey())
     shop.await_reports()
