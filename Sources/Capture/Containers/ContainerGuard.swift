@@ -32,7 +32,7 @@ public struct ContainerGuard: Sendable {
   /// Lets pass only the connections that the rules of capture have led to the node.
   var seal: PacketTable {
     let inbound = Rule.inbound(to: ports, exclusions, ["\(Rule.newConnection) socket transparent 0 drop"])
-    var outbound = ["meta mark \(PrivateNetwork.mark) accept", "fib daddr type local accept", "ct direction reply accept"]
+    var outbound = ["meta mark \(PrivateNetwork.mark) accept", "fib daddr type local accept"]
     outbound += Rule.acceptOutbound(exclusions) + ["tcp flags & (syn | ack) == syn drop"]
     return PacketTable(
       name: tableName, isOwned: false,
