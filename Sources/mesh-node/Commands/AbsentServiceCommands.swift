@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 
 extension Command {
   /// `services absent` and `services forget NAME`.
@@ -28,7 +27,7 @@ extension Command {
 
 extension AdminClient {
   /// Ends the name of a service whose last workload was just detached. Returns a warning when the name stays.
-  func forgetDetached(_ name: String, in namespace: String) -> String? {
+  func forgetDetached(_ name: String, in namespace: String) async -> String? {
     // The node takes a moment to drop the registration.
     for _ in 0..<30 {
       guard let all = try? call(AdminAPI.workloads) else { break }
@@ -40,7 +39,7 @@ extension AdminClient {
         let code = (error as? AdminFailure)?.code
         if code == .notFound || code == .invalid { return nil }
         guard code == .conflict else { break }
-        usleep(100_000)
+        try? await Task.sleep(for: .milliseconds(100))
       }
     }
     return

@@ -66,8 +66,11 @@ extension Command {
     let (broken, services) = (BrokenCalls(of: files, client: client), files.compactMap(\.service))
     for unit in units { try unit.detach() }
     for attached in containers { try attached.detach() }
-    let kept = services.compactMap { client?.forgetDetached($0.name, in: $0.namespace) }
-    for warning in broken.warnings + kept { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
+    var warnings = broken.warnings
+    for (namespace, name) in services {
+      if let warning = await client?.forgetDetached(name, in: namespace) { warnings.append(warning) }
+    }
+    for warning in warnings { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
     var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()
