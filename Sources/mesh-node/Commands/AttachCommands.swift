@@ -33,7 +33,7 @@ extension Command {
       throw UsageError("--engine-socket and --foreground are for --container and --container-label")
     }
     try requireRoot(arguments)
-    if let selector = selectors.first { return try attachContainers(AttachedContainers(selector), arguments) }
+    if let selector = selectors.first { return try await attachContainers(AttachedContainers(selector), arguments) }
     return try arguments.operands.first.map { try attachUnit(AttachedUnit($0), arguments) } ?? attachProcess(arguments)
   }
 
@@ -144,14 +144,15 @@ extension Command {
       + (hasCheck ? [] : ["--health-listening"])
   }
 
-  private static func attachContainers(_ attached: AttachedContainers, _ arguments: Arguments) throws -> ExitStatus {
+  private static func attachContainers(_ attached: AttachedContainers, _ arguments: Arguments) async throws -> ExitStatus {
     let socketPath = arguments.value("engine-socket")
     let isForeground = arguments.flag("foreground")
     // At boot the guard has to stand before the engine runs.
     let known = isForeground ? socketPath.map { (ContainerEngine(socketPath: $0), [EngineContainer]()) } : nil
     let (engine, containers) = try known ?? attached.findEngine(socketPath: socketPath)
     let plan = try ContainerPlan(attached.selector, arguments, engine: engine, containers: containers)
-    return try isForeground ? ContainerFollower(plan).run() : report(attached.attach(plan, containers: containers), arguments)
+    if isForeground { return try ContainerFollower(plan).run() }
+    return try await report(attached.attach(plan, containers: containers), arguments)
   }
 
   private static func attachProcess(_ arguments: Arguments) throws -> ExitStatus {

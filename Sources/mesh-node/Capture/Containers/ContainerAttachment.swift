@@ -32,7 +32,7 @@ extension AttachedContainers {
   }
 
   /// Returns the lines of a report.
-  func attach(_ plan: ContainerPlan, containers: [EngineContainer]) throws -> [String] {
+  func attach(_ plan: ContainerPlan, containers: [EngineContainer]) async throws -> [String] {
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; keep this command running with --foreground")
     }
@@ -52,11 +52,11 @@ extension AttachedContainers {
     guard !running.isEmpty else {
       return [line, "\(containers.isEmpty ? "there is none yet" : "none runs"); capture begins when one starts"]
     }
-    try waitUntilRegistered(running, plan)
+    try await waitUntilRegistered(running, plan)
     return [line, "captured: \(running.map(\.name).joined(separator: ", "))"]
   }
 
-  private func waitUntilRegistered(_ containers: [EngineContainer], _ plan: ContainerPlan) throws {
+  private func waitUntilRegistered(_ containers: [EngineContainer], _ plan: ContainerPlan) async throws {
     let deadline = ContinuousClock.now + Self.captureTimeout
     while true {
       let workloads = ((try? plan.client.call(AdminAPI.workloads)) ?? []).filter {
@@ -68,7 +68,7 @@ extension AttachedContainers {
       guard ContinuousClock.now < deadline else {
         throw CommandFailure("\(missing.name) runs, but is not captured yet; see: journalctl -u \(unit)")
       }
-      usleep(100_000)
+      try await Task.sleep(for: .milliseconds(100))
     }
   }
 
