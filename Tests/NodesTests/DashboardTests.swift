@@ -148,13 +148,14 @@ extension ProcessTests {
       await cluster.stop()
     }
 
-    @Test func `a session outlives a restart of its node`() async throws {
+    @Test func `a session outlives its process in the data directory`() throws {
       let cluster = try HostedCluster(nodes: 1)
-      let page = try Page(of: try await cluster.start("n1"))
-      await cluster.stop()
-      _ = try await cluster.start("n1")
-      #expect(try page.ask("GET", "config").status == 200)
-      await cluster.stop()
+      let first = Dashboard(directory: cluster.directory, clock: .system)
+      let client = AuditedClient(PeerCredentials(process: getpid(), user: getuid(), group: getgid()))
+      let session = try #require(first.open(first.code(for: DashboardViewer(client: client))))
+      let next = Dashboard(directory: cluster.directory, clock: .system)
+      #expect(next.viewer(cookie: session.cookie, key: session.key)?.client.user == client.user)
+      withExtendedLifetime(cluster) {}
     }
 
     @Test func `a port that is taken is replaced`() async throws {
