@@ -1,5 +1,6 @@
 """The shop without the mesh, and then under STRICT and default deny. What its clients and servers see may differ only as the manual says."""
 
+import concurrent.futures
 import contextlib
 import fnmatch
 import itertools
@@ -19,7 +20,8 @@ MANUAL = "docs/reference/differences.md"
 # Each service with its callers.
 CORE_CALLS = {"app": "nginx worker report", "invoice": "nginx worker", "stock": "worker", "cache": "app worker"}
 WHOLE_CALLS = CORE_CALLS | {"app": "nginx worker report php cron", "postgresql": "app worker php", "mosquitto": "app", "pictures": "worker"}
-PRIVATE_PORTS = {"back": (8000, 7000, 7001, 1883), "store": (6379, 5432, 8088)}
+CONTAINER_PORT = 8088
+PRIVATE_PORTS = [*(("back", port) for port in (8000, 7000, 7001, 1883)), *(("store", port) for port in (6379, 5432, CONTAINER_PORT))]
 WEB = {"selector": {"matchLabels": {"app": "nginx"}}}
 # Customers are outside the mesh.
 POLICIES = [("PeerAuthentication", "customers", WEB | {"mtls": {"mode": "PERMISSIVE"}}), ("AuthorizationPolicy", "customers", WEB | {"rules": [{}]}),
@@ -62,29 +64,38 @@ def compare(before, after):
     return seen
 
 
-def open_ports():
-    def is_open(address, port):
-        with socket.socket() as probe:
-            probe.settimeout(0.2)
-            return probe.connect_ex((address, port)) == 0
+def is_open(host, port, seconds=0.2):
+    """The kernel refuses for a host's programs. In a container the node accepts first, so there a response counts."""
+    with contextlib.suppress(OSError), socket.create_connection((ADDRESSES[host], port), seconds) as probe:
+        if port != CONTAINER_PORT:
+            return True
+        probe.settimeout(10)
+        probe.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        with probe.makefile("rb") as response:
+            return b"teapot" in response.read()
+    return False
 
-    return {(host, port) for host, ports in PRIVATE_PORTS.items() for port in ports if is_open(ADDRESSES[host], port)}
+
+def open_ports():
+    return [port for port in PRIVATE_PORTS if is_open(*port, seconds=10)]
 
 
 @contextlib.contextmanager
 def no_port_opens():
-    def watch():
-        while not is_over.wait(0.02):
-            found.update(open_ports())
+    def watch(port):
+        while not is_over.wait(0.1):
+            if is_open(*port):
+                found.add(port)
 
-    found, is_over, watcher = set(), threading.Event(), threading.Thread(target=watch)
-    watcher.start()
-    try:
-        yield
-    finally:
-        is_over.set()
-        watcher.join()
-    assert not found | open_ports()
+    found, is_over = set(), threading.Event()
+    with concurrent.futures.ThreadPoolExecutor(len(PRIVATE_PORTS)) as pool:
+        watchers = pool.map(watch, PRIVATE_PORTS)
+        try:
+            yield
+        finally:
+            is_over.set()
+        list(watchers)
+    assert not found and not open_ports()
 
 
 def test_without_the_mesh(shop):
