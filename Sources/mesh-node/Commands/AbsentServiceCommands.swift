@@ -16,7 +16,8 @@ extension Command {
       return .done
     }
     guard operands.count == 2, operands[0] == "forget" else {
-      throw UsageError("say one of: services, services absent, services forget NAME")
+      throw UsageError(
+        "say one of: services, services absent, services forget NAME; a node is named with --node, a namespace with -n")
     }
     let request = ForgetServiceRequest(name: operands[1], namespace: namespace ?? "default")
     let reply = try AdminClient(arguments).call(AdminAPI.forgetService, request, timeout: .seconds(30))
