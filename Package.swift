@@ -7,6 +7,9 @@ import PackageDescription
 /// `make demo` builds the release configuration without the optimiser, which is three quarters of a build.
 let isDemo = Context.environment["MESH_DEMO_BUILD"] != nil
 
+/// Backtraces need only lines, and the verifiers check the compiler rather than the source: 7 % of a build.
+let quickFlags = ["-gline-tables-only", "-disable-llvm-verify", "-sil-verify-none"].flatMap { ["-Xfrontend", $0] }
+
 let strict: [SwiftSetting] =
   [
     .treatAllWarnings(as: .error),
@@ -14,11 +17,15 @@ let strict: [SwiftSetting] =
     .enableUpcomingFeature("MemberImportVisibility"),
     // A tenth of a request's instructions. Debug builds, and so all tests, check.
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
-  ] + (isDemo ? [.unsafeFlags(["-Onone"])] : [])
+  ] + (isDemo ? [.unsafeFlags(["-Onone"])] : release(quickFlags))
+/// Flags of the release build that `make demo` does without.
+func release(_ flags: [String]) -> [SwiftSetting] { isDemo ? [] : [.unsafeFlags(flags, .when(configuration: .release))] }
+func withoutPasses(_ names: String...) -> [String] { names.flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] } }
 /// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
 /// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
-let smallFlags = ["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] }
-let small: [SwiftSetting] = isDemo ? [] : [.unsafeFlags(smallFlags, .when(configuration: .release))]
+let small = release(["-Osize"] + withoutPasses("loop-invariant-code-motion", "bcopts"))
+/// Code that runs when a person asks. Without specialised generics it builds in three fifths of the time.
+let cold = small + release(withoutPasses("generic-specializer"))
 /// Relative relocations take 11 KiB instead of 1.3 MiB that are read at every start (glibc 2.36 and later); nothing looks up
 /// symbols of the program, and equal functions are kept once.
 let compact: [LinkerSetting] = [
@@ -99,9 +106,9 @@ let package = Package(
     .target(
       name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
       swiftSettings: strict + small),
-    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + small),
+    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + cold),
     .target(
-      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + small),
+      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + cold),
     .target(
       name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
       swiftSettings: strict + small),
@@ -134,14 +141,14 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + cold),
     .target(
       name: "Admin",
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard",
-      ], swiftSettings: strict + small),
+      ], swiftSettings: strict + cold),
     .target(
       name: "Nodes",
       dependencies: [
@@ -158,10 +165,10 @@ let package = Package(
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
         "CLinux", "Capture", "SnapshotModel", "EnvoyAPI",
       ],
-      swiftSettings: strict + small, linkerSettings: compact),
+      swiftSettings: strict + cold, linkerSettings: compact),
     .executableTarget(
       name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL"],
-      exclude: ["Config"], resources: [], swiftSettings: strict),
+      exclude: ["Config"], resources: [], swiftSettings: strict + cold),
 
     // Tests.
     .target(
