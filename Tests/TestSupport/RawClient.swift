@@ -47,6 +47,7 @@ public final class RawClient {
     var rest = bytes[...]
     while !rest.isEmpty {
       let count = rest.withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
+      if count < 0, errno == EINTR { continue }
       guard count > 0 else { return }
       rest = rest.dropFirst(count)
     }
@@ -62,8 +63,11 @@ public final class RawClient {
   /// The next bytes; nil at the end, after an error or when the time is up.
   public func receive() -> [UInt8]? {
     var chunk = [UInt8](repeating: 0, count: 64 * 1024)
-    let count = recv(descriptor, &chunk, chunk.count, 0)
-    return count > 0 ? Array(chunk[..<count]) : nil
+    while true {
+      let count = recv(descriptor, &chunk, chunk.count, 0)
+      // With a timeout, `recv` is not restarted after a signal such as libFuzzer's alarm.
+      if count >= 0 || errno != EINTR { return count > 0 ? Array(chunk[..<count]) : nil }
+    }
   }
 
   /// Everything until the peer closes or the time is up.
