@@ -145,6 +145,7 @@ import Traffic
       kind: VirtualService
       metadata: {name: reviews}
       spec: {hosts: [reviews], http: [{route: [{destination: {host: reviews}}], mirror: {host: shadow}}]}
+      ---
 
       """
     _ = try await ConfiguredMesh.run(
