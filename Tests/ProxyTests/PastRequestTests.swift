@@ -156,12 +156,12 @@ import Traffic
     ) { mesh in
       mesh.ask("client", "reviews/a")
     } afterwards: { runtimes in
-      _ = try? await eventually("the copy to be told") {
+      try await eventually("the copy to be told") { () async -> PastRequest? in
         for runtime in runtimes.values {
           let report = await runtime.tap(question)
           seen.withLock { $0 += report.requests }
         }
-        return seen.withLock { !$0.isEmpty }
+        return seen.withLock { $0.first }
       }
     }
     let told = seen.withLock { $0 }
