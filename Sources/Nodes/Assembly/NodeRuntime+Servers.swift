@@ -19,8 +19,7 @@ extension NodeRuntime {
     }
     serveWorkloadAPI()
     serveXDS()
-    for address in node.socketAddresses(port: file.ports.metrics) { try serveMetrics(at: address) }
-    serveMetricsOnLoopback()
+    try serveMetrics()
     for address in node.socketAddresses(port: file.ports.health) {
       try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
         exchange.respond(await HealthPage(node: self).answer(request))
@@ -29,18 +28,18 @@ extension NodeRuntime {
     serveDashboard()
   }
 
-  private func serveMetrics(at address: SocketAddress) throws {
-    try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
-      await MetricsPage(node: self).answer(request, exchange)
+  /// A host's node takes 127.0.0.1, too, so that one Prometheus configuration fits every host. The demo's first node has that
+  /// address, and either may start first: the later one does without.
+  private func serveMetrics() throws {
+    let loopback = SocketAddress.ip(.loopback, port: file.ports.metrics)
+    let extra = node.ipAddresses.contains(where: \.isLoopback) ? [] : [loopback]
+    for address in node.socketAddresses(port: file.ports.metrics) + extra {
+      do {
+        try serve(Listener(on: address), bodyBytesMax: 0) { [self] request, exchange in
+          await MetricsPage(node: self).answer(request, exchange)
+        }
+      } catch  where address == loopback { log.warning("metrics are not served at \(address): \(error)") }
     }
-  }
-
-  /// Lets one Prometheus configuration fit every host. Nodes on loopback addresses share a machine, where 127.0.0.1 may be another's.
-  private func serveMetricsOnLoopback() {
-    guard !node.ipAddresses.contains(where: \.isLoopback) else { return }
-    do {
-      try serveMetrics(at: SocketAddress(parsing: "127.0.0.1:\(file.ports.metrics)"))
-    } catch { log.warning("metrics are served at the node's address only: \(error)") }
   }
 
   /// Nothing that the mesh does needs it.

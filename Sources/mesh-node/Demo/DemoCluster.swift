@@ -198,9 +198,8 @@ extension DemoCluster {
     let ports = plan.file.ports
     var wanted: [(address: String, port: UInt16, what: String)] = []
     for node in plan.nodes {
-      for (port, what) in [
-        (ports.mesh, "mesh"), (ports.link, "cluster link"), (ports.metrics, "metrics"), (ports.health, "health"),
-      ] {
+      // Not the metrics port: an installed node has that of 127.0.0.1.
+      for (port, what) in [(ports.mesh, "mesh"), (ports.link, "cluster link"), (ports.health, "health")] {
         wanted.append((node.address, port, "\(what) port of \(node.name)"))
       }
       if node.gateway { wanted.append((node.address, DemoPlan.gatewayPort, "gateway of \(node.name)")) }
