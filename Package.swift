@@ -7,7 +7,7 @@ import PackageDescription
 /// `make demo` builds the release configuration without the optimiser, which is three quarters of a build.
 let isDemo = Context.environment["MESH_DEMO_BUILD"] != nil
 
-/// Backtraces need only lines, and the verifiers check the compiler rather than the source: 7 % of a build.
+/// Backtraces need only lines, and the verifiers check the compiler rather than the source.
 let quickFlags = ["-gline-tables-only", "-disable-llvm-verify", "-sil-verify-none"].flatMap { ["-Xfrontend", $0] }
 
 let strict: [SwiftSetting] =
@@ -20,12 +20,9 @@ let strict: [SwiftSetting] =
   ] + (isDemo ? [.unsafeFlags(["-Onone"])] : release(quickFlags))
 /// Flags of the release build that `make demo` does without.
 func release(_ flags: [String]) -> [SwiftSetting] { isDemo ? [] : [.unsafeFlags(flags, .when(configuration: .release))] }
-func withoutPasses(_ names: String...) -> [String] { names.flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] } }
 /// Code that runs once for each change, not once for each request: small, because what is mapped of the program is most
 /// of an idle node's memory. The two passes for tight loops would take an eighth of the optimiser's time.
-let small = release(["-Osize"] + withoutPasses("loop-invariant-code-motion", "bcopts"))
-/// Code that runs when a person asks. Without specialised generics it builds in three fifths of the time.
-let cold = small + release(withoutPasses("generic-specializer"))
+let small = release(["-Osize"] + ["loop-invariant-code-motion", "bcopts"].flatMap { ["-Xllvm", "-sil-disable-pass=\($0)"] })
 /// Relative relocations take 11 KiB instead of 1.3 MiB that are read at every start (glibc 2.36 and later); nothing looks up
 /// symbols of the program, and equal functions are kept once.
 let compact: [LinkerSetting] = [
@@ -106,9 +103,9 @@ let package = Package(
     .target(
       name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
       swiftSettings: strict + small),
-    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + cold),
+    .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + small),
     .target(
-      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + cold),
+      name: "HTTPClient", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking"], swiftSettings: strict + small),
     .target(
       name: "Cluster", dependencies: ["Primitives", "Membership", "Consensus", "Networking", "Transport", "CSQLite"],
       swiftSettings: strict + small),
@@ -141,14 +138,14 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "Cluster", "MeshActors",
-      ], swiftSettings: strict + cold),
+      ], swiftSettings: strict + small),
     .target(
       name: "Admin",
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard",
-      ], swiftSettings: strict + cold),
+      ], swiftSettings: strict + small),
     .target(
       name: "Nodes",
       dependencies: [
@@ -165,10 +162,10 @@ let package = Package(
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
         "CLinux", "Capture", "SnapshotModel", "EnvoyAPI",
       ],
-      swiftSettings: strict + cold, linkerSettings: compact),
+      swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(
       name: "BookinfoDemo", dependencies: ["Primitives", "HTTPCodec", "CLinux", "COpenSSL"],
-      exclude: ["Config"], resources: [], swiftSettings: strict + cold),
+      exclude: ["Config"], resources: [], swiftSettings: strict),
 
     // Tests.
     .target(
