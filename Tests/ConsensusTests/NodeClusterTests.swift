@@ -35,6 +35,11 @@ struct NodeClusterTests {
     #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))\n\(run.summary)")
   }
 
+  @Test func `a first host that went down while the cluster grew catches up`() {
+    let run = OperatorRun(seed: 357_112_594_721)
+    #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))\n\(run.summary)")
+  }
+
   @Test func `one seed gives one run`() {
     let runs = (0..<2).map { _ in NodeRun(seed: 6, safety: .seconds(3), liveness: .zero, tellsStory: true) }
     #expect(runs[0].story == runs[1].story && runs[0].counts == runs[1].counts)

@@ -111,7 +111,9 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     }
   }
 
-  private var voters: [NodeName] { raft.state.configuration.voters }
+  private var voters: [NodeName] {
+    observer.voters(applied: raft.state.configuration.voters, logged: raft.status.configuration.voters)
+  }
   /// A node that has no state yet has authenticated its peers, and knows nothing else.
   private var believesAnyone: Bool { voters.isEmpty }
 

@@ -102,6 +102,12 @@ public struct Observer: Sendable, Equatable {
     advance(state, at: now, into: &effects)
   }
 
+  /// The voters whose word counts: those of the applied state. A first node whose state still shows it as the sole voter has nobody to
+  /// ask; when its log has further voters, it went down while the cluster grew, and those count.
+  public func voters(applied: [NodeName], logged: @autoclosure () -> [NodeName]) -> [NodeName] {
+    applied == [local] ? logged() : applied
+  }
+
   /// Whether a leader is believed although it is none of the voters that this node knows: all of those are away, and may have been
   /// replaced while this node slept. A sole voter is its own leader.
   public func believesUnknownLeader(voters: [NodeName]) -> Bool { voters != [local] && !voters.contains(where: peers.contains) }

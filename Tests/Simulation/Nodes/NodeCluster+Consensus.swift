@@ -234,7 +234,7 @@ extension NodeCluster {
   mutating func feedObserver(_ index: Int, _ input: Observer.Input, believingSender: Bool = false) {
     guard isRunning(index), let process = nodes[index].process else { return }
     var effects: [Observer.Effect] = []
-    let voters = process.control.configuration.voters
+    let voters = process.believedVoters
     process.observer.handle(
       input, state: process.control, voters: voters, believesAnyone: voters.isEmpty || believingSender, at: clock(index),
       into: &effects)
@@ -364,5 +364,11 @@ extension NodeCluster {
       }
     }
     rearm(index)
+  }
+}
+
+extension NodeCluster.Process {
+  var believedVoters: [NodeName] {
+    observer.voters(applied: control.configuration.voters, logged: raft.status.configuration.voters)
   }
 }

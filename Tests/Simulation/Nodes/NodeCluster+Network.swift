@@ -23,7 +23,7 @@ extension NodeCluster {
     guard control.trust.anchors.contains(where: { $0.node == nodes[index].name }) else {
       return nodes[index].token.flatMap(theirs.token) != nil
     }
-    return knownLeader(index) == nil && theirs.trust.version.number > control.trust.version.number
+    return theirs.trust.version.number > control.trust.version.number
   }
 
   func mayLink(_ a: Int, _ b: Int) -> Bool { (canDial(a, b) || canDial(b, a)) && believes(a, b) && believes(b, a) }
@@ -134,7 +134,7 @@ extension NodeCluster {
       send(.catchUp(answer.encoded()), from: receiver, to: peer)
     case .askHead: send(.catchUp(CatchUpMessage.reached(process.control.head).encoded()), from: receiver, to: peer)
     case .head:
-      let voters = process.control.configuration.voters
+      let voters = process.believedVoters
       let local = clock(receiver)
       let isSuccessor = !process.raft.isLeader && process.observer.believesUnknownLeader(voters: voters)
       if isSuccessor || voters.isEmpty || voters.contains(peer) { nodes[receiver].process?.heard = (peer, local) }
