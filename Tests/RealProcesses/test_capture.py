@@ -98,6 +98,29 @@ def test_calls_by_address_go_to_that_workload_by_mutual_tls(lab):
         lab.n2.run("systemctl stop run-ill")
 
 
+def test_a_connection_by_address_ends_with_its_workload(lab):
+    lab.n2.register("kept", "--port 7210 --user nobody --capture host -- python3 /opt/app.py kept 7210")
+    lab.n1.await_service("kept")
+    lab.n1.write("/opt/kept.py", f"""
+import http.client, time
+connection = http.client.HTTPConnection("{N2}", 7210)
+while True:
+    connection.request("GET", "/")
+    response = connection.getresponse()
+    response.read()
+    print(response.status, response.will_close, flush=True)
+    if response.will_close or response.status == 404:
+        break
+    time.sleep(0.1)
+print("end")
+""")
+    lab.n1.run("systemd-run -q --collect --slice system-mesh_web.slice -p StandardOutput=file:/run/kept python3 /opt/kept.py")
+    eventually(lambda: "200" in lab.n1.text("cat /run/kept || true"), "the first response comes")
+    lab.n2.run("systemctl stop run-kept")
+    eventually(lambda: "end" in lab.n1.text("cat /run/kept"), "the client is told to close")
+    assert lab.n1.text("cat /run/kept").split()[-3:] == ["503", "True", "end"]
+
+
 def test_connect_ends_as_without_capture(lab):
     shell(f"nft 'table inet silent {{ chain in {{ type filter hook input priority 0; tcp dport 82 drop; }}; }}'; ip route add unreachable {UNREACHABLE}")
     shell("sysctl net.ipv4.ip_forward=1 net.ipv4.icmp_ratelimit=0")

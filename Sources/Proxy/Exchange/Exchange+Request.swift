@@ -193,6 +193,8 @@ extension Exchange {
       routing.cluster = cluster
       beginAttempt()
     case .noCluster(_, let isGatewayAPI): reply(.noCluster(isGatewayAPI: isGatewayAPI))
+    // The workload has left the mesh. The client's next connection to that address finds the program, or a closed port.
+    case .notFound where caller.callsWorkload: reply(ProxyReply(.noHealthyUpstream, closes: true))
     case .notFound, .blackHole:
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
       reply(routing.plan.outcome == .blackHole ? .blackHole : .noRoute)
