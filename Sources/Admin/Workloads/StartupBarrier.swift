@@ -19,7 +19,8 @@ struct StartupBarrier {
   func wait(for workload: WorkloadKey) async {
     // The workload's outbound port is closed until then.
     await wait { await !node.control.isResuming }
-    if ContinuousClock.now < node.settings.startedAt + Self.busyPeersTimeout {
+    let age = node.settings.startedAt.duration(to: .now)
+    if age < (hasPeersRows ? Self.absentPeersTimeout : Self.busyPeersTimeout) {
       await waitForPeersRows()
       _ = await node.catchingUp.isDone()
       await node.snapshots.refresh()

@@ -93,17 +93,18 @@ public actor LocalWorkloads {
   }
 
   public var needs: Needs {
-    var accounts: [AccountKey: WorkloadKey] = [:]
-    // A healthy workload shows an account better than one that leaves.
-    for (key, entry) in entries.sorted(by: { $0.key < $1.key }) {
+    var best: [AccountKey: (stays: Int, key: WorkloadKey)] = [:]
+    // A healthy workload shows an account better than one that leaves. Every registration asks, so nothing is sorted.
+    for (key, entry) in entries {
       let account = AccountKey(
         namespace: entry.registration.namespace, serviceAccount: entry.registration.serviceAccount)
-      if entry.health != .leaving || accounts[account] == nil { accounts[account] = key }
+      let rank = (entry.health == .leaving ? 0 : 1, key)
+      if best[account].map({ $0 < rank }) ?? true { best[account] = rank }
     }
     return Needs(
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
-      hostCaptures: entries.compactMapValues(\.registration.hostCapture), accounts: accounts)
+      hostCaptures: entries.compactMapValues(\.registration.hostCapture), accounts: best.mapValues(\.key))
   }
 
   /// The pages of the workloads that expose metrics, in order.
