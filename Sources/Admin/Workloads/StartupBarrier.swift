@@ -1,6 +1,7 @@
 import Cluster
 import Membership
 import MeshActors
+import Primitives
 import SnapshotModel
 
 /// Holds a registered application back until its node can serve its calls.
@@ -12,7 +13,8 @@ struct StartupBarrier {
   private static let probeInterval: Duration = .seconds(1)
   /// For a published row to get into the snapshot: one turn of the control loop, unless the compiler refuses the row.
   private static let rowTimeout: Duration = .seconds(1)
-  private static let interval: Duration = .milliseconds(10)
+  /// A thousand applications may wait at once: looking every 10 ms, they left the compiler no processor.
+  private static let pauses = Backoff(from: .milliseconds(10), upTo: .milliseconds(500))
 
   let node: NodeServices
 
@@ -51,8 +53,9 @@ struct StartupBarrier {
   }
 
   private func wait(until deadline: ContinuousClock.Instant? = nil, for condition: () async -> Bool) async {
+    var pauses = Self.pauses
     while await !condition(), deadline.map({ .now < $0 }) ?? true {
-      do { try await Task.sleep(for: Self.interval) } catch { return }
+      do { try await Task.sleep(for: pauses.next()) } catch { return }
     }
   }
 }
