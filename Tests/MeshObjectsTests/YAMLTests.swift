@@ -109,6 +109,13 @@ import Testing
     }
   }
 
+  @Test(arguments: [990, 1_024, 1_025, 5_000], ["1", "[]", "[1,2]", #"{"a":1,"b":2}"#])
+  func `a key of any length reads back from YAML`(length: Int, value: String) throws {
+    let member = "\"\(String(repeating: "k", count: length))\":\(value)"
+    let stored = try #require(parse(#"{\#(member),"list":[{\#(member),"z":1}],"map":{"a":1,\#(member)}}"#).0.first)
+    #expect(parse(stored.yaml).0.map(json) == [json(stored)])
+  }
+
   private static let start = SourcePosition(line: 1, column: 1)
   private static func entry(_ key: String, _ node: YAMLNode) -> YAMLEntry { YAMLEntry(key: key, position: start, value: node) }
 

@@ -20,6 +20,8 @@ struct YAMLWriter {
 
   private static let newline: UInt8 = 0x0A
   private static let blank: UInt8 = 0x20
+  /// YAML lets a key without `?` have 1,024 characters.
+  private static let implicitKeyBytesMax: Int = 1_000
 
   mutating func write(_ event: Event) {
     if event == .end {
@@ -58,7 +60,13 @@ struct YAMLWriter {
   private mutating func key(_ name: String) {
     if levels.count == 1 { members.append((name, text.count)) }
     if text.last == Self.newline { indent(levels.last?.column ?? 0) }
+    let start = text.count
     scalar(name)
+    if text.count - start > Self.implicitKeyBytesMax {
+      text.insert(contentsOf: "? ".utf8, at: start)
+      text.append(Self.newline)
+      indent(levels.last?.column ?? 0)
+    }
     text.append(0x3A)
   }
 
