@@ -115,10 +115,11 @@ extension TCPService {
 
 extension Service {
   fileprivate func recognition(on protocol: PortProtocol) -> TCPService.Recognition? {
-    guard origin == .serviceEntry, blocks.isEmpty, addresses.isEmpty || allocatesAddress else { return nil }
+    guard origin == .serviceEntry else { return nil }
+    guard blocks.isEmpty, addresses.isEmpty || allocatesAddress else { return .address }
     if `protocol` == .tls || `protocol` == .https { return .serverName }
     if !allocatesAddress, !`protocol`.isDeclaredHTTP { return .port }
-    return `protocol`.isHTTP ? .authority : nil
+    return `protocol`.isHTTP ? .authority : .virtualAddress
   }
 }
 

@@ -24,9 +24,9 @@ public struct TCPRouteTable: Sendable {
     private var blocks: [(block: AddressBlock, service: Int)]
     /// The service that takes the connections to all unknown addresses.
     public private(set) var catchAll: Int?
-    /// Services that are recognized by server name; those of them that have no address, or rules of their own; and those that are
-    /// recognized by authority.
-    private var counts = (named: 0, onlyNamed: 0, byAuthority: 0)
+    /// Services that are recognized by server name; those of them that have no address, or rules of their own; those that are
+    /// recognized by authority, and by address; and all ServiceEntries.
+    private var counts = (named: 0, onlyNamed: 0, byAuthority: 0, byAddress: 0, entries: 0)
 
     public init(port: UInt16, services: [TCPService], hosts: NameIndex, serverNames: [ServerNameRoute]) {
       self.port = port
@@ -40,6 +40,8 @@ public struct TCPRouteTable: Sendable {
     }
 
     private mutating func count(_ service: TCPService, by change: Int) {
+      if service.recognition != nil { counts.entries += change }
+      if service.recognition == .address { counts.byAddress += change }
       if service.recognition == .authority { counts.byAuthority += change }
       guard service.recognition == .serverName else { return }
       counts.named += change
@@ -90,6 +92,8 @@ public struct TCPRouteTable: Sendable {
     public func recognizesServerNames(isRegistryOnly: Bool) -> Bool { (isRegistryOnly ? counts.named : counts.onlyNamed) > 0 }
 
     public var recognizesAuthorities: Bool { counts.byAuthority > 0 }
+    public var recognizesAddresses: Bool { counts.byAddress > 0 }
+    public var hasEntries: Bool { counts.entries > 0 }
   }
 
   public func port(_ number: UInt16) -> PortTable? { ports.first { $0.port == number } }

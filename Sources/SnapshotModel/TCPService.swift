@@ -14,14 +14,18 @@ public struct TCPService: Sendable {
   public var serverNames: [ServerNameRoute]
   /// Blocks of addresses that stand for the service.
   public var blocks: [AddressBlock] = []
-  /// Set for a ServiceEntry without written addresses, whose clients may have resolved its host to any address.
+  /// Set for a ServiceEntry. The clients of one without written addresses may have resolved its host to any address.
   public var recognition: Recognition?
 
-  /// The sign by which a connection to an unknown address is taken for one to this service (Istio, ServiceEntry `addresses`).
+  /// The sign by which a connection is taken for one to this service (Istio, ServiceEntry `addresses`).
   public enum Recognition: Sendable, Hashable {
     case serverName, authority
     /// The port alone: plain TCP names no host.
     case port
+    /// One of the addresses that the entry lists.
+    case address
+    /// Only the address that the mesh has allocated.
+    case virtualAddress
   }
 
   public init(

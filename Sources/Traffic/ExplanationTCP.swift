@@ -8,6 +8,7 @@ extension Explanation {
   /// Explains a workload's connection by the same functions that route it.
   public init(_ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, _ snapshot: MeshSnapshot) {
     self.init(request, by: TCPRouter.rule(for: request, in: table), else: fallback, snapshot)
+    mentionAddresses(of: request, in: table)
     guard let port = table.port(request.port), let index = port.service(host: request.host, address: request.address) else {
       return
     }

@@ -191,6 +191,20 @@ def test_an_https_proxy_outside_is_reached_by_its_address(site):
         assert site.captured("--proxy", f"{OTHER}:3128", "https://news.test/") == f"{OUTSIDE}:443 news.test"
 
 
+@pytest.mark.parametrize("protocol, address", [("TCP", f"{OUTSIDE}/31"), ("TCP", OUTSIDE), ("HTTP", f"{OUTSIDE}/31")])
+def test_addresses_are_open_under_any_name(site, curl, protocol, address):
+    ports = {**HTTP, "protocol": protocol}, {**HTTPS, "protocol": "TCP"}
+    with site.applied(entry("listed.test", *ports, addresses=[address])):
+        assert curl("http://news.test/") == curl(f"http://{OUTSIDE}/") == f"{OUTSIDE}:80"
+        assert curl("https://news.test/") == f"{OUTSIDE}:443 news.test"
+        assert curl(f"http://{OTHER}/") == REFUSED
+
+
+def test_a_name_outside_the_addresses_is_refused(site, curl):
+    with site.applied(entry("listed.test", {**HTTP, "protocol": "TCP"}, HTTPS, addresses=[f"{OTHER}/31"])):
+        assert curl("http://news.test/") == curl("https://news.test/") == REFUSED
+
+
 def test_services_of_kubernetes_lead_outside(site, curl):
     def alias(name, **more):
         return istio("Service", name, {"type": "ExternalName", "externalName": "news.test", **more}, "v1")

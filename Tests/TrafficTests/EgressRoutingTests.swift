@@ -76,6 +76,18 @@ import Testing
     #expect(original.host == wanted && original.port == 443)
   }
 
+  @Test(arguments: [
+    ("other.test", 443, "REGISTRY_ONLY", true), ("other.test", 443, "ALLOW_ANY", false),
+    ("a.cloud.test", 443, "REGISTRY_ONLY", false),
+    ("other.test", 80, "REGISTRY_ONLY", false), ("other.test", 5432, "REGISTRY_ONLY", false),
+  ])
+  func `a name is resolved only where it would be refused and an entry lists addresses`(
+    host: String, port: Int, mode: String, isResolved: Bool
+  ) throws {
+    let request = TCPRequest(host: Array(host.utf8), port: UInt16(port))
+    #expect(EntryLookup.needsAddresses(request, in: try snapshot(mode: mode).tcp[0]) == isResolved)
+  }
+
   @Test func `an ExternalName without ports is followed for clients of the proxy`() throws {
     let zone = MeshZone(table: 0, in: try snapshot([]))
     #expect(["db", "db.default.svc.cluster.local", "web"].map(zone.externalName) == ["db.test", "db.test", nil])

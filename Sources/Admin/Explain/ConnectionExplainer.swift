@@ -17,10 +17,7 @@ struct ConnectionExplainer {
         message: "the mesh sees only a connection to \(target.host):\(target.port), not its headers or tokens: ask without them"
       )
     }
-    let host = AddressForm.unbracketed(target.host[...])
-    let connection = TCPRequest(
-      host: Array(host.utf8), port: target.port, address: IPAddress(host)?.unmapped.bytes ?? [],
-      serverName: target.isHTTPS ? Array(host.utf8) : nil)
+    let connection = target.connection
     var explanation: Explanation
     let caller: ExplainCaller
     if let port = request.gatewayPort {
@@ -47,5 +44,16 @@ struct ConnectionExplainer {
     throw AdminFailure(
       code: .notFound,
       message: "node \(node.name) opens no gateway port \(port) of protocol TCP; see: mesh-node config listeners")
+  }
+}
+
+extension ExplainTarget {
+  /// The connection that a client would open.
+  var connection: TCPRequest {
+    let name = AddressForm.unbracketed(host[...])
+    let address = IPAddress(name)?.unmapped
+    return TCPRequest(
+      host: Array((address?.description ?? name).utf8), port: port, address: address?.bytes ?? [],
+      serverName: isHTTPS ? Array(name.utf8) : nil)
   }
 }

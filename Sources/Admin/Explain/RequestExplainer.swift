@@ -43,8 +43,7 @@ struct RequestExplainer {
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
       caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
-      explanation = Explanation(
-        target.head, RequestContext(port: target.port), in: snapshot.outbound[caller.sender.outbound], snapshot)
+      explanation = Explanation(target.head, to: target.connection, byTables: caller.sender.outbound, snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
     return await answer(request, target, explanation, from: caller, snapshot)

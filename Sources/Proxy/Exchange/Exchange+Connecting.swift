@@ -80,13 +80,14 @@ extension Exchange {
     let asked = caller.destination
     let isByAuthority = asked == nil || caller.routesByAuthority && cluster.resolvesRequestedName
     var host = isByAuthority ? head.headers.text(head.host) : String(decoding: asked?.host ?? [], as: UTF8.self)
+    if let address = routing.address { host = address.description }
     if cluster.service == nil { host = state.outsideHost(host, seenBy: peers.sourceLocal) }
     let port = OriginalDestination(host: host, port: asked?.port ?? head.port ?? 80, in: cluster, isAtGateway: isGateway).port
     let name = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
     guard admit(toEgress: name, port, of: routing.cluster) else { return }
+    let isNamed = caller.routesByAuthority || routing.address != nil
     let security =
-      cluster.tls.isPlainOutside
-      ? .plain : UpstreamSecurity(cluster.tls, host: caller.routesByAuthority ? head.headers.text(head.host) : name)
+      cluster.tls.isPlainOutside ? .plain : UpstreamSecurity(cluster.tls, host: isNamed ? head.headers.text(head.host) : name)
     var key = UpstreamKey(
       source: state.outsideSource, endpoint: UpstreamKey.endpoint(host, port), security: UpstreamKey.Security(security))
     // The protocol of a gateway's client, which may be another node, says nothing of the server.

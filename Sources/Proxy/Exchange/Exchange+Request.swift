@@ -194,6 +194,7 @@ extension Exchange {
       pause(delay, then: .fault)
     case .passthrough(let cluster):
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
+      if !isFinal, EntryRequest(exchange: self).follow() { return }
       routing.cluster = cluster
       if routing.facts.changesRequest { applyPatchesToRequest() }
       beginAttempt()
@@ -202,6 +203,7 @@ extension Exchange {
     case .notFound where caller.callsWorkload: reply(ProxyReply(.noHealthyUpstream, closes: true))
     case .notFound, .blackHole:
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
+      if !isFinal, routing.plan.outcome == .blackHole, EntryRequest(exchange: self).follow() { return }
       reply(routing.plan.outcome == .blackHole ? .blackHole : .noRoute)
     case .redirect where routing.facts.asksAuthorizers && !admitByRoute(): return
     case .redirect, .redirectToHTTPS, .directResponse, .preflight: replyByRoute()

@@ -27,6 +27,8 @@ extension Exchange {
     var areMirrorsDue = false
     /// The caller's own settings (`x-envoy-…`), where it sends some.
     var overrides: RequestOverrides?
+    /// The address of the request's host, where a ServiceEntry has taken the request for that address.
+    var address: IPAddress?
     var cluster: ClusterIndex?
     var clusterState: ClusterState?
     /// The field by which the balancer, or the session, finds this client again; for the response.

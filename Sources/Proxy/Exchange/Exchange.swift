@@ -120,9 +120,14 @@ final class Exchange {
 
   var routeTable: RouteTable? {
     if isGateway { return caller.gateway(in: state).map { snapshot.gateways[$0].table } }
-    guard let sourceLocal = peers.sourceLocal else { return nil }
-    let index = (caller.port.isOwn ? ownListener?.table : nil) ?? snapshot.localWorkloads[sourceLocal].outbound
+    guard let index = tableIndex else { return nil }
     return snapshot.outbound.indices.contains(index) ? snapshot.outbound[index] : nil
+  }
+
+  /// Of the tables that a workload's calls go by.
+  @inline(__always) var tableIndex: Int? {
+    guard let sourceLocal = peers.sourceLocal else { return nil }
+    return (caller.port.isOwn ? ownListener?.table : nil) ?? snapshot.localWorkloads[sourceLocal].outbound
   }
 
   var isGateway: Bool { caller.port.isGateway }

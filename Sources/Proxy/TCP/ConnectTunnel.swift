@@ -71,6 +71,7 @@ struct ConnectRequest {
           closes: true))
       return nil
     }
+    if let address { request = TCPRequest(to: address, port: port) }
     if let target = address.flatMap({ exchange.worker.forwardTarget(at: $0, port: port) }) {
       request = TCPRequest(host: target.host, port: target.port)
     }

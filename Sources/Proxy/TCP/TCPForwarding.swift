@@ -101,6 +101,17 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   }
 
   func start() {
+    guard routeInput.way == .mesh, routeInput.request.address.isEmpty, !routeInput.isForServerName, let table,
+      EntryLookup.needsAddresses(routeInput.request, in: table)
+    else { return peekOrBegin() }
+    EntryResolver(worker: worker, table: table).resolve(routeInput.request) { [self] address in
+      guard phase != .closed else { return }
+      if let address { routeInput.request = TCPRequest(to: address, port: routeInput.request.port) }
+      peekOrBegin()
+    }
+  }
+
+  private func peekOrBegin() {
     if routeInput.way == .mesh, !caller.callsWorkload, routeInput.request.serverName == nil, let table,
       routeInput.isForServerName || TCPRouter.needsServerName(routeInput.request, in: table)
     {

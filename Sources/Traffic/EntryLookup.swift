@@ -1,0 +1,52 @@
+import Primitives
+import SnapshotModel
+
+/// Finds the ServiceEntry for a call that a client of the proxy makes, where a captured client would reach it by its address.
+public enum EntryLookup {
+  /// Whether a name that no service has may stand for the `addresses` of an entry. A captured client resolves the name itself; a
+  /// client of the proxy leaves that to the node.
+  public static func needsAddresses(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
+    guard table.isRegistryOnly, request.address.isEmpty, !request.host.isEmpty, let port = table.port(request.port),
+      port.recognizesAddresses
+    else { return false }
+    return port.service(host: request.host, address: []) == nil
+      && !port.serverNames.contains { $0.pattern.admits(request.host) }
+  }
+
+  /// Whether an entry has the request's address among its `addresses`.
+  public static func isListed(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
+    guard let port = table.port(request.port), let index = port.service(host: request.host, address: request.address)
+    else { return false }
+    return port.services[index].recognition == .address
+  }
+
+  /// The entry that would take a connection to the destination of a plain request which no virtual host claims.
+  public static func entry(for request: TCPRequest, in table: TCPRouteTable) -> TCPService? {
+    guard let port = table.port(request.port),
+      let index = port.service(host: request.host, address: request.address) ?? (request.address.isEmpty ? nil : port.catchAll)
+    else { return nil }
+    return port.services[index].recognition == nil ? nil : port.services[index]
+  }
+}
+
+extension Explanation {
+  /// Explains a workload's plain request to `destination`, by the tables at `index`.
+  public init(_ request: some RequestView, to destination: TCPRequest, byTables index: Int, _ snapshot: MeshSnapshot) {
+    var context = RequestContext(port: destination.port)
+    let isClaimed = Router.find(request, context, in: snapshot.outbound[index]) != nil
+    let entry = isClaimed ? nil : EntryLookup.entry(for: destination, in: snapshot.tcp[index])
+    if let entry, !entry.protocol.isHTTP {
+      self.init(destination, in: snapshot.tcp[index], fallback: snapshot.outbound[index].fallback, snapshot)
+      return
+    }
+    context.host = entry.map { Array($0.host.utf8) }
+    self.init(request, context, in: snapshot.outbound[index], snapshot)
+    mentionAddresses(of: destination, in: snapshot.tcp[index])
+  }
+
+  /// An explanation asks no name server.
+  mutating func mentionAddresses(of request: TCPRequest, in table: TCPRouteTable) {
+    guard verdict.kind == .blackHole, EntryLookup.needsAddresses(request, in: table) else { return }
+    verdict.sentence += ", unless the name resolves to the addresses of a ServiceEntry: ask for its address"
+  }
+}
