@@ -49,6 +49,12 @@ final class ClusterCompiler: Sendable {
       outlierDetection: outlier,
       tls: input.key.backendTLS ?? policies.tls(blocks.tls, entryNames: entry.subjectAltNames),
       destinationRule: input.rule?.name)
+    if case .istioMutual(let name, let names) = cluster.tls {
+      let accounts = blocks.tls?.subjectAltNames.isEmpty == true ? identities(writtenFor: entry) : []
+      cluster.tls = .istioMutual(
+        serverName: name.isEmpty ? "outbound_.\(cluster.port)_.\(cluster.subset ?? "")_.\(cluster.host)" : name,
+        subjectAltNames: names + accounts)
+    }
     cluster.proxyProtocol = subset?.trafficPolicy?.proxyProtocol ?? input.rule?.trafficPolicy?.proxyProtocol
     if cluster.discovery == .originalDestination, case .entry(let written) = entry.source {
       cluster.resolvesRequestedName = written.resolution == .dynamicDNS
@@ -56,5 +62,14 @@ final class ClusterCompiler: Sendable {
     }
     for setting in input.key.patches { cluster.apply(setting) }
     return cluster
+  }
+
+  /// By the service accounts of endpoints that are written by hand.
+  private func identities(writtenFor entry: ServiceCatalog.Entry) -> [String] {
+    var accounts = Set(entry.written.map(\.serviceAccount))
+    for part in entry.parts.isEmpty ? [entry] : entry.parts {
+      if case .entry(let written) = part.source { accounts.formUnion(written.endpoints.map(\.serviceAccount)) }
+    }
+    return accounts.subtracting([""]).sorted().map { "spiffe://\(settings.trustDomain)/ns/\(entry.service.namespace)/sa/\($0)" }
   }
 }

@@ -96,7 +96,7 @@ struct TrafficPolicyCompiler {
     let names = written.subjectAltNames.isEmpty ? entryNames : written.subjectAltNames
     switch written.mode {
     case .disable: return .disabled
-    case .istioMutual: return .istioMutual
+    case .istioMutual: return .istioMutual(serverName: written.sni ?? "", subjectAltNames: names)
     case .simple:
       return .simple(
         serverName: written.sni, subjectAltNames: names, caCertificates: written.caCertificates ?? written.missingFile,

@@ -147,7 +147,9 @@ public indirect enum UpstreamTLS: Sendable, Hashable {
   /// Mesh endpoints: mTLS with workload identities; others: plaintext.
   case automatic
   case disabled
-  case istioMutual
+  /// With the calling workload's certificate. The names are for servers that are no registered workloads; without `subjectAltNames`,
+  /// every certificate that the mesh trusts will do.
+  case istioMutual(serverName: String = "", subjectAltNames: [String] = [])
   /// Verify the server against `caCertificates` (a file, or PEM itself) or the system's trust store. SNI defaults to the request's host.
   /// `revocations`: a file of certificates that were taken back.
   case simple(
@@ -156,4 +158,6 @@ public indirect enum UpstreamTLS: Sendable, Hashable {
   case mutual(
     serverName: String?, subjectAltNames: [String], caCertificates: String?, clientCertificate: String, privateKey: String,
     insecureSkipVerify: Bool, revocations: String? = nil)
+
+  public var isIstioMutual: Bool { if case .istioMutual = self { true } else { false } }
 }

@@ -198,7 +198,7 @@ import Testing
     let origin = Origin.text("plain")
     var mesh = TestMesh()
     var cluster = mesh.cluster(endpoints: [TestMesh.endpoint(origin.port)])
-    cluster.tls = .istioMutual
+    cluster.tls = .istioMutual()
     mesh.clusters = [cluster]
     let (answer, _) = try await mesh.run { TestClient(port: $0).request(Self.get) }
     #expect(answer?.status == 503 && origin.requests.isEmpty)

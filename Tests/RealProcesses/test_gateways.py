@@ -178,6 +178,30 @@ spec:
     assert get(site.client, "http://secure.test/head")[0] == 200
     assert get(site.stranger, "http://secure.test/head")[0] == 403
     assert get((site.egress, 8443), "/head", "secure.test")[0] == 0
+    # Behind a ServiceEntry, the gateway's port is any server with a certificate of the mesh.
+    for account, statuses in ("istio-egressgateway-service-account", [200, 403]), ("other", [503, 503]):
+        site.apply(f"""
+{ISTIO}
+kind: ServiceEntry
+metadata: {{name: peer}}
+spec:
+  hosts: [peer.test]
+  resolution: STATIC
+  ports: [{{number: 80, targetPort: 8443, name: http, protocol: HTTP}}]
+  endpoints: [{{address: {site.egress}}}]
+  subjectAltNames: [spiffe://cluster.local/ns/istio-system/sa/{account}]
+---
+{ISTIO}
+kind: DestinationRule
+metadata: {{name: peer}}
+spec: {{host: peer.test, trafficPolicy: {{tls: {{mode: ISTIO_MUTUAL, sni: secure.test}}}}}}
+---
+{ISTIO}
+kind: VirtualService
+metadata: {{name: peer}}
+spec: {{hosts: [peer.test], http: [{{rewrite: {{authority: secure.test}}, route: [{{destination: {{host: peer.test}}}}]}}]}}
+""")
+        assert [get(caller, "http://peer.test/head")[0] for caller in (site.client, site.stranger)] == statuses
     site.command("delete", "authorizationpolicy", "who-leaves", "-n", "istio-system", "--wait")
 
 

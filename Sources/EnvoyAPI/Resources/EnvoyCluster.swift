@@ -18,7 +18,7 @@ struct EnvoyCluster {
 
   init(_ cluster: Cluster, as form: ClusterReference.Form, _ snapshot: MeshSnapshot) {
     (self.cluster, self.form, self.snapshot) = (cluster, form, snapshot)
-    let mayLeave = !snapshot.guardsEgress(of: cluster) && cluster.tls != .istioMutual
+    let mayLeave = !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
     endpoints = cluster.endpoints.filter { $0.mesh == nil ? mayLeave : !cluster.tls.isOrigination }
     if endpoints.count < cluster.endpoints.count || cluster.discovery == .originalDestination {
       limitation = "\(cluster.name): endpoints that need a node for their policies, TLS or address are left out"

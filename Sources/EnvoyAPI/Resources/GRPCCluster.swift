@@ -45,7 +45,7 @@ struct GRPCCluster {
     (self.cluster, self.snapshot) = (cluster, snapshot)
     // gRPC has one TLS configuration for a cluster, and only the certificates of its bootstrap file.
     let inMesh = cluster.endpoints.filter { $0.mesh != nil }
-    let mayLeave = inMesh.isEmpty && !snapshot.guardsEgress(of: cluster) && cluster.tls != .istioMutual
+    let mayLeave = inMesh.isEmpty && !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
     let outside = cluster.endpoints.filter {
       AddressForm.isAddress($0.address) || $0.needsResolver && cluster.endpoints.count == 1
     }

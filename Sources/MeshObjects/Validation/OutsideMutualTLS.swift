@@ -1,6 +1,6 @@
 import Primitives
 
-/// Finds ISTIO_MUTUAL towards the endpoints of a ServiceEntry. Only a registered workload can prove an identity of the mesh.
+/// Finds ISTIO_MUTUAL towards the endpoints of a ServiceEntry. Few servers outside the mesh can prove an identity of the mesh.
 struct OutsideMutualTLS {
   let index: ConfigurationIndex
 
@@ -31,7 +31,7 @@ struct OutsideMutualTLS {
   private func problem(host: String, at path: FieldPath, _ demand: String) -> References.Problem {
     References.Problem(
       severity: .warning, code: Finding.Code.differentProxy, path: path,
-      reason: "\(demand): calls to \(host.prefix(253)) get 503 unless the endpoint is a registered workload",
+      reason: "\(demand): calls to \(host.prefix(253)) get 503 unless the server has a SPIFFE certificate that the mesh trusts",
       hint: "for other servers write tls.mode DISABLE, SIMPLE, or MUTUAL with certificates")
   }
 }
@@ -39,14 +39,17 @@ struct OutsideMutualTLS {
 extension DestinationRule {
   fileprivate var demandsMutualTLS: Bool {
     ([trafficPolicy] + subsets.map(\.trafficPolicy)).compactMap(\.self).contains { policy in
-      ([policy.blocks] + policy.portLevelSettings.map(\.blocks)).contains { $0.tls?.mode == .istioMutual }
+      ([policy.blocks] + policy.portLevelSettings.map(\.blocks)).contains {
+        $0.tls?.mode == .istioMutual && $0.tls?.subjectAltNames == []
+      }
     }
   }
 }
 
 extension ServiceEntry {
-  /// A selector finds workloads, and an endpoint with a service account says that it is one.
+  /// A selector finds workloads, and a service account or `subjectAltNames` say that the server has an identity.
   fileprivate var mayLeadOutside: Bool {
-    workloadSelector == nil && (endpoints.isEmpty || endpoints.contains { $0.serviceAccount.isEmpty })
+    workloadSelector == nil && subjectAltNames.isEmpty
+      && (endpoints.isEmpty || endpoints.contains { $0.serviceAccount.isEmpty })
   }
 }

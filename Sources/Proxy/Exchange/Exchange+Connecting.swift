@@ -87,7 +87,9 @@ extension Exchange {
     guard admit(toEgress: name, port, of: routing.cluster) else { return }
     let isNamed = caller.routesByAuthority || routing.address != nil
     let security =
-      cluster.tls.isPlainOutside ? .plain : UpstreamSecurity(cluster.tls, host: isNamed ? head.headers.text(head.host) : name)
+      cluster.tls.isPlainOutside
+      ? .plain
+      : UpstreamSecurity(cluster.tls, host: isNamed ? head.headers.text(head.host) : name, source: peers.sourceLocal, state)
     var key = UpstreamKey(
       source: state.outsideSource, endpoint: UpstreamKey.endpoint(host, port), security: UpstreamKey.Security(security))
     // The protocol of a gateway's client, which may be another node, says nothing of the server.

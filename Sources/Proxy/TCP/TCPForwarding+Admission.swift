@@ -31,7 +31,8 @@ extension TCPForwarding: ConnectionSubject {
     guard count(clusterState, cluster) else { return refuse(.overflow) }
     let original = originalDestination(in: cluster)
     var target = EndpointAddress(original.host, original.port)
-    target.security = UpstreamSecurity(cluster.tls, host: cluster.host.hasPrefix("*") ? original.host : cluster.host)
+    target.security = UpstreamSecurity(
+      cluster.tls, host: cluster.host.hasPrefix("*") ? original.host : cluster.host, source: routeInput.sourceLocal, state)
     original.host.isEmpty ? connectFailed(.dns) : connect(target)
   }
 

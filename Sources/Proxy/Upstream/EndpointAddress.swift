@@ -57,14 +57,16 @@ struct EndpointAddress {
       port = mesh.port
       let way = TLSCarrier.Way(endpoint: endpoint, source: source, service: cluster.service)
       security = .carried(way, serverName: serverName, tls: tls)
-    } else if let gateway = endpoint.place.gateway, cluster.tls == .istioMutual {
+    } else if let gateway = endpoint.place.gateway, cluster.tls.isIstioMutual {
       (host, port) = (endpoint.address, endpoint.port)
       security = .gateway(gateway, source: source)
     } else {
       // Without a `InboundAdmission` there is no address of an application of this node.
       let application = inboundAdmission?.addressed?.isUsual ?? true ? inboundAdmission?.application(in: state) : nil
       (host, port) = application ?? (endpoint.isLocal ? "" : endpoint.address, endpoint.port)
-      security = endpoint.isLocal && !cluster.tls.originates ? .plain : UpstreamSecurity(cluster.tls, host: cluster.host)
+      security =
+        endpoint.isLocal && !cluster.tls.originates
+        ? .plain : UpstreamSecurity(cluster.tls, host: cluster.host, source: source, state)
     }
   }
 }
@@ -83,18 +85,18 @@ struct EndpointReach {
       let number = source.flatMap { state.sourceNumbers.indices.contains($0) ? state.sourceNumbers[$0] : nil }
       // An application that ends TLS itself is reached by its node all the same.
       let isCarried = tls().originates
-      let security = isCarried ? UpstreamKey.Security(UpstreamSecurity(tls(), host: host())) : .mesh
+      let security = isCarried ? UpstreamKey.Security(UpstreamSecurity(tls(), host: host(), source: source, state)) : .mesh
       key = UpstreamKey(source: number ?? -1, endpoint: endpoint.key, security: security)
       speaksHTTP2 = !isCarried || `protocol`.isHTTP2 || http2 == .always
-    } else if !endpoint.isLocal, endpoint.place.gateway != nil, tls() == .istioMutual {
+    } else if !endpoint.isLocal, endpoint.place.gateway != nil, tls().isIstioMutual {
       let number = source.flatMap { state.sourceNumbers.indices.contains($0) ? state.sourceNumbers[$0] : nil }
-      let security = UpstreamKey.Security.origination(serverName: endpoint.place.gateway?.serverName ?? "", tls: .istioMutual)
+      let security = UpstreamKey.Security.origination(serverName: endpoint.place.gateway?.serverName ?? "", tls: .istioMutual())
       key = UpstreamKey(source: number ?? -1, endpoint: endpoint.key, security: security)
       speaksHTTP2 = `protocol`.isHTTP2 || http2 == .always
     } else {
       // Within a node there is TLS only where the application itself ends it.
       let isPlain = endpoint.isLocal ? !tls().originates : tls().isPlainOutside
-      let security = isPlain ? .plain : UpstreamSecurity(tls(), host: host())
+      let security = isPlain ? .plain : UpstreamSecurity(tls(), host: host(), source: source, state)
       let source = endpoint.isLocal ? -1 : state.outsideSource
       key = UpstreamKey(source: source, endpoint: endpoint.key, security: UpstreamKey.Security(security))
       speaksHTTP2 = `protocol`.isHTTP2 || http2 == .always

@@ -6,16 +6,18 @@ import Traffic
 /// The key of a connection pool: requests of different source identities, endpoints or kinds of security never share connections.
 struct UpstreamKey: Hashable {
   enum Security: Hashable {
-    case plain, mesh, unavailable
+    case plain, mesh
     /// With all that it was opened with: what one cluster's settings admit, another's may not.
     case origination(serverName: String, tls: UpstreamTLS)
+    /// With the certificate of the workload that has this number.
+    case identified(UpstreamTLS, source: Int32)
 
     init(_ security: UpstreamSecurity) {
       switch security {
       case .plain, .transparent: self = .plain
-      case .unavailable: self = .unavailable
+      case .identified(let tls, _, let number): self = .identified(tls, source: number)
       case .mesh: self = .mesh
-      case .gateway(let route, _): self = .origination(serverName: route.serverName, tls: .istioMutual)
+      case .gateway(let route, _): self = .origination(serverName: route.serverName, tls: .istioMutual())
       case .origination(let serverName, let tls), .carried(_, let serverName, let tls):
         self = .origination(serverName: serverName, tls: tls)
       }

@@ -18,16 +18,18 @@ enum UpstreamSecurity: Equatable {
   case carried(TLSCarrier.Way, serverName: String, tls: UpstreamTLS)
   /// mTLS to a gateway's own port, with the identity of a local workload.
   case gateway(Endpoint.GatewayRoute, source: Int?)
-  /// The workload's identity is demanded, and the endpoint is no workload of the mesh that could prove its own.
-  case unavailable
+  /// ISTIO_MUTUAL to a server that is no registered workload. `number` stands for the source in the keys of pools.
+  case identified(UpstreamTLS, source: Int?, number: Int32)
 
   var isPlain: Bool { if case .plain = self { true } else { false } }
 
   /// TLS of a DestinationRule towards an endpoint outside the mesh.
-  init(_ tls: UpstreamTLS, host: String) {
+  init(_ tls: UpstreamTLS, host: String, source: Int?, _ state: ServingState) {
     switch tls {
     case .automatic, .disabled: self = .plain
-    case .istioMutual: self = .unavailable
+    case .istioMutual:
+      let number = source.flatMap { state.sourceNumbers.indices.contains($0) ? state.sourceNumbers[$0] : nil }
+      self = .identified(tls, source: source, number: number ?? -1)
     case .simple(let serverName, _, _, _, _), .mutual(let serverName, _, _, _, _, _, _):
       self = .origination(serverName: serverName ?? host, tls: tls)
     }
@@ -103,7 +105,15 @@ extension UpstreamConnector {
     do throws(TLSError) {
       switch security {
       case .plain, .transparent: return ByteStream(socket)
-      case .unavailable: throw TLSError.configuration("ISTIO_MUTUAL is demanded towards an endpoint outside the mesh")
+      case .identified(let tls, let source, _):
+        guard case .istioMutual(let serverName, let names) = tls else { throw TLSError.configuration("no ISTIO_MUTUAL") }
+        let members = names.compactMap { try? SPIFFEID(parsing: $0) }.flatMap(state.names(of:))
+        let stream = try ByteStream(
+          socket, state.clientContext(of: source), serverName: serverName,
+          expecting: names.isEmpty ? .any : .members(Set(members)))
+        // Istio's sidecars choose their filter chain by these names; other servers know only the last.
+        try stream.offer(protocols: content.protocols.map { "istio-\($0)" } + [MeshProtocol.tcp] + content.protocols)
+        return stream
       case .mesh(let route, let source):
         return try ByteStream(
           socket, state.clientContext(of: source), serverName: route.serverName,

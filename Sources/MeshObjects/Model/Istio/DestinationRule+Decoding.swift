@@ -401,7 +401,7 @@ extension DestinationRule.ClientTLS: FieldDecodable {
       if !subjectAltNames.isEmpty {
         fields.report.notEnforced(
           fields.path / "subjectAltNames",
-          "with ISTIO_MUTUAL, each endpoint has to prove the account that it is registered with")
+          "with ISTIO_MUTUAL, it holds for other servers only: a workload has to prove the account that it is registered with")
       }
     case .simple:
       if credentialName != nil && (files || revocations != nil) {
