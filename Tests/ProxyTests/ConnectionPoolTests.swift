@@ -225,6 +225,31 @@ import Testing
     }
   }
 
+  @Test func `a half-closed connection keeps its tcpKeepalive`() async throws {
+    let isWaiting = Mutex(true)
+    let origin = Origin { _, wire in
+      _ = wire.receiveAll()
+      while isWaiting.withLock({ $0 }) { poll(nil, 0, 10) }
+    }
+    defer { isWaiting.withLock { $0 = false } }
+    let mesh = TestMesh.database([TestMesh.endpoint(origin.port)]) {
+      $0.connectionPool.keepAlive = TCPKeepAlive(time: .seconds(30))
+    }
+    let (seconds, _) = try await mesh.serve(TestMesh.forward) { port -> Int32? in
+      let wire = Wire.connect(port: port)
+      wire.send("question")
+      wire.endSending()
+      // The client's side has no setting, and gets the node's: 02 in the kernel's table is the keepalive timer.
+      let isProbed: ()? = try? eventually("the node probes the client") {
+        text(of: "/proc/net/tcp").split(separator: "\n").map { $0.split(separator: " ") }.contains {
+          UInt16($0[1].suffix(4), radix: 16) == port && $0[5].hasPrefix("02")
+        }
+      }
+      return withExtendedLifetime(wire) { isProbed == nil ? nil : Self.silenceAllowed(towards: origin.port) }
+    }
+    #expect(seconds == 30)
+  }
+
   @Test func `a PROXY header stands in front of requests and of opaque bytes, in both versions`() async throws {
     for version in ProxyProtocolVersion.allCases {
       let origin = Origin { origin, wire in

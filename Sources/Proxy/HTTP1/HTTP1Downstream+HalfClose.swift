@@ -1,4 +1,3 @@
-import CLinux
 import HTTPCodec
 import Networking
 import Primitives
@@ -32,7 +31,7 @@ extension HTTP1Downstream {
   private func probeClient() {
     guard phase == .exchange else { return }
     // Finds the client that goes later, or that no byte can be written to.
-    _ = cl_set_keep_alive(stream.descriptor, ProxyLimits.halfCloseKeepAliveSeconds, ProxyLimits.halfCloseKeepAliveSeconds, 0)
+    DefaultKeepAlive.start(onHalfClosed: stream.descriptor)
     writer.writeProbe(into: &output.bytes)
     flush()
   }

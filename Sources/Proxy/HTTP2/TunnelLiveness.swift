@@ -1,4 +1,3 @@
-import CLinux
 import Glibc
 
 /// Lets the kernel watch a connection to another node that carries idle tunnels.
@@ -17,9 +16,7 @@ enum TunnelLiveness {
 
   /// Leaves a socket alone that has an operator's `tcpKeepalive`.
   static func watch(_ descriptor: Int32) {
-    var (isWatched, size) = (Int32(0), socklen_t(MemoryLayout<Int32>.size))
-    guard getsockopt(descriptor, SOL_SOCKET, SO_KEEPALIVE, &isWatched, &size) == 0, isWatched == 0 else { return }
-    _ = cl_set_keep_alive(descriptor, firstProbeSeconds, probeIntervalSeconds, 0)
+    guard DefaultKeepAlive.start(on: descriptor, after: firstProbeSeconds, interval: probeIntervalSeconds) else { return }
     // It takes the place of the numbers of probes and retransmissions.
     set(TCP_USER_TIMEOUT, to: silenceSeconds * 1_000, on: descriptor)
     set(retransmissionOption, to: retransmissionMilliseconds, on: descriptor)

@@ -1,4 +1,3 @@
-import CLinux
 import Glibc
 import Networking
 import Primitives
@@ -121,7 +120,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   /// Connection tracking forgets a half-closed connection after 60 silent seconds, and a later reply would be lost with it.
   func timerFired(_ token: TimerToken) {
     for case let descriptor? in [client.plainDescriptor, server.plainDescriptor] {
-      _ = cl_set_keep_alive(descriptor, ProxyLimits.halfCloseKeepAliveSeconds, ProxyLimits.halfCloseKeepAliveSeconds, 0)
+      DefaultKeepAlive.start(onHalfClosed: descriptor)
     }
   }
 
