@@ -128,7 +128,7 @@ public struct MeshHealth: Sendable {
     "\(view)?\(name)=\(PercentEscape.encoded(value))"
   }
 
-  static func list(_ names: [String]) -> String {
+  public static func list(_ names: [String]) -> String {
     guard names.count > 1, let last = names.last else { return names.first ?? "" }
     return names.count > 4
       ? "\(names.prefix(3).joined(separator: ", ")) and \(names.count - 3) more"

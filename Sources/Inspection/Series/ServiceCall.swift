@@ -22,6 +22,8 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   }
 
   public static let nowhere = CallParty(.nowhere, namespace: "", name: "")
+  /// All callers that have shown no identity. Only the nodes of the called workloads see their calls.
+  public static let unknown = CallParty(.outside, namespace: "outside", name: "unknown")
 
   /// `default/reviews`
   public var id: String { "\(namespace)/\(name)" }
@@ -38,7 +40,7 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   }
 }
 
-/// A caller with the service and version that it calls, as the caller's node saw them.
+/// A caller with the service and version that it calls, as the caller's node saw them, if it has one.
 public struct ServiceCall: Hashable, Sendable, Codable {
   public enum Protection: UInt8, Sendable, Codable {
     case none, mutualTLS
@@ -58,6 +60,9 @@ public struct ServiceCall: Hashable, Sendable, Codable {
     self.version = version
     self.protection = protection
   }
+
+  /// A workload's call without mutual TLS, which the called workload's node takes for one of an unknown caller.
+  public var isSentPlain: Bool { protection == .none && caller != .unknown }
 }
 
 extension RequestOutcome {

@@ -25,7 +25,10 @@ extension Command {
 
   static let edges = Command(
     "edges", .inspect, operands: "[SERVICE]", summary: "list who calls whom: rate, failures, times, and whether by mutual TLS",
-    discussion: "Calls of the last 15 minutes, with their numbers of the last seconds, as the callers' nodes see them.",
+    discussion: """
+      Calls of the last 15 minutes, with their numbers of the last seconds, as the callers' nodes see them. Callers without an
+      identity are outside/unknown.
+      """,
     options: trafficOptions
   ) { arguments in
     let wanted = try TrafficSelection(arguments)

@@ -7,8 +7,8 @@ import Telemetry
 struct TrafficNames {
   enum Flow {
     case sent(ServiceCall)
-    /// By a workload of this node, as `namespace/name`.
-    case received(String)
+    /// By a workload of this node, as `namespace/name`; with the call where no caller's node can name it.
+    case received(String, anonymous: ServiceCall?)
     case unknown
   }
 
@@ -17,16 +17,20 @@ struct TrafficNames {
   func flow(_ labels: FlowLabels) -> Flow {
     let target = labels.destination
     if labels.reporter == .destination {
-      return target.workload.isEmpty ? .unknown : .received("\(target.namespace)/\(target.workload)")
+      if target.workload.isEmpty { return .unknown }
+      let isAnonymous = labels.source.principal.isEmpty && labels.source.workload.isEmpty
+      let service = labels.service.host.isEmpty ? party(target) : called(labels.service)
+      let call = ServiceCall(.unknown, to: service, version: target.version, protection: .none)
+      return .received("\(target.namespace)/\(target.workload)", anonymous: isAnonymous ? call : nil)
     }
     let protection: ServiceCall.Protection =
       target.workload.isEmpty ? .unknown : target.principal.isEmpty ? .none : .mutualTLS
     return .sent(
-      ServiceCall(caller(labels.source), to: called(labels.service), version: target.version, protection: protection))
+      ServiceCall(party(labels.source), to: called(labels.service), version: target.version, protection: protection))
   }
 
   /// The service that a workload of this node stands behind, or a gateway.
-  private func caller(_ labels: WorkloadLabels) -> CallParty {
+  private func party(_ labels: WorkloadLabels) -> CallParty {
     let local = snapshot?.localWorkloads.first { local in
       guard let facts = snapshot?.workloads[local.workload] else { return false }
       return facts.name == labels.workload && facts.namespace == labels.namespace

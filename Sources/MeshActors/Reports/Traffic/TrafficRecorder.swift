@@ -115,7 +115,9 @@ public actor TrafficRecorder {
     case .sent(let call):
       let fault = CallFault(flags: change.outcome.flags, status: change.outcome.responseCode)
       calls.add(change.numbers, to: call, fault: change.numbers.failures > 0 ? fault : nil)
-    case .received(let workload): received.add(change.numbers, to: workload)
+    case .received(let workload, let anonymous):
+      received.add(change.numbers, to: workload)
+      if let anonymous { add(change, .sent(anonymous)) }
     case .unknown: break
     }
   }
@@ -196,10 +198,14 @@ public actor TrafficRecorder {
     }
   }
 
+  /// The lists of `TrafficCollection.history` without unknown callers; then those, and the plain calls that are among them.
   private func history(of id: String) -> [[UInt8]] {
-    if id.isEmpty {
-      return [calls.history { $0.caller.kind == .gateway }, calls.history { _ in true }].map(CallNumbers.encode)
-    }
-    return [calls.history { $0.called.id == id }, calls.history { $0.caller.id == id }].map(CallNumbers.encode)
+    let lists = [
+      calls.history { id.isEmpty ? $0.caller.kind == .gateway : $0.called.id == id && $0.caller != .unknown },
+      calls.history { id.isEmpty ? $0.caller != .unknown : $0.caller.id == id },
+      calls.history { $0.caller == .unknown && (id.isEmpty || $0.called.id == id) },
+      calls.history { $0.isSentPlain && (id.isEmpty || $0.called.id == id) },
+    ]
+    return lists.map(CallNumbers.encode)
   }
 }
