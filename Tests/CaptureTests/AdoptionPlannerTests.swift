@@ -39,6 +39,13 @@ extension AdoptionPlan {
 }
 
 @Suite struct AdoptionPlannerTests {
+  @Test func `no probe goes to a proxy, or to a port that is known not to speak HTTP`() throws {
+    let plan = try adopt(
+      unit("haproxy.service", "0.0.0.0:80"), unit("tomcat10.service", "[::]:8080", "[::]:8009", "[::]:8443"),
+      unit("mariadb.service", "0.0.0.0:3307"))
+    #expect(plan.steps.flatMap(\.possibleHTTPPorts).map(\.description) == ["192.0.2.12:8080"])
+  }
+
   @Test func `packaged servers get names, ports and protocols, and come before their callers`() throws {
     let plan = try adopt(
       unit("nginx.service", "0.0.0.0:80", "[::]:80", "0.0.0.0:443"), unit("php8.2-fpm.service"), unit("cron.service"),

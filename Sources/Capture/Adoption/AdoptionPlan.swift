@@ -1,3 +1,5 @@
+import Networking
+
 /// The `attach` commands that bring a host's programs into the mesh.
 public struct AdoptionPlan: Encodable, Sendable {
   public struct Port: Encodable, Hashable, Sendable {
@@ -17,8 +19,12 @@ public struct AdoptionPlan: Encodable, Sendable {
     public let arguments: [String]
     /// What would break, and why.
     public let warnings: [String]
+    /// Where the restarted service may listen before it serves.
+    public let possibleHTTPPorts: [SocketAddress]
     /// Whether the command has run and the workload is healthy.
     public var done = false
+
+    private enum CodingKeys: CodingKey { case kind, program, service, ports, arguments, warnings, done }
   }
 
   public struct Skipped: Encodable, Sendable {

@@ -226,9 +226,11 @@ public struct AdoptionPlanner {
       if program.kind == .service { arguments.append("--health-listening") }
     }
     arguments += wishes.options + (program.kind == .container ? [] : ["--now"])
+    let probed = program.kind == .service && !software.isProxy ? ports.filter { $0.protocol == "auto" } : []
     return AdoptionPlan.Step(
       kind: program.kind, program: program.id, service: name, ports: ports, arguments: arguments,
-      warnings: restartWarnings(program) + warnings + portWarnings(program, found))
+      warnings: restartWarnings(program) + warnings + portWarnings(program, found),
+      possibleHTTPPorts: probed.map { .ip(found.address ?? survey.nodeAddress, port: $0.number) })
   }
 
   private func restartWarnings(_ program: Program) -> [String] {

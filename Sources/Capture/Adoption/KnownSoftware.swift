@@ -36,6 +36,9 @@ struct KnownSoftware {
 
   var keepsDataInMemory: Bool { isOne(of: "redis valkey memcached") && !stem.contains("exporter") }
 
+  /// These serve as soon as they listen, and may pass a probe on to their servers as a call of their own.
+  var isProxy: Bool { isOne(of: "nginx haproxy varnish envoy traefik caddy squid trafficserver stunnel") }
+
   /// These open further ports for each transfer.
   var opensPorts: Bool { isOne(of: "vsftpd proftpd pure-ftpd") }
 

@@ -21,7 +21,7 @@ extension Command {
       .value("except", "PROGRAM", "leave it as it is; repeatable"),
       .value("namespace", short: "n", "NAME", "the namespace of the workloads (default: default)"),
       .flag("fail-closed", "as for attach"),
-      .value("timeout", "TIME", "how long each application may take to become healthy (default: 2m)"),
+      .value("timeout", "TIME", "how long each application may take to become healthy and to serve (default: 2m)"),
     ]
   ) { arguments in
     let (wishes, format) = (try AdoptionWishes(arguments), try arguments.format)
@@ -64,23 +64,36 @@ extension AdoptionWishes {
 }
 
 extension AdoptionPlan.Step {
-  /// Returns when the workload is healthy, so that no two applications are down at once.
+  /// Returns when the workload is healthy and its HTTP ports respond again, so that no two applications are down at once.
   fileprivate func run(_ surveyor: HostSurveyor, timeout: Duration) async throws {
     let undo = "mesh-node detach \(kind == .container ? "--container " : "")\(program)"
+    let probes = possibleHTTPPorts.map(HTTPProbe.init).filter(\.getsResponse)
     do { try ChildProcess.output(of: ["/proc/self/exe"] + arguments) } catch let failure as CommandFailure {
       let reason = failure.message.replacing("/proc/self/exe", with: "mesh-node")
       throw CommandFailure("\(reason)the adoption has stopped; to go on without it: --except \(program)")
     }
-    let deadline = ContinuousClock.now + timeout
+    let began = ContinuousClock.now
+    var (silent, nextNote) = (probes, Duration.seconds(2))
     while true {
       let workload = try? surveyor.client.call(AdminAPI.workloads).first {
         $0.node == surveyor.client.node && $0.namespace == surveyor.namespace && $0.serviceAccount == service
       }
-      if workload?.health == "healthy" { return }
-      guard ContinuousClock.now < deadline else {
+      var state = workload?.health ?? "not registered"
+      if state == "healthy" {
+        silent = Array(silent.drop(while: \.getsResponse))
+        guard let probe = silent.first else { return }
+        state = "without a response to HTTP at \(probe.address)"
+      }
+      let waited = ContinuousClock.now - began
+      guard waited < timeout else {
         throw CommandFailure(
-          "\(program) is attached, but \(workload?.health ?? "not registered") after \(timeout), so the adoption has stopped\n"
+          "\(program) is attached, but \(state) after \(timeout), so the adoption has stopped\n"
             + "see its log; mesh-node adopt --yes goes on with the rest, and this undoes it: \(undo)")
+      }
+      if waited >= nextNote {
+        Terminal.errorLine(
+          "  \(service) is \(state) after \(waited.components.seconds) s; waiting up to \(timeout.components.seconds) s …")
+        nextNote = waited + .seconds(10)
       }
       try await Task.sleep(for: .milliseconds(200))
     }
