@@ -68,7 +68,7 @@ extension CallReport: CheckedValue {
   package var isWithinLimits: Bool {
     // Calls of all nodes are added up, and the refused ones subtracted.
     calls.allSatisfy { $0.refused <= $0.count && $0.count <= 1 << 44 }
-      && ([since] + calls.flatMap { [$0.first, $0.last] }).allSatisfy {
+      && ([since] + calls.flatMap { [$0.first, $0.last, $0.sources?.values.max() ?? 0] }).allSatisfy {
         RemoteValueLimits.milliseconds.contains(Int(clamping: $0))
       }
   }

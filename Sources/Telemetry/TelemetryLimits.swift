@@ -51,6 +51,12 @@ public enum TelemetryLimits {
   static let callsMax = 4_096
   /// Pairs of a caller and a port that it calls, with a call each for whatever has no room.
   static let callEntrancesMax = 4_096
+  /// Addresses of callers without an identity that are told apart at one port: the bits of a word, but one for all others.
+  static let plainSourcesOfEntranceMax = 31
+  /// The same for all ports of one worker.
+  static let plainSourcesMax = 4_096
+  /// Such addresses in a node's answer, at 64 bytes at most, beside its calls.
+  public static let reportedSourcesMax = 8_192
   /// Segments below one part of a path: applications have fewer words in one place; users, articles and ids are more.
   static let callSiblingsMax = 64
   /// Methods and hosts of one path: scanners make up both.

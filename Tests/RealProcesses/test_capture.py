@@ -534,6 +534,17 @@ def test_a_private_network_opens_no_port_on_the_host(lab):
         lab.n1.run("systemctl stop run-own")
 
 
+def assert_only_the_outsider_stays_anonymous(lab):
+    suggestion = lab.n1.json("mesh-node policy suggest -o json")
+    anonymous = json.dumps([rule for policy in suggestion["policies"] for rule in policy["rules"] if not rule["principals"]])
+    assert "/outsider" in anonymous and "/early" not in anonymous and f"none came from {N1} since default/old" in suggestion["text"], suggestion
+    strict = json.dumps({"apiVersion": "security.istio.io/v1", "kind": STRICT[0], "metadata": {"name": STRICT[1]}, "spec": STRICT[2]})
+    forecast = lab.n1.json(f"echo '{strict}' | mesh-node apply --dry-run -f - -o json 2>/dev/null")["recordedCalls"]
+    paths = {part: {line["path"] for line in forecast[part]} & {"/early", "/outsider"} for part in ("earlier", "refused")}
+    assert paths == {"earlier": {"/early"}, "refused": {"/outsider"}}, forecast
+    eventually(lambda: "outside/unknown" in lab.n1.text("mesh-node edges api"), "edges shows the callers without an identity")
+
+
 def test_adopt_attaches_what_it_has_planned(lab):
     lab.n1.add_service("legacy", 8400)
     plan = lab.n1.json("mesh-node adopt --name legacy=old -o json")
@@ -542,8 +553,15 @@ def test_adopt_attaches_what_it_has_planned(lab):
     assert {"program": "web.service", "reason": "is attached already"} in plan["skipped"]
     assert not lab.n1.succeeds("test -e /etc/mesh/workloads/legacy.env")
     lab.n1.refuses("mesh-node adopt legacyy", "did you mean 'legacy'")
-    assert f"mesh-node {' '.join(step['arguments'])}" in lab.n1.text("mesh-node adopt legacy --name legacy=old --yes").splitlines()
+    assert lab.n1.json(f"{CURL} localhost:8400/via/{N2}:9000/early")["identity"] == ""
+    outside_calls(f"{N2}:9000/outsider")
+    lab.n1.run("touch /run/legacy.loading; systemd-run -q -u adopt -p StandardOutput=file:/run/adopt mesh-node adopt legacy --name legacy=old --yes")
+    eventually(lambda: f"without a response to HTTP at {N1}:8400" in lab.n1.text("cat /run/adopt"), "adopt waits for a response", 90)
+    lab.n1.run("rm /run/legacy.loading")
+    eventually(lambda: "adopted: old" in lab.n1.text("cat /run/adopt"), "adopt ends", 90)
+    assert f"mesh-node {' '.join(step['arguments'])}" in lab.n1.text("cat /run/adopt").splitlines()
     assert lab.n1.json(f"{CURL} localhost:8400/via/api:9000")["identity"] == "old"
+    assert_only_the_outsider_stays_anonymous(lab)
     lab.n2.await_service("old", 2)
     lab.n1.run("mesh-node detach legacy; systemctl stop legacy")
     eventually(lambda: not dig(lab, "+short old"), "detach has ended the name")

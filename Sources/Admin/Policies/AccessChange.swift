@@ -56,14 +56,19 @@ struct AccessChange: Sendable {
 
   /// The recorded calls that pass now and would not afterwards.
   func forecast(on node: NodeServices) async -> PolicyCheckAnswer {
-    let (outcome, nodes) = await PolicyAdvisor(node: node).recordedCalls(within: Self.timeout)
+    let advisor = PolicyAdvisor(node: node)
+    let (outcome, nodes) = await advisor.recordedCalls(within: Self.timeout)
+    let calls = outcome.calls
+    let earlier = advisor.earlierCalls(among: calls)
     var answer = PolicyCheckAnswer(nodes: nodes)
-    for call in outcome.calls where call.count > call.refused {
+    for call in calls where call.count > call.refused {
       let policies = after.policies(for: call)
       let present = PolicyCheck.answer(to: call, by: before.policies(for: call))
       if case .refused = present { continue }
+      let decision = PolicyCheck.answer(to: call, by: policies)
+      if answer.setsAside(call, decision, as: earlier) { continue }
       if !policies.isEmpty { answer.calls &+= call.count - call.refused }
-      switch PolicyCheck.answer(to: call, by: policies) {
+      switch decision {
       case .refused(let reason): answer.refused.append(PolicyCheckAnswer.Line(call, reason))
       case .open(let reason) where present == .allowed: answer.open.append(PolicyCheckAnswer.Line(call, reason))
       case .open, .allowed: break

@@ -1,4 +1,6 @@
+import Cluster
 import Inspection
+import Membership
 import MeshActors
 import MeshCompiler
 import MeshObjects
@@ -17,7 +19,16 @@ struct PolicyAdvisor {
       throw AdminFailure(code: .invalid, message: "detail is path, method or caller, not '\(query["detail"] ?? "")'")
     }
     let (outcome, nodes) = await recordedCalls()
-    let calls = outcome.calls.filter { call in query["namespace"].map { call.namespace == $0 } ?? true }
+    let all = outcome.calls
+    let earlierCalls = self.earlierCalls(among: all)
+    var (calls, earlier) = ([RecordedCall](), [PolicyCheckAnswer.Line]())
+    for call in all where query["namespace"].map({ call.namespace == $0 }) ?? true {
+      if let reason = earlierCalls.reason(for: call) {
+        earlier.append(PolicyCheckAnswer.Line(call, reason))
+      } else {
+        calls.append(call)
+      }
+    }
     let labels = Dictionary(snapshot.workloads.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first }
     let suggestion = PolicySuggestion(calls.map(detail.reduced)) { call in
       guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
@@ -25,9 +36,13 @@ struct PolicyAdvisor {
     }
     let admitted = Set(suggestion.policies.flatMap(\.rules).flatMap(\.principals).map { "spiffe://\($0)" })
     let shared = await node.sharedAccounts().filter { admitted.contains($0.principal) }
+    let plain = calls.filter { $0.caller.isEmpty && !$0.isGateway && $0.count > $0.refused }.map {
+      PolicyCheckAnswer.Line($0, "")
+    }
+    let remarks = Self.remarks(suggestion, nodes, shared) + Self.remarks(leftOut: earlier, admitted: plain)
     return SuggestionAnswer(
-      text: suggestion.yaml(Self.remarks(suggestion, nodes, shared), isDryRun: query["dryRun"] == "true"),
-      policies: suggestion.policies, nodes: nodes, sharedAccounts: shared)
+      text: suggestion.yaml(remarks, isDryRun: query["dryRun"] == "true"),
+      policies: suggestion.policies, nodes: nodes, sharedAccounts: shared, earlier: earlier)
   }
 
   /// Labels that tell a workload from others, the most usual first.
@@ -55,6 +70,25 @@ struct PolicyAdvisor {
     return remarks
   }
 
+  /// On the calls without an identity, a line for each port.
+  private static func remarks(leftOut: [PolicyCheckAnswer.Line], admitted: [PolicyCheckAnswer.Line]) -> [String] {
+    func remarks(_ lines: [PolicyCheckAnswer.Line], _ text: (String, [PolicyCheckAnswer.Line]) -> String) -> [String] {
+      Dictionary(grouping: lines) { "\($0.namespace)/\($0.workload), port \($0.port)" }.sorted { $0.key < $1.key }.map {
+        port, lines in
+        let (count, last) = (lines.reduce(0) { $0 &+ $1.count }, PolicySuggestion.time(lines.compactMap(\.last).max() ?? 0))
+        return text("\(count) call\(count == 1 ? "" : "s") without identity to \(port), the last at \(last)", lines)
+      }
+    }
+    return remarks(leftOut) { calls, lines in
+      "Left out: \(calls): \(Set(lines.map(\.reason)).sorted().joined(separator: "; "))."
+    }
+      + remarks(admitted) { calls, lines in
+        let addresses = Set(lines.flatMap { $0.sources ?? [] }).sorted()
+        let from = lines.contains { $0.sources == nil } ? "" : ", from \(MeshHealth.list(addresses))"
+        return "Admitted for every caller without identity: \(calls)\(from). Attach the callers to close this."
+      }
+  }
+
   func checkPolicies(_ request: PolicyCheckRequest) async throws -> PolicyCheckAnswer {
     let changes = ChangeSet(request.sources, defaultNamespace: request.namespace)
     guard !changes.hasErrors else {
@@ -65,11 +99,15 @@ struct PolicyAdvisor {
     let (outcome, nodes) = await recordedCalls()
     var answer = PolicyCheckAnswer(nodes: nodes)
     var admitted: Set<String> = []
-    for call in outcome.calls where call.count > call.refused {
+    let calls = outcome.calls
+    let earlier = earlierCalls(among: calls)
+    for call in calls where call.count > call.refused {
       let policies = preview.policies(for: call)
       if policies.isEmpty { continue }
+      let decision = PolicyCheck.answer(to: call, by: policies)
+      if answer.setsAside(call, decision, as: earlier) { continue }
       answer.calls &+= call.count - call.refused
-      switch PolicyCheck.answer(to: call, by: policies) {
+      switch decision {
       case .allowed: admitted.insert(call.caller)
       case .refused(let reason): answer.refused.append(PolicyCheckAnswer.Line(call, reason))
       case .open(let reason): answer.open.append(PolicyCheckAnswer.Line(call, reason))
@@ -77,6 +115,22 @@ struct PolicyAdvisor {
     }
     answer.sharedAccounts = await node.sharedAccounts().filter { admitted.contains($0.principal) }
     return answer
+  }
+
+  func earlierCalls(among calls: [RecordedCall]) -> EarlierCalls {
+    let view = node.cluster.view
+    let rows = view.registry.workloads(live: []).filter {
+      !$0.row.isGateway && $0.row.service.string != WorkloadFacts.commandService
+    }
+    let hosts = Dictionary(view.members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
+    let domain = node.settings.trustDomain
+    let attachments = rows.map { placed in
+      EarlierCalls.Attachment(
+        workload: "\(placed.row.namespace)/\(placed.row.name)",
+        principal: "spiffe://\(domain)/ns/\(placed.row.namespace)/sa/\(placed.row.serviceAccount)",
+        addresses: [placed.row.address] + (hosts[placed.owner] ?? []), time: placed.row.createdAtMilliseconds)
+    }
+    return EarlierCalls(among: calls, attachments)
   }
 
   func recordedCalls(within timeout: Duration = .seconds(5)) async -> (CallCollection.Outcome, [RecordingNode]) {
@@ -93,12 +147,21 @@ struct PolicyAdvisor {
   }
 }
 
+extension PolicyCheckAnswer {
+  /// True for a call from before its caller was attached, which says nothing of the calls to come.
+  mutating func setsAside(_ call: RecordedCall, _ decision: PolicyCheck.Answer, as earlierCalls: EarlierCalls) -> Bool {
+    guard decision != .allowed, let reason = earlierCalls.reason(for: call) else { return false }
+    earlier = (earlier ?? []) + [Line(call, reason)]
+    return true
+  }
+}
+
 extension PolicyCheckAnswer.Line {
   init(_ call: RecordedCall, _ reason: String) {
     self.init(
       caller: call.caller, namespace: call.namespace, workload: call.workload, port: call.port, protocol: call.protocol,
       method: call.method, path: call.path, host: call.host, count: call.count - call.refused, reason: reason,
-      last: call.last)
+      last: call.last, sources: call.sources?.keys.sorted())
   }
 }
 

@@ -20,6 +20,8 @@ public struct SuggestionAnswer: Codable, Sendable, Hashable {
   public var nodes: [RecordingNode]
   /// The shared accounts that the policies admit; nil from nodes that do not look.
   public var sharedAccounts: [SharedAccount]?
+  /// The calls from before their callers were attached, which the policies do not admit; nil from nodes that do not look.
+  public var earlier: [PolicyCheckAnswer.Line]?
 }
 
 /// `mesh-node policy check`'s question.
@@ -42,6 +44,8 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
   public var refused: [Line] = []
   /// The calls whose decision depends on attributes that the record lacks.
   public var open: [Line] = []
+  /// Calls from before their callers were attached, which would be refused, and are counted nowhere else; nil without any.
+  public var earlier: [Line]?
   public var nodes: [RecordingNode]
   /// The shared accounts among the admitted callers; nil from nodes that do not look.
   public var sharedAccounts: [SharedAccount]?
@@ -62,5 +66,7 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
     public var reason: String
     /// Of the latest of these calls, in milliseconds since 1970; nil from nodes that do not say.
     public var last: UInt64?
+    /// The addresses of callers without an identity, where all are known.
+    public var sources: [String]?
   }
 }

@@ -54,9 +54,10 @@ extension Exchange {
     note(entrance, isRefused: isRefused)
   }
 
-  func note(_ entrance: CallRecord.Entrance, isRefused: Bool) {
+  func note(_ entrance: CallRecord.Entrance, from source: PlainSources.Address = .zero, isRefused: Bool) {
     worker.calls.note(
-      entrance, isRefused: isRefused, head.headers.bytes, method: head.methodName, path: head.path, host: head.authority)
+      entrance, from: source, isRefused: isRefused, head.headers.bytes, method: head.methodName, path: head.path,
+      host: head.authority)
   }
 
   /// The client's side.

@@ -68,12 +68,13 @@ extension Exchange {
 
   /// Counts the request at the workload that it was for, and records the call.
   func countAtWorkload(_ target: InboundTarget, _ finished: FinishedRequest) {
-    let flow = worker.telemetry.record(target.hop(from: peers.source, caller, in: state), state, finished) {
-      ExchangeAttributes(self)
-    }
+    let hop = target.hop(from: peers.source, caller, in: state)
+    let flow = worker.telemetry.record(hop, state, finished) { ExchangeAttributes(self) }
     if let span = inboundAdmission?.span { tracing.endServerSpan(span, at: target, finished) }
     guard let isRefused = inboundAdmission?.isDenied else { return }
-    note(CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), isRefused: isRefused)
+    note(
+      CallRecord.Entrance(flow, port: target.port, isGRPC ? .grpc : .http), from: hop.isSecure ? .zero : caller.plainSource,
+      isRefused: isRefused)
   }
 
   /// The workload's metrics for an attempt that was not the last; nil where the workload was not there.

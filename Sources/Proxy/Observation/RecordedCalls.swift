@@ -11,21 +11,23 @@ struct CallRecorder {
   /// Writes down a request to a workload of this node, or to a gateway.
   ///
   /// - Parameters:
+  ///   - source: of a workload's caller without an identity.
   ///   - bytes: of the request's head.
   ///   - method: within them, as the others are.
   func note(
-    _ entrance: CallRecord.Entrance, isRefused: Bool, _ bytes: [UInt8], method: Range<Int>, path: Range<Int>, host: Range<Int>
+    _ entrance: CallRecord.Entrance, from source: PlainSources.Address = .zero, isRefused: Bool, _ bytes: [UInt8],
+    method: Range<Int>, path: Range<Int>, host: Range<Int>
   ) {
     guard worker.state.options.recordsCalls else { return }
     worker.telemetry.calls.note(
-      entrance, isRefused: isRefused, at: worker.loop.now, method: bytes.span.extracting(method),
+      entrance, from: source, isRefused: isRefused, at: worker.loop.now, method: bytes.span.extracting(method),
       path: bytes.span.extracting(path),
       host: bytes.span.extracting(host))
   }
 
   /// Records an opaque connection.
-  func note(connection entrance: CallRecord.Entrance, isRefused: Bool) {
-    note(entrance, isRefused: isRefused, [], method: 0..<0, path: 0..<0, host: 0..<0)
+  func note(connection entrance: CallRecord.Entrance, from source: PlainSources.Address = .zero, isRefused: Bool) {
+    note(entrance, from: source, isRefused: isRefused, [], method: 0..<0, path: 0..<0, host: 0..<0)
   }
 
   /// A client of a gateway, who has no identity.
@@ -36,6 +38,17 @@ struct CallRecorder {
     hop.destination = state.snapshot.localWorkloads[state.snapshot.gateways[gateway].localWorkload].workload
     let port = caller.localAddress.port ?? state.snapshot.gateways[gateway].port
     return CallRecord.Entrance(worker.telemetry.flow(hop, state), port: port, requestProtocol, isGateway: true)
+  }
+}
+
+extension DownstreamConnectionInfo {
+  /// The client's address, for the record of a call that has no identity.
+  var plainSource: PlainSources.Address {
+    switch address.ip {
+    case .v4(let address)?: PlainSources.Address(0, 0xFFFF << 32 | UInt64(address))
+    case .v6(let high, let low)?: PlainSources.Address(high, low)
+    case nil: .zero
+    }
   }
 }
 
@@ -57,14 +70,23 @@ extension CallReport {
     of workers: [(calls: CallRecord, flows: [FlowLabels])], after earlier: CallReport, now: Instant, milliseconds: UInt64,
     _ serving: ServingState?
   ) {
-    let reports = workers.map { $0.calls.report($0.flows, now: now, milliseconds: milliseconds) }
+    let reports = workers.map { worker in
+      worker.calls.report(worker.flows, now: now, milliseconds: milliseconds) {
+        "\(IPAddress.v6(high: $0.x, low: $0.y).unmapped)"
+      }
+    }
     var all = RecordedCall.merged(reports.flatMap(\.calls))
     if let snapshot = serving?.snapshot {
       for index in all.indices where all[index].isGateway { all[index].gateways = snapshot.gateways(called: all[index]) }
     }
     let isOff = serving?.options.recordsCalls == false
     if !isOff, !earlier.calls.isEmpty { all = RecordedCall.merged(all + earlier.calls) }
-    let shown = Array(all.prefix(TelemetryLimits.reportedCallsMax))
+    var shown = Array(all.prefix(TelemetryLimits.reportedCallsMax))
+    var room = TelemetryLimits.reportedSourcesMax
+    for index in shown.indices {
+      room -= shown[index].sources?.count ?? 0
+      if room < 0 { shown[index].sources = nil }
+    }
     let rest = all.dropFirst(shown.count).reduce(0) { $0 &+ $1.count }
     self.init(
       since: earlier.since, calls: shown, missed: reports.reduce(rest &+ earlier.missed) { $0 &+ $1.missed }, isOff: isOff)

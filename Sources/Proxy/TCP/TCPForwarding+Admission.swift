@@ -130,7 +130,9 @@ extension TCPForwarding: ConnectionSubject {
   func noteAtWorkload(_ hop: Hop) {
     guard let inbound = inboundAdmission else { return }
     let flow = worker.telemetry.flow(hop, state)
-    worker.calls.note(connection: CallRecord.Entrance(flow, port: inbound.target.port, .tcp), isRefused: inbound.isDenied)
+    worker.calls.note(
+      connection: CallRecord.Entrance(flow, port: inbound.target.port, .tcp), from: hop.isSecure ? .zero : caller.plainSource,
+      isRefused: inbound.isDenied)
   }
 
   /// The workload's side for metrics, where that is one of this node.

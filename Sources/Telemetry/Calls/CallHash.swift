@@ -6,7 +6,7 @@ struct CallHash {
 
   init(_ seed: UInt64) { value = seed }
 
-  @inline(__always) private mutating func mix(_ word: UInt64) {
+  @inline(__always) mutating func mix(_ word: UInt64) {
     let product = (value ^ word).multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
     value = product.high ^ product.low
   }

@@ -20,7 +20,7 @@ public struct CallRecord: Sendable {
       self.isGateway = isGateway
     }
 
-    fileprivate var packed: UInt64 {
+    var packed: UInt64 {
       UInt64(flow.index) << 32 | UInt64(port) << 16 | UInt64(requestProtocol.rawValue) << 1 | (isGateway ? 1 : 0)
     }
   }
@@ -31,6 +31,8 @@ public struct CallRecord: Sendable {
     var refused: UInt64 = 0
     var first: Instant
     var last: Instant
+    /// Bits of `PlainSources`, of the calls that were admitted.
+    var sources: UInt32 = 0
 
     mutating func add(isRefused: Bool, at now: Instant) {
       calls &+= 1
@@ -67,6 +69,7 @@ public struct CallRecord: Sendable {
     var hash: UInt64 = 0
     /// −1: it is not in the record.
     var call: Int32 = -1
+    var source = PlainSources.Place()
   }
 
   private let seed: UInt64
@@ -78,6 +81,7 @@ public struct CallRecord: Sendable {
   private(set) var names: [Name] = []
   private(set) var counts: [Count] = []
   private var freeCalls: [Int32] = []
+  private(set) var sources = PlainSources()
   /// Calls that there was no room for.
   public private(set) var missed: UInt64 = 0
 
@@ -87,19 +91,27 @@ public struct CallRecord: Sendable {
   /// Counts a call.
   ///
   /// - Parameters:
+  ///   - source: of a caller without an identity; zero for any other.
   ///   - isRefused: by a policy.
   ///   - method: empty of an opaque connection, as path and host are.
   public mutating func note(
-    _ entrance: Entrance, isRefused: Bool, at now: Instant, method: Span<UInt8>, path: Span<UInt8>, host: Span<UInt8>
+    _ entrance: Entrance, from source: PlainSources.Address = .zero, isRefused: Bool, at now: Instant, method: Span<UInt8>,
+    path: Span<UInt8>, host: Span<UInt8>
   ) {
     var hash = CallHash(seed ^ entrance.packed)
     hash.add(method)
     hash.add(path)
     hash.add(host)
+    let isPlain = source.x | source.y != 0
+    if isPlain {
+      hash.mix(source.x)
+      hash.mix(source.y)
+    }
     let place = Int(hash.value >> 55)
     if recent[place].hash != hash.value {
       let call = find(entrance, at: now, method, path, host)
       recent[place] = Recent(hash: hash.value, call: call)
+      if isPlain, call >= 0 { recent[place].source = sources.place(of: source, at: entrance.packed) }
     }
     let call = Int(recent[place].call)
     guard call >= 0 else {
@@ -107,6 +119,9 @@ public struct CallRecord: Sendable {
       return
     }
     counts[call].add(isRefused: isRefused, at: now)
+    guard isPlain, !isRefused else { return }
+    counts[call].sources |= recent[place].source.bit
+    sources.note(recent[place].source, at: now)
   }
 
   // MARK: New calls
@@ -255,6 +270,7 @@ public struct CallRecord: Sendable {
     let moved = counts[Int(call)]
     counts[Int(same)].calls &+= moved.calls
     counts[Int(same)].refused &+= moved.refused
+    counts[Int(same)].sources |= moved.sources
     counts[Int(same)].first = min(counts[Int(same)].first, moved.first)
     counts[Int(same)].last = max(counts[Int(same)].last, moved.last)
     names[Int(call)] = Name(node: -1, isLonger: false, method: [], host: [])

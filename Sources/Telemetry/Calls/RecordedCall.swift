@@ -28,6 +28,9 @@ public struct RecordedCall: Hashable, Sendable, Codable {
   /// In milliseconds since 1970.
   public var first: UInt64
   public var last: UInt64
+  /// Of a caller without an identity: the addresses that the admitted calls came from, each with the time of its last call to this
+  /// port. Nil where some are not known.
+  public var sources: [String: UInt64]?
 
   public init(
     from caller: String, to workload: (namespace: String, name: String, app: String), gateways: [String]? = nil,
@@ -58,7 +61,7 @@ public struct RecordedCall: Hashable, Sendable, Codable {
     var sums: [RecordedCall: RecordedCall] = [:]
     for call in calls {
       var key = call
-      (key.count, key.refused, key.first, key.last) = (0, 0, 0, 0)
+      (key.count, key.refused, key.first, key.last, key.sources) = (0, 0, 0, 0, nil)
       sums[key, default: call.emptied].add(call)
     }
     return sums.values.sorted { a, b in
@@ -78,6 +81,7 @@ public struct RecordedCall: Hashable, Sendable, Codable {
     refused &+= other.refused
     first = min(first, other.first)
     last = max(last, other.last)
+    sources = other.sources.flatMap { sources?.merging($0, uniquingKeysWith: max) }
   }
 }
 
@@ -105,7 +109,10 @@ extension CallRecord {
   /// - Parameters:
   ///   - flows: of the worker's metrics.
   ///   - now: the moment in both times, to tell one by the other.
-  public func report(_ flows: [FlowLabels], now: Instant, milliseconds: UInt64) -> CallReport {
+  ///   - text: of an address.
+  public func report(
+    _ flows: [FlowLabels], now: Instant, milliseconds: UInt64, text: (PlainSources.Address) -> String = { "\($0)" }
+  ) -> CallReport {
     func time(_ instant: Instant) -> UInt64 {
       milliseconds - min(milliseconds, UInt64(max(0, (now - instant).nanosecondsClamped)) / 1_000_000)
     }
@@ -120,13 +127,18 @@ extension CallRecord {
         report.missed &+= count.calls
         continue
       }
-      report.calls.append(
-        RecordedCall(
-          from: flow.source.principal, to: (called.namespace, called.workload, called.app),
-          gateways: entrance.isGateway ? [] : nil, service: flow.service.host, port: entrance.port,
-          protocol: entrance.requestProtocol.text,
-          method: String(decoding: name.method, as: UTF8.self), path: path, host: String(decoding: name.host, as: UTF8.self),
-          count: count.calls, refused: count.refused, first: time(count.first), last: time(count.last)))
+      var call = RecordedCall(
+        from: flow.source.principal, to: (called.namespace, called.workload, called.app),
+        gateways: entrance.isGateway ? [] : nil, service: flow.service.host, port: entrance.port,
+        protocol: entrance.requestProtocol.text,
+        method: String(decoding: name.method, as: UTF8.self), path: path, host: String(decoding: name.host, as: UTF8.self),
+        count: count.calls, refused: count.refused, first: time(count.first), last: time(count.last))
+      if call.caller.isEmpty, count.sources != 0 || count.calls == count.refused {
+        call.sources = sources.sources(count.sources, at: entrance.packed).map { list in
+          Dictionary(list.map { (text($0.address), time($0.last)) }, uniquingKeysWith: max)
+        }
+      }
+      report.calls.append(call)
     }
     return report
   }

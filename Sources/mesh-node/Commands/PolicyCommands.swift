@@ -65,6 +65,7 @@ extension Command {
     if !answer.open.isEmpty {
       lines += ["\(answer.open.calls) calls are decided by what the record does not hold"] + answer.open.table("WHAT")
     }
+    if let earlier = answer.earlier, let note = answer.earlierNote { lines += [note] + earlier.table("WHY") }
     return lines
   }
 

@@ -8,7 +8,9 @@ extension [PolicyCheckAnswer.Line] {
   func table(_ reason: String) -> [String] {
     var table = Table("CALLS", "CALLER", "WORKLOAD", "PORT", "METHOD", "HOST", "PATH", "LAST", reason)
     for call in self {
-      let caller = call.caller.isEmpty ? "without identity" : call.caller.replacing("spiffe://", with: "")
+      let addresses = call.sources ?? []
+      let from = addresses.first.map { " at \($0)\(addresses.count > 1 ? " and \(addresses.count - 1) more" : "")" } ?? ""
+      let caller = call.caller.isEmpty ? "without identity\(from)" : call.caller.replacing("spiffe://", with: "")
       table.row(
         "\(call.count)", caller, "\(call.namespace)/\(call.workload)", "\(call.port)",
         call.protocol == "tcp" ? "tcp" : call.method, call.host, call.path,
@@ -20,6 +22,10 @@ extension [PolicyCheckAnswer.Line] {
 
 extension PolicyCheckAnswer {
   private static let rowsShown = 20
+
+  var earlierNote: String? {
+    earlier.map { "not counted: \($0.calls) calls from before their callers were attached; such calls would be refused" }
+  }
 
   /// Says on standard error which recorded calls a change refuses. A change that refuses none is silent, but for a dry run.
   func warn(isDryRun: Bool) {
@@ -40,6 +46,7 @@ extension PolicyCheckAnswer {
     if !open.isEmpty {
       lines += ["\(warning)it may refuse \(open.calls) calls by attributes that the record lacks"] + rows(open, "WHAT")
     }
+    if let earlier, let note = earlierNote { lines += [note] + rows(earlier, "WHY") }
     for node in nodes {
       if let problem = node.problem {
         lines.append("\(warning)the calls to \(node.name) are missing: \(Terminal.clean(problem))")

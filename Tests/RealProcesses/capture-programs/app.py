@@ -1,15 +1,17 @@
 """An application that knows no proxy. usage: app.py NAME PORT
 
 It answers with its name, its client's address and the identity that the mesh reports; /via/HOST:PORT calls another server.
-On the next port it speaks first, as databases do.
+On the next port it speaks first, as databases do. While /run/NAME.loading exists it listens but does not serve, as Tomcat does.
 """
 
 import http.server
 import json
+import os
 import socket
 import socketserver
 import sys
 import threading
+import time
 import urllib.request
 
 
@@ -52,4 +54,7 @@ class Greeting(socketserver.BaseRequestHandler):
 
 
 threading.Thread(target=Server(("::", int(sys.argv[2]) + 1), Greeting).serve_forever, daemon=True).start()
-Server(("::", int(sys.argv[2])), Requests).serve_forever()
+server = Server(("::", int(sys.argv[2])), Requests)
+while os.path.exists(f"/run/{sys.argv[1]}.loading"):
+    time.sleep(0.1)
+server.serve_forever()

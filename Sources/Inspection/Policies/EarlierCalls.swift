@@ -1,0 +1,61 @@
+import Telemetry
+
+/// Finds the calls without an identity that were made before their callers joined the mesh. Servers are adopted first, so their
+/// records begin with such calls, and a policy that admitted them would admit everybody.
+///
+/// An address has joined when a workload was attached there, or has first called with its identity, after the address's last plain call.
+public struct EarlierCalls: Sendable {
+  /// A workload that may have made the calls of an address.
+  public struct Attachment: Sendable {
+    /// `namespace/name`
+    let workload: String
+    let principal: String
+    /// Its own, and those of its host.
+    let addresses: [String]
+    /// In milliseconds since 1970.
+    let time: UInt64
+
+    public init(workload: String, principal: String, addresses: [String], time: UInt64) {
+      self.workload = workload
+      self.principal = principal
+      self.addresses = addresses
+      self.time = time
+    }
+  }
+
+  private struct Pair: Hashable {
+    var caller: String
+    var workload: String
+    var port: UInt16
+  }
+
+  private var attachments: [String: [Attachment]] = [:]
+  private var firstCalls: [Pair: UInt64] = [:]
+
+  public init(among calls: [RecordedCall], _ attachments: [Attachment]) {
+    for attachment in attachments {
+      for address in Set(attachment.addresses) { self.attachments[address, default: []].append(attachment) }
+    }
+    for call in calls where !call.caller.isEmpty {
+      let pair = Pair(caller: call.caller, workload: "\(call.namespace)/\(call.workload)", port: call.port)
+      firstCalls[pair] = min(call.first, firstCalls[pair] ?? .max)
+    }
+  }
+
+  /// Why a call is taken for an earlier one; nil for a call that may still come.
+  public func reason(for call: RecordedCall) -> String? {
+    guard call.caller.isEmpty, !call.isGateway, let sources = call.sources, !sources.isEmpty else { return nil }
+    let called = "\(call.namespace)/\(call.workload)"
+    var joined: Set<String> = []
+    for (address, last) in sources {
+      let candidates = (attachments[address] ?? []).filter { $0.workload != called }
+      // A unit is registered before its restart, and calls in plain text until then.
+      let callers = candidates.filter { firstCalls[Pair(caller: $0.principal, workload: called, port: call.port)] ?? 0 >= last }
+      let later = callers.isEmpty ? candidates.filter { $0.time > last } : callers
+      if later.isEmpty { return nil }
+      joined.formUnion(later.map(\.workload))
+    }
+    return
+      "none came from \(MeshHealth.list(sources.keys.sorted())) since \(MeshHealth.list(joined.sorted())) joined the mesh there"
+  }
+}
