@@ -2,7 +2,7 @@ import Glibc
 import HTTPCodec
 
 /// The field `date`, in the form of RFC 9110 5.6.7, made once a second.
-struct HTTPDate {
+package struct HTTPDate {
   private static let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
   private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
 
@@ -28,5 +28,16 @@ struct HTTPDate {
     let month = months[min(max(0, Int(parts.tm_mon)), 11)]
     let time = "\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))"
     return Array("\(day), \(two(parts.tm_mday)) \(month) \(Int(parts.tm_year) + 1900) \(time) GMT".utf8)
+  }
+
+  /// Nil for a text of another form.
+  package static func unixSeconds(_ text: String) -> Int? {
+    let words = text.split { " :,".contains($0) }
+    let numbers = words.compactMap { Int16($0) }.map(Int32.init)
+    guard words.count == 8, numbers.count == 5, let month = months.firstIndex(of: String(words[2])) else { return nil }
+    var time = tm()
+    (time.tm_mday, time.tm_mon, time.tm_year) = (numbers[0], Int32(month), numbers[1] - 1900)
+    (time.tm_hour, time.tm_min, time.tm_sec) = (numbers[2], numbers[3], numbers[4])
+    return timegm(&time)
   }
 }

@@ -1,6 +1,4 @@
-import Glibc
-
-/// The system's zlib, for packed modules and for plug-ins. It is opened at the first use, so that other nodes do not map it.
+/// The system's zlib, for packed modules, plug-ins and compressed responses.
 public final class Zlib: @unchecked Sendable {
   public enum Failure: Error { case damaged, tooLong }
 
@@ -11,13 +9,15 @@ public final class Zlib: @unchecked Sendable {
   }
 
   /// zlib's `z_stream`.
-  private struct Stream {
-    var input: (next: UnsafeRawPointer?, available: UInt32, total: Int) = (nil, 0, 0)
-    var output: (next: UnsafeMutableRawPointer?, available: UInt32, total: Int) = (nil, 0, 0)
-    var others = (0, 0, 0, 0, 0, 0, 0, 0)
+  public struct Stream {
+    public var input: (next: UnsafeRawPointer?, available: UInt32, total: Int) = (nil, 0, 0)
+    public var output: (next: Raw?, available: UInt32, total: Int) = (nil, 0, 0)
+    private var others = (0, 0, 0, 0, 0, 0, 0, 0)
+
+    public init() {}
   }
 
-  private typealias Raw = UnsafeMutableRawPointer
+  public typealias Raw = UnsafeMutableRawPointer
 
   /// nil where it is not installed.
   public static let system = Zlib()
@@ -29,18 +29,23 @@ public final class Zlib: @unchecked Sendable {
   private let inflateEnd: @convention(c) (Raw) -> Int32
   private let compressBound: @convention(c) (Int) -> Int
   private let compressWhole: @convention(c) (Raw, UnsafeMutablePointer<Int>, UnsafeRawPointer, Int) -> Int32
+  public let deflateBegin: @convention(c) (Raw, Int32, Int32, Int32, Int32, Int32, UnsafePointer<CChar>, Int32) -> Int32
+  public let deflateStep: @convention(c) (Raw, Int32) -> Int32
+  public let deflateEnd: @convention(c) (Raw) -> Int32
 
   private init?() {
-    guard let library = dlopen("libz.so.1", RTLD_NOW) else { return nil }
-    let names: [String] = ["inflateInit2_", "inflate", "inflateEnd", "compressBound", "compress"]
-    let symbols = names.compactMap { (name: String) -> Raw? in dlsym(library, name) }
-    guard symbols.count == names.count else { return nil }
-    func function<Function>(_ index: Int) -> Function { unsafeBitCast(symbols[index], to: Function.self) }
-    inflateBegin = function(0)
-    inflateStep = function(1)
-    inflateEnd = function(2)
-    compressBound = function(3)
-    compressWhole = function(4)
+    let names = [
+      "inflateInit2_", "inflate", "inflateEnd", "compressBound", "compress", "deflateInit2_", "deflate", "deflateEnd",
+    ]
+    guard let functions = LoadedFunctions(names, of: "libz.so.1") else { return nil }
+    inflateBegin = functions[0]
+    inflateStep = functions[1]
+    inflateEnd = functions[2]
+    compressBound = functions[3]
+    compressWhole = functions[4]
+    deflateBegin = functions[5]
+    deflateStep = functions[6]
+    deflateEnd = functions[7]
   }
 
   /// In the format `zlib`; nil without memory.

@@ -44,19 +44,6 @@ struct PatchIndex: Sendable {
           || listener.map { !selection.gateways(of: entry.target, of: entry.namespace, at: [$0], of: record).isEmpty } == true)
     }
   }
-
-  /// The settings of one type that hold at a workload's port; later ones are merged over earlier ones.
-  func settings<Settings: PatchSettings>(_ type: Settings.Type, for record: WorkloadRecord, at site: PatchSite) -> [Settings] {
-    patches(for: record).filter { $0.patch.match.holds(at: site) }.compactMap { $0.patch.effects[type] }
-  }
-
-  /// The same for a listener of a gateway.
-  func settings<Settings: PatchSettings>(
-    _ type: Settings.Type, for record: WorkloadRecord, at listener: GatewayListener
-  ) -> [Settings] {
-    let site = PatchSite(listener)
-    return patches(for: record, at: listener).filter { $0.patch.match.holds(at: site) }.compactMap { $0.patch.effects[type] }
-  }
 }
 
 extension PolicySelection {

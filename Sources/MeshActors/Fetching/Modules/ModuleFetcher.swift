@@ -4,6 +4,7 @@ import HTTPClient
 import HTTPCodec
 import Networking
 import Primitives
+import Proxy
 import SnapshotModel
 import WebAssembly
 
@@ -68,22 +69,11 @@ struct BusyOrigin: Error, CustomStringConvertible {
     status = response.status
     var seconds = asked.flatMap { parseDecimal($0.utf8) }
     // By the server's own clock.
-    if let then = asked.flatMap(Self.unixSeconds), let now = response.header("date").flatMap(Self.unixSeconds) {
+    if let then = asked.flatMap(HTTPDate.unixSeconds), let now = response.header("date").flatMap(HTTPDate.unixSeconds) {
       seconds = UInt64(clamping: then - now)
     }
     pause = .seconds(min(seconds ?? 1, ModuleLimits.retryAfterSeconds))
   }
 
   var description: String { "the server answered with \(status), and is asked again when its Retry-After is over" }
-
-  private static func unixSeconds(_ date: String) -> Int? {
-    let words = date.split { " :,".contains($0) }
-    let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-    let numbers = words.compactMap { Int16($0) }.map(Int32.init)
-    guard words.count == 8, numbers.count == 5, let month = months.firstIndex(of: String(words[2])) else { return nil }
-    var time = tm()
-    (time.tm_mday, time.tm_mon, time.tm_year) = (numbers[0], Int32(month), numbers[1] - 1900)
-    (time.tm_hour, time.tm_min, time.tm_sec) = (numbers[2], numbers[3], numbers[4])
-    return timegm(&time)
-  }
 }

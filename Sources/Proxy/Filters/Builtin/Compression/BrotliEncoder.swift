@@ -1,3 +1,5 @@
+import WebAssembly
+
 /// brotli (RFC 7932) by the system's library.
 final class BrotliEncoder: StreamEncoder {
   typealias Raw = UnsafeMutableRawPointer

@@ -1,5 +1,5 @@
-import Glibc
 import SnapshotModel
+import WebAssembly
 
 /// Compresses one body, part by part.
 protocol StreamEncoder: AnyObject {
@@ -11,7 +11,7 @@ extension Compressor.Library {
   /// The first call opens the library.
   var isInstalled: Bool {
     switch self {
-    case .gzip: GzipEncoder.library != nil
+    case .gzip: Zlib.system != nil
     case .brotli: BrotliEncoder.library != nil
     case .zstd: ZstdEncoder.library != nil
     }
@@ -38,19 +38,6 @@ extension Compressor.Library {
     case .zstd(let level, let hasChecksum): ZstdEncoder(level: level, hasChecksum: hasChecksum, length: length)
     }
   }
-}
-
-/// The functions of a system library that is opened at its first use, so that other nodes do not map it.
-struct LoadedFunctions {
-  private let symbols: [UnsafeMutableRawPointer]
-
-  init?(_ names: [String], of file: String) {
-    guard let library = dlopen(file, RTLD_NOW) else { return nil }
-    symbols = names.compactMap { dlsym(library, $0) }
-    guard symbols.count == names.count else { return nil }
-  }
-
-  subscript<Function>(index: Int) -> Function { unsafeBitCast(symbols[index], to: Function.self) }
 }
 
 extension [UInt8] {

@@ -1,3 +1,5 @@
+import WebAssembly
+
 /// Zstandard (RFC 8878) by the system's library.
 final class ZstdEncoder: StreamEncoder {
   typealias Raw = UnsafeMutableRawPointer
