@@ -83,8 +83,8 @@ extension TokenRule.KeySource {
   fileprivate var place: String {
     switch self {
     case .inline: ""
-    case .url(let url): " from \(url)"
-    case .discovery(let issuer): " \(issuer.hasPrefix("spiffe://") ? "of the trust domain" : "from the issuer") \(issuer)"
+    case .url(let url, _): " from \(url)"
+    case .discovery(let issuer, _): " \(issuer.hasPrefix("spiffe://") ? "of the trust domain" : "from the issuer") \(issuer)"
     }
   }
 }

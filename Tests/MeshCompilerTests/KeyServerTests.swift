@@ -48,6 +48,25 @@ import Testing
     #expect(try compile("http://\(host):9080/dex", for: "details").servers?.first?.callers == [])
   }
 
+  @Test(arguments: [false, true]) func `a name without a dot is a service of the root namespace, or else of each policy's`(
+    isInRoot: Bool
+  ) throws {
+    let (url, namespaces) = ("http://dex:9080/keys", ["a", "b"])
+    let policies = namespaces.map {
+      "{apiVersion: security.istio.io/v1, kind: RequestAuthentication, metadata: {name: tokens, namespace: \($0)}, "
+        + "spec: {jwtRules: [{issuer: dex, jwksUri: '\(url)'}]}}\n---\n"
+    }
+    var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    compiler.replace(objects: Fixture.stored(policies.joined()))
+    let homes = namespaces + (isInRoot ? ["istio-system"] : [])
+    compiler.replace(workloads: try homes.map { try Fixture.workload("dex", namespace: $0) })
+    _ = compiler.compile(revision: 1, registryVersion: 1)
+    for namespace in namespaces {
+      let asked = compiler.keyServers[.url(url, namespace: namespace)]?.first?.callers.map(\.clusterName)
+      #expect(asked == ["outbound|9080||dex.\(isInRoot ? "istio-system" : namespace).svc.cluster.local"])
+    }
+  }
+
   @Test func `a service behind an https URL has to prove its name`() throws {
     let (servers, snapshot) = try compile("https://dex.auth:9080")
     let cluster = snapshot.clusters[try #require(servers?.first?.callers.first).cluster]

@@ -20,18 +20,20 @@ struct KeyServerCompiler: Sendable {
       urls = rules.reduce(into: [:]) { $0[$1.keys] = $1.keys.url }
     }
     servers = [:]
-    let named = urls.filter { Self.host(of: $0.value, settings, pool.catalog) != nil }
+    let named = urls.filter { Self.host(of: $0.value, in: $0.key.namespace, settings, pool.catalog) != nil }
     if named.isEmpty { return }
     let all = callers()
     // In a fixed order, as new clusters are numbered by it.
-    for (source, url) in named.sorted(by: { $0.value < $1.value }) {
+    for (source, url) in named.sorted(by: { ($0.value, $0.key.namespace ?? "") < ($1.value, $1.key.namespace ?? "") }) {
       var identities: Set<SPIFFEID> = []
       let own = all.filter { $0.rules.contains { $0.keys == source } && identities.insert($0.identity).inserted }
         .prefix(CompilerLimits.keyCallersMax)
       // An issuer outside the mesh cannot send a fetch into it.
-      guard let first = Self.server(at: url, for: own, settings, &pool) else { continue }
+      guard let first = Self.server(at: url, in: source.namespace, for: own, settings, &pool) else { continue }
       servers[source] = [first]
-      if let location = locations[source], let second = Self.server(at: location, for: own, settings, &pool) {
+      if let location = locations[source],
+        let second = Self.server(at: location, in: source.namespace, for: own, settings, &pool)
+      {
         servers[source]?.append(second)
       }
     }
@@ -55,19 +57,24 @@ struct KeyServerCompiler: Sendable {
     }
   }
 
-  /// Short names are completed as istiod's resolver completes them.
-  private static func host(of url: HTTPURL, _ settings: MeshSettings, _ catalog: ServiceCatalog) -> String? {
+  /// Short names are completed as istiod's resolver completes them, and else with the namespace of their policy.
+  private static func host(of url: HTTPURL, in namespace: String?, _ settings: MeshSettings, _ catalog: ServiceCatalog)
+    -> String?
+  {
     if url.isAddress { return nil }
     let domain = settings.domain
-    return ["", ".\(settings.rootNamespace).svc.\(domain)", ".svc.\(domain)", ".\(domain)"].lazy.map { url.host + $0 }
-      .first { catalog.byHost[$0] != nil }
+    let own = namespace.map { [".\($0).svc.\(domain)"] } ?? []
+    let endings = ["", ".\(settings.rootNamespace).svc.\(domain)", ".svc.\(domain)", ".\(domain)"] + own
+    return endings.lazy.map { url.host + $0 }.first { catalog.byHost[$0] != nil }
   }
 
   /// Nil where the node asks the host directly, like any outside the mesh.
   private static func server(
-    at url: HTTPURL, for callers: ArraySlice<Verifier>, _ settings: MeshSettings, _ pool: inout ClusterPool
+    at url: HTTPURL, in namespace: String?, for callers: ArraySlice<Verifier>, _ settings: MeshSettings,
+    _ pool: inout ClusterPool
   ) -> KeyServer? {
-    guard let host = host(of: url, settings, pool.catalog), let service = service(of: host, settings, pool.catalog),
+    guard let host = host(of: url, in: namespace, settings, pool.catalog),
+      let service = service(of: host, settings, pool.catalog),
       let port = pool.catalog.entries[service].service.ports.firstIndex(where: { $0.number == url.port })
     else { return nil }
     let entry = pool.catalog.entries[service]
@@ -119,7 +126,7 @@ extension TokenRule.KeySource {
   fileprivate var url: HTTPURL? {
     switch self {
     case .inline: nil
-    case .url(let text), .discovery(let text): try? HTTPURL(parsing: text)
+    case .url(let text, _), .discovery(let text, _): try? HTTPURL(parsing: text)
     }
   }
 }

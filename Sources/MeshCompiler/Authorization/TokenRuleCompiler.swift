@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 extension TokenRule {
@@ -6,13 +7,15 @@ extension TokenRule {
     let written: [Location] =
       rule.fromHeaders.map { .header(name: Array($0.name.lowercased().utf8), prefix: Array($0.prefix.utf8)) }
       + rule.fromParams.map { .query(Array($0.utf8)) } + rule.fromCookies.map { .cookie(Array($0.utf8)) }
+    let server = try? HTTPURL(parsing: rule.jwksURI ?? rule.issuer ?? "")
+    let namespace = server.flatMap { $0.isAddress || $0.host.contains(".") || $0.host == "localhost" ? nil : origin.namespace }
     let keys: KeySource =
       if let jwks = rule.jwks {
         .inline(Array(jwks.utf8))
       } else if let url = rule.jwksURI {
-        .url(url)
+        .url(url, namespace: namespace)
       } else {
-        .discovery(issuer: rule.issuer ?? "")
+        .discovery(issuer: rule.issuer ?? "", namespace: namespace)
       }
     self.init(
       issuer: rule.issuer, audiences: rule.audiences, keys: keys, fetchTime: rule.timeout,

@@ -132,7 +132,6 @@ struct References {
       let foreign = foreignClass(of: object, at: .spec / "gatewayClassName", index)
       return taken(by: gateway.listeners) + (foreign.map { [$0] } ?? problems(of: gateway, object.key, index))
     case .listenerSet(let set): return taken(by: set.listeners)
-    case .requestAuthentication(let policy): return shortKeyHosts(of: policy, namespace, index)
     default: return []
     }
   }
@@ -173,24 +172,6 @@ struct References {
     if settings.registeredHosts.contains(host) { return true }
     if index.definitions(ofHost: host).contains(where: { $0.kind == .service || $0.kind == .serviceEntry }) { return true }
     return host.utf8.first == 0x2A && settings.registeredHosts.contains { HostName.covers(host, $0) }
-  }
-
-  /// A key server's name without a dot means the root namespace, where its author may mean the policy's own.
-  private func shortKeyHosts(of policy: RequestAuthentication, _ namespace: String, _ index: ConfigurationIndex) -> [Problem] {
-    policy.rules.enumerated().compactMap { position, rule -> Problem? in
-      guard rule.jwks == nil, let written = rule.jwksURI ?? rule.issuer, let url = try? HTTPURL(parsing: written) else {
-        return nil
-      }
-      let own = "\(url.host).\(namespace).svc.\(settings.domain)"
-      guard !url.host.contains("."), isKnown(own, index), !isKnown(url.host, index),
-        !isKnown("\(url.host).\(settings.rootNamespace).svc.\(settings.domain)", index)
-      else { return nil }
-      return Problem(
-        severity: .warning, code: Finding.Code.referenceNotFound,
-        path: (.spec / "jwtRules")[position] / (rule.jwksURI == nil ? "issuer" : "jwksUri"),
-        reason: "'\(url.host)' means a service of \(settings.rootNamespace), which has none of that name",
-        hint: "did you mean '\(own)'? Without keys, tokens are refused")
-    }
   }
 
   private mutating func unknown(

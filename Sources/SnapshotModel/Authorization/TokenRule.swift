@@ -23,9 +23,17 @@ public struct TokenRule: Sendable, Hashable {
   public enum KeySource: Sendable, Hashable {
     /// The set itself.
     case inline([UInt8])
-    case url(String)
+    /// - Parameter namespace: of the policy, for a host without a dot: that may be another service in each namespace.
+    case url(String, namespace: String? = nil)
     /// What the issuer's OpenID configuration names.
-    case discovery(issuer: String)
+    case discovery(issuer: String, namespace: String? = nil)
+
+    public var namespace: String? {
+      switch self {
+      case .inline: nil
+      case .url(_, let namespace), .discovery(_, let namespace): namespace
+      }
+    }
   }
 
   public enum Location: Sendable, Hashable {

@@ -45,5 +45,5 @@ struct DocumentFiles: Sendable {
   private func path(of source: DocumentSource) -> String { "\(directory)/\(name(of: source))" }
 
   /// A URL may be longer than a file's name.
-  private func name(of source: DocumentSource) -> String { "\(hexString(SHA256.hash(Array(source.name.utf8)))).json" }
+  private func name(of source: DocumentSource) -> String { "\(hexString(SHA256.hash(Array(source.description.utf8)))).json" }
 }

@@ -8,6 +8,8 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
   let url: HTTPURL
   /// There is another document at `url`, which says where this one is.
   let isDiscovered: Bool
+  /// Set where the same name means another document in each namespace.
+  var namespace: String?
 
   public init(at url: HTTPURL) {
     self.url = url
@@ -51,7 +53,7 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
   }
 
   public static func < (a: DocumentSource, b: DocumentSource) -> Bool {
-    (a.name, a.isDiscovered ? 1 : 0) < (b.name, b.isDiscovered ? 1 : 0)
+    (a.description, a.isDiscovered ? 1 : 0) < (b.description, b.isDiscovered ? 1 : 0)
   }
-  public var description: String { name }
+  public var description: String { namespace.map { "\(name) in \($0)" } ?? name }
 }

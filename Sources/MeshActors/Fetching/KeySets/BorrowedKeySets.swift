@@ -39,7 +39,7 @@ extension TokenRule.KeySource {
   fileprivate var name: String? {
     switch self {
     case .inline: nil
-    case .url(let name), .discovery(let name): name
+    case .url(let name, let namespace), .discovery(let name, let namespace): namespace.map { "\(name) in \($0)" } ?? name
     }
   }
 }

@@ -96,15 +96,17 @@ extension DocumentSource {
     do throws(NameError) {
       switch source {
       case .inline: return nil
-      case .url(let url): try self.init(parsing: url)
-      case .discovery(let issuer): try self.init(issuer: issuer)
+      case .url(let url, _): try self.init(parsing: url)
+      case .discovery(let issuer, _): try self.init(issuer: issuer)
       }
     } catch { return nil }
+    namespace = source.namespace
   }
 }
 
 extension TokenRule.KeySource {
   fileprivate init(_ source: DocumentSource) {
-    self = source.isDiscovered ? .discovery(issuer: source.name) : .url(source.name)
+    let (name, namespace) = (source.name, source.namespace)
+    self = source.isDiscovered ? .discovery(issuer: name, namespace: namespace) : .url(name, namespace: namespace)
   }
 }
