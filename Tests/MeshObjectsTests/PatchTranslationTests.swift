@@ -121,7 +121,7 @@ import Testing
   }
 
   @Test(arguments: [
-    (patch("ROUTE_CONFIGURATION", "MERGE", "request_headers_to_remove: [x-envoy-attempt-count]"), "proxyHeaders.attemptCount"),
+    (patch("VIRTUAL_HOST", "MERGE", "include_request_attempt_count: true"), "proxyHeaders.attemptCount"),
     (patch("LISTENER", "MERGE", "per_connection_buffer_limit_bytes: 10000000"), "at most 8 MiB"),
     (
       filter(

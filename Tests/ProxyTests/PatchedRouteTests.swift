@@ -121,6 +121,15 @@ import Testing
     #expect(responses.map { $0?.status } == [200, 302] && Self.text(responses[0]).hasSuffix("password"))
   }
 
+  @Test func `an authorizer without a service gives its status for errors`() async throws {
+    let settings =
+      Self.authorizer.replacing("far.default", with: "nobody.default") + ", status_on_error: {code: GatewayTimeout}"
+    let status = try await Mesh.run(Mesh.filter(Self.insert("ext_authz", settings)), Self.login()) {
+      $0.ask(gateway: 80, "near/")
+    }
+    #expect(status == 504)
+  }
+
   @Test func `a route without the authorizer does not lead past it`() async throws {
     let script = Self.script("replace(\":path\", h:headers():get(\"x-to\") or h:headers():get(\":path\"))")
     let filter = Mesh.filter(

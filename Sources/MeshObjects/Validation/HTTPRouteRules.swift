@@ -195,7 +195,6 @@ struct HTTPRouteRules {
     let authorities = (operations.set.keys.map { $0 } + operations.add.keys.map { $0 })
       .filter { $0 == ":authority" || $0.lowercased() == "host" }
     if authorities.count > 1 { report.error(path, "the authority is set twice") }
-    if isRequest { AttemptHeaders.checkRemovals(operations.remove, at: path / "remove", into: &report) }
     for (index, key) in operations.remove.enumerated() {
       if key.hasPrefix(":") || key.lowercased() == "host" || !NameForm.isFieldName(key) {
         report.error((path / "remove")[index], "'\(key.prefix(80))' cannot be removed")

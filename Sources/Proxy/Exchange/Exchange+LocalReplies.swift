@@ -38,7 +38,7 @@ extension Exchange {
     }
     if !response.headers.contains(.server) { nameServer(&response.headers) }
     worker.addDate(to: &response.headers)
-    if answer.answer.status >= 400 { tellRequestID(&response.headers) }
+    if answer.answer.status >= 400, !hidesRequestID { tellRequestID(&response.headers) }
     grpc?.status = GRPCStatus.read(response.headers)
 
     info.notes?.answers(with: response.headers, at: now, isUpstreams: false)

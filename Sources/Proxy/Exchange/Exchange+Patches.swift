@@ -47,6 +47,7 @@ extension Exchange {
     var headers = head.headers
     headers.apply(mutations, ExchangeValues(exchange: self))
     head.headers = headers
+    for change in mutations where change.action == .remove { routing.omitted.insert(named: change.field.name) }
   }
 
   func apply(_ patches: ServedRoute?, toResponse headers: inout HeaderBlock) {

@@ -36,7 +36,7 @@ extension Exchange {
     phase = .sending
     attempt.isReady = true
     info.upstreamAddress = upstream.addressText
-    if peers.inbound == nil, !manager.defaults.headers.leavesOutAttemptCount {
+    if peers.inbound == nil, !manager.defaults.headers.leavesOutAttemptCount, !routing.omitted.contains(.attemptCount) {
       head.headers.set(Names.attemptCount, number: UInt64(max(1, retries.attempts)))
     }
     if timers.timeLimit != nil || perTryTimeout != nil { announceTimeLimit() }

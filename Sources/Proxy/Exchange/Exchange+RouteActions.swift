@@ -28,14 +28,27 @@ extension Exchange {
       head.setAuthority(authority)
     }
     if !route.requestHeaders.isEmpty || chosenDestination?.requestHeaders.isEmpty == false { keepForGateway() }
-    if !route.requestHeaders.isEmpty {
-      let operations = route.requestHeaders.filled(in: self)
-      operations.apply(to: &head.headers)
-    }
+    if !route.requestHeaders.isEmpty { changeRequest(by: route.requestHeaders.filled(in: self)) }
     if let operations = chosenDestination?.requestHeaders.filled(in: self), !operations.isEmpty {
-      operations.apply(to: &head.headers)
+      changeRequest(by: operations)
     }
     applyPatchesToRequest()
+  }
+
+  private func changeRequest(by operations: HeaderOperations) {
+    operations.apply(to: &head.headers)
+    for name in operations.remove { routing.omitted.insert(named: name) }
+  }
+
+  /// Whether the route or its patches take `x-request-id` out of responses.
+  var hidesRequestID: Bool {
+    guard routing.facts.changesResponse else { return false }
+    let name = Names.requestID.bytes
+    return route?.responseHeaders.remove.contains(name) == true
+      || chosenDestination?.responseHeaders.remove.contains(name) == true
+      || [original.additions?.workloadRoute, original.additions?.clientRoute].contains {
+        $0?.responseHeaders.contains { $0.action == .remove && $0.field.name == name } == true
+      }
   }
 
   /// Header operations on a response, route first.

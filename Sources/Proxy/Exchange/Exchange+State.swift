@@ -25,6 +25,8 @@ extension Exchange {
     var isAuthorized = false
     /// The request was whole before it was admitted: its copies go out afterwards.
     var areMirrorsDue = false
+    /// Those that a route or a patch has removed.
+    var omitted: AttemptHeaders = []
     /// The caller's own settings (`x-envoy-…`), where it sends some.
     var overrides: RequestOverrides?
     /// The address of the request's host, where a ServiceEntry has taken the request for that address.

@@ -61,7 +61,7 @@ extension Exchange {
 
   /// Tells the server how long its answer is waited for.
   func announceTimeLimit() {
-    if manager.defaults.headers.leavesOutDebug { return }
+    if manager.defaults.headers.leavesOutDebug || routing.omitted.contains(.expectedTimeout) { return }
     var limit = perTryTimeout
     if let timeLimit = timers.timeLimit {
       let left = timers.deadline == .distantFuture ? timeLimit : timers.deadline - now

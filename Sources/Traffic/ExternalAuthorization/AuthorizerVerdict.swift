@@ -19,7 +19,9 @@ public enum AuthorizerVerdict: Sendable, Hashable {
 
   /// The mesh has no such service, so that nobody can be asked: `failOpen` is for those that there are.
   public static func nobody(_ authorizer: ExternalAuthorizer) -> AuthorizerVerdict {
-    .refused(Admission.Refusal(answer: LocalReply(.authorizerUnavailable(policy: "\(authorizer.service)"))))
+    var answer = LocalReply(.authorizerUnavailable(policy: "\(authorizer.service)"))
+    answer.status = authorizer.statusOnError
+    return .refused(Admission.Refusal(answer: answer))
   }
 
   /// The request's body is longer than its authorizer may be sent. Nobody has looked at it, so `failOpen` does not matter.

@@ -62,11 +62,6 @@ extension EnvoyFilter.Patch: FieldDecodable {
     if addsFilter { isDisabled = value.envoyBool("disabled") ?? false }
     effects = PatchTranslation.effects(of: self, &value)
     if !effects.isEmpty { value.reportUntranslated() }
-    if mergesIntoRoutes, match.context != .inbound {
-      for entry in entries where ["request_headers_to_remove", "requestHeadersToRemove"].contains(entry.key) {
-        AttemptHeaders.checkRemovals(DocumentTree(entry.value).texts, at: path / entry.key, into: &value.report)
-      }
-    }
     if !effects.isEmpty, operation == .mergeAndReplaceList, mergesIntoRoutes {
       value.report.notEnforced(path.enclosing / "operation", "the lists of routes are added to, as with MERGE")
     }

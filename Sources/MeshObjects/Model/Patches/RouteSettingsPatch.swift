@@ -9,12 +9,14 @@ extension PatchTranslation {
       if patch.applyTo == .routeConfiguration {
         headers.mostSpecificWins = value.envoyBool("most_specific_header_mutations_wins") ?? false
       }
+      if patch.applyTo == .virtualHost, let removal = value.attemptCountRemoval() { headers.request.append(removal) }
       return headers == HeaderChanges() ? nil : headers
     },
     rows: Row(
       purpose: "headers", patch: "`HTTP_ROUTE`, `VIRTUAL_HOST`, `ROUTE_CONFIGURATION`",
       translated: "`request_headers_to_add`, `response_headers_to_add` with every `append_action` and with operators; "
-        + "`request_headers_to_remove`, `response_headers_to_remove`, `most_specific_header_mutations_wins`"))
+        + "`request_headers_to_remove`, `response_headers_to_remove`, `most_specific_header_mutations_wins`, "
+        + "`include_request_attempt_count: false`"))
 
   static let headerMutation = PatchTranslation(
     .httpFilter("header_mutation", read: { $0.filterMutations() }, readForRoute: { $0.filterMutations() }),
@@ -47,6 +49,14 @@ extension Fields {
     let field = spelling("\(message)_headers_to_remove")
     let removals = strings(field).compactMap { headerRemoval($0, at: field) }
     return removals + messages("\(message)_headers_to_add") { $0.headerOption() }
+  }
+
+  fileprivate mutating func attemptCountRemoval() -> HeaderChange? {
+    let field = "include_request_attempt_count"
+    guard let isIncluded = envoyBool(field) else { return nil }
+    guard isIncluded else { return headerRemoval("x-envoy-attempt-count", at: field) }
+    report.notEnforced(path / spelling(field), "the header is sent unless proxyHeaders.attemptCount or a route switches it off")
+    return nil
   }
 
   fileprivate mutating func filterMutations() -> HeaderChanges {
