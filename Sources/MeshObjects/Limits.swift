@@ -48,7 +48,7 @@ public enum ConfigLimits {
   static let keySet = JSONValue.Limits(bytes: 512 * 1024, depth: 16, values: 20_000)
   /// SPIFFE bundles that are fetched (`caCertificates[].spiffeBundleUrl`): with 128 authorities each, half of what workloads trust.
   public static let trustBundleURLsMax = 16
-  /// Bytes of a request's body that an external authorizer is sent (`maxRequestBytes`): gRPC servers take messages of 4 MiB where
-  /// nobody says otherwise, and the proxy holds as much for each request that waits.
-  static let checkedBodyBytesMax = 4 << 20
+  /// A body that the proxy holds for an authorizer or a filter (`maxRequestBytes`, `per_connection_buffer_limit_bytes`): people
+  /// write up to this for uploads. A node's own budget for all such bodies bounds its memory.
+  static let heldBodyBytesMax = 1 << 30
 }

@@ -33,8 +33,8 @@ public enum ProxyLimits {
   /// The same for a longer body, as long as there is a place for it (Envoy's `per_connection_buffer_limit_bytes`); a body beyond that makes
   /// the request unrepeatable.
   static let longBodyBytes = 1024 * 1024
-  /// Places for such bodies on the node: 128 MiB.
-  static let longBodiesMax = 128
+  /// All such bodies of the node.
+  static let keptBodiesBytes = 128 << 20
   /// Bytes of PEM that a gateway tells an application of a client's certificates; escaped they are half as many again, and a
   /// request's head has to stay within what applications read (nginx: 32 KiB in all).
   static let toldCertificatesBytesMax = 16 * 1024

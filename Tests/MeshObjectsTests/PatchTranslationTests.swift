@@ -122,12 +122,12 @@ import Testing
 
   @Test(arguments: [
     (patch("VIRTUAL_HOST", "MERGE", "include_request_attempt_count: true"), "proxyHeaders.attemptCount"),
-    (patch("LISTENER", "MERGE", "per_connection_buffer_limit_bytes: 10000000"), "at most 8 MiB"),
+    (patch("LISTENER", "MERGE", "per_connection_buffer_limit_bytes: 2000000000"), "1073741824 holds"),
     (
       filter(
         "ext_authz",
-        "grpc_service: {envoy_grpc: {cluster_name: 'outbound|80||a.test'}}, with_request_body: {max_request_bytes: 10485760}"),
-      "4194304 holds"
+        "grpc_service: {envoy_grpc: {cluster_name: 'outbound|80||a.test'}}, with_request_body: {max_request_bytes: 4294967295}"),
+      "1073741824 holds"
     ),
   ])
   func `a setting that holds only in part is accepted with a warning`(patch: String, words: String) {

@@ -63,7 +63,7 @@ import WebAssembly
   }
 
   @Test func `responses go out as they are while the encoders' memory is used up`() {
-    let budget = EncoderBudget()
+    let budget = ByteBudget(CompressionLimits.encoderBytes)
     func begin() -> CompressionFilter? {
       var head = ResponseHead()
       head.begin(status: 200, framing: .chunked)

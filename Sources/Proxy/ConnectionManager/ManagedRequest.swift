@@ -41,6 +41,13 @@ final class ManagedRequest: TimerHandler {
     return worker.servedRoutes.route(to: target, isTLS: isTLS, in: state)?.builtins ?? RouteFilters()
   }
 
+  /// The longest body that the listeners' buffers or the `buffer` filter let a filter hold; 0 where nothing is written.
+  func bufferBytes(_ direction: FilterDirection) -> Int {
+    let ofListeners = passed.compactMap(\.manager.patches.bufferBytes)
+    let ofFilters = direction == .request ? [callee?.filters.bodyLimit, ownFilters.bodyLimit] : []
+    return (ofListeners + ofFilters.compactMap { $0.map { Int(clamping: $0) } }).max() ?? 0
+  }
+
   // MARK: The request
 
   /// Chooses the manager of an identified request and applies it. False when the request has been answered.

@@ -5,7 +5,7 @@ import Traffic
 
 /// Envoy's `buffer` filter for one request: limits its body, and gives a body that comes in chunks a `content-length`.
 ///
-/// Only a body without a length is held back, and only while the node has a place for it. A longer one goes on in chunks, and is
+/// Only a body without a length is held back, and only while the node has a place for it. Otherwise it goes on in chunks, and is
 /// cut at the limit.
 final class RequestBuffer {
   private unowned let exchange: Exchange
@@ -39,9 +39,7 @@ final class RequestBuffer {
       announceLength()
       return true
     }
-    guard let next else { return true }
-    exchange.body.place = exchange.body.place ?? exchange.worker.overload.placeForLongBody()
-    if exchange.body.place == nil { return true }
+    guard let next, exchange.keepBody(of: 1) else { return true }
     continuation = next
     if exchange.head.expectsContinue, exchange.head.headers.contains(.expect) {
       exchange.head.headers.remove(.expect)
@@ -61,7 +59,7 @@ final class RequestBuffer {
 
   /// Lets a request go on whose body is whole, or too long to hold.
   func bodyMoved() {
-    guard isHolding, exchange.body.hasEnded || exchange.body.replay.count >= ProxyLimits.longBodyBytes else { return }
+    guard isHolding, exchange.body.hasEnded || !exchange.holdBody() else { return }
     if exchange.body.hasEnded { announceLength() }
     let next = continuation.take()
     next?()

@@ -120,11 +120,21 @@ extension Exchange: RequestSubject {
     var announced: UInt64?
     if case .length(let length) = head.framing { announced = length }
     let isTooLong = body.replay.count > terms.bytesMax || announced.map { $0 > UInt64(terms.bytesMax) } ?? false
+    if terms.allowsPart || !isTooLong, let refusal = refusal(ofHolding: min(terms.bytesMax, Int(clamping: announced ?? 0))) {
+      return check.complete(with: .refused(refusal))
+    }
     guard isWhole || (terms.allowsPart ? body.replay.count >= terms.bytesMax : isTooLong) else { return }
     guard let checked = CheckedBody(body.replay, isWhole: isWhole, announced: announced, for: terms) else {
       return check.complete(with: .bodyTooLarge)
     }
     check.send(about: self, head, body: checked, span: tracing.span)
+  }
+
+  /// Room is taken as the bytes come, so that an announcement alone takes none. But one that cannot fit is refused at once.
+  private func refusal(ofHolding announced: Int) -> Admission.Refusal? {
+    let budget = worker.overload.heldBodies
+    let fits = announced <= max(ProxyLimits.longBodyBytes, budget.free + (body.place?.bytes ?? 0), body.replay.count)
+    return fits && holdBody() ? nil : Admission.Refusal(bodyOf: max(announced, body.replay.count + 1), beyond: budget)
   }
 
   func apply(_ changes: CheckResponse.Changes, at point: EnforcementPoint.Kind) {

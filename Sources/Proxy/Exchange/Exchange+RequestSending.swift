@@ -139,8 +139,16 @@ extension Exchange {
 
   private var canTakeBody: Bool {
     if attempt.isReady, let upstream = attempt.upstream { return upstream.pendingOutput < ProxyLimits.outputHighWater }
-    if managed?.buffer.isHolding == true { return body.replay.count < ProxyLimits.longBodyBytes }
-    return body.replay.count < max(ProxyLimits.retryBodyBytes, pipeline?.pending?.bodyBytesWanted ?? 0)
+    if managed?.buffer.isHolding == true { return holdBody() }
+    return body.replay.count < ProxyLimits.retryBodyBytes
+      || body.replay.count < pipeline?.pending?.bodyBytesWanted ?? 0 && holdBody()
+  }
+
+  /// Takes room for the body that waits here, and for its next byte. False when the node has none.
+  func holdBody() -> Bool {
+    if body.replay.count < ProxyLimits.longBodyBytes { return true }
+    if body.place?.budget !== worker.overload.heldBodies { body.place = BodyPlace(in: worker.overload.heldBodies) }
+    return body.place?.grow(to: body.replay.count + (body.hasEnded ? 0 : 1)) == true
   }
 
   /// Body bytes from the client.
@@ -175,10 +183,16 @@ extension Exchange {
   /// Whether a long body may be kept: it costs its memory only where it may be needed.
   private func hasPlace(forBodyOf count: Int) -> Bool {
     guard count <= manager.patches.bufferBytes ?? ProxyLimits.longBodyBytes else { return false }
-    if body.place?.bytes ?? 0 < count, routing.plan.mirrors != 0 || retryPolicy.map({ $0.attempts > 0 }) ?? false {
-      body.place = worker.overload.placeForLongBody(of: count)
-    }
-    return body.place?.bytes ?? 0 >= count
+    if body.place?.bytes ?? 0 >= count { return true }
+    guard routing.plan.mirrors != 0 || retryPolicy.map({ $0.attempts > 0 }) ?? false else { return false }
+    return keepBody(of: count)
+  }
+
+  /// Takes room for a body that the request can do without. False when there is none, or memory is short.
+  func keepBody(of count: Int) -> Bool {
+    guard worker.overload.level == .normal else { return false }
+    if body.place == nil { body.place = BodyPlace(in: worker.overload.keptBodies) }
+    return body.place?.grow(to: count) == true
   }
 
   /// A malformed body ends the request as an error, never as a shorter body (RFC 9112).

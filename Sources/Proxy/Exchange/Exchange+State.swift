@@ -93,7 +93,7 @@ extension Exchange {
     var isReplayable = true
     var hasEnded = false
     /// Set for a body that is longer than most.
-    var place: LongBodyPlace?
+    var place: BodyPlace?
 
     init() {}
 

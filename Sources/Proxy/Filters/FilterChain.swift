@@ -54,6 +54,8 @@ final class FilterChain: TurnHandler {
   /// The request as it has reached that filter; nil when it is too long to keep.
   private(set) var recorded: MessageParts?
   private var lastAttributes: RecordedAttributes?
+  /// For the longest body that a filter has held.
+  private var place: BodyPlace?
 
   init(on loop: EventLoop, isNetwork: Bool = false) {
     self.loop = loop
@@ -125,6 +127,7 @@ final class FilterChain: TurnHandler {
     filters.forEach(close)
     filters = []
     owner = nil
+    place = nil
   }
 
   private func close(_ filter: StreamFilter) {
@@ -143,6 +146,29 @@ final class FilterChain: TurnHandler {
 
   func hasRoom(_ direction: FilterDirection) -> Bool {
     !self[direction].inputHasEnded && filters.allSatisfy { $0[direction].arrived.body.count < ProxyLimits.outputHighWater }
+  }
+
+  /// Whether a filter may write a body of this length. Without room the stream ends: it must not pass unchanged because of others.
+  func mayWrite(_ bytes: Int, _ direction: FilterDirection) -> Bool {
+    guard let refusal = refusal(ofHolding: bytes, direction) else { return true }
+    if !exceedsLimit(bytes, direction) { interrupt(.reply(refusal)) }
+    return false
+  }
+
+  private func exceedsLimit(_ bytes: Int, _ direction: FilterDirection) -> Bool {
+    bytes > FilterLimits.bodyBytes && bytes > owner?.routedRequest?.managed?.bufferBytes(direction) ?? 0
+  }
+
+  /// Takes room for a long body in a filter. Nil when the filter may hold it.
+  private func refusal(ofHolding bytes: Int, _ direction: FilterDirection) -> Admission.Refusal? {
+    if bytes <= ProxyLimits.longBodyBytes { return nil }
+    if exceedsLimit(bytes, direction) {
+      return Admission.Refusal(status: direction == .request ? 413 : 500, details: "filter_body_too_large")
+    }
+    guard let budget = owner?.routedRequest?.worker.overload.heldBodies else { return nil }
+    if place == nil { place = BodyPlace(in: budget) }
+    return place?.grow(to: bytes) == true
+      ? nil : Admission.Refusal(bodyOf: bytes, beyond: budget, isRequest: direction == .request)
   }
 
   /// The request has been answered: no more of it passes.
@@ -209,9 +235,11 @@ final class FilterChain: TurnHandler {
     let hasTrailers = self[direction].trailers != nil
     let isTrailers = event.isEmpty && hasTrailers
     if isTrailers || rest.body.isEmpty && !hasTrailers && !(isNetwork && event.hasHead) { swap(&event.hasEnd, &rest.hasEnd) }
-    let isTooLong = filter[direction].held.body.count + event.body.count > FilterLimits.bodyBytes
-    if isTooLong, filter[direction].flow == .buffering {
-      return interrupt(.reply(Admission.Refusal(status: direction == .request ? 413 : 500, details: "filter_body_too_large")))
+    let count = filter[direction].held.body.count + event.body.count
+    if count > ProxyLimits.longBodyBytes, filter[direction].flow == .buffering,
+      let refusal = refusal(ofHolding: count, direction)
+    {
+      return interrupt(.reply(refusal))
     }
     filter[direction].arrived = rest
     filter[direction].held.append(event)

@@ -56,6 +56,9 @@ public struct OverloadLimits: Sendable, Hashable {
     self.memoryBytes = memoryBytes
   }
 
+  /// Long bodies that wait for an authorizer or in a filter. On its way to a service, a body is there up to four times.
+  var heldBodiesBytes: Int { memoryBytes / 8 }
+
   /// Idle upstream connections that each of so many workers may keep: a quarter of the descriptors, since clients matter more.
   func idleUpstreams(workers: Int) -> Int { min(ProxyLimits.idleUpstreams, max(8, descriptors / 4 / max(1, workers))) }
 }

@@ -30,12 +30,14 @@ final class OverloadManager: Sendable {
     self.limits = Mutex(limits)
     connectionsMax = Atomic(limits.connections)
     descriptorsMax = Atomic(limits.descriptors)
+    heldBodies = ByteBudget(limits.heldBodiesBytes)
   }
 
   func use(_ new: OverloadLimits) {
     limits.withLock { $0 = new }
     connectionsMax.store(new.connections, ordering: .relaxed)
     descriptorsMax.store(new.descriptors, ordering: .relaxed)
+    heldBodies.resize(to: new.heldBodiesBytes)
   }
 
   /// The level by memory; read for each request.
@@ -56,21 +58,13 @@ final class OverloadManager: Sendable {
     return level
   }
 
-  let encoders = EncoderBudget()
+  // MARK: Budgets
 
-  // MARK: Long bodies
-
-  private let longBodies = Atomic<Int>(0)
-
-  /// For a request body that is kept for another try; nil when there are too many, or memory is short.
-  func placeForLongBody(of bytes: Int = ProxyLimits.longBodyBytes) -> LongBodyPlace? {
-    let count = (bytes - 1) / ProxyLimits.longBodyBytes + 1
-    guard level == .normal, longBodies.load(ordering: .relaxed) + count <= ProxyLimits.longBodiesMax else { return nil }
-    longBodies.wrappingAdd(count, ordering: .relaxed)
-    return LongBodyPlace(in: self, count: count)
-  }
-
-  fileprivate func longBodyEnded(_ count: Int) { longBodies.wrappingSubtract(count, ordering: .relaxed) }
+  let encoders = ByteBudget(CompressionLimits.encoderBytes)
+  /// Request bodies that are kept for another attempt.
+  let keptBodies = ByteBudget(ProxyLimits.keptBodiesBytes)
+  /// Long bodies that wait for an authorizer or in a filter.
+  let heldBodies: ByteBudget
 
   // MARK: Connections
 
@@ -116,14 +110,4 @@ final class OverloadManager: Sendable {
   }
 
   var connectionCount: Int { connections.load(ordering: .relaxed) }
-}
-
-/// Taken as long as it is held.
-final class LongBodyPlace: Sendable {
-  private let manager: OverloadManager
-  /// Multiples of `ProxyLimits.longBodyBytes`.
-  private let count: Int
-  var bytes: Int { count * ProxyLimits.longBodyBytes }
-  fileprivate init(in manager: OverloadManager, count: Int) { (self.manager, self.count) = (manager, count) }
-  deinit { manager.longBodyEnded(count) }
 }

@@ -12,14 +12,7 @@ private enum ListenerFilterPatch {
       if settings == nil { filter.report.notEnforced(filter.path, "this listener filter is not translated") }
       return settings
     }.flatMap { $0 }
-    if let bytes = value.bufferBytes() {
-      settings.append(.bufferBytes(bytes))
-      if bytes > ListenerLimits.filterBodyBytes {
-        let path = value.path / value.spelling("per_connection_buffer_limit_bytes")
-        let most = ListenerLimits.filterBodyBytes >> 20
-        value.report.warning(path, "holds for retries and mirrors: scripts and plug-ins get bodies of at most \(most) MiB")
-      }
-    }
+    if let bytes = value.bufferBytes() { settings.append(.bufferBytes(bytes)) }
     if let probes = keepAlive(&value), isForGateways(patch, "socket_options", &value) { settings.append(.keepAlive(probes)) }
     // Each connection goes to the worker that has the fewest.
     _ = value.message("connection_balance_config") { $0.has($0.spelling("exact_balance")) }

@@ -9,10 +9,6 @@ enum ListenerLimits {
   /// Bytes that a client may make the node hold, on one stream and on one connection.
   static let streamWindow = 16 << 20
   static let connectionWindow = 64 << 20
-  /// A body that is kept for retries: a quarter of what the node keeps of all.
-  static let bufferBytes = 32 << 20
-  /// A body that a script or plug-in holds, whatever the listener's buffers are: `FilterLimits.bodyBytes` of the proxy.
-  static let filterBodyBytes = 8 << 20
   /// The proxy's own buffers are no smaller.
   static let bufferBytesMin = 64 << 10
   /// The same as for `directResponse`.
@@ -34,7 +30,7 @@ extension Fields {
   /// `per_connection_buffer_limit_bytes`.
   mutating func bufferBytes() -> Int? {
     let name = "per_connection_buffer_limit_bytes"
-    guard let bytes = envoyInt(name, from: 0, loweredTo: ListenerLimits.bufferBytes) else { return nil }
+    guard let bytes = envoyInt(name, from: 0, loweredTo: ConfigLimits.heldBodyBytesMax) else { return nil }
     if bytes >= ListenerLimits.bufferBytesMin { return bytes }
     report.warning(path / spelling(name), "\(bytes) is less than the proxy's buffers: \(ListenerLimits.bufferBytesMin) holds")
     return ListenerLimits.bufferBytesMin

@@ -77,7 +77,7 @@ private struct BodyFields: FieldDecodable {
   let body: ExternalAuthorizer.Body
   init(_ fields: inout Fields) {
     body = ExternalAuthorizer.Body(
-      bytesMax: fields.requiredInt("maxRequestBytes", in: 1...ConfigLimits.checkedBodyBytesMax) ?? 1,
+      bytesMax: fields.requiredInt("maxRequestBytes", in: 1...ConfigLimits.heldBodyBytesMax) ?? 1,
       allowsPart: fields.bool("allowPartialMessage") ?? false, isPackedAsBytes: fields.bool("packAsBytes") ?? false)
   }
 }

@@ -80,7 +80,7 @@ extension Fields {
   private mutating func checkedBody() -> ExternalAuthorizer.Body? {
     message("with_request_body") { body in
       let (bytes, allowsPart) = (
-        body.envoyInt("max_request_bytes", from: 1, loweredTo: ConfigLimits.checkedBodyBytesMax),
+        body.envoyInt("max_request_bytes", from: 1, loweredTo: ConfigLimits.heldBodyBytesMax),
         body.envoyBool("allow_partial_message")
       )
       let isPacked = body.envoyBool("pack_as_bytes")

@@ -51,7 +51,9 @@ final class LuaFilter: StreamFilter {
     case "length": return [Array(String(self[direction].held.body.count).utf8)]
     case "read": return [Array(self[direction].held.body.dropFirst(Int(arguments.number())).prefix(Int(arguments.number())))]
     case "write":
-      self[direction].held.body = arguments.bytes()
+      let body = arguments.bytes()
+      guard chain.mayWrite(body.count, direction) else { return [] }
+      self[direction].held.body = body
       resized.insert(direction)
     case "respond": chain.interrupt(.reply(Self.reply(&arguments, isGRPC: chain.owner?.routedRequest?.isGRPC ?? false)))
     case "call", "post": return .truth(call(&arguments, resuming: operation == "call" ? direction : nil))

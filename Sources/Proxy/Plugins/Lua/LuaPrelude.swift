@@ -71,6 +71,8 @@ enum LuaPrelude {
     function Buffer:length() return tonumber((on(self, "length"))) end
     function Buffer:getBytes(start, count)
       if start < 0 or count < 0 or start + count > self:length() then error("the range is outside the buffer", 2) end
+      -- The last long body may still lie about, and LuaJIT does not collect when memory runs out.
+      if count > \(FilterLimits.bodyBytes) then collectgarbage() end
       return on(self, "read", start, count)
     end
     function Buffer:setBytes(bytes)

@@ -74,7 +74,10 @@ package final class LuaState {
 
   private func callHost(_ arguments: clua_strings) -> clua_strings {
     let items = UnsafeBufferPointer(start: arguments.items, count: arguments.count)
-    let fits = items.reduce(0) { $0 + $1.count } <= FilterLimits.bodyBytes + FilterLimits.headerBytes
+    // The chain judges the length of a body.
+    let fits =
+      items.reduce(0) { $0 + $1.count } <= FilterLimits.bodyBytes + FilterLimits.headerBytes
+      || UnsafeRawBufferPointer(start: items[0].bytes, count: items[0].count).elementsEqual("write".utf8)
     let strings = CStrings(fits ? host(items.map { Array(UnsafeRawBufferPointer(start: $0.bytes, count: $0.count)) }) : [])
     results = strings
     return strings.list

@@ -50,7 +50,7 @@ extension HostCall {
   }
 
   mutating func setBuffer() throws {
-    let (type, start, count, new) = try (choice(WasmBufferType.self), Int(number()), Int(number()), bytes())
+    let (type, start, count, new) = try (choice(WasmBufferType.self), Int(number()), Int(number()), bytes(upTo: .max))
     let (stream, direction) = try (found(stream), found(type.direction))
     // Bytes must not come before a message's head, or after its end.
     guard stream[direction].hasBegun || stream.chain?.isNetwork == true, !stream[direction].isFinished else {
@@ -58,7 +58,7 @@ extension HostCall {
     }
     let length = stream[direction].held.body.count
     let range = min(start, length)..<min(start + count, length)
-    try require(length - range.count + new.count <= FilterLimits.bodyBytes)
+    try require(found(stream.chain).mayWrite(length - range.count + new.count, direction))
     stream[direction].held.body.replaceSubrange(range, with: new)
   }
 

@@ -24,10 +24,10 @@ struct HostCall {
   }
 
   /// An address and a length.
-  mutating func bytes() throws -> [UInt8] {
+  mutating func bytes(upTo limit: Int = FilterLimits.bodyBytes) throws -> [UInt8] {
     let (address, count) = (number(), Int(number()))
     let range = try memory(at: address, count: count)
-    guard count <= FilterLimits.bodyBytes else { throw WasmStatus.badArgument }
+    guard count <= limit else { throw WasmStatus.badArgument }
     return Array(range)
   }
 

@@ -4,7 +4,7 @@ import Traffic
 
 /// Compresses the body of one response. Each part is flushed, so a stream reaches its client without delay.
 final class CompressionFilter: BuiltinFilter {
-  private let budget: EncoderBudget
+  private let budget: ByteBudget
   private let reserved: Int
   /// Nil once the response has ended or failed.
   private var encoder: (any StreamEncoder)?
@@ -13,7 +13,7 @@ final class CompressionFilter: BuiltinFilter {
   /// Negotiates a coding, and changes the head accordingly. Nil where the body goes out as it is.
   init?(
     for head: inout ResponseHead, among offered: [Compressor], accepted: AcceptEncoding, answering method: HTTPMethod,
-    budget: EncoderBudget
+    budget: ByteBudget
   ) {
     let fitting = CompressibleResponse.compressors(for: head, among: offered)
     if fitting.isEmpty { return nil }

@@ -1,5 +1,3 @@
-import Synchronization
-
 enum CompressionLimits {
   /// Memory of all encoders of a node: 240 responses at once with gzip, 30 with brotli or zstd. Further ones go out as they are, so
   /// clients that stall cannot exhaust the node.
@@ -9,18 +7,4 @@ enum CompressionLimits {
   /// zstd's window and tables, as powers of two. The library's own take 30 MiB from level 9 on.
   static let zstdWindowBits: Int32 = 17
   static let zstdChainBits: Int32 = 16
-}
-
-/// The memory that the encoders of all workers hold.
-final class EncoderBudget: Sendable {
-  private let used = Atomic<Int>(0)
-
-  /// False when there is no room.
-  func reserve(_ bytes: Int) -> Bool {
-    if used.wrappingAdd(bytes, ordering: .relaxed).newValue <= CompressionLimits.encoderBytes { return true }
-    release(bytes)
-    return false
-  }
-
-  func release(_ bytes: Int) { used.wrappingSubtract(bytes, ordering: .relaxed) }
 }
