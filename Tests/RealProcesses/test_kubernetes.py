@@ -225,6 +225,16 @@ def test_helm(cluster, name, driver):
     process.wait()
 
 
+def test_a_controller_of_flux_is_not_available_without_a_workload(cluster):
+    api, path = cluster.api(), "/apis/apps/v1/namespaces/flux-system/deployments"
+    for name, part, available in (("source-controller", "flux", "False"), ("other", "shop", "True")):
+        written = kubernetes_chart.controller("Deployment", name, {"app": name})
+        written["metadata"]["labels"] = {"app.kubernetes.io/part-of": part}
+        api("POST", path, written)
+        assert [item["status"] for item in api("GET", f"{path}/{name}")["status"]["conditions"]] == [available] * 2
+        api("DELETE", f"{path}/{name}")
+
+
 def test_custom_resources_events_and_status(cluster):
     api, things = cluster.api(), "/apis/example.com/v1/namespaces/kinds/things"
     spec = {"type": "object", "properties": {"kept": {"type": "string", "nullable": True, "default": "a"}, "filled": {"type": "string", "default": "b"}}}

@@ -71,17 +71,26 @@ struct WorkloadController {
     return ["spec": ["replicas": all], "status": status]
   }
 
-  /// Without workloads, they are those of a Deployment that is scaled to zero.
+  /// `flux install` and `flux check` take a Deployment that is scaled to zero for a healthy controller.
+  private var isAbsentFluxController: Bool {
+    workloads.isEmpty && object[metadata: "labels"]?["app.kubernetes.io/part-of"] == "flux"
+  }
+
+  /// Without workloads, they are those of a Deployment that is scaled to zero, so that a chart installs before its programs start.
   private var conditions: JSONValue {
     let ready = readyCount
     let written = object[at: "spec", "replicas"].map { "; spec.replicas was written as \($0.plainText)" } ?? ""
     let state = workloads.isEmpty ? "no workload matches" : "\(ready) of \(workloads.count) workloads are healthy"
+    let isAvailable = ready > 0 || workloads.isEmpty && !isAbsentFluxController
     let available: JSONValue = [
-      "type": "Available", "status": ready > 0 || workloads.isEmpty ? "True" : "False",
+      "type": "Available", "status": isAvailable ? "True" : "False",
       "reason": workloads.isEmpty ? "NoWorkloads" : ready > 0 ? "InstancesHealthy" : "NoInstanceHealthy",
       "message": .string("\(state)\(written); \(InertKind.controller.consequence)"),
     ]
     guard resource.kind == "Deployment" else { return [available] }
+    if isAbsentFluxController {
+      return [available, ["type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"]]
+    }
     let progress: JSONValue = ready == workloads.count ? "NewReplicaSetAvailable" : "ReplicaSetUpdated"
     return [available, ["type": "Progressing", "status": "True", "reason": progress]]
   }
