@@ -26,8 +26,7 @@ extension WorkloadRecord {
     guard isNodeGateway else { return address }
     let own = GatewayLabels.addresses(labels)
     if own.isEmpty { return meshAddress }
-    func isLoopback(_ address: String) -> Bool { address.hasPrefix("127.") || address == "::1" }
-    let usable = own.filter { isLocal || isLoopback(meshAddress) || !isLoopback($0) }
+    let usable = own.filter { isLocal || AddressForm.isLoopback(meshAddress) || !AddressForm.isLoopback($0) }
     return usable.first { AddressForm.isIPv6($0) == AddressForm.isIPv6(meshAddress) } ?? usable.first
   }
 }

@@ -8,6 +8,14 @@ public enum AddressForm {
   /// An address, or an address with `/bits`.
   public static func isBlock(_ text: String) -> Bool { AddressBlock(text) != nil }
 
+  /// Also in the IPv4-mapped form; false for a name.
+  public static func isLoopback(_ text: String) -> Bool {
+    guard let bytes = parse(text) else { return false }
+    return loopbackBlocks.contains { $0.contains(bytes) }
+  }
+
+  private static let loopbackBlocks = ["127.0.0.0/8", "::1", "::ffff:127.0.0.0/104"].compactMap(AddressBlock.init)
+
   private static func ipv4(_ text: Substring) -> [UInt8]? {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(4)

@@ -137,7 +137,7 @@ extension ClusterView {
   /// The gateways of all nodes, each with the addresses of its node.
   public var gateways: [WorkloadRecord] {
     let hosts = Dictionary(members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
-    return registry.workloads(live: Set(members.filter(\.state.isLive).map(\.name))).filter(\.row.isGateway).map { placed in
+    return registry.workloads(live: callableNodes).filter(\.row.isGateway).map { placed in
       var record = WorkloadRecord(placed, meshAddress: "", outboundPort: nil)
       record.nodeAddresses = hosts[placed.owner] ?? [placed.row.address]
       return record
