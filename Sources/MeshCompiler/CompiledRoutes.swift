@@ -10,7 +10,7 @@ struct RouteSources {
   let sidecars: SidecarIndex
   /// nil while there is no object of the Gateway API.
   let gatewayAPI: GatewayAPI.Topology?
-  /// Gateways and Secrets, oldest first.
+  /// Gateways and Secrets, oldest first, and the ConfigMap of `GatewayScope`.
   let gatewayObjects: [StoredObject]
   /// Gateways of the Gateway API that have gateway workloads of their own.
   let owningGateways: Set<ObjectKey>

@@ -42,8 +42,11 @@ struct GatewayCompiler {
     if delta == nil { cache.begin() }
     defer { cache.end() }
     var listeners: [GatewayPlace: Listener] = [:]
+    let scope = GatewayScope(among: objects)
     for stored in objects {
-      guard case .gateway(let gateway) = stored.object.spec, Labels.match(gateway.selector, workload.labels) else { continue }
+      guard case .gateway(let gateway) = stored.object.spec,
+        scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels)
+      else { continue }
       for (index, server) in gateway.servers.enumerated() { add(server, index, of: stored.key, to: &listeners, &findings) }
     }
     var result: [GatewayListener] = []

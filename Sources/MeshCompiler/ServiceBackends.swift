@@ -10,8 +10,9 @@ public struct ServiceBackend: Sendable {
   /// - Parameter definition: nil for a service that workloads imply.
   public static func all(of service: Service, definition: KubernetesService?, among workloads: [WorkloadRecord]) -> [Self] {
     let targets = service.ports.map { port in definition?.ports.first { $0.port == port.number && !$0.isUDP }?.targetPort }
+    let selector = definition?.selector ?? DefaultGatewayService.selector(of: service, among: workloads)
     let entry = ServiceCatalog.Entry(
-      service: service, targets: targets, source: .workloads(selector: definition?.selector ?? [:]), exportTo: ["*"],
+      service: service, targets: targets, source: .workloads(selector: selector), exportTo: ["*"],
       definition: nil, created: .max, subjectAltNames: [])
     return workloads.filter { EndpointCompiler.selects(entry, $0) }.map { workload in
       if workload.isNodeGateway {

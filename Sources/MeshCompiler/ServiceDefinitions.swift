@@ -31,8 +31,7 @@ struct ServiceDefinitions {
   var hasChanges: Bool { !stale.isEmpty }
 
   /// Takes the workloads that are registered under a name.
-  mutating func imply(_ name: WorkloadStore.ServiceName, by workloads: [WorkloadStore.Entry], _ settings: MeshSettings) {
-    let entry = ServiceCatalog.implied(name, by: workloads, settings)
+  mutating func imply(_ name: WorkloadStore.ServiceName, as entry: Entry?) {
     let old = implied[name]
     if entry?.service == old { return }
     implied[name] = entry?.service

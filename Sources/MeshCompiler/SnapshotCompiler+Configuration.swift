@@ -144,7 +144,7 @@ extension SnapshotCompiler {
     case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,
       .referenceGrant, .backendTLSPolicy, .namespace:
       changed.insert(.gatewayAPI)
-    case .configMap: changed.formUnion([.gatewayAPI, .policies])
+    case .configMap: changed.formUnion(key == GatewayScope.key ? [.gateways] : [.gatewayAPI, .policies])
     // Ingresses are compiled as the objects that they are made into.
     case .workloadGroup, .serviceAccount, .ingress, .ingressClass: break
     }

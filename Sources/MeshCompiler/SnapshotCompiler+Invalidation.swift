@@ -5,9 +5,14 @@ import SnapshotModel
 extension SnapshotCompiler {
   /// Services that registrations imply, where those have changed.
   mutating func updateImplied() {
+    if changed.contains(.gateways) { changedServiceNames.insert(DefaultGatewayService.name) }
     for name in changedServiceNames {
       let workloads = pool.workloads.indices(named: name).map { pool.workloads.entries[$0] }
-      definitions.imply(name, by: workloads, settings)
+      var entry = ServiceCatalog.implied(name, by: workloads, settings)
+      if entry == nil, name == DefaultGatewayService.name {
+        entry = DefaultGatewayService.entry(&objects, pool.workloads, domain: settings.domain)
+      }
+      definitions.imply(name, as: entry)
     }
     changedServiceNames = []
   }
@@ -40,6 +45,7 @@ extension SnapshotCompiler {
     changedPolicies = []
     if !changed.isDisjoint(with: [.gateways, .secrets]) {
       gatewayObjects = objects.oldestFirst([.gateway, .secret]).map(\.stored)
+      if let scope = objects[GatewayScope.key] { gatewayObjects.append(scope.stored) }
       invalidation.gateways = true
     }
     if changed.contains(.secrets) {

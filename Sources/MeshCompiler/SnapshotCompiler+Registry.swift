@@ -71,6 +71,7 @@ extension SnapshotCompiler {
     if let name = record.service {
       changedServiceNames.insert(WorkloadStore.ServiceName(namespace: record.namespace, name: name))
     }
+    if DefaultGatewayService.isBackend(record) { changedServiceNames.insert(DefaultGatewayService.name) }
     if pool.catalog.entries.isEmpty { return }
     for index in pool.catalog.services(of: record) { changedServices.insert(pool.catalog.entries[index].id) }
     changedServices.formUnion(pool.catalog.byMemberAddress[record.address] ?? [])

@@ -25,6 +25,8 @@ public struct GatewayListener: Sendable {
   public var gateways: [String]
   /// Of those of the Gateway API, in the same order; empty for Istio's, which have none.
   public var classes: [String] = []
+  /// Of the same Gateways: the labels by which policies select each.
+  public var podLabels: [[String: String]] = []
   /// Whose the routes of `table` are, where Gateways share the listener: indices into `gateways`, by virtual host and route.
   public var owners: [[Int]] = []
   /// The gateway workload (identity and facts): index into `MeshSnapshot.localWorkloads`.

@@ -45,6 +45,23 @@ import Testing
     #expect(try compile(text) { $0.isolatesTenants = true }.gateways[0].access.isEmpty)
   }
 
+  @Test(arguments: [
+    ("", "infrastructure: {labels: {tier: edge}}", "tier: edge"), (", labels: {tier: edge}", "", "tier: edge"),
+    (", annotations: {gateway.istio.io/name-override: edge}", "", "service.istio.io/canonical-name: edge"),
+    ("", "infrastructure: {labels: {tier: edge}}", "tier: edge, gateway.networking.k8s.io/gateway-name: shop"),
+  ])
+  func `a selector of the labels that Istio gives a Gateway's Pods holds at that Gateway alone`(
+    metadata: String, spec: String, labels: String
+  ) throws {
+    let deny = "selector: {matchLabels: {\(labels)}}, action: DENY, rules: [{}]"
+    let text =
+      gateway("shop" + metadata, spec) + gateway("other") + policy("own", in: "default", deny)
+      + policy("foreign", in: "elsewhere", deny)
+    let listener = try compile(text).gateways[0]
+    let denied = zip(listener.gateways, listener.accessByGateway).map { "\($0) \(names($1.requests.deny).joined())" }
+    #expect(Set(denied) == ["default/shop own", "default/other "])
+  }
+
   @Test func `it comes and goes with a change`() throws {
     var compiler = SnapshotCompiler(settings: try Fixture.settings())
     let objects = Fixture.stored(

@@ -168,6 +168,59 @@ import Testing
     #expect(try Self.status(text, of: Self.key("a")).contains("AddressNotAssigned"))
   }
 
+  @Test func `an IstioOperator's scope keeps each Gateway to the gateways of its namespace`() throws {
+    let gateways = ["foo", "bar"].map {
+      Self.istio("g", selecting: "dev").replacing("namespace: default", with: "namespace: \($0)")
+    }
+    var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    compiler.replace(
+      workloads: try [("foo", "127.0.0.8"), ("bar", "127.0.0.9")].map {
+        try Self.record(GatewayDefinition(name: "dev", namespace: $0, addresses: [$1]))
+      })
+    let objects = Fixture.stored(gateways.joined())
+    func served(_ value: String?) -> Set<String> {
+      let install = value.map {
+        "{apiVersion: install.istio.io/v1alpha1, kind: IstioOperator, metadata: {name: i}, "
+          + "spec: {components: {pilot: {k8s: {env: [{name: PILOT_SCOPE_GATEWAY_TO_NAMESPACE, value: '\($0)'}]}}}}}"
+      }
+      compiler.replace(objects: objects + Fixture.stored(install ?? ""))
+      return Set(
+        compiler.compile(revision: 1, registryVersion: 1).snapshot.gateways.map {
+          "\($0.place.name) \($0.gateways.sorted().joined(separator: ","))"
+        })
+    }
+    let mixed: Set = ["127.0.0.8:80 bar/g,foo/g", "127.0.0.9:80 bar/g,foo/g"]
+    #expect(served("false") == mixed)
+    #expect(served(nil) == mixed)
+    #expect(served("true") == ["127.0.0.8:80 foo/g", "127.0.0.9:80 bar/g"])
+    #expect(served(nil) == mixed)
+  }
+
+  @Test func `the default gateways have Istio's Service while a Gateway opens one of its ports`() throws {
+    var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    let remote = try Self.record(.nodeDefault, node: "n2", host: "192.0.2.2")
+    compiler.put(try Fixture.workload("web"))
+    func endpoints() -> Set<String>? {
+      let snapshot = compiler.compile(revision: 1, registryVersion: 1).snapshot
+      let cluster = snapshot.cluster("outbound|80||istio-ingressgateway.istio-system.svc.cluster.local")
+      return cluster.map { Set($0.endpoints.map { "\($0.address):\($0.port)" }) }
+    }
+    compiler.replace(objects: Fixture.stored(Self.istio("in", selecting: "ingressgateway")))
+    #expect(endpoints() == nil)
+    compiler.put(remote)
+    #expect(endpoints() == ["192.0.2.2:80"])
+    compiler.put(try Self.record(.nodeDefault))
+    #expect(endpoints() == ["127.0.0.1:80", "192.0.2.2:80"])
+    compiler.replace(objects: Fixture.stored(Self.istio("other", selecting: "ingressgateway", port: 8080)))
+    #expect(endpoints() == nil)
+  }
+
+  @Test(arguments: ["127.0.0.8", "::1", "::ffff:127.0.0.8"])
+  func `no node calls a gateway at the loopback of another host`(address: String) throws {
+    let record = try Self.record(GatewayDefinition(name: "edge", addresses: [address]), node: "n2", host: "192.0.2.2")
+    #expect(record.gatewayAddress(isLocal: false) == nil && record.gatewayAddress(isLocal: true) != nil)
+  }
+
   @Test func `a listener can demand the mesh's identities`() throws {
     let text = Self.gateway("a", "protocol: HTTPS, tls: {options: {gateway.istio.io/tls-terminate-mode: ISTIO_MUTUAL}}")
     #expect(Fixture.changeSet(text).findings.isEmpty)

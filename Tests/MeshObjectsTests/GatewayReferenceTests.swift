@@ -72,6 +72,27 @@ import Testing
     #expect(findings.contains { $0.hint?.contains("gateway add edge --for g -n default") == true })
   }
 
+  @Test func `an account that a Gateway asks for is that of its own gateway, and any other is said`() throws {
+    let gateway = Self.gateway("istio", "{name: http, port: 80, protocol: HTTP}").replacing(
+      "{name: g}", with: "{name: g, annotations: {gateway.istio.io/service-account: edge}}")
+    let key = ObjectKey(kind: .kubernetesGateway, namespace: "default", name: "g")
+    #expect(GatewayDefinition(for: key, among: Fixture.changeSet(gateway).objects)?.serviceAccount == "edge")
+    var settings = ReferenceRules.Settings()
+    settings.gatewaySites = [
+      GatewaySite(name: "istio-ingressgateway", namespace: "istio-system", labels: [:], hosts: ["192.0.2.1"])
+    ]
+    let findings = Plan(applying: Fixture.changeSet(gateway), to: [], settings: settings).findings
+    #expect(findings.contains { $0.hint?.contains("--for g -n default --service-account edge") == true })
+  }
+
+  @Test func `a Gateway outside the scope of every gateway gets a command for its own namespace`() {
+    let install =
+      "{apiVersion: install.istio.io/v1alpha1, kind: IstioOperator, spec: {values: {pilot: {env: {\(GatewayScope.variable): true}}}}}\n---\n"
+    #expect(Fixture.changeSet(install + install).objects.map(\.key) == [GatewayScope.key])
+    let found = Self.findings(Self.istio(tls: "mode: PASSTHROUGH"), over: install)
+    #expect(found.first?.hint?.hasSuffix("gateway add istio-ingressgateway -n default") == true)
+  }
+
   @Test func `two gateways that want one address and port are named`() {
     func findings(_ egress: GatewayDefinition) -> [String] {
       var settings = ReferenceRules.Settings()

@@ -139,7 +139,7 @@ import Testing
     let first = "mesh-node gateway add dev -n foo"
     #expect(steps(scoped: false).map(\.command) == [first, "mesh-node gateway add dev -n bar --address ADDRESS"])
     #expect(steps(scoped: true).map(\.command) == [nil, first])
-    #expect(steps(scoped: true).first?.reason.hasPrefix("PILOT_SCOPE_GATEWAY_TO_NAMESPACE of i.yaml has no effect") == true)
+    #expect(steps(scoped: true).first?.reason.hasPrefix("apply i.yaml, too") == true)
   }
 
   @Test func `the gateway of a Gateway has the name, account and labels that Istio gives it`() {

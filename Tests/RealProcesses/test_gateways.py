@@ -230,6 +230,20 @@ spec:
     eventually(lambda: shown() == second, "the renewed certificate is shown")
 
 
+def test_the_gateway_for_a_gateway_has_its_name_account_and_labels(site):
+    site.apply(f"""
+{API}
+kind: Gateway
+metadata: {{name: shop, annotations: {{gateway.istio.io/name-override: edge, gateway.istio.io/service-account: door}}}}
+spec: {{gatewayClassName: istio, infrastructure: {{labels: {{tier: edge}}}}, listeners: [{{name: http, port: 8093, protocol: HTTP}}]}}
+""")
+    site.command("gateway", "add", "--for", "shop")
+    listed = json.loads(site.command("gateway", "list", "-n", "default", "-o", "json"))
+    assert [(item["serviceAccount"], item["labels"]["tier"]) for item in listed if item["name"] == "edge"] == [("door", "edge")]
+    site.command("delete", "gtw", "shop")
+    assert "default/edge has left" in site.command("gateway", "remove", "--for", "shop")
+
+
 def test_a_gateway_of_its_own_keeps_routes_apart_and_outlives_its_process(site):
     site.apply("---".join(f"""
 {API}

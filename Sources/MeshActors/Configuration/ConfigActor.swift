@@ -220,9 +220,12 @@ public distributed actor ConfigActor: MeshActor {
         workloads[placed.owner, default: 0] += 1
       }
       let host = "\(placed.row.service).\(placed.row.namespace).svc.\(settings.domain)"
-      for port in placed.row.ports {
+      let hasUsualPorts = placed.row.isGateway && placed.row.ports.isEmpty && GatewayLabels.isDefault(labels)
+      for port in hasUsualPorts
+        ? GatewayDefinition.defaultPorts.map(\.port) : placed.row.ports.map({ $0.servicePort ?? $0.port })
+      {
         settings.registeredHosts.insert(host)
-        settings.registeredPorts[host, default: []].insert(port.servicePort ?? port.port)
+        settings.registeredPorts[host, default: []].insert(port)
       }
     }
     settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }

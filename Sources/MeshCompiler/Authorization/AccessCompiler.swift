@@ -112,13 +112,7 @@ struct AccessCompiler: Sendable {
 
   private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ asked: inout [Known]) {
     var own: [AccessPolicies] = []
-    for (name, className) in zip(listener.gateways, listener.classes) {
-      let parts = name.split(separator: "/").map(String.init)
-      guard parts.count == 2 else { continue }
-      let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
-      own.append(
-        access(at: selection.place(record, passing: PolicySelection.PassedGateway(key: key, className: className)), &asked))
-    }
+    for gateway in listener.passedGateways { own.append(access(at: selection.place(record, passing: gateway), &asked)) }
     let isAlike = own.allSatisfy { $0 == own.first }
     listener.access =
       isAlike ? own.first ?? access(at: selection.place(record), &asked) : access(at: selection.place(record), &asked)

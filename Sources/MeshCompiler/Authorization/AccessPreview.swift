@@ -18,9 +18,11 @@ public struct AccessPreview: Sendable {
       first
     }
     services = pool.catalog.byHost.compactMapValues(\.first)
-    let passed = objects.oldestFirst(.kubernetesGateway).compactMap { object -> PolicySelection.PassedGateway? in
+    let written = objects.oldestFirst(.kubernetesGateway)
+    let passed = written.compactMap { object -> PolicySelection.PassedGateway? in
       guard case .kubernetesGateway(let gateway) = object.stored.object.spec else { return nil }
-      return PolicySelection.PassedGateway(key: object.stored.key, className: gateway.className)
+      let placement = GatewayAPI.Placement(gateway, object.stored.key, of: object.stored.object) { objects[$0]?.stored.object }
+      return PolicySelection.PassedGateway(key: object.stored.key, className: gateway.className, podLabels: placement.podLabels)
     }
     gateways = Dictionary(passed.map { ("\($0.key.namespace)/\($0.key.name)", $0) }) { first, _ in first }
   }

@@ -14,6 +14,7 @@ struct PolicySelection {
   struct PassedGateway: Equatable {
     var key: ObjectKey
     var className: String
+    var podLabels: [String: String] = [:]
   }
 
   /// Whether a policy of `namespace` applies to a workload, or to what passes a Gateway there.
@@ -27,7 +28,10 @@ struct PolicySelection {
         reference.key(in: namespace) == gateway.key || names(reference, of: namespace, class: gateway.className)
       }
     }
-    if let gateway, target.selectedGateway == gateway.key.name, namespace == gateway.key.namespace || namespace == rootNamespace
+    // A guest of the default gateway stays one when a Gateway repeats that gateway's labels: it must not widen the gateway's ALLOW.
+    var isGuest: Bool { !isolatesTenants && GatewayLabels.isDefault(labels) && target.selects(labels) }
+    if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace,
+      target.selectedGateway == gateway.key.name || target.singlesOut(gateway.podLabels) && !isGuest
     {
       return true
     }
@@ -65,6 +69,18 @@ struct PolicySelection {
 
 extension PolicySelection {
   init(_ settings: MeshSettings) { self.init(rootNamespace: settings.rootNamespace, isolatesTenants: settings.isolatesTenants) }
+}
+
+extension GatewayListener {
+  /// Those of the Gateway API, in the order of `gateways`.
+  var passedGateways: [PolicySelection.PassedGateway] {
+    zip(gateways, zip(classes, podLabels)).compactMap { name, facts in
+      let parts = name.split(separator: "/").map(String.init)
+      guard parts.count == 2 else { return nil }
+      let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
+      return PolicySelection.PassedGateway(key: key, className: facts.0, podLabels: facts.1)
+    }
+  }
 }
 
 extension PolicyTarget.Reference {

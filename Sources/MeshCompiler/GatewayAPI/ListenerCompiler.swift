@@ -103,6 +103,7 @@ extension GatewayAPI {
       (result.table, result.owners) = table(indices, of: gateways, port: port, destination)
       result.gateways = gateways.map(name)
       result.classes = gateways.map(className)
+      result.podLabels = gateways.map(podLabels)
       return result
     }
 
@@ -211,6 +212,7 @@ extension GatewayAPI {
         table: RouteTable(ports: [], fallback: .notFound))
       result.role = role
       result.classes = [className(of: listener.gateway)]
+      result.podLabels = [podLabels(of: listener.gateway)]
       // A ListenerSet may have the name of a Gateway.
       let kind = listener.owner == listener.gateway ? "" : "\(listener.owner.kind.rawValue) "
       result.server = "\(kind)\(listener.owner.namespace)/\(listener.owner.name)/\(listener.spec.name)"
@@ -218,6 +220,7 @@ extension GatewayAPI {
     }
 
     private func name(of gateway: ObjectKey) -> String { "\(gateway.namespace)/\(gateway.name)" }
+    private func podLabels(of gateway: ObjectKey) -> [String: String] { topology.placements[gateway]?.podLabels ?? [:] }
     private func className(of gateway: ObjectKey) -> String {
       topology.gateways.first { $0.key == gateway }?.gateway.className ?? ""
     }

@@ -112,7 +112,7 @@ struct WorkloadReach {
   /// The values of `FilterBinding` for an object's target; nil where it selects nothing of the workload.
   func traffic(of target: PolicyTarget, of namespace: String) -> (gateways: Set<String>?, exemptServices: Set<Int>?)? {
     if selection.selects(target, of: namespace, record) { return (nil, []) }
-    if target.references.isEmpty, target.selectedGateway == nil { return nil }
+    if target.references.isEmpty, listeners.isEmpty { return nil }
     let gateways = selection.gateways(of: target, of: namespace, at: listeners, of: record)
     let exempt = services.filter { !selection.concerns(target, of: namespace, callsTo: $0.names) }
     let exemptServices = exempt.count == services.count ? nil : Set(exempt.map(\.index))

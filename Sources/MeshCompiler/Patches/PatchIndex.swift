@@ -51,13 +51,9 @@ extension PolicySelection {
   func gateways(
     of target: PolicyTarget, of namespace: String, at listeners: [GatewayListener], of record: WorkloadRecord
   ) -> Set<String> {
-    let named = listeners.flatMap { zip($0.gateways, $0.classes) }.filter { name, className in
-      let parts = name.split(separator: "/").map(String.init)
-      guard parts.count == 2 else { return false }
-      let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
-      return applies(
-        target, of: namespace, to: record.labels, in: record.namespace, passing: PassedGateway(key: key, className: className))
+    let named = listeners.flatMap(\.passedGateways).filter {
+      applies(target, of: namespace, to: record.labels, in: record.namespace, passing: $0)
     }
-    return Set(named.map(\.0))
+    return Set(named.map { "\($0.key.namespace)/\($0.key.name)" })
   }
 }

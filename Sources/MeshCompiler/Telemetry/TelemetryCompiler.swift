@@ -94,7 +94,12 @@ struct TelemetryCompiler: Sendable {
     let namespaces = Set([record.namespace, rootNamespace] + passed.map(\.key.namespace) + services.map(\.namespace))
     return namespaces.flatMap { selecting[$0] ?? [] }.filter { item in
       let target = item.policy.target
-      if target.references.isEmpty { return item.namespace == record.namespace && target.selects(record.labels) }
+      if target.references.isEmpty {
+        // Telemetry is set for a whole workload, so the labels of one Gateway do not decide for a gateway of another namespace.
+        return item.namespace == record.namespace
+          && (target.selects(record.labels)
+            || passed.contains { $0.key.namespace == item.namespace && target.singlesOut($0.podLabels) })
+      }
       return selection.concerns(target, of: item.namespace, callsTo: services)
         || passed.contains { selection.applies(target, of: item.namespace, to: [:], in: "", passing: $0) }
     }.min { VersionedObject.isOlder($0.source, $1.source) }
@@ -106,18 +111,6 @@ struct TelemetryCompiler: Sendable {
     telemetry.client = merging.settings(of: .client)
     if !isGateway { telemetry.server = merging.settings(of: .server) }
     return telemetry
-  }
-}
-
-extension GatewayListener {
-  /// Those of the Gateway API, which objects refer to.
-  fileprivate var passedGateways: [PolicySelection.PassedGateway] {
-    zip(gateways, classes).compactMap { name, className in
-      let parts = name.split(separator: "/").map(String.init)
-      guard parts.count == 2 else { return nil }
-      let key = ObjectKey(kind: .kubernetesGateway, namespace: parts[0], name: parts[1])
-      return PolicySelection.PassedGateway(key: key, className: className)
-    }
   }
 }
 

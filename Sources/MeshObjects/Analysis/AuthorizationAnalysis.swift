@@ -80,9 +80,16 @@ enum AuthorizationAnalysis {
     report.add(.noMatchingWorkloads, policy, at: selector.isEmpty ? .spec : .spec / "selector", reason)
   }
 
-  /// The gateway of a node, from whatever namespace; or a Gateway by the label of its Pods.
+  /// The gateway of a node, from whatever namespace; or a Gateway by the labels of its Pods.
   private static func selectsGateway(_ target: PolicyTarget, of namespace: String, _ input: AnalysisInput) -> Bool {
     if let name = target.selectedGateway, input.find(.kubernetesGateway, name, from: namespace) != nil { return true }
+    for gateway in input.all(.kubernetesGateway) where gateway.namespace == namespace || namespace == input.rootNamespace {
+      let name = gateway.root["metadata"]["annotations"][GatewayAPI.Placement.nameAnnotation].text
+      let labels = GatewayAPI.Placement.podLabels(
+        of: gateway.name, named: name ?? "\(gateway.name)-\(gateway.spec["gatewayClassName"].text ?? "")",
+        written: gateway.spec["infrastructure"]["labels"].textMap, own: gateway.labels)
+      if target.singlesOut(labels) { return true }
+    }
     return !input.isolatesTenants
       && input.pods.contains { pod in
         pod.namespace == input.controlNamespace && pod.name.hasPrefix("istio-ingressgateway")

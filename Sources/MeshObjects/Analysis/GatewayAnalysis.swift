@@ -11,6 +11,20 @@ enum GatewayAnalysis {
 
   private static func selector(_ gateway: AnalyzedResource) -> [String: String] { gateway.spec["selector"].textMap }
 
+  private static func pods(of gateway: AnalyzedResource, _ input: AnalysisInput) -> [AnalyzedResource] {
+    let (scope, selector) = (GatewayScope(input), selector(gateway))
+    return input.pods.filter {
+      scope.admits($0.namespace, forGatewayIn: gateway.namespace) && Labels.match(selector, $0.labels)
+    }
+  }
+
+  /// The other Gateways that can select the workloads of this one.
+  private static func neighbours(of gateway: AnalyzedResource, among all: [AnalyzedResource], _ scope: GatewayScope)
+    -> [AnalyzedResource]
+  {
+    all.filter { $0.fullName != gateway.fullName && scope.admits($0.namespace, forGatewayIn: gateway.namespace) }
+  }
+
   /// `key=value,…` by key, as Kubernetes prints selectors.
   static func text(_ selector: [String: String]) -> String {
     selector.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
@@ -19,7 +33,7 @@ enum GatewayAnalysis {
   @Sendable private static func ports(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     for gateway in input.all(.istioGateway) {
       let selector = selector(gateway)
-      let pods = input.pods.filter { Labels.match(selector, $0.labels) }
+      let pods = pods(of: gateway, input)
       guard !pods.isEmpty else {
         report.add(.referenceNotFound, gateway, at: .spec / "selector", "no workload has the labels \(text(selector))")
         continue
@@ -50,7 +64,7 @@ enum GatewayAnalysis {
   @Sendable private static func secrets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     for gateway in input.all(.istioGateway) {
       let selector = selector(gateway)
-      guard let pod = input.pods.first(where: { Labels.match(selector, $0.labels) }) else {
+      guard let pod = pods(of: gateway, input).first else {
         report.add(.referenceNotFound, gateway, at: .spec / "selector", "no workload has the labels \(text(selector))")
         continue
       }
@@ -74,9 +88,10 @@ enum GatewayAnalysis {
 
   @Sendable private static func conflicts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let gateways = input.all(.istioGateway)
+    let scope = GatewayScope(input)
     for gateway in gateways {
       let own = selector(gateway)
-      let rivals = gateways.filter { $0.fullName != gateway.fullName && sharesWorkloads(own, selector($0), input) }
+      let rivals = neighbours(of: gateway, among: gateways, scope).filter { sharesWorkloads(own, selector($0), input) }
       for (index, server) in gateway.spec["servers"].items.enumerated() {
         let port = server["port"]["number"].number ?? 0
         let names = rivals.filter { rival in
@@ -103,9 +118,10 @@ enum GatewayAnalysis {
 
   @Sendable private static func certificates(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let gateways = input.all(.istioGateway)
+    let scope = GatewayScope(input)
     for gateway in gateways {
       let own = selector(gateway)
-      for other in gateways where other.fullName != gateway.fullName {
+      for other in neighbours(of: gateway, among: gateways, scope) {
         // Those whose workloads are among this one's.
         guard own.isEmpty || Labels.match(own, selector(other)) else { continue }
         for (index, server) in gateway.spec["servers"].items.enumerated() {

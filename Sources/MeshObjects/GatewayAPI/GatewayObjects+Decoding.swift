@@ -38,7 +38,6 @@ extension GatewayAPI.Gateway: FieldDecodable {
       )
     }
     fields.note("defaultScope", "routes name their Gateways")
-    if infrastructure != nil { fields.report.notEnforced(fields.path / "infrastructure", "nothing is deployed for a Gateway") }
     if listeners.isEmpty && !fields.report.hasErrors { fields.error("listeners", "a Gateway needs at least one listener") }
     GatewayAPI.Listener.check(listeners, &fields)
   }
@@ -58,6 +57,8 @@ extension GatewayAPI.Gateway: FieldDecodable {
       labels = fields.stringMap("labels")
       annotations = fields.stringMap("annotations")
       parameters = fields.parameters("the Gateway")
+      fields.note("annotations", "nothing is deployed for a Gateway")
+      fields.note("parametersRef", "no parameter is read")
     }
   }
 

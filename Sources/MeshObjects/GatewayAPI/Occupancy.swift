@@ -21,6 +21,7 @@ extension GatewayAPI {
     /// Indices of the topology's listeners that have a port on some node.
     private var opened: Set<Int> = []
     private var obstacles: [Int: String] = [:]
+    private let scope: GatewayScope
 
     private struct Claim {
       let site: Int
@@ -32,6 +33,7 @@ extension GatewayAPI {
 
     /// - Parameter objects: oldest first.
     init(_ topology: Topology, _ fleet: Fleet, objects: [StoredObject], domain: String) {
+      scope = GatewayScope(among: objects)
       let owning = topology.placements.values.filter { placement in
         placement.ownHosts(domain: domain).contains { fleet.absentHosts.contains($0) }
           || fleet.nodes.joined().contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
@@ -60,7 +62,9 @@ extension GatewayAPI {
           for address in addresses { claims[GatewayPlace(port: port, bind: address + suffix), default: []].append(claim) }
         }
         for stored in others {
-          guard case .gateway(let gateway) = stored.object.spec, Labels.match(gateway.selector, site.labels) else { continue }
+          guard case .gateway(let gateway) = stored.object.spec,
+            scope.selects(gateway, stored.key, namespace: site.namespace, labels: site.labels)
+          else { continue }
           let claim = Claim(site: position, gateway: stored.key, created: stored.created, listener: nil)
           for server in gateway.servers {
             add(claim, site.port(ofServer: server.port, behind: others), at: server.bind.map { [$0] } ?? site.addresses)

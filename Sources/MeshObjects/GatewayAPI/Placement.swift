@@ -11,12 +11,28 @@ extension GatewayAPI {
     let services: [(key: ObjectKey, spec: KubernetesService?)]
     /// The name that Istio gives the workload and its Service.
     let name: String
-    private let serviceAccount: String
+    let serviceAccount: String
     private let labels: [String: String]
+    /// The labels of the Pods that Istio would deploy. Policies select the Gateway by them, whichever gateway serves it.
+    package let podLabels: [String: String]
 
     static let nameAnnotation = "gateway.istio.io/name-override"
+    static let accountAnnotation = "gateway.istio.io/service-account"
 
-    init(_ gateway: Gateway, _ key: ObjectKey, annotations: [String: String], among objects: (ObjectKey) -> MeshObject?) {
+    /// - Parameter written: `infrastructure.labels`; without any, Istio copies the Gateway's own labels.
+    static func podLabels(of gateway: String, named name: String, written: [String: String], own: [String: String]) -> [String:
+      String]
+    {
+      let fixed = [
+        GatewayLabels.gatewayName: gateway, "istio.io/gateway-name": gateway,
+        "gateway.istio.io/managed": "istio.io-gateway-controller",
+      ]
+      let usual = ["service.istio.io/canonical-name": name, "service.istio.io/canonical-revision": "latest"]
+      return usual.merging(written.isEmpty ? own : written) { $1 }.merging(fixed) { $1 }
+    }
+
+    package init(_ gateway: Gateway, _ key: ObjectKey, of object: MeshObject?, among objects: (ObjectKey) -> MeshObject?) {
+      let annotations = object?.meta.annotations ?? [:]
       self.gateway = key
       var usual = GatewayDefinition.name(forGateway: key.name)
       if gateway.className != GatewayAPI.className,
@@ -26,16 +42,19 @@ extension GatewayAPI {
         usual = "\(key.name)-\(gateway.className)"
       }
       name = annotations[Self.nameAnnotation] ?? usual
-      serviceAccount = annotations["gateway.istio.io/service-account"] ?? usual
+      serviceAccount = annotations[Self.accountAnnotation] ?? usual
       labels = gateway.labels.merging([GatewayLabels.gatewayName: key.name]) { $1 }
       addresses = gateway.askedAddresses
       services = gateway.addresses.compactMap { $0.service(from: key.namespace) }.map { service in
         if case .service(let spec)? = objects(service)?.spec { (service, spec) } else { (service, nil) }
       }
+      podLabels =
+        services.isEmpty
+        ? Self.podLabels(of: key.name, named: name, written: gateway.labels, own: object?.meta.labels ?? [:]) : [:]
     }
 
     init(_ gateway: Gateway, _ key: ObjectKey, in index: ConfigurationIndex) {
-      self.init(gateway, key, annotations: index[key]?.object.meta.annotations ?? [:]) { index[$0]?.object }
+      self.init(gateway, key, of: index[key]?.object) { index[$0]?.object }
     }
 
     /// Whether the workload was added for this Gateway alone.
@@ -83,6 +102,21 @@ extension GatewayAPI {
         name: name, namespace: gateway.namespace, serviceAccount: serviceAccount, labels: labels, addresses: addresses,
         ports: ports)
     }
+  }
+}
+
+extension GatewayDefinition {
+  /// The gateway that Istio would deploy for a Gateway among these objects, at its node's addresses.
+  public init?(for key: ObjectKey, among objects: [MeshObject]) {
+    func find(_ key: ObjectKey) -> MeshObject? { objects.first { $0.key == key } }
+    guard let object = find(key), case .kubernetesGateway(let gateway) = object.spec else { return nil }
+    let placement = GatewayAPI.Placement(gateway, key, of: object, among: find)
+    let ports = Set(gateway.listeners.map { Port($0.port) } + Self.defaultPorts).sorted { $0.port < $1.port }
+    self.init(
+      name: placement.name, namespace: key.namespace, serviceAccount: placement.serviceAccount,
+      ports: Array(ports.prefix(GatewayLimits.portsMax)))
+    // Without `app` and `istio`, which follow the name that the operator chooses in the end.
+    labels = gateway.labels
   }
 }
 

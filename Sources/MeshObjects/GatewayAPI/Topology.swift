@@ -134,7 +134,7 @@ extension GatewayAPI {
       for stored in objects {
         guard case .kubernetesGateway(let gateway) = stored.object.spec, names.contains(gateway.className) else { continue }
         gateways.append((stored.key, gateway))
-        placements[stored.key] = Placement(gateway, stored.key, annotations: stored.object.meta.annotations) { key in
+        placements[stored.key] = Placement(gateway, stored.key, of: stored.object) { key in
           objects.first { $0.key == key }?.object
         }
         created[stored.key] = stored.created

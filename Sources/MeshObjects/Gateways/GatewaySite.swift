@@ -5,6 +5,7 @@ public struct GatewaySite: Hashable, Sendable {
   public var name: String
   public var namespace: String
   public var labels: [String: String]
+  var serviceAccount = ""
   /// The addresses of its node.
   public var hosts: [String]
   /// The ports that it opens for those of its own service.
@@ -23,6 +24,7 @@ public struct GatewaySite: Hashable, Sendable {
     self.init(
       name: record.name, namespace: record.namespace, labels: record.labels, hosts: hosts,
       targetPorts: Dictionary(ports) { first, _ in first })
+    serviceAccount = record.serviceAccount
   }
 
   /// Where it listens.

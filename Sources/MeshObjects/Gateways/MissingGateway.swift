@@ -3,11 +3,15 @@ import SnapshotModel
 /// Finds the gateway workload that Istio's Gateway was written for, so that `apply` can print the command that adds it.
 enum MissingGateway {
   /// - Parameter key: of the Gateway.
-  static func definition(for gateway: Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> GatewayDefinition {
+  static func definition(for gateway: Gateway, _ key: ObjectKey, _ scope: GatewayScope, _ index: ConfigurationIndex)
+    -> GatewayDefinition
+  {
     let selector = gateway.selector
     let written = selector["app"] ?? selector["istio"].map { $0.hasPrefix("istio-") ? $0 : "istio-\($0)" }
     let name = [written, selector.values.min(), key.name].compactMap(\.self).first(where: NameForm.isLabel) ?? "gateway"
-    let candidates = [key.namespace, name, GatewayDefinition.defaultNamespace]
+    let candidates = [key.namespace, name, GatewayDefinition.defaultNamespace].filter {
+      scope.admits($0, forGatewayIn: key.namespace)
+    }
     if let (namespace, service) = candidates.lazy.compactMap({ service(selecting: selector, in: $0, index) }).first {
       return GatewayDefinition(name: name, namespace: namespace, labels: service.selector.merging(selector) { $1 })
     }
@@ -16,7 +20,7 @@ enum MissingGateway {
       credentials.contains { index[ObjectKey(kind: .secret, namespace: namespace, name: $0)] != nil }
     }
     // Istio's guide for Helm installs `istio-ingress` into a namespace of that name.
-    let usual = name == "istio-ingress" ? name : GatewayDefinition.defaultNamespace
+    let usual = scope.isOwnNamespace ? key.namespace : name == "istio-ingress" ? name : GatewayDefinition.defaultNamespace
     let ports = Set(gateway.servers.map(\.port)).subtracting([0]).sorted().map { GatewayDefinition.Port($0) }
     return GatewayDefinition(name: name, namespace: namespace ?? usual, labels: selector, ports: ports)
   }

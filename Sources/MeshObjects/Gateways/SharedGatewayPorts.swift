@@ -3,13 +3,13 @@ import SnapshotModel
 
 extension References {
   /// Servers of Istio's Gateway whose address and port another gateway of the same node wants for another Gateway.
-  func sharedPorts(of gateway: Gateway, _ index: ConfigurationIndex) -> [Problem] {
+  func sharedPorts(of gateway: Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
     let sites = settings.gatewaySites.filter { XDSRole(labels: $0.labels) == nil }
     guard sites.contains(where: { GatewayLabels.isNamed($0.labels) }) else { return [] }
     let byNode = Dictionary(grouping: sites, by: \.hosts)
-    let pairs = sites.filter { Labels.match(gateway.selector, $0.labels) }.flatMap { site in
+    let pairs = sites.filter { serves($0, key, index) }.flatMap { site in
       (byNode[site.hosts] ?? []).filter { other in
-        !Labels.match(gateway.selector, other.labels) && other.addresses.contains(where: site.addresses.contains)
+        !serves(other, key, index) && other.addresses.contains(where: site.addresses.contains)
       }.map { (own: site, other: $0) }
     }
     return gateway.servers.enumerated().compactMap { position, server -> Problem? in
@@ -36,6 +36,6 @@ extension References {
 
   private func serves(_ site: GatewaySite, _ key: ObjectKey, _ index: ConfigurationIndex) -> Bool {
     guard case .gateway(let gateway)? = index[key]?.object.spec else { return false }
-    return Labels.match(gateway.selector, site.labels)
+    return GatewayScope(index).selects(gateway, key, namespace: site.namespace, labels: site.labels)
   }
 }

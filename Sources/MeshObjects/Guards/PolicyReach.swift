@@ -26,6 +26,11 @@ final class PolicyReach {
   private lazy var rootNamespace =
     MeshConfiguration.of(index[MeshConfiguration.key]?.object)?.rootNamespace ?? settings.rootNamespace
 
+  private lazy var placements: [GatewayAPI.Placement] = index.all(.kubernetesGateway).compactMap { stored in
+    guard case .kubernetesGateway(let gateway) = stored.object.spec else { return nil }
+    return GatewayAPI.Placement(gateway, stored.key, in: index)
+  }
+
   init(_ settings: ReferenceRules.Settings, _ index: ConfigurationIndex) {
     self.settings = settings
     self.index = index
@@ -79,6 +84,9 @@ final class PolicyReach {
         return []
       }
       if let name = target.selectedGateway, exists(.kubernetesGateway, namespace, name) { return [] }
+      if placements.contains(where: { (isOfMesh || $0.gateway.namespace == namespace) && target.singlesOut($0.podLabels) }) {
+        return []
+      }
     }
     let reason =
       labels.isEmpty

@@ -12,17 +12,6 @@ struct InstalledGateway {
     return GatewayDefinition(name: name, namespace: namespace, labels: own)
   }
 
-  static let scopeVariable = "PILOT_SCOPE_GATEWAY_TO_NAMESPACE"
-
-  /// Whether an IstioOperator, a HelmRelease or istiod's Deployment sets `scopeVariable`.
-  static func isScopedToNamespace(by document: WrittenDocument) -> Bool {
-    let spec = document.tree["spec"]
-    let containers = spec["template"]["spec"]["containers"].items + [spec["components"]["pilot"]["k8s"]]
-    let listed = containers.flatMap { $0["env"].items }.filter { $0["name"].text == scopeVariable }.map { $0["value"] }
-    let mapped = [spec["values"]["pilot"], spec["values"]].map { $0["env"][scopeVariable] }
-    return (listed + mapped).contains { $0.text == "true" }
-  }
-
   static func all(in document: WrittenDocument, namespace fallback: String) -> [InstalledGateway] {
     let tree = document.tree
     let (name, namespace) = (tree["metadata"]["name"].text ?? "", tree["metadata"]["namespace"].text ?? fallback)

@@ -141,10 +141,7 @@ struct MigrationJudge {
       var selected = installed.filter { Labels.match(gateway.selector, $0.labels) }
       if let file = gatewayScopeFile {
         selected.removeAll { $0.namespace != key.namespace }
-        steps.note(
-          "\(InstalledGateway.scopeVariable) of \(file) has no effect, so a Gateway selects the gateways of all namespaces: give "
-            + "those of each namespace a label of their own (--label), and add it to the selectors of its Gateways",
-          command: nil)
+        steps.note("apply \(file), too: its \(GatewayScope.variable) keeps each Gateway to its own namespace", command: nil)
       }
       // Overlays install variants of one gateway.
       var seen: Set<String> = []
@@ -154,10 +151,12 @@ struct MigrationJudge {
         steps.note("run the gateway \(definition.key) that \(own.file) installs", definition, opening: ports)
       }
       guard selected.isEmpty else { return }
-      if Labels.match(gateway.selector, GatewayDefinition.nodeDefault.labels) {
+      let scope = gatewayScopeFile == nil ? GatewayScope(index) : GatewayScope(value: "true")
+      let usual = GatewayDefinition.nodeDefault
+      if scope.selects(gateway, key, namespace: usual.namespace, labels: usual.labels) {
         steps.noteDefaultGateway(opening: ports)
       } else {
-        let definition = MissingGateway.definition(for: gateway, key, index)
+        let definition = MissingGateway.definition(for: gateway, key, scope, index)
         steps.note("run a gateway \(labels), which none of these files installs", definition, opening: ports)
       }
     case .kubernetesGateway(let gateway) where !object.isWaypoint:

@@ -30,7 +30,7 @@ struct Repository {
       let namespace = kustomizations.namespace(of: source.name) ?? fallback
       let isPatch = kustomizations.isPatch(source.name)
       gateways += documents.flatMap { InstalledGateway.all(in: $0, namespace: namespace) }
-      if documents.contains(where: InstalledGateway.isScopedToNamespace) { gatewayScopeFile = source.name }
+      if documents.contains(where: { GatewayScope(setBy: $0.tree)?.isOwnNamespace == true }) { gatewayScopeFile = source.name }
       let folder = source.name[..<(source.name.lastIndex(of: "/") ?? source.name.startIndex)]
       let place = places[folder] ?? folders.count
       places[folder] = place

@@ -94,7 +94,10 @@ public struct ChangeSet: Sendable {
       let before = decoder.findings.count
       let outcome = decoder.decode(document)
       if case .object(let object) = outcome { add(object, document, source.name) }
-      if case .skipped(let document) = outcome { skipped.append(document) }
+      if case .skipped(let left) = outcome {
+        skipped.append(left)
+        if let scope = GatewayScope(setBy: DocumentTree(document)) { add(scope, setBy: left, &decoder) }
+      }
       errors += decoder.findings[before...].count {
         $0.severity == .error && $0.code != Finding.Code.unenforcedGuard && !$0.sparesStored
       }
@@ -111,6 +114,26 @@ public struct ChangeSet: Sendable {
           severity: .error, code: Finding.Code.schema, source: source.name, position: error.position,
           reason: error.reason, hint: "nothing after this line was read"))
     }
+  }
+
+  /// A document that installs Istio is skipped, but its scope of Gateways separates tenants and has to hold.
+  private mutating func add(_ scope: GatewayScope, setBy document: SkippedDocument, _ decoder: inout DocumentDecoder) {
+    let key = GatewayScope.key
+    func note(_ reason: String, hint: String) {
+      findings.append(
+        Finding(
+          severity: .warning, code: Finding.Code.notEnforced, source: document.source, position: document.position,
+          reason: "\(GatewayScope.variable) \(reason)", hint: hint))
+    }
+    if decoder.isNamespaceFixed, decoder.defaultNamespace != key.namespace {
+      return note("is a setting of the whole mesh, and is left out", hint: "apply this document without --namespace")
+    }
+    if let earlier = objects.first(where: { $0.key == key }) {
+      if GatewayScope(earlier).isOwnNamespace == scope.isOwnNamespace { return }
+      return note("contradicts an earlier document, and is left out", hint: "the mesh has one scope for all Gateways")
+    }
+    let map = scope.configMap
+    if case .object(let object) = decoder.decode(map) { add(object, map, document.source) }
   }
 
   /// Keeps every error, and warnings and remarks up to their limit.

@@ -13,7 +13,7 @@ struct DocumentDecoder {
   private(set) var findings: [Finding] = []
 
   /// Whether objects may name no other namespace.
-  private let isNamespaceFixed: Bool
+  let isNamespaceFixed: Bool
   private let isStored: Bool
   /// Of the documents so far.
   private var patternInstructions = 0

@@ -21,10 +21,10 @@ struct ChangeAnalysis {
       (input, portless) = (nil, [])
       return
     }
-    if state[MeshConfiguration.key] != nil, changeSet.places[MeshConfiguration.key] == nil {
-      related.insert(MeshConfiguration.key)
+    for key in [MeshConfiguration.key, AdoptedClasses.key, GatewayScope.key]
+    where state[key] != nil && changeSet.places[key] == nil {
+      related.insert(key)
     }
-    if state[AdoptedClasses.key] != nil, changeSet.places[AdoptedClasses.key] == nil { related.insert(AdoptedClasses.key) }
     var input = AnalysisInput(rootNamespace: settings.rootNamespace, domain: settings.domain)
     input.nodesOpenPorts = true
     input.gateways = settings.gateways

@@ -50,6 +50,9 @@ public struct ConfigurationIndex: Sendable {
   /// In the order of keys.
   public var all: [StoredObject] { keys.compactMap { objects[$0] } }
 
+  /// In no order.
+  func all(_ kind: ObjectKind) -> [StoredObject] { objects.values.filter { $0.key.kind == kind } }
+
   public mutating func put(_ object: StoredObject) {
     link(object)
     budget.put(object)

@@ -5,9 +5,13 @@ extension References {
   /// Of Istio's Gateway.
   func problems(of gateway: Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
     guard !settings.gateways.isEmpty || settings.workloads != nil else { return [] }
-    guard let workload = settings.gateways.first(where: { Labels.match(gateway.selector, $0.labels) }) else {
-      let reason = "no gateway has the labels \(GatewayAnalysis.text(gateway.selector))"
-      return [unserved(.spec / "selector", reason, MissingGateway.definition(for: gateway, key, index))]
+    let scope = GatewayScope(index)
+    guard
+      let workload = settings.gateways.first(where: { scope.selects(gateway, key, namespace: $0.namespace, labels: $0.labels) })
+    else {
+      let place = scope.isOwnNamespace ? " of the namespace \(key.namespace) (\(GatewayScope.variable))" : ""
+      let reason = "no gateway\(place) has the labels \(GatewayAnalysis.text(gateway.selector))"
+      return [unserved(.spec / "selector", reason, MissingGateway.definition(for: gateway, key, scope, index))]
     }
     return gateway.servers.enumerated().flatMap { position, server -> [Problem] in
       guard let tls = server.tls else { return [] }
@@ -39,9 +43,8 @@ extension References {
     guard isKnown, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
     let placement = GatewayAPI.Placement(gateway, key, in: index)
     let isOwning = settings.gatewaySites.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
-    if settings.gatewaySites.contains(where: { placement.isServed(by: $0, hasOwnGateways: isOwning) }) {
-      return unnamed(gateway, placement, index)
-    }
+    let serving = settings.gatewaySites.filter { placement.isServed(by: $0, hasOwnGateways: isOwning) }
+    if !serving.isEmpty { return unmetAnnotations(gateway, placement, serving, index) }
     let asked = gateway.addresses.map { String($0.value.prefix(253)) }.filter { !$0.isEmpty }.joined(separator: ", ")
     return [
       unserved(
@@ -50,21 +53,29 @@ extension References {
     ]
   }
 
-  /// A Gateway that is served, but by no gateway of the name that its annotation asks for.
-  private func unnamed(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ index: ConfigurationIndex)
-    -> [Problem]
-  {
-    let annotation = GatewayAPI.Placement.nameAnnotation
-    guard index[placement.gateway]?.object.meta.annotations[annotation] != nil, placement.services.isEmpty,
-      !settings.gatewaySites.contains(where: { $0.name == placement.name && $0.namespace == placement.gateway.namespace })
-    else { return [] }
-    return [
+  /// A Gateway that is served, but not under the name or the identity that its annotations ask for.
+  private func unmetAnnotations(
+    _ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ serving: [GatewaySite], _ index: ConfigurationIndex
+  ) -> [Problem] {
+    guard placement.services.isEmpty else { return [] }
+    var reasons: [(annotation: String, text: String)] = []
+    if !serving.contains(where: { $0.name == placement.name && $0.namespace == placement.gateway.namespace }) {
+      reasons.append((GatewayAPI.Placement.nameAnnotation, "no gateway has this name, so another one serves the Gateway"))
+    }
+    if let other = serving.first(where: {
+      $0.serviceAccount != placement.serviceAccount || $0.namespace != placement.gateway.namespace
+    }) {
+      let reason =
+        "the gateway \(other.name) serves the Gateway, so backends and their policies see the account \(other.namespace)/\(other.serviceAccount)"
+      reasons.append((GatewayAPI.Placement.accountAnnotation, reason))
+    }
+    return reasons.filter { index[placement.gateway]?.object.meta.annotations[$0.annotation] != nil }.map {
+      annotation, reason in
       Problem(
         severity: .warning, code: Finding.Code.referenceNotFound,
         path: FieldPath.root / "metadata" / "annotations" / annotation,
-        reason: "no gateway has this name, so another one serves the Gateway",
-        hint: MissingGateway.advice(placement.definition(for: gateway.listeners)))
-    ]
+        reason: reason, hint: MissingGateway.advice(placement.definition(for: gateway.listeners)))
+    }
   }
 
   func unserved(_ ingress: Ingress) -> [Problem] {

@@ -127,7 +127,7 @@ struct References {
         guard server.bind == nil || NodePorts.isEveryAddress(server.bind) else { return nil }
         return self.taken(server.port, at: (.spec / "servers")[position] / "port" / "number")
       }
-      return taken + sharedPorts(of: gateway, index) + problems(of: gateway, object.key, index)
+      return taken + sharedPorts(of: gateway, object.key, index) + problems(of: gateway, object.key, index)
     case .kubernetesGateway(let gateway):
       let foreign = foreignClass(of: object, at: .spec / "gatewayClassName", index)
       return taken(by: gateway.listeners) + (foreign.map { [$0] } ?? problems(of: gateway, object.key, index))

@@ -16,7 +16,8 @@ extension Command {
       """,
     options: [
       .value("namespace", short: "n", "NAME", "the gateway's (default: istio-system; with --for: default)"),
-      .value("for", "GATEWAY", "serve this Gateway of the Gateway API alone; NAME is then GATEWAY-istio"),
+      .value(
+        "for", "GATEWAY", "serve this Gateway of the Gateway API alone, with the name, account and labels that it asks for"),
       .value("label", "KEY=VALUE", "a further label; repeatable"),
       .value("service-account", "NAME", "its identity (default: as Istio names it)"),
       .value("address", "IP", "listen at this address of the host (default: the node's); repeatable"),
@@ -61,7 +62,7 @@ private struct GatewayCommand {
   }
 
   func add(_ name: String?) throws -> ExitStatus {
-    let reply = try client.call(AdminAPI.addGateway, definition(name), timeout: .seconds(30))
+    let reply = try client.call(AdminAPI.addGateway, definition(name, like: asked()), timeout: .seconds(30))
     try show(reply, as: format) { reply in
       [reply.message + (reply.open.isEmpty ? "; it has no port open yet" : " at \(reply.open.joined(separator: ", "))")]
     }
@@ -70,7 +71,7 @@ private struct GatewayCommand {
   }
 
   func remove(_ name: String?) async throws -> ExitStatus {
-    let gateway = try definition(name)
+    let gateway = try definition(name ?? runningName(), like: nil)
     let reply = try client.call(AdminAPI.removeGateway, NameRequest(name: gateway.key), timeout: .seconds(30))
     try show(reply, as: format) { [$0["message"] ?? "removed"] }
     let remains = try client.call(AdminAPI.gateways).contains { $0.name == gateway.name && $0.namespace == gateway.namespace }
@@ -78,12 +79,37 @@ private struct GatewayCommand {
     return .done
   }
 
-  private func definition(_ name: String?) throws -> GatewayDefinition {
+  private var servedKey: ObjectKey? {
+    arguments.value("for").map {
+      ObjectKey(kind: .kubernetesGateway, namespace: arguments.value("namespace") ?? "default", name: $0)
+    }
+  }
+
+  /// The gateway that the Gateway of `--for` asks for; nil while there is no such Gateway.
+  private func asked() throws -> GatewayDefinition? {
+    guard let key = servedKey else { return nil }
+    let stored = try ["gtw", "gatewayclass"].flatMap { try client.objects("kind=\($0)&form=yaml") }
+    let objects = stored.filter { $0.namespace.isEmpty || $0.name == key.name }.flatMap {
+      ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects
+    }
+    return GatewayDefinition(for: key, among: objects)
+  }
+
+  /// Of the node's gateway for `--for`: the Gateway may be gone, or ask for another name by now.
+  private func runningName() throws -> String? {
+    guard let key = servedKey else { return nil }
+    let names = try client.call(AdminAPI.gateways).filter {
+      $0.node == "\(client.node)" && $0.namespace == key.namespace && $0.labels[GatewayLabels.gatewayName] == key.name
+    }.map(\.name)
+    return names.count == 1 ? names[0] : nil
+  }
+
+  private func definition(_ name: String?, like asked: GatewayDefinition?) throws -> GatewayDefinition {
     let served = arguments.value("for")
-    guard let name = name ?? served.map(GatewayDefinition.name(forGateway:)) else {
+    guard let name = name ?? asked?.name ?? served.map(GatewayDefinition.name(forGateway:)) else {
       throw UsageError("name the gateway, or its Gateway with --for")
     }
-    var labels: [String: String] = [:]
+    var labels = asked?.labels ?? [:]
     for text in arguments.allValues("label") {
       guard let separator = text.firstIndex(of: "=") else { throw UsageError("--label is KEY=VALUE, not '\(text)'") }
       labels[String(text[..<separator])] = String(text[text.index(after: separator)...])
@@ -97,8 +123,9 @@ private struct GatewayCommand {
     }
     return GatewayDefinition(
       name: name, namespace: arguments.value("namespace") ?? (served == nil ? nil : "default"),
-      serviceAccount: arguments.value("service-account"), labels: labels, addresses: arguments.allValues("address"),
-      ports: ports.isEmpty ? nil : ports)
+      serviceAccount: arguments.value("service-account") ?? asked?.serviceAccount, labels: labels,
+      addresses: arguments.allValues("address"),
+      ports: ports.isEmpty ? asked?.ports : ports)
   }
 
   func change(classes: [String], adopts: Bool) throws -> ExitStatus {

@@ -2,7 +2,7 @@ import SnapshotModel
 
 /// Ports that gateway workloads open (`networking.istio.io` Gateway).
 public struct Gateway: Hashable, Sendable {
-  /// Labels of gateway workloads, in every namespace.
+  /// Labels of gateway workloads, in the namespaces that `GatewayScope` admits.
   public var selector: [String: String]
   public var servers: [Server]
 

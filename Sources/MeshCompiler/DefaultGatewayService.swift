@@ -1,0 +1,47 @@
+import MeshObjects
+import SnapshotModel
+
+/// `istio-ingressgateway.istio-system`, the Service that Istio's installer puts in front of the default gateways.
+///
+/// Their rows have no ports. The service has those of the ports 80 and 443 that a Gateway opens there, so that none of its
+/// endpoints is listed at a closed port.
+enum DefaultGatewayService {
+  private static let gateway = GatewayDefinition.nodeDefault
+  static let name = WorkloadStore.ServiceName(namespace: gateway.namespace, name: gateway.name)
+
+  static func isBackend(_ record: WorkloadRecord) -> Bool {
+    record.isNodeGateway && record.service == nil && record.name == name.name && record.namespace == name.namespace
+  }
+
+  /// Empty for any other service that registrations imply.
+  static func selector(of service: Service, among workloads: [WorkloadRecord]) -> [String: String] {
+    let isThis = service.name == name.name && service.namespace == name.namespace
+    return isThis && !workloads.contains { $0.service == name.name } ? gateway.labels : [:]
+  }
+
+  /// nil while no default gateway runs, or no Gateway opens one of the two ports.
+  static func entry(_ objects: inout ConfigStore, _ workloads: WorkloadStore, domain: String) -> ServiceCatalog.Entry? {
+    let records = workloads.indices(in: name.namespace, selector: gateway.labels).lazy.map { workloads.entries[$0].record }
+    guard let record = records.first(where: isBackend) else { return nil }
+    let scope = GatewayScope(objects[GatewayScope.key]?.stored.object)
+    var opened: Set<UInt16> = []
+    for stored in objects.oldestFirst(.gateway).map(\.stored) {
+      guard case .gateway(let spec) = stored.object.spec,
+        scope.selects(spec, stored.key, namespace: record.namespace, labels: record.labels)
+      else { continue }
+      opened.formUnion(spec.servers.filter { $0.bind == nil || NodePorts.isEveryAddress($0.bind) }.map(\.port))
+    }
+    let usual = [
+      Service.Port(number: 80, name: "http2", protocol: .http), Service.Port(number: 443, name: "https", protocol: .https),
+    ]
+    let ports = usual.filter { opened.contains($0.number) }
+    if ports.isEmpty { return nil }
+    var service = Service(
+      host: "\(name.name).\(name.namespace).svc.\(domain)", name: name.name, namespace: name.namespace, origin: .registration,
+      ports: ports)
+    service.allocatesAddress = true
+    return ServiceCatalog.Entry(
+      service: service, targets: ports.map { _ in nil }, source: .workloads(selector: gateway.labels), exportTo: ["*"],
+      definition: nil, created: .max, subjectAltNames: [], translatesGatewayPorts: false)
+  }
+}
