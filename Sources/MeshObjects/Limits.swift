@@ -51,4 +51,6 @@ public enum ConfigLimits {
   /// A body that the proxy holds for an authorizer or a filter (`maxRequestBytes`, `per_connection_buffer_limit_bytes`): people
   /// write up to this for uploads. A node's own budget for all such bodies bounds its memory.
   static let heldBodyBytesMax = 1 << 30
+  /// Each busy connection has a timer at this interval.
+  static let reportingIntervalMin: Duration = .seconds(1)
 }

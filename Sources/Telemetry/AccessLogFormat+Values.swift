@@ -56,6 +56,8 @@ extension AccessLogFormat {
       for name in [name, other ?? []].map({ String(decoding: $0, as: UTF8.self) }) where secretHeaders.contains(name) {
         throw AccessLogFormatError(description: "'\(name)' holds secrets and is never logged")
       }
+    case .expression(let expression) where expression.readsSecrets:
+      throw AccessLogFormatError(description: "'\(expression.description.prefix(80))' reads secrets, which are never logged")
     case .first(let all): for one in all { try refuseSecrets(one.command) }
     default: break
     }

@@ -58,6 +58,13 @@ import Testing
 
   private static let envoy = "accessLogging: [{providers: [{name: envoy}]}]"
 
+  @Test(arguments: [("", 15), ("metrics: [{reportingInterval: 30s}]", 30), ("metrics: [{reportingInterval: 1ms}]", 1)])
+  func `the narrowest scope sets the reporting interval`(own: String, seconds: Int) throws {
+    let telemetry = try Self.compile(root: "metrics: [{reportingInterval: 15s}]", own: own).telemetry
+    #expect(
+      telemetry?.client.reportingInterval == .seconds(seconds) && telemetry?.server.reportingInterval == .seconds(seconds))
+  }
+
   @Test(arguments: [
     Logs(testDescription: "nothing", client: nil, server: nil),
     Logs(testDescription: "of other things", root: "tracing: [{providers: [{name: otel}]}]", client: nil, server: nil),

@@ -143,7 +143,6 @@ import Testing
     ),
     ("Telemetry", "tracing: [{customTags: {'': {literal: {value: x}}}}]", "needs a name"),
     ("Telemetry", "accessLogging: [{filter: {expression: response.code = 500}}]", "a comparison is written =="),
-    ("Telemetry", "accessLogging: [{filter: {expression: response.code}}]", "neither true nor false"),
     ("Telemetry", "metrics: [{overrides: [{tagOverrides: {a: {value: \"request.headers['cookie']\"}}}]}]", "secrets"),
     ("WasmPlugin", "url: a\nvmConfig: {env: [{name: A, value: x}, {name: A, value: y}]}", "stands twice"),
     ("WasmPlugin", "url: a\npluginName: \(String(repeating: "x", count: 257))", "at most 256"),
@@ -160,6 +159,9 @@ import Testing
     ("metrics: [{overrides: [{tagOverrides: {a: {value: two words}}}]}]", "the tag is left out"),
     ("metrics: [{overrides: [{tagOverrides: {a: {value: \"node.metadata['OWNER']\"}}}]}]", "no attribute node.metadata.OWNER"),
     ("accessLogging: [{filter: {expression: response.cod > 399}}]", "did you mean response.code?"),
+    ("accessLogging: [{filter: {expression: response.code}}]", "neither true nor false"),
+    ("accessLogging: [{filter: {expression: \"response.code != '200'\"}}]", "the filter is left out"),
+    ("accessLogging: [{filter: {expression: \"request.path.trim() == ''\"}}]", "no function trim"),
   ])
   func `an expression that Istio accepts is reported, not refused`(spec: String, reason: String) {
     let found = Fixture.changeSet(document("Telemetry", spec)).findings

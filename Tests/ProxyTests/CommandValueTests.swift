@@ -59,7 +59,8 @@ import Testing
     ),
     ("%DOWNSTREAM_TLS_VERSION%%DOWNSTREAM_PEER_SUBJECT%%UPSTREAM_TLS_CIPHER%%REQUESTED_SERVER_NAME%", "----"),
     ("%REQUESTED_SERVER_NAME(SNI_FIRST)% %REQUESTED_SERVER_NAME(HOST_FIRST:ORIG)%", "reviews -"),
-    ("%GRPC_STATUS% %ENVIRONMENT(PATH)% %CEL(request.path)% %RESPONSE_CODE_DETAILS(ALLOW_WHITESPACES)%", "- - - via_upstream"),
+    ("%GRPC_STATUS% %ENVIRONMENT(PATH)% %CEL(no.such)% %RESPONSE_CODE_DETAILS(ALLOW_WHITESPACES)%", "- - - via_upstream"),
+    ("%CEL(string(response.code / 100) + 'xx')% %CEL(request.method)%", "2xx GET"),
     (#"%COALESCE({"operators": ["REQUESTED_SERVER_NAME", {"command": "REQ", "param": ":authority"}]})%"#, "reviews"),
   ])
   func `a plain request's values`(format: String, expected: String) async throws {
@@ -103,7 +104,7 @@ import Testing
       $0.requestHeaders.set = [
         Self.field("x-param", "%QUERY_PARAM(y)%"), Self.field("x-id", "%STREAM_ID%"), Self.field("x-code", "%RESPONSE_CODE%"),
         Self.field("x-type", "%ACCESS_LOG_TYPE%"), Self.field("x-cert", "%DOWNSTREAM_PEER_CERT%"),
-        Self.field("x-host", "%UPSTREAM_HOST%"), Self.field("x-cel", "%CEL(request.path)%"),
+        Self.field("x-host", "%UPSTREAM_HOST%"), Self.field("x-cel", "%CEL(no.such)%"),
       ]
       $0.responseHeaders.set = [
         Self.field("x-up", "%UPSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %UPSTREAM_PROTOCOL%"),

@@ -136,12 +136,16 @@ func `an operator that Envoy refuses is a problem, and a missing value in what i
 }
 
 @Test(arguments: [
-  "%CEL(request.path)%", "%ENVIRONMENT(HOME)%", "%DYNAMIC_METADATA(istio_authn:b):9%", "%VIRTUAL_CLUSTER_NAME%",
+  "%CEL(no.such)%", "%ENVIRONMENT(HOME)%", "%DYNAMIC_METADATA(istio_authn:b):9%", "%VIRTUAL_CLUSTER_NAME%",
 ])
 func `an operator that nothing here stands for is a missing value, and is told`(format: String) throws {
   let compiled = try AccessLogFormat(text: "\(format);")
   #expect(compiled.absent == [format.replacing("%", with: "")] && compiled.problems.isEmpty)
   #expect(line(compiled, record, [:]) == "-;")
+}
+
+@Test func `an expression that reads a secret is not logged`() {
+  #expect(throws: AccessLogFormatError.self) { try AccessLogFormat(text: "%CEL(request.headers['cookie'])%") }
 }
 
 @Test func `numbers are numbers in JSON, and null where there is none`() throws {

@@ -29,6 +29,7 @@ import Testing
       case .source(.name): .string("productpage-v1")
       case .source(.label("app")): .string("productpage")
       case .destination(.namespace): .string("default")
+      case .source(.node): .string("n1")
       case .source(.namespace): .string("front")
       case .source(.trustDomain), .destination(.trustDomain): .string("shop.test")
       case .filterValue(.metadata(["shop", "plan"]), isOfServer: true): .string("gold")
@@ -52,6 +53,9 @@ import Testing
     ("-1 < 0 && 1 + 2 * 3 == 7 && 7 - 2 - 1 == 4", true), ("xds.cluster_name.contains('reviews')", true),
     ("source.workload == 'productpage-v1' && downstream_peer.labels['app'].value == 'productpage'", true),
     ("destination.namespace != 'default'", false), ("response.flags == 0", true), ("true || false && false", true),
+    ("request.method != null", true), ("null == request.method", false), ("request.protocol != null", false),
+    ("request.duration.getMilliseconds() == 1200 && request.duration.getSeconds() == 1", true),
+    ("downstream_peer.istio_version == node.metadata['ISTIO_VERSION']", true), ("has(upstream_peer.istio_version)", false),
   ])
   func `a condition`(text: String, holds: Bool) throws {
     let expression = try AttributeExpression(text)

@@ -63,6 +63,7 @@ import Testing
     "DYNAMIC_METADATA(envoy.filters.http.rbac:istio_dry_run_deny_shadow_engine_result)",
     "DYNAMIC_METADATA(envoy.filters.network.rbac:istio_dry_run_allow_shadow_effective_policy_id)",
     "DYNAMIC_METADATA(a:b):9", #"DYNAMIC_METADATA(["a", "b"])"#, "METADATA(DYNAMIC:a)", "FILTER_STATE(a:PLAIN)",
+    "CEL(request.path)", "CEL(request.duration.getMilliseconds()):9",
     "PATH", "PATH(NQ)", "PATH(WQ:ORIG):9", "REQ_WITHOUT_QUERY(X?Y):9", #"COALESCE({"operators": ["PATH"]}):9"#,
   ])
   func `an operator of Envoy's is known, and something stands for it`(written: String) {
@@ -74,7 +75,8 @@ import Testing
     "UPSTREAM_CONNECTION_ID", "DYNAMIC_METADATA(istio_authn:b):9", "CLUSTER_METADATA(a)", "UPSTREAM_METADATA(a)",
     "METADATA(ROUTE:a)",
     "FILTER_STATE(envoy.a:PLAIN)", "UPSTREAM_FILTER_STATE(a)", "TLS_JA3_FINGERPRINT", "TLS_JA4_FINGERPRINT", "LOCAL_REPLY_BODY",
-    "FILTER_CHAIN_NAME", "ENVIRONMENT(X):9", "SPAN_ID", "CUSTOM_FLAGS", "CEL(request.path)", "TYPED_CEL(response.code):9",
+    "FILTER_CHAIN_NAME", "ENVIRONMENT(X):9", "SPAN_ID", "CUSTOM_FLAGS", "CEL(no.such)", "CEL(node.metadata.NAME)",
+    "TYPED_CEL(response.code):9",
     "COMMON_DURATION(US_CX_BEG:US_CX_END)", "COMMON_DURATION(DS_RX_BEG:my_point)",
   ])
   func `what nothing here stands for is accepted and named`(written: String) {

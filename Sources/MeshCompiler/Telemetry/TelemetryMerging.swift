@@ -16,6 +16,7 @@ struct TelemetryMerging {
     settings.tracing = tracing(side)
     settings.logs = logs(side)
     settings.metrics = metrics(side)
+    settings.reportingInterval = policies.flatMap(\.metrics).compactMap(\.reportingInterval).last
     return settings
   }
 

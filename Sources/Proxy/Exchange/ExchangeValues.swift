@@ -44,6 +44,7 @@ struct ExchangeValues: CommandValues {
     case .dryRun(let fact, let denies, ofRequest: true):
       (exchange.pipeline?.workload.trace ?? exchange.pipeline?.gateway.trace)?.append(fact, denies: denies, to: &out)
     case .filterValue(let value): readers.append(value, of: exchange, to: &out)
+    case .expression(let expression): out += (expression.text(ExchangeAttributes(self)) ?? "").utf8
     case .zero: out += "0".utf8
     default: break
     }

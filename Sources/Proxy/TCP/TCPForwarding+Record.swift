@@ -9,6 +9,19 @@ extension TCPForwarding {
   var bytesFromClient: UInt64 { relay?.bytesFromClient ?? 0 }
   var bytesFromServer: UInt64 { relay?.bytesFromServer ?? 0 }
 
+  /// The shorter of those that the ends on this node ask for.
+  var reportInterval: Duration {
+    let ends = loggedEnds
+    let client = ends.client.map {
+      snapshot.localWorkloads[$0].telemetry?.client.reportingInterval ?? ProxyLimits.tcpReportInterval
+    }
+    let server = ends.server.map {
+      snapshot.localWorkloads[$0].telemetry?.server.reportingInterval ?? ProxyLimits.tcpReportInterval
+    }
+    guard let client, let server else { return client ?? server ?? ProxyLimits.tcpReportInterval }
+    return min(client, server)
+  }
+
   /// Counts what has moved since the last report.
   func report() {
     let (up, down) = (bytesFromClient, bytesFromServer)

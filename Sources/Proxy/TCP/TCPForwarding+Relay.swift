@@ -28,7 +28,7 @@ extension TCPForwarding {
 
   func relayMoved() {
     lastMoved = now
-    if reportTimer == .none { reportTimer = worker.loop.schedule(after: ProxyLimits.tcpReportInterval, self) }
+    if reportTimer == .none { reportTimer = worker.loop.schedule(after: reportInterval, self) }
   }
 
   func relayEnded(_ ending: TCPRelay.Ending) {

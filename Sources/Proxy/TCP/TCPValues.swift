@@ -21,6 +21,7 @@ struct TCPValues: CommandValues {
     case .responseCode: out += String(forwarding.answer?.status ?? 0).utf8
     case .headBytes, .headerBytes, .zero: out += "0".utf8
     case .responseFlags(let isLong): forwarding.flags.append(isLong: isLong, to: &out)
+    case .expression(let expression): out += (expression.text(ConnectionAttributes(forwarding)) ?? "").utf8
     case .terminationDetails: out += forwarding.termination.utf8
     case .transportFailure: out += forwarding.transportFailure.utf8
     case .attempts: out += String(forwarding.attempts).utf8

@@ -28,6 +28,8 @@ public struct TelemetrySettings: Sendable, Hashable {
   public var logs: [RequestLog]?
   /// nil: Istio's standard metrics as they are.
   public var metrics: MetricOverrides?
+  /// How often the bytes of an open connection are counted; nil: at the default interval.
+  public var reportingInterval: Duration?
 
   public init() {}
 }

@@ -9,6 +9,8 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
   private let kind: ValueKind
   /// Whether it needs values that have to be kept until a request's end.
   public let asksForPast: Bool
+  /// Whether it has a value only for a given `isServer`.
+  let asksForSide: Bool
   /// Whether it reads a header field that holds secrets: fine for a test, not for a text that is shown.
   public let readsSecrets: Bool
   /// The text, where it is the same for every call.
@@ -38,6 +40,7 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
     root = parsed.node
     kind = parsed.kind
     asksForPast = parser.asksForPast
+    asksForSide = parser.asksForSide
     readsSecrets = parser.readsSecrets
     constantText = parser.asksForCall ? nil : Self.text(of: ExpressionEvaluation(NoCall()).value(of: parsed.node))
   }
@@ -80,6 +83,8 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
 
 public struct AttributeExpressionError: Error, Sendable, Hashable {
   public var description: String
+  /// Istio refuses only these.
+  public internal(set) var isOfSyntax = true
   public init(description: String) { self.description = description }
 }
 

@@ -32,7 +32,12 @@ enum AttributeNames {
       }
     }
     for (name, fact) in nodeFacts { all["node.metadata.\(name)"] = (.own(fact), .string) }
-    for peer in ["downstream_peer", "upstream_peer"] { all["\(peer).service"] = all["\(peer).canonical_service"] }
+    let version = ExpressionNode.constant(.string(IstioRelease.version))
+    all["node.metadata.ISTIO_VERSION"] = (version, .string)
+    for (peer, node) in [("downstream_peer", CallFact.source(.node)), ("upstream_peer", .destination(.node))] {
+      all["\(peer).service"] = all["\(peer).canonical_service"]
+      all["\(peer).istio_version"] = (.choice(.isPresent(.fact(node)), version, otherwise: .constant(.missing)), .string)
+    }
     for (name, fact) in [("host", ServiceFact.host), ("name", .name), ("namespace", .namespace)] {
       all["destination.service.\(name)"] = (.fact(.service(fact)), .string)
     }

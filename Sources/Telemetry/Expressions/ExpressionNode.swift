@@ -1,7 +1,7 @@
 /// What kind of value an expression has, as far as that is known before there is a call.
 enum ValueKind: Sendable {
   case bool, number, string, duration
-  case any
+  case null, any
 
   func agrees(with other: ValueKind) -> Bool { self == other || self == .any || other == .any }
 
@@ -11,6 +11,7 @@ enum ValueKind: Sendable {
     case .number: "a number"
     case .string: "a text"
     case .duration: "a duration"
+    case .null: "null"
     case .any: "a value"
     }
   }
@@ -51,6 +52,8 @@ indirect enum ExpressionNode: Sendable {
   case textTest(TextTest, ExpressionNode, ExpressionNode)
   case matches(ExpressionNode, any TextPattern)
   case size(ExpressionNode)
+  /// The whole units of a duration; a unit is so many nanoseconds.
+  case count(ExpressionNode, unit: Int64)
   case converted(ExpressionNode, to: ValueKind, isWhole: Bool)
   case letterCase(ExpressionNode, isUpper: Bool)
 }
@@ -98,6 +101,9 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
     case .size(let inner):
       guard case .string(let text) = value(of: inner) else { return .missing }
       return .int(Int64(text.unicodeScalars.count))
+    case .count(let inner, let unit):
+      guard case .duration(let nanoseconds) = value(of: inner) else { return .missing }
+      return .int(nanoseconds / unit)
     case .converted(let inner, let kind, let isWhole): return Self.convert(value(of: inner), to: kind, isWhole)
     case .letterCase(let inner, let isUpper):
       guard case .string(let text) = value(of: inner) else { return .missing }

@@ -10,6 +10,7 @@ struct ExpressionParser {
   private var depth = 0
   private var terms = 0
   private(set) var asksForPast = false
+  private(set) var asksForSide = false
   private(set) var readsSecrets = false
   private(set) var unknownAttributes: [String] = []
   /// Something in it is not the same for every call.
@@ -74,8 +75,13 @@ struct ExpressionParser {
       return left
     }
     let right = try sum(pattern)
+    if left.kind == .null || right.kind == .null, comparison == .equal || comparison == .notEqual {
+      // As in Envoy, an attribute is never null: it has a value or is missing.
+      let isPresent = ExpressionNode.isPresent(left.kind == .null ? right.node : left.node)
+      return (try term(.choice(isPresent, .constant(.bool(comparison == .notEqual)), otherwise: .constant(.missing))), .bool)
+    }
     guard left.kind.agrees(with: right.kind) else {
-      throw scanner.failure("\(left.kind.text) is compared with \(right.kind.text), which is never true")
+      throw scanner.unsupported("\(left.kind.text) is compared with \(right.kind.text), which is never true")
     }
     return (try term(.comparison(comparison, left.node, right.node)), .bool)
   }
@@ -88,14 +94,14 @@ struct ExpressionParser {
         if !items.isEmpty, !scanner.take(",") { throw scanner.failure("expected , or ]") }
         let next = try choice(pattern)
         guard next.kind.agrees(with: item.kind) else {
-          throw scanner.failure("the list has \(next.kind.text) where \(item.kind.text) is looked for")
+          throw scanner.unsupported("the list has \(next.kind.text) where \(item.kind.text) is looked for")
         }
         items.append(next.node)
       }
       return (try term(.isAmong(item.node, items)), .bool)
     }
     guard case .constant(.string(let name)) = item.node, let path = scanner.path() else {
-      throw scanner.failure("after in stands a list, or what has names, such as request.headers")
+      throw scanner.unsupported("after in stands a list, or what has names, such as request.headers")
     }
     let names = try selectors(after: path) + [name]
     let readBefore = readsSecrets
@@ -121,7 +127,8 @@ struct ExpressionParser {
     guard left.kind.agrees(with: right.kind), kinds.contains(left.kind), kinds.contains(right.kind),
       let operation = ExpressionNode.Arithmetic(rawValue: sign)
     else {
-      throw scanner.failure("\(left.kind.text) \(sign) \(right.kind.text) has no result; string(…) makes a text of a number")
+      throw scanner.unsupported(
+        "\(left.kind.text) \(sign) \(right.kind.text) has no result; string(…) makes a text of a number")
     }
     return (try term(.arithmetic(operation, left.node, right.node)), left.kind == .any ? right.kind : left.kind)
   }
@@ -144,7 +151,7 @@ struct ExpressionParser {
     var value = try primary(pattern)
     while scanner.take(".") {
       guard let name = scanner.name() else { throw scanner.failure("expected a name after the dot") }
-      guard scanner.take("(") else { throw scanner.failure("'.\(name)' is no part of \(value.kind.text)") }
+      guard scanner.take("(") else { throw scanner.unsupported("'.\(name)' is no part of \(value.kind.text)") }
       value = try method(name, on: value, pattern)
     }
     return value
@@ -162,6 +169,7 @@ struct ExpressionParser {
       throw scanner.failure(scanner.isAtEnd ? "it ends where a value is expected" : "\(scanner.nextText) is not expected there")
     }
     if path == "true" || path == "false" { return (try term(.constant(.bool(path == "true"))), .bool) }
+    if path == "null" { return (try term(.constant(.missing)), .null) }
     if scanner.take("(") { return try function(path, pattern) }
     let names = try selectors(after: path)
     return try attribute(names)
@@ -198,7 +206,8 @@ struct ExpressionParser {
       unknownAttributes.append("there is no attribute \(path.prefix(120))\(advice)")
       return (missing, .any)
     }
-    if case .filterValue = found.node { asksForPast = true }
+    if case .filterValue = found.node { (asksForPast, asksForSide) = (true, true) }
+    if case .own = found.node { asksForSide = true }
     if case .command(let command, _) = found.node {
       if command.asksForPast { asksForPast = true }
       if (try? AccessLogFormat.refuseSecrets(command)) == nil { readsSecrets = true }
@@ -227,9 +236,13 @@ struct ExpressionParser {
       try expect(.string, value, "of \(name)")
       return name == "size"
         ? (try term(.size(value.node)), .number) : (try term(.letterCase(value.node, isUpper: name == "upperAscii")), .string)
+    case "getSeconds", "getMilliseconds":
+      try close(name)
+      try expect(.duration, value, "of \(name)")
+      return (try term(.count(value.node, unit: name == "getSeconds" ? 1_000_000_000 : 1_000_000)), .number)
     default: break
     }
-    throw scanner.failure("there is no function \(name) here")
+    throw scanner.unsupported("there is no function \(name) here")
   }
 
   /// `size(text)`; the parenthesis has been read.
@@ -266,7 +279,7 @@ struct ExpressionParser {
       }
       try close(name)
       return (try term(.constant(.duration(nanoseconds: nanoseconds))), .duration)
-    default: throw scanner.failure("there is no function \(name.prefix(40)) here")
+    default: throw scanner.unsupported("there is no function \(name.prefix(40)) here")
     }
   }
 
@@ -276,7 +289,7 @@ struct ExpressionParser {
 
   private func expect(_ kind: ValueKind, _ value: Typed, _ place: String) throws(Failure) {
     guard value.kind.agrees(with: kind) else {
-      throw scanner.failure("\(place) stands \(value.kind.text), not \(kind.text)")
+      throw scanner.unsupported("\(place) stands \(value.kind.text), not \(kind.text)")
     }
   }
 

@@ -21,6 +21,13 @@ struct ExpressionScanner {
     AttributeExpressionError(description: "\(reason) (at character \(min(position, bytes.count) + 1))")
   }
 
+  /// For valid syntax that cannot be evaluated.
+  func unsupported(_ reason: String) -> AttributeExpressionError {
+    var error = failure(reason)
+    error.isOfSyntax = false
+    return error
+  }
+
   private mutating func skipBlanks() {
     while position < bytes.count, [0x20, 0x09, 0x0A, 0x0D].contains(bytes[position]) { position += 1 }
   }

@@ -103,7 +103,7 @@ extension CommandOperator {
     var rest = written[name.endIndex...]
     var argument: String?
     if rest.first == "(" {
-      guard let close = rest.firstIndex(of: ")") else { throw CommandProblem(written, "has no closing bracket") }
+      guard let close = rest.lastIndex(of: ")") else { throw CommandProblem(written, "has no closing bracket") }
       argument = String(rest[rest.index(after: rest.startIndex)..<close])
       rest = rest[rest.index(after: close)...]
     }

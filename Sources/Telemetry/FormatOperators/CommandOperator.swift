@@ -68,6 +68,7 @@ public enum CommandOperator: Hashable, Sendable {
   }
 
   case filterValue(FilterValue)
+  indirect case expression(AttributeExpression)
 
   /// The first of them that has a value (`COALESCE`).
   case first([BoundedOperator])
@@ -176,6 +177,7 @@ extension CommandOperator {
       .upstreamProtocol, .tls(.upstream, _), .certificate(.upstream, _, _), .dryRun, .filterValue:
       true
     case .duration(let from, let to, _): from.isPast || to.isPast
+    case .expression(let expression): expression.asksForPast
     case .first(let all): all.contains { $0.command.asksForPast }
     default: false
     }

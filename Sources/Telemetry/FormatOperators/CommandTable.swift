@@ -144,8 +144,12 @@ extension CommandOperator {
       "UPSTREAM_METADATA": .absent(.required),
       "METADATA": Row(.required) { $0.hasPrefix("DYNAMIC:") ? metadata(String($0.trimmingPrefix("DYNAMIC:"))) : .absent },
       "FILTER_STATE": Row(.required, filterState), "UPSTREAM_FILTER_STATE": .absent(.required),
+      "CEL": Row(.required) { text in
+        guard let expression = try? AttributeExpression(text), !expression.asksForSide else { return .absent }
+        return .expression(expression)
+      },
       // An author of configuration would read the environment of every node, secrets included.
-      "ENVIRONMENT": .absent(.required), "CEL": .absent(.required), "TYPED_CEL": .absent(.required),
+      "ENVIRONMENT": .absent(.required), "TYPED_CEL": .absent(.required),
     ]
     let messages: [(String, Message)] = [
       ("REQ", .request), ("REQUEST_HEADER", .request), ("STREAM_INFO_REQ", .request), ("RESP", .response),

@@ -1,4 +1,5 @@
 import SnapshotModel
+import Telemetry
 
 /// The `match` of a patch of an EnvoyFilter.
 struct EnvoyFilterMatch: FieldDecodable {
@@ -118,8 +119,7 @@ struct EnvoyFilterMatch: FieldDecodable {
 
 /// The conditions of a patch on the version and metadata of a proxy.
 public struct ProxyMatch: Hashable, Sendable, FieldDecodable {
-  /// The release of Istio whose proxies this one stands for.
-  static let version = "1.32.0"
+  private static let version = IstioRelease.version
   private static let keys: [String: @Sendable (WorkloadRecord) -> String] = [
     "ISTIO_VERSION": { _ in version }, "NAMESPACE": { $0.namespace }, "SERVICE_ACCOUNT": { $0.serviceAccount },
     "NAME": { $0.name }, "WORKLOAD_NAME": { $0.name }, "NODE_NAME": { "\($0.node)" },

@@ -106,8 +106,11 @@ extension TelemetryPolicy.Metrics: FieldDecodable {
   init(_ fields: inout Fields) {
     providers = TelemetryPolicy.providers(&fields)
     overrides = fields.list("overrides")
-    if let interval = fields.duration("reportingInterval"), interval != .seconds(5) {
-      fields.report.notEnforced(fields.path / "reportingInterval", "bytes of open connections are counted every 5 seconds")
+    let interval = fields.duration("reportingInterval")
+    reportingInterval = interval.map { max($0, ConfigLimits.reportingIntervalMin) }
+    if interval != reportingInterval {
+      let least = DurationForm.text(ConfigLimits.reportingIntervalMin)
+      fields.report.warning(fields.path / "reportingInterval", "shorter than the proxy allows: \(least) holds")
     }
   }
 }
@@ -138,7 +141,7 @@ extension TelemetryPolicy.Override: FieldDecodable {
     init(_ fields: inout Fields) {
       let operation: Operation = fields.name("operation") ?? .upsert
       let written = fields.text("value")
-      let expression = operation == .upsert ? fields.expression("value", isTag: true) : nil
+      let expression = operation == .upsert ? fields.expression("value", of: .tag) : nil
       label = operation == .remove ? .removed : expression.map { .value($0) }
       if expression?.readsSecrets == true {
         fields.error("value", "it reads a header field that holds secrets, which labels of metrics would show")
@@ -186,19 +189,23 @@ extension TelemetryPolicy.AccessLogging: FieldDecodable {
   private struct Filter: FieldDecodable {
     let expression: AttributeExpression?
     init(_ fields: inout Fields) {
-      expression = fields.expression("expression")
-      if let expression, !expression.isCondition {
-        fields.report.errorUnlessStored(
-          fields.path / "expression", "'\(expression.description.prefix(80))' is neither true nor false",
-          hint: "write a condition, such as response.code >= 400")
+      let written = fields.expression("expression", of: .logFilter)
+      expression = written?.isCondition == true ? written : nil
+      if let written, !written.isCondition {
+        fields.report.notEnforced(
+          fields.path / "expression",
+          "the filter is left out: '\(written.description.prefix(80))' is neither true nor false; "
+            + "write a condition, such as response.code >= 400")
       }
     }
   }
 }
 
 extension Fields {
-  /// An expression over the attributes of a call. Istio checks neither their names nor the value of a tag, so those only warn.
-  mutating func expression(_ name: String, isTag: Bool = false) -> AttributeExpression? {
+  enum ExpressionUse: String { case tag, logFilter = "filter", patch }
+
+  /// An expression over the attributes of a call. Of a Telemetry, Istio checks only the syntax of filters, so the rest only warns.
+  mutating func expression(_ name: String, of use: ExpressionUse = .patch) -> AttributeExpression? {
     guard let text = text(name) else { return nil }
     for call in text.split(separator: "matches").dropFirst() where !admitPattern(name, String(call)) { return nil }
     do throws(AttributeExpressionError) {
@@ -206,8 +213,8 @@ extension Fields {
       for unknown in expression.unknownAttributes.prefix(3) { report.notEnforced(path / name, unknown) }
       return expression
     } catch {
-      if isTag {
-        report.notEnforced(path / name, "the tag is left out: \(error.description)")
+      if use == .tag || use == .logFilter && !error.isOfSyntax {
+        report.notEnforced(path / name, "the \(use.rawValue) is left out: \(error.description)")
       } else {
         report.errorUnlessStored(path / name, error.description, hint: nil)
       }

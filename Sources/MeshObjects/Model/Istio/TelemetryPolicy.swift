@@ -36,6 +36,7 @@ public struct TelemetryPolicy: Hashable, Sendable {
   public struct Metrics: Hashable, Sendable {
     public var providers: [String]
     public var overrides: [Override]
+    public var reportingInterval: Duration?
   }
   public struct Override: Hashable, Sendable {
     /// nil: all.

@@ -14,6 +14,8 @@ struct ExchangeAttributes: CallAttributes {
     values = ExchangeValues(exchange: exchange, response: notes?.response, trailers: notes?.trailers, isLogged: true)
   }
 
+  init(_ values: ExchangeValues) { (exchange, self.values) = (values.exchange, values) }
+
   func append(_ command: CommandOperator, to out: inout [UInt8]) { values.append(command, to: &out) }
 
   func value(of fact: CallFact) -> AttributeValue {
