@@ -18,7 +18,7 @@ struct SidecarIndex: Sendable {
       self.clientNamespace = clientNamespace
       let own = egress.flatMap { sidecar.egress.indices.contains($0) ? [sidecar.egress[$0]] : nil }
       hosts = (own ?? sidecar.egress).map(\.hosts)
-      for item in own ?? sidecar.egress {
+      for item in own ?? sidecar.egress where !item.isUDP {
         if !item.isForEveryPort, let port = item.port {
           byPort[port.number, default: []].append(item.hosts)
         } else if own != nil || item.port == nil {

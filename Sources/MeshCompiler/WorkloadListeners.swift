@@ -65,7 +65,7 @@ extension Sidecar.Egress {
   var isForEveryPort: Bool { port.map { $0.number == 0 || $0.protocol == Sidecar.Port.proxy } ?? true }
 
   /// Whether applications reach it by an address of its own.
-  var opensListener: Bool { port != nil && (bind != nil || captureMode == .none) }
+  var opensListener: Bool { port != nil && !isUDP && (bind != nil || captureMode == .none) }
 
   fileprivate enum Speech { case proxy, http, tls, opaque }
 

@@ -30,6 +30,7 @@ import Testing
     (object("ProxyConfig", "{}", group: "networking.istio.io/v1beta1"), [.withoutEffect]),
     (route("{{ .Values.host }}") + route("a"), [.notRendered, .inForce]), (route("'${HOST}'"), [.notRendered]),
     (route("[a"), [.refused]),
+    (object("VirtualService", "\n  hosts:\n  - #@ data.values.host\n  gateways: [a]"), [.notRendered]),
     (object("Deployment", "{}", group: "apps/v1") + object("Service", "{ports: [{port: 80}]}", group: "v1"), []),
     (object("Service", "{ports: [{port: 80}], loadBalancerSourceRanges: [10.0.0.0/8]}", group: "v1"), [.refused]),
     (object("NetworkPolicy", "{}", group: "networking.k8s.io/v1"), [.notIstios]),

@@ -201,7 +201,6 @@ import Testing
     ("host: a\ntrafficPolicy: {connectionPool: {http: {h2UpgradePolicy: UPGRADE, useClientProtocol: true}}}", "exclude"),
     ("host: a\ntrafficPolicy: {connectionPool: {http: {http2KeepAlive: {interval: 1s}}}}", "required"),
     ("host: a\ntrafficPolicy: {tls: {mode: MUTUAL}}", "required for mode MUTUAL"),
-    ("host: a\ntrafficPolicy: {tls: {mode: ISTIO_MUTUAL, clientCertificate: /x}}", "not allowed"),
     ("host: a\nworkloadSelector: {matchLabels: {a: b}}\nexportTo: [other]", "own namespace only"),
     ("host: a\ntrafficPolicy: {loadBalancer: {localityLbSetting: {distribute: [{from: a, to: {b: 50}}]}}}", "add up to 100"),
   ])

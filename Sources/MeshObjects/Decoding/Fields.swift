@@ -169,6 +169,10 @@ struct Fields {
 
   /// A TCP port, 1–65535.
   mutating func port(_ name: String) -> UInt16? { int(name, in: 1...65535).map { UInt16(truncatingIfNeeded: $0) } }
+  /// Generated manifests write 0 for a port that is not set.
+  mutating func portUnlessZero(_ name: String) -> UInt16? {
+    if case .int(0)? = value(name)?.value { nil } else { port(name) }
+  }
   mutating func requiredPort(_ name: String) -> UInt16 {
     UInt16(truncatingIfNeeded: requiredInt(name, in: 1...65535) ?? 0)
   }
@@ -292,8 +296,9 @@ struct Fields {
   }
 
   /// - Parameter nested: what to do about a value that is a mapping or a list.
-  mutating func stringMap(_ name: String, nested: String? = nil) -> [String: String] {
+  mutating func stringMap(_ name: String, nested: String? = nil, nullIsEmpty: Bool = false) -> [String: String] {
     let pairs: [Keyed<String>] = entries(name) { (node, path, report) in
+      if nullIsEmpty, case .null = node.value { return "" }
       if case .string(let text) = node.value { return text }
       report.error(path, "expected a string, found \(node.kind)", hint: Self.advice(for: node, nested: nested))
       return nil
@@ -343,11 +348,14 @@ struct Fields {
   /// everything that is read has been asked for.
   mutating func ignoreUnread() {
     for entry in entries where !asked.contains(entry.key) {
-      let meant = asked.first { Spelling.isSlip(entry.key, of: $0) }.map { "did you mean '\($0)'?" }
-      guard let hint = Self.dash(entry.key) ?? meant else { continue }
+      guard let hint = slipAdvice(for: entry.key) else { continue }
       report.errorUnlessStored(path / entry.key, "unknown field '\(entry.key.prefix(100))'", hint: hint)
     }
     ignoreOthers()
+  }
+
+  func slipAdvice(for key: String) -> String? {
+    Self.dash(key) ?? asked.first { Spelling.isSlip(key, of: $0) }.map { "did you mean '\($0)'?" }
   }
 
   /// `-port: 80` is a field; `- port: 80` is an item of a list.

@@ -31,6 +31,8 @@ struct WrittenDocument {
   /// Whether a line has a placeholder of Helm, Flux, envsubst or ytt, or one for the reader to fill in.
   func hasPlaceholder(at line: Int) -> Bool {
     if case .failure = content, lines.contains(where: { $0.contains("{{") }) { return true }
+    // To YAML, a value of ytt is a comment, and the errors show at the fields around it.
+    if lines.contains(where: { $0.contains(": #@ ") || $0.contains("- #@ ") }) { return true }
     guard lines.indices.contains(line - 1) else { return false }
     let text = lines[line - 1]
     let hasVariable = zip(text, text.dropFirst()).contains { $0 == "$" && ($1 == "{" || $1 == "(" || $1.isLetter) }

@@ -48,7 +48,6 @@ enum ServiceEntryRules {
       } else if entry.resolution == .dynamicDNS {
         report.error(path[index], "DYNAMIC_DNS needs a wildcard host")
       }
-      if entry.hosts[..<index].contains(host) { report.error(path[index], "the host '\(host.prefix(80))' stands twice") }
     }
   }
 

@@ -162,7 +162,8 @@ extension DestinationRule.ConsistentHash: FieldDecodable {
     let written = [header != nil, cookie != nil, sourceAddress, query != nil].count { $0 }
     if written > 1 { fields.error("", "more than one hash key") }
     if written == 0 && !fields.report.hasErrors {
-      fields.error("", "no hash key", hint: "write httpHeaderName, httpCookie, useSourceIp or httpQueryParameterName")
+      fields.report.notEnforced(
+        fields.path, "there is no hash key; write httpHeaderName, httpCookie, useSourceIp or httpQueryParameterName")
     }
     if let header {
       key = .header(header)
@@ -383,7 +384,7 @@ extension DestinationRule.ClientTLS: FieldDecodable {
     checkCertificates(&fields)
   }
 
-  private func checkCertificates(_ fields: inout Fields) {
+  private mutating func checkCertificates(_ fields: inout Fields) {
     let files = [clientCertificate, privateKey, caCertificates].contains { $0 != nil }
     switch mode {
     case .mutual:
@@ -396,7 +397,8 @@ extension DestinationRule.ClientTLS: FieldDecodable {
       }
     case .istioMutual:
       if files || credentialName != nil {
-        fields.error("mode", "ISTIO_MUTUAL uses the workload's identity; certificate fields are not allowed with it")
+        (clientCertificate, privateKey, caCertificates, credentialName) = (nil, nil, nil, nil)
+        fields.report.warning(fields.path / "mode", "ISTIO_MUTUAL uses the workload's identity: certificate fields are ignored")
       }
       if !subjectAltNames.isEmpty {
         fields.report.notEnforced(

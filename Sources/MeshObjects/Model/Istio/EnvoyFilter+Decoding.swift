@@ -32,7 +32,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
       (match, proxy, filter, subFilter) = (written.conditions, written.proxy, written.filter, written.subFilter)
     }
     if filterClass != .unspecified && target != .httpFilter {
-      fields.error("patch", "filterClass is valid only with HTTP_FILTER")
+      fields.report.warning(fields.path / "patch" / "filterClass", "has an effect only with HTTP_FILTER")
     }
     for (part, owners) in EnvoyFilterMatch.owners where written?.parts.contains(part) == true && !owners.contains(target) {
       fields.error("match", "a match on \(part) does not fit applyTo \(target.rawValue)")

@@ -5,9 +5,9 @@ import Telemetry
 struct EnvoyFilterMatch: FieldDecodable {
   /// The parts of Envoy's configuration that a match may look at, and what may then be patched.
   static let owners: [(part: String, targets: Set<EnvoyFilter.Target>)] = [
-    ("listener", [.listener, .filterChain, .networkFilter, .httpFilter, .listenerFilter, .extensionConfig]),
-    ("routeConfiguration", [.routeConfiguration, .virtualHost, .httpRoute]),
-    ("cluster", [.cluster]),
+    ("listener", [.listener, .filterChain, .networkFilter, .httpFilter, .listenerFilter, .extensionConfig, .bootstrap]),
+    ("routeConfiguration", [.routeConfiguration, .virtualHost, .httpRoute, .extensionConfig, .bootstrap]),
+    ("cluster", [.cluster, .extensionConfig, .bootstrap]),
   ]
 
   private(set) var conditions: PatchMatch

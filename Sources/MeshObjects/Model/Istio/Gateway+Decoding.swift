@@ -142,6 +142,11 @@ extension Gateway.TLS: FieldDecodable {
       fields.report.error((fields.path / "alpnProtocols")[index], "a protocol's name has 1 to 255 bytes")
     }
 
+    // Before Istio 1.5, a credentialName needed these two beside it.
+    if credentialName != nil, serverCertificate == "sds", privateKey == "sds" {
+      (serverCertificate, privateKey) = (nil, nil)
+      fields.report.deprecated(fields.path / "privateKey", use: "credentialName alone")
+    }
     let files = serverCertificate != nil || privateKey != nil
     let sources = [credentialName != nil, !credentialNames.isEmpty, !certificates.isEmpty, files].count { $0 }
     for (name, isEmpty) in [("credentialNames", credentialNames.isEmpty), ("tlsCertificates", certificates.isEmpty)]

@@ -2,7 +2,15 @@ import Primitives
 
 extension ServiceEntry: FieldDecodable {
   init(_ fields: inout Fields) {
-    hosts = fields.strings("hosts")
+    var seen: Set<String> = []
+    hosts = []
+    for (index, host) in fields.strings("hosts").enumerated() {
+      if seen.insert(host).inserted {
+        hosts.append(host)
+      } else {
+        fields.report.warning((fields.path / "hosts")[index], "the host '\(host.prefix(80))' stands twice")
+      }
+    }
     addresses = fields.strings("addresses").map(AddressForm.canonical)
     ports = fields.list("ports")
     location = fields.name("location") ?? .meshExternal
@@ -21,7 +29,7 @@ extension ServiceEntry.Port: FieldDecodable {
     number = fields.requiredPort("number")
     name = fields.requiredString("name")
     `protocol` = fields.protocolName("protocol", among: Self.protocolNames) ?? ""
-    targetPort = fields.port("targetPort")
+    targetPort = fields.portUnlessZero("targetPort")
   }
 }
 

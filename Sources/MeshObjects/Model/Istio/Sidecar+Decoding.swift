@@ -40,9 +40,8 @@ extension Sidecar.Port: FieldDecodable {
   init(_ fields: inout Fields) {
     number = UInt16(truncatingIfNeeded: fields.int("number", in: 0...65535) ?? 0)
     name = fields.string("name") ?? ""
-    let written = fields.text("protocol")
-    if written?.uppercased() == Self.proxy {
-      `protocol` = Self.proxy
+    if let written = fields.text("protocol")?.uppercased(), written == Self.proxy || written == Self.udp {
+      `protocol` = written
     } else {
       `protocol` = fields.portProtocol("protocol")?.rawValue ?? ""
     }
@@ -78,7 +77,8 @@ extension Sidecar.Egress: FieldDecodable {
     if let bind, !AddressForm.isAddress(bind) && !bind.hasPrefix("unix://") {
       fields.error("bind", "must be an IP address or a unix:// path")
     }
-    if bind != nil && port == nil { fields.error("bind", "sidecar: egress listener without port cannot have bind") }
+    if bind != nil && port == nil { fields.report.notEnforced(fields.path / "bind", "only an egress with a port is opened") }
+    if isUDP { fields.report.warning(fields.path / "port", "as in Istio, UDP bypasses the proxy") }
     if let bind, bind.hasPrefix("unix://"), let port {
       if port.number != 0 { fields.error("bind", "a Unix socket has no port: the port number must be 0") }
       if let problem = SocketForm.problem(bind) { fields.error("bind", problem) }
@@ -117,6 +117,7 @@ extension Sidecar.Ingress: FieldDecodable {
     tls = fields.object("tls")
     connectionPool = fields.object("connectionPool")
     if port.number == 0 && !fields.report.hasErrors { fields.error("port", "port must be between 1-65535") }
+    if port.protocol == Sidecar.Port.udp { fields.error("port", "UDP bypasses the proxy", hint: "leave this ingress out") }
     if let bind, !AddressForm.isAddress(bind) { fields.error("bind", "must be an IP address") }
     if let defaultEndpoint, !Self.isEndpoint(defaultEndpoint) {
       fields.error(

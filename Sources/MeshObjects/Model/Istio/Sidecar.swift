@@ -14,6 +14,7 @@ public struct Sidecar: Hashable, Sendable {
     public var `protocol`: String
 
     package static let proxy = "HTTP_PROXY"
+    static let udp = "UDP"
   }
   /// How connections come to a listener. Nothing is captured here, so that only `none` opens a port without `bind`.
   public enum CaptureMode: String, CaseIterable, Hashable, Sendable {
@@ -27,6 +28,9 @@ public struct Sidecar: Hashable, Sendable {
     public var bind: String?
     public var captureMode: CaptureMode
     public var hosts: [Host]
+
+    /// It says nothing about the TCP port of the same number.
+    package var isUDP: Bool { port?.protocol == Port.udp }
   }
   /// `namespace/host`; a leading `~` of the namespace excludes.
   public struct Host: Hashable, Sendable {

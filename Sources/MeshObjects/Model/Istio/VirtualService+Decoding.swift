@@ -72,7 +72,7 @@ extension VirtualService.HTTPMatch: FieldDecodable {
     headers = fields.map("headers")
     withoutHeaders = fields.map("withoutHeaders")
     queryParams = fields.map("queryParams")
-    port = fields.port("port")
+    port = fields.portUnlessZero("port")
     sourceLabels = fields.stringMap("sourceLabels")
     sourceNamespace = fields.string("sourceNamespace") ?? ""
     gateways = fields.strings("gateways")
@@ -328,7 +328,7 @@ extension VirtualService.ConnectionConditions: FieldDecodable {
 
   fileprivate init(shared fields: inout Fields) {
     destinationSubnets = fields.strings("destinationSubnets")
-    port = fields.port("port")
+    port = fields.portUnlessZero("port")
     sourceLabels = fields.stringMap("sourceLabels")
     sourceNamespace = fields.string("sourceNamespace") ?? ""
     gateways = fields.strings("gateways")

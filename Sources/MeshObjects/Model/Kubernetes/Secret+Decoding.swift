@@ -3,8 +3,8 @@ import Primitives
 extension Secret: FieldDecodable {
   init(_ fields: inout Fields) {
     type = fields.text("type") ?? "Opaque"
-    let encoded = fields.stringMap("data")
-    let plain = fields.stringMap("stringData")
+    let encoded = fields.stringMap("data", nullIsEmpty: true)
+    let plain = fields.stringMap("stringData", nullIsEmpty: true)
     let isRedacted = encoded.values.contains(SealedSecret.redaction)
     isSealed = fields.has("sealed") || isRedacted
     fields.ignoreUnread()

@@ -49,8 +49,12 @@ extension Fields {
   mutating func reportUntranslated() {
     // The statistics of the proxy have their own names.
     let names = unread.filter { !["stat_prefix", "statPrefix", "@type"].contains($0) }
-    ignoreUnread()
-    for name in names { report.notEnforced(path / name, NativeAdvice.sentence("this field is not translated", [name])) }
+    // Istio, too, only warns of a field that Envoy does not have.
+    for name in names {
+      let slip = slipAdvice(for: name).map { "this field is not translated; \($0)" }
+      report.notEnforced(path / name, slip ?? NativeAdvice.sentence("this field is not translated", [name]))
+    }
+    ignoreOthers()
   }
 
   /// A number, also in quotes or as `{value: 1}`.
