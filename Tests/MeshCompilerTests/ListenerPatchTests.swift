@@ -36,6 +36,30 @@ import Testing
     #expect(try Self.settings(text) == [.headBytes(96 << 10), .streamIdleTimeout(.zero)])
   }
 
+  @Test func `the router's headers can be suppressed`() throws {
+    let match = "listener: {filterChain: {filter: {name: envoy.http_connection_manager, subFilter: {name: envoy.router}}}}"
+    let text = Self.filter("HTTP_FILTER", "typed_config: {suppress_envoy_headers: true}", match: match)
+    #expect(Fixture.changeSet(text).findings.isEmpty)
+    #expect(try Self.settings(text) == [.leavesOutDebug])
+  }
+
+  @Test func `the thresholds of the default priority are the limits of the pool`() throws {
+    let limits = "max_connections: 1, maxPendingRequests: 2, max_requests: 3, max_retries: 4"
+    let budget = "retry_budget: {budget_percent: {value: 12.5}}"
+    let text = Self.filter(
+      "CLUSTER", "circuit_breakers: {thresholds: [{priority: HIGH, max_requests: 9}, {\(limits), \(budget)}]}",
+      operation: "MERGE_AND_REPLACE_LIST")
+    #expect(Fixture.changeSet(text).findings.isEmpty)
+    let snapshot = try Fixture.compile(text, [Fixture.workload("web")]).snapshot
+    guard case .forward(let destinations)? = snapshot.routes("web", 9080, workload: 0).first?.action else {
+      Issue.record("no route")
+      return
+    }
+    let pool = snapshot.clusters[try #require(destinations.first?.cluster)].connectionPool
+    #expect([pool.maxConnections, pool.maxPendingRequests, pool.maxRequests, pool.maxRetries] == [1, 2, 3, 4])
+    #expect(pool.retryBudget == .init(percent: 12.5))
+  }
+
   @Test func `false and zero change nothing, as in Istio`() throws {
     #expect(try Self.settings(Self.manager("merge_slashes: false, xff_num_trusted_hops: 0, use_remote_address: false")).isEmpty)
   }
@@ -58,7 +82,8 @@ import Testing
       filter("LISTENER", "listener_filters: [{name: envoy.listener.proxy_protocol}]", match: "context: SIDECAR_INBOUND"),
       "gateways"
     ),
-    (filter("CLUSTER", "connect_timeout: 1s, circuit_breakers: {}"), "DestinationRule"),
+    (filter("CLUSTER", "connect_timeout: 1s, outlier_detection: {}"), "DestinationRule"),
+    (filter("CLUSTER", "circuit_breakers: {thresholds: [{max_requests: 0}]}"), "max_requests"),
     (filter("CLUSTER", "connect_timeout: 1s", match: "cluster: {name: PassthroughCluster}"), "ServiceEntry"),
   ])
   func `a field without its effect is named`(text: String, word: String) {

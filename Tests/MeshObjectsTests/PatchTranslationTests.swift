@@ -59,9 +59,10 @@ import Testing
   ])
   func `a module is that of a WasmPlugin`(code: String, url: String) throws {
     let text = "{'@type': type.googleapis.com/google.protobuf.StringValue, value: 'a: b'}"
-    let config = "config: {root_id: own, fail_open: true, configuration: \(text), vm_config: {code: {\(code)}}}"
+    let config =
+      "config: {root_id: own, fail_open: true, configuration: \(text), vm_config: {configuration: c, code: {\(code)}}}"
     var plugin = WasmPlugin(module: ModuleSource(url: url, sha256: nil))
-    (plugin.rootID, plugin.configuration) = ("own", Array("a: b".utf8))
+    (plugin.rootID, plugin.configuration, plugin.vmConfiguration) = ("own", Array("a: b".utf8), Array("c".utf8))
     #expect(try Self.effects(Self.filter("wasm", config)).code == [ExtensionFilter(.wasm(plugin), failStrategy: .open)])
   }
 

@@ -115,6 +115,7 @@ extension ProxyDefaults {
     case .serverName(let name): headers.server = name
     case .serverHeader: headers.keepsServer = true
     case .generatesRequestID(let generates): headers.leavesOutRequestID = !generates
+    case .leavesOutDebug: headers.leavesOutDebug = true
     case .tellsPort: headers.tellsPort = true
     case .trustedHops(let hops): trustedProxies = hops
     case .clientCertificate(let mode): (gatewayClientCertificate, headers.clientCertificate) = (mode, mode)
@@ -157,7 +158,7 @@ extension ConnectionManager.Patches {
     case .tcpIdleTimeout(let limit): tcpIdleTimeout = limit
     case .preservesCase, .generatesRequestID, .keepsRequestID, .tellsPort, .trustedHops, .skipsForwardedFor, .clientCertificate,
       .tellsCertificate, .tellsCertificateChain, .idleTimeout, .streamIdleTimeout, .headTimeout, .proxyProtocol, .keepAlive,
-      .runsBuiltinFilters:
+      .leavesOutDebug, .runsBuiltinFilters:
       break
     }
   }

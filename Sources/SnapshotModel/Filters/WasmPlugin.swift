@@ -3,6 +3,7 @@ public struct WasmPlugin: Sendable, Hashable {
   public var module: ModuleSource
   /// `pluginName`, by which SDKs find the plug-in inside a module.
   public var rootID = ""
+  public var vmConfiguration: [UInt8] = []
   /// JSON, or empty.
   public var configuration: [UInt8] = []
   public var environment: [String: String] = [:]

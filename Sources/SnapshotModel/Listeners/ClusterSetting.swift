@@ -10,6 +10,11 @@ public enum ClusterSetting: Sendable, Hashable {
   case http2KeepAlive(HTTP2KeepAlive)
   case algorithm(LoadBalancerPolicy.Algorithm)
   case proxyProtocol(ProxyProtocolVersion)
+  case maxConnections(Int)
+  case maxPendingRequests(Int)
+  case maxRequests(Int)
+  case maxRetries(Int)
+  case retryBudget(ConnectionPoolPolicy.RetryBudget)
 
   /// An application is called in the protocol that its port declares.
   public var bearsOnApplications: Bool {
@@ -44,6 +49,11 @@ extension Cluster {
     case .http2KeepAlive(let pings): connectionPool.http2KeepAlive = pings
     case .algorithm(let algorithm): if discovery != .originalDestination { loadBalancer.algorithm = algorithm }
     case .proxyProtocol(let version): proxyProtocol = version
+    case .maxConnections(let count): connectionPool.maxConnections = count
+    case .maxPendingRequests(let count): connectionPool.maxPendingRequests = count
+    case .maxRequests(let count): connectionPool.maxRequests = count
+    case .maxRetries(let count): connectionPool.maxRetries = count
+    case .retryBudget(let budget): connectionPool.retryBudget = budget
     }
   }
 }

@@ -27,6 +27,7 @@ public enum ListenerSetting: Sendable, Hashable {
   case keepsRequestID
   case returnsRequestID
   case tellsPort
+  case leavesOutDebug
   case trustedHops(Int)
   case usesRemoteAddress
   case skipsForwardedFor

@@ -22,6 +22,7 @@ private struct ClusterMergePatch {
     {
       add(fields.message("transport_socket", Self.proxyProtocol).map { .proxyProtocol($0) })
     }
+    settings += fields.message("circuit_breakers") { $0.messages("thresholds", Self.thresholds).first } ?? []
     readProtocols(&fields, choosesHTTP2: true)
     _ = fields.message("typed_extension_protocol_options") { options in
       options.typedConfig("envoy.extensions.upstreams.http.v3.HttpProtocolOptions") { readOptions(&$0) }
@@ -66,6 +67,29 @@ private struct ClusterMergePatch {
     }
   }
 
+  private static func thresholds(_ fields: inout Fields) -> [ClusterSetting]? {
+    guard fields.envoyChoice("priority", ["DEFAULT", "HIGH"]) != "HIGH" else {
+      // As in Istio, no route has this priority.
+      fields.ignoreOthers()
+      return nil
+    }
+    // Zero stays unread and is reported: a pool cannot be closed altogether.
+    func limit(_ snake: String) -> Int? {
+      fields.peek(snake).number == 0 ? nil : fields.envoyInt(snake, in: 1...Int(UInt32.max))
+    }
+    let settings: [ClusterSetting?] = [
+      limit("max_connections").map { .maxConnections($0) }, limit("max_pending_requests").map { .maxPendingRequests($0) },
+      limit("max_requests").map { .maxRequests($0) }, limit("max_retries").map { .maxRetries($0) },
+      fields.message("retry_budget", retryBudget).map { .retryBudget($0) },
+    ]
+    return settings.compactMap { $0 }
+  }
+
+  private static func retryBudget(_ fields: inout Fields) -> ConnectionPoolPolicy.RetryBudget? {
+    let percent = fields.message("budget_percent") { $0.number("value", in: 0...100) ?? 0 }
+    return .init(percent: percent ?? 20, minConcurrency: fields.envoyInt("min_retry_concurrency") ?? 3)
+  }
+
   private static func keepAlive(_ fields: inout Fields) -> TCPKeepAlive? {
     TCPKeepAlive(
       time: fields.envoyInt("keepalive_time").map { .seconds($0) },
@@ -106,6 +130,12 @@ extension PatchTranslation {
         value.report.notEnforced(
           value.path, "an application is called by the protocol of its port; write appProtocol of its Service")
       }
+      if patch.operation == .merge, value.peek("circuit_breakers").exists {
+        value.report.warning(
+          value.path / value.spelling("circuit_breakers"),
+          "these thresholds hold here; Istio appends them to its own, which Envoy goes on using",
+          hint: "check the values, and write operation MERGE_AND_REPLACE_LIST")
+      }
       let spelling = read.keyFormat.map {
         $0 == .preserved ? ListenerSetting.preservesCase : .capitalisesRequests(to: patch.match)
       }
@@ -115,5 +145,6 @@ extension PatchTranslation {
       purpose: "[connections to services](listeners.md#clusters)", patch: "`CLUSTER`, `MERGE`",
       translated:
         "`connect_timeout`, `idle_timeout`, `max_connection_duration`, `max_requests_per_connection`, `tcp_keepalive`, `lb_policy`, "
-        + "`http2_protocol_options`, `use_downstream_protocol_config`, `header_key_format`, `ProxyProtocolUpstreamTransport`"))
+        + "`http2_protocol_options`, `use_downstream_protocol_config`, `header_key_format`, `ProxyProtocolUpstreamTransport`, "
+        + "`circuit_breakers.thresholds` with `retry_budget`"))
 }

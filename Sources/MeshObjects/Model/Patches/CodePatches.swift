@@ -134,6 +134,7 @@ extension Fields {
       return nil
     }
     var plugin = WasmPlugin(module: source)
+    plugin.vmConfiguration = Self.configuration(tree("configuration"))
     plugin.environment = variables[snake: "key_values"].textMap
     plugin.hostVariables = variables[snake: "host_env_keys"].texts
     return plugin

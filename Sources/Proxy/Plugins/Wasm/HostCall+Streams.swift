@@ -33,7 +33,7 @@ extension HostCall {
   private mutating func buffer() throws -> [UInt8] {
     let type = try choice(WasmBufferType.self)
     if let direction = type.direction { return try found(stream)[direction].held.body }
-    if type == .vmConfiguration { return [] }
+    if type == .vmConfiguration { return machine.plugin.vmConfiguration }
     if type == .callData { return machine.callData }
     return type == .pluginConfiguration ? machine.plugin.configuration : try found(machine.callResponse).body
   }

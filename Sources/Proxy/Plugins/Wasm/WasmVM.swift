@@ -78,7 +78,9 @@ final class WasmVM: FilterVM {
     for name in try guest.function("_initialize") != nil ? ["_initialize", "main"] : ["_start"] {
       if let function = try guest.function(name) { _ = try guest.call(function) }
     }
-    for (step, argument) in [(WasmCallback.contextCreate, 0), (.vmStart, 0), (.configure, plugin.configuration.count)] {
+    for (step, argument) in [
+      (WasmCallback.contextCreate, 0), (.vmStart, plugin.vmConfiguration.count), (.configure, plugin.configuration.count),
+    ] {
       guard let function = callbacks[step.rawValue] else { continue }
       if try guest.call(function, Self.rootContext, UInt32(argument)) == 0, step != .contextCreate {
         throw WasmError("\(step.exportName) returned false; check pluginConfig, pluginName and the node's log")
