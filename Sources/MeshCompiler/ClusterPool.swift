@@ -100,7 +100,7 @@ struct ClusterPool {
     let key = Key(
       service: entry.id, port: servicePort.number, subset: subset?.name, rule: rule?.name,
       clientLabels: usesClientLabels || rule?.usesClientLabels == true ? client.labels : nil,
-      backendTLS: backendTLS.tls(host: entry.service.host, portName: servicePort.name, by: client.gateway)
+      backendTLS: backendTLS.tls(of: entry.service, portName: servicePort.name, by: client.gateway)
         ?? credentials.tls(
           TrafficPolicyCompiler.blocks(rule, subset: subset, port: servicePort.number).tls, of: rule, client: client,
           entryNames: entry.subjectAltNames),
@@ -146,6 +146,13 @@ struct ClusterPool {
     var found = EndpointAddresses()
     for name in entry.resolvedNames { found.names[name] = names[name] }
     for address in entry.memberAddresses { found.members[address] = workloads.entries(at: address) }
+    guard case .entry = entry.source else { return found }
+    for name in entry.resolvedNames {
+      guard let named = catalog.byHost[name]?.lazy.map({ catalog.entries[$0] }).first(where: \.selectsWorkloads) else {
+        continue
+      }
+      found.services[name] = (named, workloads.members(of: named), endpointAddresses(of: named))
+    }
     return found
   }
 
@@ -185,6 +192,7 @@ struct ClusterPool {
     servicesIndexed += changes.indices.count
     for (id, entry) in updates where entry == nil && byService[id] != nil { departed.insert(id) }
     for service in changes.indices where service < catalog.entries.count { renumber(service) }
+    rebuild(naming(changes.entries.filter(\.selectsWorkloads).map(\.id)))
     return changes
   }
 
@@ -228,13 +236,18 @@ struct ClusterPool {
 
   /// Builds the clusters of services whose endpoints have changed.
   mutating func rebuild(_ services: Set<ServiceID>) {
-    for service in services {
+    for service in services.union(naming(services)) {
       members[service] = nil
       for index in byService[service] ?? [] {
         guard let old = inputs[index] else { continue }
         replace(index, with: input(old.key, old.entry, old.rule, old.client, service: old.service))
       }
     }
+  }
+
+  /// The services that have the names of these as endpoints.
+  private func naming(_ services: some Sequence<ServiceID>) -> Set<ServiceID> {
+    catalog.byResolvedName.isEmpty ? [] : Set(services.flatMap { catalog.byResolvedName[$0.host] ?? [] })
   }
 
   /// Clusters built or moved since the last call, sorted.

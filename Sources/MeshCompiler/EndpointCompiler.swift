@@ -8,6 +8,8 @@ struct EndpointAddresses: Sendable {
   var names: [String: [String]] = [:]
   /// Workloads whose applications listen on an address.
   var members: [String: [WorkloadStore.Entry]] = [:]
+  /// Names that are those of services of the mesh, which no name server outside knows.
+  var services: [String: (entry: ServiceCatalog.Entry, members: [WorkloadStore.Entry], addresses: EndpointAddresses)] = [:]
 }
 
 /// Endpoints of one service port: workloads × port, or the addresses of a ServiceEntry.
@@ -127,11 +129,18 @@ struct EndpointCompiler {
   }
 
   /// The endpoints at a written address: a workload of the mesh with the identity that is written, a Unix socket of the
-  /// caller's host, each address of a name, or the address itself.
+  /// caller's host, the endpoints of a service or the addresses of a name, or the address itself.
   func endpoints(
     at address: String, _ port: UInt16, of entry: ServiceCatalog.Entry, labels: [String: String], locality: Locality,
     weight: UInt32, serviceAccount: String = ""
   ) -> [Labelled] {
+    if let named = addresses.services[address.lowercased()],
+      let index = named.entry.service.ports.firstIndex(where: { $0.number == port })
+    {
+      let behind = EndpointCompiler(members: named.members, addresses: named.addresses, trustDomain: trustDomain)
+      let found = behind.endpoints(of: named.entry, port: index)
+      if !found.isEmpty { return found.map { Labelled(endpoint: $0.endpoint, labels: labels) } }
+    }
     let mode = EntryTLSMode(labels, serviceAccount: serviceAccount)
     if mode != .plain, let member = member(at: address, port) {
       // Without an identity that can be one, nothing may be sent.

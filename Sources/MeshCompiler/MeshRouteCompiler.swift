@@ -23,7 +23,7 @@ final class MeshRouteCompiler {
   private let compiler: RouteCompiler
 
   /// A host that is not in the registry is honoured on this port only.
-  private static let unregisteredPort: UInt16 = 80
+  private static let unregisteredPort = VirtualServiceIndex.Entry.ruledPort
 
   init(_ client: ClientScope, _ sources: RouteSources, catalog: ServiceCatalog) {
     self.catalog = catalog
@@ -95,10 +95,10 @@ final class MeshRouteCompiler {
   {
     for revised in hosts {
       var now = Dictionary(revised.service.map { compiled($0, &cache, &pool) } ?? []) { first, _ in first }
-      var ports = Set(now.keys).union(revised.ports ?? [])
+      // Rules give a service port 80, and take it away.
+      let ports = Set(now.keys).union(revised.ports ?? []).union([Self.unregisteredPort])
       for port in ports where now[port] == nil { cache.forget(revised.host, port: port) }
       if revised.service == nil || revised.isRenamed {
-        ports.insert(Self.unregisteredPort)
         if revised.service == nil, let entry = unregisteredRules(revised.host), !coversService(revised.host) {
           now[Self.unregisteredPort] = unregistered(revised.host, entry, &cache, &pool)
         } else {
@@ -156,7 +156,8 @@ final class MeshRouteCompiler {
     let target = catalog.entries[service.index].service
     let virtualService = virtualServices.value(covering: target.host)
     let domains = service.names
-    let seen = target.ports.filter { $0.protocol.isHTTP && isVisible(target, on: $0.number) }
+    let ports = virtualServices[target.host]?.ports(of: target) ?? target.ports
+    let seen = ports.filter { $0.protocol.isHTTP && isVisible(target, on: $0.number) }
     return seen.map { port in
       if let virtualHost = gatewayAPIHost(target, port.number, domains, &pool) { return (port.number, virtualHost) }
       let place = self.place(port.number)

@@ -113,6 +113,8 @@ extension ServiceCatalog.Entry {
     }
   }
 
+  var selectsWorkloads: Bool { if case .workloads = source { true } else { false } }
+
   /// Those that have to be looked up.
   private func names(_ addresses: [String]) -> [String] {
     if case .entry(let entry) = source, entry.resolution != .dns { return [] }

@@ -69,9 +69,13 @@ final class TCPRouteCompiler {
   {
     let visibleRules = VisibleVirtualServices(index: virtualServices, client: client, scope: scope)
     for revised in hosts {
+      // Rules give a service port 80, and take it away.
+      let ruled = VirtualServiceIndex.Entry.ruledPort
+      let hadRuled = cache.has(revised.host, port: ruled)
       var now: [UInt16: Port] = [:]
       if let service = revised.service { add(service, visibleRules, to: &now, &cache, &pool) }
-      for port in Set(now.keys).union(revised.ports ?? []) {
+      if client.egress != nil, hadRuled != (now[ruled] != nil) { return false }
+      for port in Set(now.keys).union(revised.ports ?? []).union(hadRuled ? [ruled] : []) {
         let service = now[port]?.services.first
         // The listener of an `egress` leads to the first service of its port, so there the order counts.
         if client.egress != nil, revised.isRenamed, service != nil || cache.has(revised.host, port: port) { return false }
@@ -95,7 +99,8 @@ final class TCPRouteCompiler {
     let target = catalog.entries[service.index].service
     let virtualService = visibleRules[target.host]
     let names = service.names
-    for port in target.ports where scope?.admits(target.host, namespace: target.namespace, port: port.number) ?? true {
+    for port in virtualService?.ports(of: target) ?? target.ports
+    where scope?.admits(target.host, namespace: target.namespace, port: port.number) ?? true {
       if let cached = gatewayAPIService(target, port, names, &pool) {
         ports[port.number, default: Port()].services.append(cached)
         continue

@@ -21,6 +21,11 @@ extension VirtualServiceIndex {
     let clientLabelKeys: Set<String>
     /// Whether some match asks who the client is.
     let dependsOnClient: Bool
+    /// Whether some match is for the mesh's calls to `ruledPort`.
+    private let matchesRuledPort: Bool
+
+    /// The one port on which rules take requests for a host that has no service there (Istio, VirtualService).
+    static let ruledPort: UInt16 = 80
 
     init(
       _ stored: StoredObject, _ service: VirtualService, http: [Rule], findings: [Finding], delegates: Set<ObjectKey>,
@@ -51,6 +56,15 @@ extension VirtualServiceIndex {
       }
       clientLabelKeys = keys
       dependsOnClient = asksNamespace || !keys.isEmpty
+      matchesRuledPort = http.lazy.flatMap(\.route.match).contains { match in
+        match.port == Self.ruledPort && (match.gateways.isEmpty || match.gateways.contains(GatewayName.mesh))
+      }
+    }
+
+    /// The ports of a service that these rules are for, with port 80 where they match it and the service has none.
+    func ports(of service: Service) -> [Service.Port] {
+      guard matchesRuledPort, !service.ports.contains(where: { $0.number == Self.ruledPort }) else { return service.ports }
+      return service.ports + [Service.Port(number: Self.ruledPort, name: "http", protocol: .http)]
     }
 
     /// The hosts that its rules lead to; none unless it is for the mesh.

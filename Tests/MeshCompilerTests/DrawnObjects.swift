@@ -110,6 +110,7 @@ struct DrawnObjects {
     let behind = one(of: [
       "resolution: STATIC\nendpoints: [{address: 10.9.0.1, labels: {version: v1}}]",
       "resolution: STATIC\nworkloadSelector: {labels: {app: s\(random.below(4))}}", "resolution: NONE",
+      "resolution: DNS\nendpoints: [{address: s\(random.below(4)).default.svc.cluster.local}]",
     ])
     return Fixture.object(
       "ServiceEntry", "e\(random.below(4))", namespace: namespace(),
@@ -137,7 +138,9 @@ struct DrawnObjects {
       "*.example.com", "*.default.svc.cluster.local", "unknown.org", "alias", "alias.default.svc.cluster.local",
     ])
     let gateways = one(of: ["[mesh]", "[mesh]", "[default/g0]", "[mesh, default/g1]"])
-    let source = one(of: ["uri: {prefix: /a\(random.below(3))}", "sourceLabels: {app: s0}", "sourceNamespace: other"])
+    let source = one(of: [
+      "uri: {prefix: /a\(random.below(3))}", "sourceLabels: {app: s0}", "sourceNamespace: other", "port: 80",
+    ])
     let delegate = isRare(4) ? "- delegate: {name: inner\(random.below(2)), namespace: \(namespace())}\n" : ""
     return Fixture.object(
       "VirtualService", name, namespace: namespace(),

@@ -62,11 +62,13 @@ class Site(Mesh):
             check=True, capture_output=True,
         )
         servers = [socketserver.ThreadingTCPServer((OUTSIDE, 5432), Greeter)]
-        for address, port in [(OUTSIDE, 80), (OUTSIDE, 443), (OUTSIDE, 8443), (OTHER, 80), (OTHER, 443), (OTHER, 3128)]:
+        self.bare = f"{self.directory}/bare.crt"
+        subprocess.run(["openssl", "req", "-x509", "-key", self.key, "-subj", "/CN=bare.test", "-out", self.bare], check=True)
+        for address, port in [(OUTSIDE, 80), (OUTSIDE, 443), (OUTSIDE, 8443), (OTHER, 80), (OTHER, 443), (OTHER, 3128), (OTHER, 8443)]:
             servers.append(server := ThreadingHTTPServer((address, port), Origin))
             if port in (443, 8443):
                 context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=self.certificate)
-                context.load_cert_chain(self.certificate, self.key)
+                context.load_cert_chain(self.bare if (address, port) == (OTHER, 8443) else self.certificate, self.key)
                 context.verify_mode = ssl.CERT_REQUIRED if port == 8443 else ssl.CERT_NONE
                 context.sni_callback = lambda connection, name, _: setattr(connection, "asked", name)
                 server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
@@ -169,6 +171,35 @@ def test_mutual_tls_is_originated_with_a_secret(site, curl):
                                             "trafficPolicy": {"tls": {"mode": "MUTUAL", "credentialName": "credential"}}})
     with site.applied(entry("news.test", {**HTTP, "targetPort": 8443}, resolution="DNS"), secret, rule):
         assert curl("http://news.test/") == f"{OUTSIDE}:8443 news.test"
+
+
+def test_a_backend_policy_originates_tls(site, curl):
+    ca = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ca"}, "data": {"ca.crt": Path(site.certificate).read_text()}}
+    policy = istio("BackendTLSPolicy", "tls", {
+        "targetRefs": [{"group": "networking.istio.io", "kind": "ServiceEntry", "name": "news.test", "sectionName": "http"}],
+        "validation": {"hostname": "news.test", "caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": "ca"}]},
+    }, "gateway.networking.k8s.io/v1")
+    with site.applied(entry("news.test", {**HTTP, "targetPort": 443}, HTTPS, resolution="DNS"), ca, policy):
+        assert curl("http://news.test/") == curl("https://news.test/") == f"{OUTSIDE}:443 news.test"
+
+
+def test_a_service_with_only_a_tls_port_takes_plain_requests(site, curl):
+    """By a ServiceEntry of its name, and by a route for port 80. The server's certificate has only a common name."""
+    host, ports = "bare.outer.svc.cluster.local", [{"port": 8443}]
+    endpoints = {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "bare", "namespace": "outer"},
+                 "subsets": [{"addresses": [{"ip": OTHER}], "ports": ports}]}
+    routes = istio("VirtualService", "bare", {"hosts": [host], "http": [{"match": [{"port": 80}], "route": to(host, 8443)}]})
+
+    def rule(name):
+        tls = {"mode": "MUTUAL", "sni": name, "caCertificates": site.bare, "clientCertificate": site.certificate, "privateKey": site.key}
+        return istio("DestinationRule", "tls", {"host": host, "trafficPolicy": {"tls": tls}})
+
+    with site.applied(istio("Service", "bare", {"ports": ports}, "v1", "outer"), endpoints):
+        for way in routes, entry(host, {**HTTP, "targetPort": 8443}, resolution="DNS"):
+            with site.applied(way, rule("bare.test")):
+                assert curl(f"http://{host}/") == f"{OTHER}:8443 bare.test"
+        with site.applied(routes, rule("other.test")):
+            assert curl(f"http://{host}/") == REFUSED
 
 
 def test_a_policy_holds_for_a_wildcard(site, curl):

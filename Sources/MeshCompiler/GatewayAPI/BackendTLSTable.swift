@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 
 extension GatewayAPI {
-  /// TLS towards Services by their BackendTLSPolicies.
+  /// TLS towards Services and ServiceEntries by their BackendTLSPolicies.
   struct BackendTLSTable {
     private var byPort: [String: UpstreamTLS] = [:]
     /// What Gateways show.
@@ -16,14 +16,20 @@ extension GatewayAPI {
           let key = "\(target.service).svc.\(domain)/\(target.portName ?? "")"
           if byPort[key] == nil { byPort[key] = policy.tls }
         }
+        for target in policy.entryTargets {
+          let key = "\(target.host)/\(policy.key.namespace)/\(target.portName ?? "")"
+          if byPort[key] == nil { byPort[key] = policy.tls }
+        }
       }
     }
 
     /// The policy of the port by its name, else that of the whole Service.
     ///
     /// - Parameter gateway: whose certificate is shown, where it has one.
-    func tls(host: String, portName: String, by gateway: ObjectKey?) -> UpstreamTLS? {
+    func tls(of service: Service, portName: String, by gateway: ObjectKey?) -> UpstreamTLS? {
       if byPort.isEmpty { return nil }
+      // ServiceEntries of several namespaces may have one host.
+      let host = service.origin == .serviceEntry ? "\(service.host)/\(service.namespace)" : service.host
       let tls = (portName.isEmpty ? nil : byPort["\(host)/\(portName)"]) ?? byPort["\(host)/"]
       guard let gateway, let certificate = certificates[gateway] else { return tls }
       return tls.map(certificate.shown)

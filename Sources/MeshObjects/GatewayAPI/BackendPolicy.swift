@@ -8,6 +8,8 @@ extension GatewayAPI {
     package var resolved = Condition.resolved
     /// Services, by fully qualified host, with the name of a port or nil for all.
     package let targets: [(service: String, portName: String?)]
+    /// The same for the hosts of ServiceEntries, which are of the policy's namespace.
+    package let entryTargets: [(host: String, portName: String?)]
     package let tls: UpstreamTLS
 
     /// Oldest first: of policies with the same target the first wins.
@@ -16,7 +18,13 @@ extension GatewayAPI {
       return objects.compactMap { stored in
         guard case .backendTLSPolicy(let written) = stored.object.spec else { return nil }
         let targets = written.targets.filter { $0.group.isEmpty && $0.kind == "Service" }
-        let names = targets.map { "\(stored.key.namespace)/\($0.name)/\($0.sectionName ?? "")" }
+        let entries = written.targets.filter(\.isServiceEntry)
+        let names = (targets + entries).map { "\($0.kind)/\(stored.key.namespace)/\($0.name)/\($0.sectionName ?? "")" }
+        let entryTargets = entries.flatMap { target -> [(host: String, portName: String?)] in
+          let key = ObjectKey(kind: .serviceEntry, namespace: stored.key.namespace, name: target.name)
+          guard case .serviceEntry(let entry)? = objects.first(where: { $0.key == key })?.object.spec else { return [] }
+          return entry.hosts.map { ($0.lowercased(), target.sectionName) }
+        }
         var authorities: [UInt8] = []
         var problem: ReferenceProblem?
         for reference in written.authorities {
@@ -28,7 +36,7 @@ extension GatewayAPI {
         let alternatives = written.alternativeNames.isEmpty ? [written.hostname] : written.alternativeNames
         var policy = BackendPolicy(
           key: stored.key,
-          targets: targets.map { ("\($0.name).\(stored.key.namespace)", $0.sectionName) },
+          targets: targets.map { ("\($0.name).\(stored.key.namespace)", $0.sectionName) }, entryTargets: entryTargets,
           tls: .simple(
             serverName: written.hostname, subjectAltNames: alternatives,
             // Without a single authority nothing can be verified, so every connection fails.
@@ -83,4 +91,8 @@ extension GatewayAPI {
         insecureSkipVerify: isInsecure, revocations: revocations)
     }
   }
+}
+
+extension GatewayAPI.ObjectReference {
+  fileprivate var isServiceEntry: Bool { group == "networking.istio.io" && kind == "ServiceEntry" }
 }

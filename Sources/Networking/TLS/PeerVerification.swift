@@ -76,6 +76,9 @@ extension PeerVerification {
       if case .names(let names) = session.expected, !names.contains(where: leaf.isFor) {
         throw .wrongHost(names.joined(separator: ", "))
       }
+      if case .nameOrCommonName(let name) = session.expected, !leaf.isFor(name), !leaf.isForByCommonName(name) {
+        throw .wrongHost(name)
+      }
       return .trusted
     case .clients(let rules):
       guard X509_verify_cert(context) == 1 else {
@@ -106,5 +109,10 @@ extension Certificate {
     if IPAddress(name) != nil { return X509_check_ip_asc(handle.pointer, name, 0) == 1 }
     let flags = UInt32(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
     return X509_check_host(handle.pointer, name, name.utf8.count, flags, nil) == 1
+  }
+
+  /// OpenSSL looks at the subject only where there are no DNS names.
+  fileprivate func isForByCommonName(_ name: String) -> Bool {
+    X509_check_host(handle.pointer, name, name.utf8.count, UInt32(X509_CHECK_FLAG_NO_WILDCARDS), nil) == 1
   }
 }

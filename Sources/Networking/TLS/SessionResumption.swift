@@ -56,6 +56,7 @@ extension TLSSession {
     let expected =
       switch expecting {
       case .names(let names): names
+      case .nameOrCommonName(let name): [name, "or CN"]
       case .members(let members): members.map(\.description).sorted()
       case .any: [String]()
       }

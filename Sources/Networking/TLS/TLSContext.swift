@@ -43,6 +43,8 @@ public enum ExpectedPeer: Sendable {
   case members(Set<SPIFFEID>)
   /// A server whose certificate holds one of these: DNS names (with wildcards as in RFC 6125), IP addresses, or URIs.
   case names([String])
+  /// A server with this name, which may be the common name of a certificate that has no DNS names (RFC 6125 6.4.4).
+  case nameOrCommonName(String)
 }
 
 /// The lowest or highest TLS version a side accepts.

@@ -74,7 +74,8 @@ public final class TLSSession {
     case (.system, .any), (.authorities, .any):
       guard let serverName else { throw .configuration("a client has to say which server it expects") }
       return .names([serverName])
-    case (.system, .members), (.authorities, .members), (.members, .names), (.reported, .names):
+    case (.system, .members), (.authorities, .members), (.members, .names), (.reported, .names), (.members, .nameOrCommonName),
+      (.reported, .nameOrCommonName):
       throw .configuration("the expected peer and the trusted authorities do not fit together")
     default: return expecting
     }

@@ -64,12 +64,16 @@ extension UpstreamTLS {
     }
   }
 
-  /// Names of which the server's certificate must hold one; empty when any will do.
-  func expectedNames(_ serverName: String) -> [String] {
+  /// The names of which the server's certificate must hold one.
+  func expectedPeer(_ serverName: String) -> ExpectedPeer {
     switch self {
-    case .simple(_, let names, _, let insecure, _), .mutual(_, let names, _, _, _, let insecure, _):
-      insecure ? [] : names.isEmpty ? [serverName] : names
-    default: []
+    case .simple(let written, let names, let authorities, let insecure, _),
+      .mutual(let written, let names, let authorities, _, _, let insecure, _):
+      if insecure { return .any }
+      if !names.isEmpty { return .names(names) }
+      // With `sni`, Istio checks no name at all, and so its tasks make certificates that have only a common name.
+      return written != nil && authorities != nil ? .nameOrCommonName(serverName) : .names([serverName])
+    default: return .any
     }
   }
 }
@@ -125,12 +129,11 @@ extension UpstreamConnector {
         try stream.offer(protocols: content.protocols)
         return stream
       case .origination(let serverName, let tls), .carried(_, let serverName, let tls):
-        let names = tls.expectedNames(serverName)
         guard let context = try state.tls.origination(tls, for: content)?.get() else {
           throw TLSError.configuration("no TLS settings for \(serverName)")
         }
         return try ByteStream(
-          socket, context, serverName: serverName, expecting: names.isEmpty ? .any : .names(names))
+          socket, context, serverName: serverName, expecting: tls.expectedPeer(serverName))
       }
     } catch {
       throw .tls(error.description)
