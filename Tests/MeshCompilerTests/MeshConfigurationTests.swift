@@ -60,7 +60,7 @@ import Testing
       "17 SPIFFE bundles; at most 16"
     ),
     ("defaultConfig: {proxyStatsMatcher: {inclusionRegexps: ['(']}}", "RE2"),
-    ("defaultConfig: {proxyStatsMatcher: {inclusionPrefix: [a]}}", "unknown field"),
+    ("defaultConfig: {proxyStatsMatcher: {inclusionPrefixs: [a]}}", "unknown field"),
   ])
   func `mistakes are errors that name the field`(mesh: String, expected: String) {
     let errors = findings(mesh).filter { $0.severity == .error }

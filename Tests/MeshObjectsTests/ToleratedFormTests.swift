@@ -37,6 +37,13 @@ import Testing
     if let warning { #expect(changeSet.findings.contains { $0.reason.contains(warning) }, "\(changeSet.findings)") }
   }
 
+  @Test(arguments: [("sidecarToTelemetrySessionAffinity: true", false), ("outboundTraficPolicy: {}", true)])
+  func `an unknown field of the mesh is refused only as a slip`(field: String, isRefused: Bool) {
+    let text = "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: '\(field)'}}"
+    let changeSet = Fixture.changeSet(text)
+    #expect(changeSet.hasErrors == isRefused && changeSet.findings.contains { $0.reason.contains("unknown field") })
+  }
+
   @Test func `a Secret's key without a value is empty`() {
     let changeSet = Fixture.changeSet("{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {a: null}}")
     #expect(!changeSet.hasErrors && changeSet.objects.count == 1, "\(changeSet.findings)")

@@ -30,7 +30,7 @@ struct Fields {
       report.error(path, "expected a mapping, found \(node.kind)", hint: LookAlike.hint(in: node))
       return nil
     }
-    var fields = Fields(report.takesSnakeCase ? entries.inCamelCase : entries, path: path, report: report)
+    var fields = Fields(report.isProtobufJSON ? entries.inCamelCase : entries, path: path, report: report)
     let value = T(&fields)
     fields.reportUnknown()
     report = fields.report
@@ -90,7 +90,13 @@ struct Fields {
       let hint =
         Self.dash(entry.key) ?? Spelling.nearest(to: entry.key, among: asked).map { "did you mean '\($0)'?" }
         ?? (asked.count <= 12 && !asked.isEmpty ? "known fields: \(asked.sorted().joined(separator: ", "))" : nil)
-      report.error(path / entry.key, "unknown field '\(entry.key.prefix(100))'", hint: hint)
+      let reason = "unknown field '\(entry.key.prefix(100))'"
+      // A slip is refused all the same: the field that was meant may restrict access.
+      if report.isProtobufJSON, slipAdvice(for: entry.key) == nil {
+        report.notEnforced(path / entry.key, "\(reason), which Istio ignores, too" + (hint.map { "; \($0)" } ?? ""))
+      } else {
+        report.error(path / entry.key, reason, hint: hint)
+      }
     }
   }
 

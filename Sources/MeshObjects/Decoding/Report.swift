@@ -9,8 +9,9 @@ struct Report {
   let isStored: Bool
   /// Of the regular expressions read so far, with those of earlier documents of the source.
   var patternInstructions = 0
-  /// The text is read by Protobuf's JSON mapping, in which `max_path_tag_length` is `maxPathTagLength`.
-  var takesSnakeCase = false
+  /// The text is read by Protobuf's JSON mapping, in which `max_path_tag_length` is `maxPathTagLength`, and Istio
+  /// passes over unknown fields.
+  var isProtobufJSON = false
 
   init(source: String, document: YAMLNode, isStored: Bool = false) {
     self.source = source

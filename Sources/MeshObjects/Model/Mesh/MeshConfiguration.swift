@@ -96,8 +96,8 @@ extension MeshConfiguration {
       report.error(path, "expected one document, found \(documents.count)")
       return nil
     }
-    report.takesSnakeCase = true
-    defer { report.takesSnakeCase = false }
+    report.isProtobufJSON = true
+    defer { report.isProtobufJSON = false }
     return Fields.decode(document, at: path, into: &report)
   }
 }
