@@ -46,6 +46,15 @@ import Testing
         "IstioOperator", "{meshConfig: {outboundTrafficPolicy: {mode: REGISTRY_ONY}}}", group: "install.istio.io/v1alpha1"),
       [.refused]
     ),
+    (object("HelmRelease", "{values: {meshConfig: {ca: {}}}}", group: "helm.toolkit.fluxcd.io/v2"), [.partly]),
+    (object("Application", "{source: {helm: {valuesObject: {meshConfig: {}}}}}", group: "argoproj.io/v1alpha1"), [.inForce]),
+    (object("WorkloadEntry", "{network: other}"), [.partly]),
+    (
+      object(
+        "Gateway",
+        "{servers: [{port: {number: 443, name: t, protocol: HTTPS}, hosts: ['*'], "
+          + "tls: {mode: SIMPLE, credentialName: c, minProtocolVersion: TLSV1_1}}]}"), [.partly]
+    ),
     ("name: values of a chart\n", []), (route("a", ", match: [{uri: {regex: '(a$'}}]"), [.refused]),
     (object("Namespace", "{}", name: "a", group: "v1").replacing("{name: a}", with: "\n  name: _"), []),
     (route("a") + "$patch: delete\n", [.notRendered]),
@@ -155,6 +164,17 @@ import Testing
     #expect(
       verdict(["a.yaml": inner + Self.gateway(class: "inner")]).steps.map(\.command)
         == ["mesh-node gateway add a-inner --for a -n default"])
+  }
+
+  @Test(arguments: [(80, true), (8080, false)])
+  func `a patch for the target port of Istio's gateway needs that port`(port: Int, isNeeded: Bool) {
+    let patch =
+      "{applyTo: LISTENER, match: {context: GATEWAY, listener: {portNumber: 8080}}, "
+      + "patch: {operation: MERGE, value: {per_connection_buffer_limit_bytes: 100000}}}"
+    let text =
+      Self.object("Gateway", "{servers: [{port: {number: \(port), name: a, protocol: HTTP}, hosts: ['*']}]}")
+      + Self.object("EnvoyFilter", "{configPatches: [\(patch)]}", group: "networking.istio.io/v1alpha3")
+    #expect(verdict(["a.yaml": text]).steps.contains { $0.reason.contains("--port 80:8080") } == isNeeded)
   }
 
   @Test func `an adopted class is judged as the mesh's own`() {

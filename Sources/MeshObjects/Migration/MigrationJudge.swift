@@ -104,7 +104,7 @@ struct MigrationJudge {
     for finding in findings where finding.code == Finding.Code.uninjectedNamespace {
       steps.note("\(object.key): \(finding.reason); \(finding.hint ?? "")", command: nil)
     }
-    let differences = [Finding.Code.notEnforced, Finding.Code.differentProxy]
+    let differences = [Finding.Code.notEnforced, Finding.Code.differentProxy, Finding.Code.droppedGuard]
     warnings += findings.count { $0.severity == .warning && !differences.contains($0.code) }
     if case .workloadGroup = object.spec { findings.removeAll { $0.isOfWholeObject } }
     let causes = findings.filter { differences.contains($0.code) } + further
@@ -163,16 +163,32 @@ struct MigrationJudge {
       let definition = GatewayAPI.Placement(gateway, key, in: index).definition(for: gateway.listeners)
       steps.note(
         "run a gateway for the Gateway \(key.namespace)/\(key.name)", definition, opening: gateway.listeners.map(\.port))
+    case .envoyFilter(let filter): noteTargetPorts(of: filter, key)
     case .workloadGroup:
       steps.note("register the workloads of the \(key)", command: "mesh-node run --group \(key.name) -n \(key.namespace) ...")
     case .configMap:
       if entry.isMovedMeshConfig {
-        steps.note("move spec.meshConfig of the IstioOperator to data.mesh of the \(MeshConfiguration.key)", command: nil)
+        steps.note("move meshConfig of the \(entry.kind) to data.mesh of the \(MeshConfiguration.key)", command: nil)
       }
       if let domain = MeshConfiguration.of(object)?.trustDomain, domain != "cluster.local" {
         steps.note("set \"trustDomain\": \"\(domain.prefix(253))\" in the cluster file", command: nil)
       }
     default: break
+    }
+  }
+
+  /// Istio's installer leads the ports 80 and 443 of a gateway to others, and patches name those.
+  private mutating func noteTargetPorts(of filter: EnvoyFilter, _ key: ObjectKey) {
+    let matches = filter.patches.filter { !$0.effects.isEmpty && $0.match.context == .gateway }.map(\.match)
+    let named = matches.flatMap { MatchedSettings([], where: $0).namedPorts }
+    for (port, target) in [(80, UInt16(8080)), (443, 8443)] where named.contains(target) {
+      let isWritten = index.all.contains { stored in
+        if case .gateway(let gateway) = stored.object.spec { gateway.servers.contains { $0.port == target } } else { false }
+      }
+      guard !isWritten else { continue }
+      steps.note(
+        "the \(key) holds only where port \(target) is open: add its gateway with --port \(port):\(target), "
+          + "or write \(port) in its match", command: nil)
     }
   }
 }

@@ -8,7 +8,7 @@ struct Repository {
     let namespace: String
     /// nil for a patch, and for a document that is no valid YAML.
     let changes: ChangeSet?
-    /// The `meshConfig` of an IstioOperator, as the ConfigMap that it has to be moved to.
+    /// The `meshConfig` of one of Istio's installers, as the ConfigMap that it has to be moved to.
     var isMovedMeshConfig = false
 
     var object: MeshObject? { changes?.objects.first }
@@ -41,12 +41,23 @@ struct Repository {
 
   private static func entry(_ document: WrittenDocument, namespace: String, isPatch: Bool) -> Entry? {
     guard let version = document.head("apiVersion"), let kind = document.head("kind") else { return nil }
-    let moved = kind == "IstioOperator" ? document.tree["spec"]["meshConfig"].node.flatMap(configMap) : nil
+    let moved = meshConfig(in: document.tree["spec"], of: kind).flatMap(configMap)
     let node = isPatch || document.tree["$patch"].exists ? nil : moved ?? document.tree.node
     return Entry(
       document: document, kind: kind, group: version.contains("/") ? String(version.prefix { $0 != "/" }) : "",
       namespace: document.tree["metadata"]["namespace"].text ?? namespace,
       changes: node.map { ChangeSet($0, source: document.file, defaultNamespace: namespace) }, isMovedMeshConfig: moved != nil)
+  }
+
+  private static func meshConfig(in spec: DocumentTree, of kind: String) -> YAMLNode? {
+    let holders: [DocumentTree] =
+      switch kind {
+      case "IstioOperator": [spec, spec["values"]]
+      case "HelmRelease": [spec["values"]]
+      case "Application": ([spec["source"]] + spec["sources"].items).map { $0["helm"]["valuesObject"] }
+      default: []
+      }
+    return holders.lazy.compactMap { $0["meshConfig"].node }.first
   }
 
   private static func configMap(of meshConfig: YAMLNode) -> YAMLNode? {

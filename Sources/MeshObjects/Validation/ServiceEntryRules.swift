@@ -22,7 +22,9 @@ enum ServiceEntryRules {
   static func check(_ entry: WorkloadEntry, into report: inout Report) {
     let address = entry.address
     if address.isEmpty {
-      report.warning(.spec / "address", "no address: workloads of the network '\(entry.network.prefix(80))' are not reached")
+      report.warning(
+        .spec / "address", "no address: workloads of the network '\(entry.network.prefix(80))' are not reached",
+        code: Finding.Code.differentProxy)
     } else if !address.hasPrefix("unix://") && !AddressForm.isAddress(address) && !NameForm.isHost(address) {
       report.error(.spec / "address", "'\(address.prefix(80))' is not a host name or IP address")
     }

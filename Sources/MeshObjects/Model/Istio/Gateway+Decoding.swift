@@ -181,7 +181,8 @@ extension Gateway.TLS: FieldDecodable {
       }
     }
     if minVersion == .tls10 || minVersion == .tls11 {
-      fields.report.warning(fields.path / "minProtocolVersion", "TLS below 1.2 is not served")
+      fields.report.warning(
+        fields.path / "minProtocolVersion", "TLS below 1.2 is not served", code: Finding.Code.differentProxy)
     }
   }
 
