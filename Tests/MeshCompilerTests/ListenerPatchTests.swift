@@ -60,6 +60,26 @@ import Testing
     #expect(pool.retryBudget == .init(percent: 12.5))
   }
 
+  @Test func `tls_params change the TLS of the selected server alone`() throws {
+    let servers = [443, 444].map {
+      "{port: {number: \($0), name: p\($0), protocol: HTTPS}, hosts: ['*'], "
+        + "tls: {mode: SIMPLE, serverCertificate: /c, privateKey: /k}}"
+    }
+    let parameters = "tls_maximum_protocol_version: TLSv1_2, cipher_suites: ['[A|B]'], ecdhCurves: [P-256]"
+    let patch = Self.filter(
+      "FILTER_CHAIN", "transport_socket: {name: tls, typed_config: {common_tls_context: {tls_params: {\(parameters)}}}}",
+      match: "context: GATEWAY, listener: {portNumber: 443}")
+    #expect(Fixture.changeSet(patch).findings.isEmpty)
+    let text =
+      patch + Fixture.object("Gateway", "a", spec: "selector: {app: web}\nservers: [\(servers.joined(separator: ", "))]")
+    let gateway = try Fixture.workload("web", isGateway: true)
+    let served = try Fixture.compile(text, [gateway]).snapshot.gateways.compactMap { listener -> ServerTLS? in
+      if case .https(let tls) = listener.role { tls } else { nil }
+    }
+    #expect(served.map(\.cipherSuites) == [["A", "B"], []] && served.map(\.curves) == [["P-256"], []])
+    #expect(served.map(\.maximum) == [.tls12, .tls13])
+  }
+
   @Test func `false and zero change nothing, as in Istio`() throws {
     #expect(try Self.settings(Self.manager("merge_slashes: false, xff_num_trusted_hops: 0, use_remote_address: false")).isEmpty)
   }

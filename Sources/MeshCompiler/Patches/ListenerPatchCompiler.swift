@@ -22,6 +22,9 @@ struct ListenerPatchCompiler {
       let record = store.entries[workloads[gateways[place].localWorkload].workload].record
       let patches = matched(index.patches(for: record, at: gateways[place]), of: workloads[gateways[place].localWorkload])
       gateways[place].settings = patches.settings(at: PatchSite(gateways[place]))
+      for case .tls(let parameters) in gateways[place].settings {
+        gateways[place].role = parameters.applied(to: gateways[place].role)
+      }
     }
   }
 

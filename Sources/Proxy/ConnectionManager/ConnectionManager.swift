@@ -158,7 +158,7 @@ extension ConnectionManager.Patches {
     case .tcpIdleTimeout(let limit): tcpIdleTimeout = limit
     case .preservesCase, .generatesRequestID, .keepsRequestID, .tellsPort, .trustedHops, .skipsForwardedFor, .clientCertificate,
       .tellsCertificate, .tellsCertificateChain, .idleTimeout, .streamIdleTimeout, .headTimeout, .proxyProtocol, .keepAlive,
-      .leavesOutDebug, .runsBuiltinFilters:
+      .tls, .leavesOutDebug, .runsBuiltinFilters:
       break
     }
   }

@@ -52,6 +52,7 @@ public enum ListenerSetting: Sendable, Hashable {
   case bufferBytes(Int)
   case proxyProtocol(isOptional: Bool)
   indirect case keepAlive(TCPKeepAlive)
+  indirect case tls(TLSParameters)
 
   // These add up.
   indirect case accessLog(RequestLog, ResponseCondition?)

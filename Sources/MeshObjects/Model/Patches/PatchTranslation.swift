@@ -11,7 +11,7 @@ struct PatchTranslation: Sendable {
   static let all: [PatchTranslation] = [
     .lua, .scriptMetadata, .wasm, .processor, .authorizer, .localLimit, .globalLimit, .routeHeaders, .headerMutation,
     .routeAction, .grpcWeb,
-    .connectionManager, .listener, .compressor, .gzip, .buffer, .clusterMerge, .router,
+    .connectionManager, .listener, .compressor, .gzip, .buffer, .clusterMerge, .router, .serverTLS,
     .addedCluster,
   ]
 
