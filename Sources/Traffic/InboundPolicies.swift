@@ -190,6 +190,13 @@ public final class InboundPolicies: Sendable {
     }
   }
 
+  /// Removes the headers into which tokens' claims are copied; false when the request has none.
+  public func removeClaimHeaders(from head: inout RequestHead) -> Bool {
+    guard let names = tokens?.ownFields, names.contains(where: { head.headers.value($0) != nil }) else { return false }
+    for name in names { head.headers.remove(name) }
+    return true
+  }
+
   /// Evaluates AUDIT and dry-run policies.
   ///
   /// - Parameter denial: nil for a call that the policies in force allow.

@@ -1,3 +1,4 @@
+import HTTPCodec
 import Testing
 
 /// Gateways of one port, each with policies of its own.
@@ -64,6 +65,34 @@ import Testing
     let request = "GET / HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer \(AdmissionTableTests.token)\r\n"
     #expect(try await Self.ask(text, [request]) == [200])
     #expect(try await Self.ask(text + byHeader, ["x/", request]) == [200, 403])
+  }
+
+  @Test(arguments: ["outputClaimToHeaders: [{header: x-who, claim: iss}]", "outputPayloadToHeader: x-who"], [false, true])
+  func `only a token's header chooses a route and its filters' settings`(output: String, isSetByScript: Bool) async throws {
+    typealias Mesh = PatchedMesh
+    let tokens = AdmissionTableTests.objects(of: .jwt, on: .gateway, isTCP: false)
+      .replacing("issuer: issuer,", with: "issuer: issuer, \(output),")
+    let routes = ConfiguredMesh.object(
+      "networking.istio.io/v1", "VirtualService", "who",
+      "hosts: [who.test], gateways: [front], http: [{name: admin, match: [{headers: {x-who: {regex: '.+'}}}], "
+        + "directResponse: {status: 201}}, {directResponse: {status: 200}}]")
+    func script(_ body: String) -> String { "'function envoy_on_request(h) \(body) end'" }
+    let usual = script(isSetByScript ? #"h:headers():replace("x-who", "script")"# : "")
+    let ofAdmin = script(#"h:respond({[":status"] = "202"})"#)
+    let filter = Mesh.filter(
+      Mesh.patch(
+        "HTTP_FILTER", "INSERT_FIRST", "context: GATEWAY",
+        "name: lua, typed_config: {\(Mesh.type("filters.http.lua.v3.Lua")), inline_code: \(usual)}"),
+      Mesh.patch(
+        "HTTP_ROUTE", "MERGE", "context: GATEWAY, routeConfiguration: {vhost: {route: {name: admin}}}",
+        "typed_per_filter_config: {lua: {\(Mesh.type("filters.http.lua.v3.LuaPerRoute")), source_code: {inline_string: \(ofAdmin)}}}"
+      ))
+    let statuses = try await Mesh.run(tokens + routes + filter, Origin.text("here")) { mesh in
+      ["x-who: admin", "Authorization: Bearer \(AdmissionTableTests.token)"].map {
+        mesh.response(to: Mesh.get("who.test", "/", $0))?.status
+      }
+    }
+    #expect(statuses == [200, 201])
   }
 
   @Test func `Istio's Gateway is not the Gateway API's of the same name`() async throws {

@@ -78,7 +78,7 @@ extension Exchange {
     let isPatched = table.isPatched[local].asClient
     guard isPatched || !table.byWorkload[local].isEmpty else { return nil }
     // The route tells which Gateway of a shared port is passed, and whether the body has to be translated first.
-    if isGateway || isPatched { routeAgain() }
+    if isGateway { GatewayRouting.routeForFilters(self) } else if isPatched { routeAgain() }
     let selected = adoptPatches().map(SelectedFilters.init) ?? clientFilters
     if let patches = selected.patches {
       if !patches.mayRunCode { return selected }

@@ -7,7 +7,7 @@ import SnapshotModel
 struct TokenAuthentication: Sendable {
   private let rules: [Rule]
   /// Fields that only the mesh itself may write.
-  private let ownFields: [HeaderName]
+  let ownFields: [HeaderName]
   private let demandsTokens: Bool
 
   private struct Rule: Sendable {

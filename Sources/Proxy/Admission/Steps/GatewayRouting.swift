@@ -4,7 +4,7 @@ import Traffic
 /// The rules for routing a request whose admission has begun. Gateways that share a port have policies and filters of their own, and the
 /// route says whose apply: a second routing must not lead past them.
 ///
-/// The route is chosen before authorizers change the request. It is chosen again after a token was verified, and after a filter or an
+/// The route is chosen before authorizers change the request. It is chosen again after the JWT step, and after a filter or an
 /// authorizer with `clearRouteCache` has changed the head.
 enum GatewayRouting {
   private static let bypass = Admission.Refusal(.accessDenied(policy: nil))
@@ -22,11 +22,20 @@ enum GatewayRouting {
     return exchange.policies(atGateway: gateway)
   }
 
+  /// Routes a request for its filters. Some run before the JWT step, with the settings of this route: a client must not choose it by
+  /// a header that only a token may set.
+  static func routeForFilters(_ exchange: Exchange) {
+    guard let gateway = exchange.caller.gateway(in: exchange.state) else { return }
+    repeat {
+      exchange.routeAgain()
+    } while exchange.policies(atGateway: gateway)?.removeClaimHeaders(from: &exchange.head) == true
+  }
+
   static func routeByClaims(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     guard case .gateway(let gateway) = pipeline.point.kind, let exchange = request.routedRequest else { return .passed }
     // Claims that were copied into headers may match a route of another Gateway.
     guard exchange.policies(at: gateway, on: nil) === pipeline.policies else { return .refused(bypass) }
-    if pipeline.filters != nil { return pipeline.gateway.claims == nil ? .passed : StepResult(routeAgain(exchange, pipeline)) }
+    if pipeline.filters != nil { return StepResult(routeAgain(exchange, pipeline)) }
     exchange.routeAgain()
     return exchange.policies(atGateway: gateway) === pipeline.policies ? .passed : .refused(bypass)
   }
