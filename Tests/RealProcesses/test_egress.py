@@ -275,6 +275,14 @@ def test_a_gateway_originates_tls(site, curl, egress_gateway, host, resolution):
         assert curl("http://a.cloud.test/") == f"{OUTSIDE}:443 a.cloud.test out"
 
 
+@pytest.mark.parametrize("resolution", ["NONE", "DYNAMIC_DNS"])
+def test_a_gateway_calls_no_host_outside_the_wildcard(site, egress_gateway, resolution):
+    routes = istio("VirtualService", "out", {"hosts": ["*"], "gateways": ["out"], "http": [{"route": to("*.cloud.test", 80)}]})
+    with site.applied(entry("*.cloud.test", HTTP, resolution=resolution), way_out("*", HTTP), routes):
+        answers = [site.captured("-H", f"host: {host}", f"http://{egress_gateway}/") for host in ("a.cloud.test", "news.test", OTHER)]
+        assert answers == [f"{OUTSIDE}:80", REFUSED, REFUSED]
+
+
 @pytest.mark.parametrize("server, address", [("*.cloud.test", OUTSIDE), ("www.test", OTHER)])
 def test_tls_to_a_wildcard_passes_through_a_gateway(site, curl, egress_gateway, server, address):
     host = "*.cloud.test"

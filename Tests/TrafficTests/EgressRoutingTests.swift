@@ -76,6 +76,16 @@ import Testing
     #expect(original.host == wanted && original.port == 443)
   }
 
+  @Test(arguments: [("*.wiki.test", false), ("*.wiki.test", true), ("*.cloud.test", true)])
+  func `an authority leads nowhere outside the wildcard`(host: String, isAtGateway: Bool) throws {
+    let cluster = try #require(try snapshot().clusters.first { $0.host == host })
+    let within = ["en", "EN"].map { "\($0)\(host.dropFirst())" } + ["en\(host.dropFirst())."]
+    let called = (within + ["127.0.0.50", "[::1]", "other.test"]).map {
+      OriginalDestination(host: $0, port: 80, in: cluster, isAtGateway: isAtGateway).host
+    }
+    #expect(called == within + ["", "", ""])
+  }
+
   @Test(arguments: [
     ("other.test", 443, "REGISTRY_ONLY", true), ("other.test", 443, "ALLOW_ANY", false),
     ("a.cloud.test", 443, "REGISTRY_ONLY", false),

@@ -78,11 +78,13 @@ extension Exchange {
   /// To the request's own host and port (`PassthroughCluster`), in the client's protocol.
   func connectOriginal(_ cluster: Cluster) {
     let asked = caller.destination
-    let isByAuthority = asked == nil || caller.routesByAuthority && cluster.resolvesRequestedName
+    let isByAuthority = asked == nil || cluster.resolvesRequestedName
     var host = isByAuthority ? head.headers.text(head.host) : String(decoding: asked?.host ?? [], as: UTF8.self)
     if let address = routing.address { host = address.description }
     if cluster.service == nil { host = state.outsideHost(host, seenBy: peers.sourceLocal) }
-    let port = OriginalDestination(host: host, port: asked?.port ?? head.port ?? 80, in: cluster, isAtGateway: isGateway).port
+    let called = OriginalDestination(host: host, port: asked?.port ?? head.port ?? 80, in: cluster, isAtGateway: isGateway)
+    guard !called.host.isEmpty else { return attemptFailed(UpstreamFailure(.connect(.dns), isSent: false)) }
+    let port = called.port
     let name = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
     guard admit(toEgress: name, port, of: routing.cluster) else { return }
     let isNamed = caller.routesByAuthority || routing.address != nil
