@@ -10,8 +10,9 @@ typedef struct lua_State lua_State;
 typedef int (*lua_CFunction)(lua_State *);
 typedef void *(*lua_Alloc)(void *, void *, size_t, size_t);
 enum { LUA_REGISTRYINDEX = -10000, LUA_MASKCOUNT = 8 };
-// Instructions between two looks at the budget.
-enum { HOOK_INTERVAL = 200 };
+// Instructions between two looks at the budget. One instruction can be a call that takes milliseconds: collectgarbage, table.sort,
+// string.rep. That needs much memory or shows in an overlong slice, and only then a script pays for the short interval.
+enum { HOOK_INTERVAL = 200, SHORT_HOOK_INTERVAL = 10, LARGE_STATE_BYTES = 1 << 20 };
 // Of a host function: a name and a value for each header of a call.
 enum { ARGUMENTS_MAX = 512 };
 // Memory is taken from the share of all states in such steps, the first of which is free.
@@ -68,6 +69,7 @@ struct clua_state {
   block blocks;
   size_t memory, steps;
   int64_t instructions, slice_end;
+  int hook_interval;
   clua_strings arguments;
   bool has_entry;
   // NULL between calls.
@@ -130,6 +132,18 @@ static const char *reserve(clua_state *state, size_t memory) {
   return NULL;
 }
 
+static void check_budget(lua_State *lua, void *event);
+
+static void set_hook(clua_state *state, int interval) {
+  state->hook_interval = interval;
+  lua_sethook(state->lua, check_budget, LUA_MASKCOUNT, interval);
+}
+
+// For the rest of the call. Setting the hook starts its count anew, so it is done once.
+static void watch_closely(clua_state *state) {
+  if (state->thread && state->hook_interval != SHORT_HOOK_INTERVAL) set_hook(state, SHORT_HOOK_INTERVAL);
+}
+
 static void *refuse(clua_state *state, const char *limit) {
   if (state->thread) clua_abandon(&state->run, limit);
   return NULL;
@@ -142,6 +156,7 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   size_t bytes_before = old ? old_size + sizeof(block) : 0, bytes = size ? size + sizeof(block) : 0;
   const char *limit = reserve(state, state->memory - bytes_before + bytes);
   if (limit) return refuse(state, limit);
+  if (state->memory > LARGE_STATE_BYTES) watch_closely(state);
   if (size) {
     after = state->heap.resize(state->heap.context, before, bytes_before, bytes);
     if (!after) return refuse(state, "the node has no memory left for the script");
@@ -160,9 +175,11 @@ static void check_budget(lua_State *lua, void *event) {
   (void)event;
   clua_state *state = state_of(lua);
   leave_library(state);
-  state->instructions -= HOOK_INTERVAL;
+  state->instructions -= state->hook_interval;
   if (state->instructions < 0) clua_abandon(&state->run, "the script exceeded its instruction limit");
-  if (now() > state->slice_end) {
+  int64_t overrun = now() - state->slice_end;
+  if (overrun > 0) {
+    if (overrun > state->limits.slice_nanoseconds) watch_closely(state);
     note_progress(state->thread, 0);
     if (!state->may_go_on(state->context)) clua_abandon(&state->run, CLUA_TIME_LIMIT);
     state->slice_end = now() + state->limits.slice_nanoseconds;
@@ -239,7 +256,7 @@ void clua_free(clua_state *state) {
 
 static const char *run(clua_state *state) {
   lua_settop(state->lua, 0);
-  lua_sethook(state->lua, check_budget, LUA_MASKCOUNT, HOOK_INTERVAL);
+  set_hook(state, state->memory > LARGE_STATE_BYTES ? SHORT_HOOK_INTERVAL : HOOK_INTERVAL);
   if (lua_cpcall(state->lua, state->has_entry ? call_entry : load_entry, NULL) == 0) return NULL;
   const char *message = lua_tolstring(state->lua, -1, NULL);
   return message ? message : "the script failed";
