@@ -11,6 +11,14 @@ import Testing
     Origin.serving { HTTPResponse(status: 200, headers: [HTTPField("server", "app")], body: $0.serialized() ?? []) }
   }
 
+  private static func sometimesSilent() -> Origin {
+    Origin { _, wire in
+      while case let head = wire.receive(until: "\r\n\r\n"), !head.isEmpty {
+        if !head.contains("/silent") { wire.send("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok") }
+      }
+    }
+  }
+
   private static func text(_ response: HTTPResponse?) -> String { String(decoding: response?.body ?? [], as: UTF8.self) }
 
   @Test func `raised limits of heads hold at the matched port, and on the way to another node`() async throws {
@@ -111,18 +119,47 @@ import Testing
   @Test func `an HTTP/2 stream and its connection end by their own idle timeouts`() async throws {
     let filter = Mesh.filter(
       Mesh.manager("stream_idle_timeout: 0.05s"), Mesh.manager("common_http_protocol_options: {idle_timeout: 0.5s}", port: 81))
-    let origin = Origin { _, wire in
-      while case let head = wire.receive(until: "\r\n\r\n"), !head.isEmpty {
-        if !head.contains("/silent") { wire.send("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok") }
-      }
-    }
-    let (silent, isEnded) = try await Mesh.run(filter, origin) { mesh in
+    let (silent, isEnded) = try await Mesh.run(filter, Self.sometimesSilent()) { mesh in
       let silent = HTTP2Peer.client(port: mesh.gateways[80] ?? 0).request(Mesh.get("near", "/silent")).body
       let peer = HTTP2Peer.client(port: mesh.gateways[81] ?? 0)
       _ = peer.request(Mesh.get("near"))
       return (String(decoding: silent, as: UTF8.self), peer.pump { $0.goAway != nil })
     }
     #expect(silent == "stream timeout" && isEnded)
+  }
+
+  @Test func `a client of the proxy has the idle timeouts of the port that it calls`() async throws {
+    let filter = Mesh.filter(
+      Mesh.manager("stream_idle_timeout: 0.05s, common_http_protocol_options: {idle_timeout: 0.05s}", "SIDECAR_OUTBOUND"))
+    let (status, body, isEnded) = try await Mesh.run(filter, Self.sometimesSilent()) { mesh in
+      let port = mesh.outbound["client"] ?? 0
+      let status = mesh.response(ofClientTo: Mesh.get("near", "/silent"))?.status
+      let body = HTTP2Peer.client(port: port).request(Mesh.get("near", "/silent")).body
+      let wire = Wire.connect(port: port)
+      wire.send(Mesh.get("near"))
+      _ = wire.receive(until: "\r\n\r\nok")
+      return (status, String(decoding: body, as: UTF8.self), wire.hasBytes(within: 10_000))
+    }
+    #expect(status == 504 && body == "stream timeout" && isEnded)
+  }
+
+  @Test(arguments: Mesh.hosts) func `a workload finds the client whether or not the gateway appends`(host: String) async throws
+  {
+    let text =
+      "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, "
+      + "data: {mesh: 'defaultConfig: {gatewayTopology: {numTrustedProxies: 1}}'}}\n---\n"
+      + ConfiguredMesh.policy(
+        "one", "selector: {matchLabels: {app: \(host)}}, rules: [{from: [{source: {remoteIpBlocks: [10.1.1.1]}}]}]")
+    let said = ["10.1.1.1", "192.0.2.7, 10.1.1.1", "10.1.1.1, 192.0.2.7", "10.1.1.1\r\nx-forwarded-for: 192.0.2.7"]
+    let statuses = try await Mesh.run(text + Mesh.filter(Mesh.manager("skip_xff_append: true")), Self.echo()) { mesh in
+      [80, 81].map { port in
+        said.map {
+          mesh.response(at: port, to: Mesh.get(host, "/", "x-forwarded-for: \($0)", "x-envoy-external-address: 10.1.1.1"))?
+            .status
+        }
+      }
+    }
+    #expect(statuses == [[200, 200, 403, 403], [200, 200, 403, 403]])
   }
 
   @Test func `the PROXY protocol is required or optional by port`() async throws {

@@ -9,6 +9,9 @@ struct ListenerPatchCompiler {
   var meshHop: MeshHopSettings {
     var hop = MeshHopSettings()
     for entry in index.entries { for setting in Self.settings(of: entry.patch) { hop.include(setting) } }
+    hop.gatewaySkipsForwardedFor = index.entries.contains {
+      $0.patch.match.holds(in: .gateway) && Self.settings(of: $0.patch).contains(.skipsForwardedFor)
+    }
     return hop
   }
 

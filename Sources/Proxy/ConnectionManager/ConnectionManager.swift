@@ -48,6 +48,8 @@ final class ConnectionManager: Sendable {
   let skipsForwardedFor: Bool
   /// Entries of `x-forwarded-for` that stand behind the client's address; nil where no proxy is trusted.
   let forwardedHops: Int?
+  /// The gateway's entry among those may be missing.
+  let mayLackGatewayEntry: Bool
   let patches: Patches
   let isPatched: Bool
   /// Where `patches.logs` begin in `ScopedLogs.added`.
@@ -83,6 +85,7 @@ final class ConnectionManager: Sendable {
     (streamIdleTimeout, headTimeout) = (streamIdle, head)
     (self.keepsRequestID, self.skipsForwardedFor) = (keepsRequestID, skipsForwardedFor)
     forwardedHops = defaults.trustedProxies.flatMap { $0 > 0 ? $0 - (skipsForwardedFor ? 1 : 0) : nil }
+    mayLackGatewayEntry = parsed?.gatewaySkipsForwardedFor == true
   }
 
   /// A connection on which nothing has been sent yet is idle, too.

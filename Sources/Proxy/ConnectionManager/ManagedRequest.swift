@@ -55,7 +55,12 @@ final class ManagedRequest: TimerHandler {
     if let target = exchange.peers.inbound {
       exchange.manager = table.manager(at: target, isTLS: exchange.caller.isTLS)
     } else if !exchange.isGateway, let local = exchange.peers.sourceLocal {
-      exchange.manager = table.manager(from: local, toPort: exchange.routeContext.port)
+      let port = exchange.routeContext.port
+      exchange.manager = table.manager(from: local, toPort: port)
+      if exchange.caller.destination == nil, exchange.caller.lastCalledPort != port {
+        exchange.caller.lastCalledPort = port
+        exchange.client?.takeTimeouts(of: exchange.manager)
+      }
     }
     let manager = exchange.manager
     if manager.isPatched { exchange.managed = ManagedRequest(exchange) }

@@ -77,6 +77,12 @@ final class ManagerTable: Sendable {
 
   func manager(from local: Int, toPort port: UInt16) -> ConnectionManager { workloads[local].outbound[port] }
 
+  /// A connection whose requests name their own ports has the timeouts of the last one.
+  func manager(ofLastCallBy caller: DownstreamConnectionInfo) -> ConnectionManager? {
+    guard let port = caller.lastCalledPort, workloads.indices.contains(caller.port.localWorkload) else { return nil }
+    return manager(from: caller.port.localWorkload, toPort: port)
+  }
+
   /// Nil where the connection's listener or workload is gone.
   func manager(of caller: DownstreamConnectionInfo, in state: ServingState) -> ConnectionManager? {
     if caller.port.isGateway { return caller.gateway(in: state).map { gateways[$0] } }

@@ -36,6 +36,8 @@ protocol Downstream: AnyObject {
 
   /// Something moved: the stream idle timeout starts anew.
   func touch()
+  /// The request has called another port than the one before it.
+  func takeTimeouts(of manager: ConnectionManager)
   /// The exchange is over and its answer whole. `keepAlive` is false when the connection cannot serve another.
   func exchangeEnded(keepAlive: Bool)
   /// Ends an answer under way: what was written of it goes out, and it is seen as cut, never as complete.

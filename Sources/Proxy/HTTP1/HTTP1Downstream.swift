@@ -420,7 +420,13 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     manager = state.manager(of: caller)
     let options = state.requestOptions(at: caller.port, by: manager)
     if options != parser.options { parser = RequestParser(options: options) }
+    manager = state.managers?.manager(ofLastCallBy: caller) ?? manager
     exchange?.adoptIfIdle(state)
+  }
+
+  func takeTimeouts(of manager: ConnectionManager) {
+    self.manager = manager
+    touch()
   }
 
   /// The listener goes. A request that is on its way already is answered as the connection's last; an idle connection is

@@ -157,6 +157,8 @@ final class HTTP2Downstream: Downstream {
     connection.watchForIdleStreams()
   }
 
+  func takeTimeouts(of manager: ConnectionManager) { connection.takeTimeouts(of: manager) }
+
   /// The end of the stream follows what was written; if the request is not complete by then, the session says that the
   /// rest is not wanted.
   func exchangeEnded(keepAlive: Bool) { flush() }

@@ -16,6 +16,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   /// Requests to be used again.
   private var spare: [HTTP2Downstream] = []
   private var timer = TimerToken.none
+  private var timerAt = Instant.distantFuture
   private var idleSince: Instant
 
   init(from caller: DownstreamConnectionInfo, worker: Worker) {
@@ -58,6 +59,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     manager = state.manager(of: caller)
     // A session keeps the limits that it began with, so the client has to connect anew.
     if session.limits != manager.http2Limits(isMesh: caller.port.isMeshInbound) { drain() }
+    manager = state.managers?.manager(ofLastCallBy: caller) ?? manager
     for request in requests { request.exchange.adoptIfIdle(state) }
     for request in spare { request.exchange.adoptIfIdle(state) }
     // Its workload has left this node: the caller learns so at once, and not by its next request.
@@ -123,7 +125,17 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   func watchForIdleStreams() {
     guard timer == .none || isWatchingIdleConnection else { return }
     isWatchingIdleConnection = false
-    schedule(manager.streamIdleTimeout ?? worker.state.options.stalledTimeout)
+    schedule(streamLimit(of: manager))
+  }
+
+  func takeTimeouts(of manager: ConnectionManager) {
+    self.manager = manager
+    let limit = streamLimit(of: manager)
+    if worker.loop.now + limit < timerAt { schedule(limit) }
+  }
+
+  private func streamLimit(of manager: ConnectionManager) -> Duration {
+    manager.streamIdleTimeout ?? worker.state.options.stalledTimeout
   }
 
   private var isWatchingIdleConnection = true
@@ -131,17 +143,17 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private func schedule(_ delay: Duration) {
     if timer != .none { worker.loop.cancel(timer) }
     timer = worker.loop.schedule(after: delay, self)
+    timerAt = worker.loop.now + delay
   }
 
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
     if requests.isEmpty { return endIfIdle() }
-    let limit = manager.streamIdleTimeout ?? worker.state.options.stalledTimeout
     let now = worker.loop.now
-    var next = limit
+    var next = streamLimit(of: manager)
     for request in requests {
-      let rest = request.movedAt + limit - now
+      let rest = request.movedAt + streamLimit(of: request.exchange.manager) - now
       if rest <= .zero { giveUp(request) } else { next = min(next, rest) }
     }
     isWatchingIdleConnection = false
@@ -153,7 +165,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     if request.exchange.phase == .idle {
       // All is answered, and the client does not take it.
       request.abort()
-    } else if manager.streamIdleTimeout != nil || request.isFull {
+    } else if request.exchange.manager.streamIdleTimeout != nil || request.isFull {
       request.exchange.streamIdle()
     }
   }

@@ -59,6 +59,8 @@ final class DownstreamConnectionInfo {
 
   /// Only where its manager limits its requests or its age.
   var use: ConnectionUse?
+  /// Of a connection whose requests name their own ports, where patches bear on this node.
+  var lastCalledPort: UInt16?
 
   private var madeCache: DownstreamCache?
 

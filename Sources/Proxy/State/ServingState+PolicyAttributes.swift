@@ -103,10 +103,14 @@ extension ServingState {
 
   /// The client's address as the proxies in front of the mesh's gateway tell it; nil where none is trusted or none says.
   func forwardedClient(_ head: RequestHead, by manager: ConnectionManager) -> IPAddress? {
-    guard let hops = manager.forwardedHops, let value = head.headers.value(.forwardedFor) else {
-      return nil
-    }
-    // The gateway's own entry, its peer's address, stands last.
-    return ForwardedAddress.client(head.headers.copy(value), trusting: hops).flatMap { IPAddress($0)?.unmapped }
+    guard let hops = manager.forwardedHops, head.headers.contains(.forwardedFor) else { return nil }
+    // A proxy may append its entry as a further line. The gateway's own entry, its peer's address, stands last.
+    let field = head.headers.joined(.forwardedFor)
+    func entry(_ hops: Int) -> IPAddress? { ForwardedAddress.client(field, trusting: hops).flatMap { IPAddress($0)?.unmapped } }
+    let client = entry(hops)
+    guard manager.mayLackGatewayEntry, hops > 0 else { return client }
+    // Without the gateway's entry, the client may have written this one. So it counts only where the gateway has found the same.
+    let found = Names.externalAddress.flatMap { IPAddress(String(decoding: head.headers.joined($0), as: UTF8.self)) }
+    return client != nil && client == found ? client : entry(hops - 1)
   }
 }

@@ -68,6 +68,8 @@ public struct MeshHopSettings: Sendable, Hashable {
   public var headBytes = 0
   public var headerCount = 0
   public var preservesCase = false
+  /// Some gateway adds no entry to `x-forwarded-for`.
+  public var gatewaySkipsForwardedFor = false
 
   public init() {}
 
