@@ -10,6 +10,10 @@ struct NameCompiler {
   /// Hosts that have got or lost a virtual address.
   var changedHosts: Set<String> = []
 
+  mutating func mark(_ host: String, asOfGateway isOfGateway: Bool) {
+    if isOfGateway != names.gatewayHosts.contains(host) { names.gatewayHosts.formSymmetricDifference([host]) }
+  }
+
   mutating func update(
     _ catalog: ServiceCatalog, _ workloads: WorkloadStore, _ objects: ConfigStore, allocated: [String: String], domain: String
   ) {

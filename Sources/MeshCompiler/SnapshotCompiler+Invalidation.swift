@@ -13,6 +13,11 @@ extension SnapshotCompiler {
         entry = DefaultGatewayService.entry(&objects, pool.workloads, domain: settings.domain)
       }
       definitions.imply(name, as: entry)
+      dns.mark(
+        "\(name.name).\(name.namespace).svc.\(settings.domain)",
+        asOfGateway: workloads.contains {
+          $0.record.isGateway && GatewayLabels.isNamed($0.record.labels) && $0.record.labels[GatewayLabels.gatewayName] != nil
+        })
     }
     changedServiceNames = []
   }
@@ -107,7 +112,8 @@ extension SnapshotCompiler {
     var found: Set<ObjectKey> = []
     for (key, placement) in gatewayAPI?.placements ?? [:] {
       let isRemembered = placement.ownHosts(domain: settings.domain).contains {
-        definitions.allocated[$0] != nil && pool.catalog.byHost[$0] == nil
+        definitions.allocated[$0] != nil && definitions.allocated[MeshNames.gatewayMark + $0] != nil
+          && pool.catalog.byHost[$0] == nil
       }
       let labelled = pool.workloads.indices(in: key.namespace, selector: [GatewayLabels.gatewayName: key.name])
       let isRunning = labelled.contains {

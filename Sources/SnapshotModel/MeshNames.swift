@@ -6,6 +6,8 @@ public struct MeshNames: Sendable {
   public var services: [String: NamedService] = [:]
   /// Virtual addresses in the mesh's domain whose host is no service: of services whose workloads have all gone, and of instances.
   public var unclaimed: [String: String] = [:]
+  /// The hosts of services behind which a Gateway's own gateway runs.
+  public var gatewayHosts: Set<String> = []
   /// By index into `MeshSnapshot.tcp`.
   public var clients: [Int: Client] = [:]
 
@@ -24,6 +26,13 @@ public struct MeshNames: Sendable {
 
   /// `ServiceInstance.addressHost` of all instances.
   public var instanceHosts: [String] { services.values.flatMap { $0.instances?.value.all.compactMap(\.addressHost) ?? [] } }
+
+  /// The table of addresses is all that outlives a workload. An entry with this prefix says that the rest of its host was one of
+  /// `gatewayHosts`; its address is not used.
+  public static let gatewayMark = "_gateway."
+
+  /// The hosts of `unclaimed` that are left of a Gateway's own gateways.
+  public var absentGatewayHosts: Set<String> { Set(unclaimed.keys.filter { unclaimed[Self.gatewayMark + $0] != nil }) }
 
   public func unclaimedHost(at address: [UInt8]) -> String? {
     guard address.count == 4, address[0] == 240, let text = AddressForm.text(of: address) else { return nil }

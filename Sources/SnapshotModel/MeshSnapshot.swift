@@ -101,7 +101,7 @@ extension MeshSnapshot {
   /// Hosts of services and of their instances that wait for a virtual address.
   public var hostsAwaitingAddress: [String] {
     addressless.map { services[$0] }.filter(\.awaitsAddress).map(\.host)
-      + names.instanceHosts.filter { names.unclaimed[$0] == nil }
+      + (names.instanceHosts + names.gatewayHosts.map { MeshNames.gatewayMark + $0 }).filter { names.unclaimed[$0] == nil }
   }
 
   /// Where a service of another snapshot stands in this one; nil when it is gone.

@@ -9,14 +9,17 @@ import Testing
 @Suite struct AbsentNamesTests {
   private static let host = "db.default.svc.cluster.local"
 
-  private static func snapshot(_ objects: String = "") throws -> MeshSnapshot {
+  private static func snapshot(_ objects: String = "", addresses: [String] = [host], workloads: [WorkloadRecord] = []) throws
+    -> MeshSnapshot
+  {
     var compiler = SnapshotCompiler(
       settings: MeshSettings(
         cluster: "test", trustDomain: "cluster.local", localNode: try NodeName("n1"), localAddress: "127.0.0.1",
         localLocality: Locality(parsing: "")))
     let decoded = ChangeSet([ConfigSource(name: "test.yaml", bytes: Array(objects.utf8))])
     compiler.replace(objects: decoded.objects.map { StoredObject($0, created: 1) })
-    compiler.use(allocated: [host: "240.240.0.1", "pay.test": "240.240.0.2"])
+    compiler.replace(workloads: workloads)
+    for (index, host) in (addresses + ["pay.test"]).enumerated() { compiler.use(allocated: [host: "240.240.0.\(index + 1)"]) }
     return compiler.compile(revision: 1, registryVersion: 1).snapshot
   }
 
@@ -26,6 +29,23 @@ import Testing
     #expect(names.expired(in: snapshot, at: .zero).isEmpty)
     #expect(names.expired(in: snapshot, at: .zero + (AbsentNames.lifetime - .seconds(1))).isEmpty)
     #expect(names.expired(in: snapshot, at: .zero + AbsentNames.lifetime) == [Self.host])
+  }
+
+  @Test func `the mark of a gateway stays while that runs or is remembered`() throws {
+    var names = AbsentNames()
+    let mark = MeshNames.gatewayMark + Self.host
+    let own = GatewayDefinition(name: "db", namespace: "default", labels: [GatewayLabels.gatewayName: "a"])
+    let gateway = WorkloadRecord(
+      node: try NodeName("n1"), name: "db", namespace: "default", service: "db", serviceAccount: "db",
+      labels: own.publishedLabels,
+      address: "127.0.0.1", meshAddress: "127.0.0.1", meshPort: 15008,
+      ports: [WorkloadRecord.Port(name: "", servicePort: 80, port: 80, protocol: .http)], locality: Locality(parsing: ""),
+      health: .healthy, isGateway: true)
+    let later = Instant.zero + AbsentNames.lifetime
+    let running = try Self.snapshot(addresses: [Self.host, mark], workloads: [gateway])
+    #expect(names.expired(in: running, at: .zero).isEmpty && names.expired(in: running, at: later).isEmpty)
+    #expect(names.expired(in: try Self.snapshot(addresses: [Self.host, mark]), at: later).isEmpty)
+    #expect(names.expired(in: try Self.snapshot(addresses: [mark]), at: later) == [mark])
   }
 
   @Test func `the name of a deleted Service ends at once`() throws {

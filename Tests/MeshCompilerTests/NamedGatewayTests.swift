@@ -142,11 +142,33 @@ import Testing
     let remote = try Self.record(inner, node: "n2")
     compiler.put(remote)
     #expect(served() == ["80 default/external"])
-    compiler.use(allocated: ["internal-istio.default.svc.cluster.local": "240.240.0.9"])
+    let host = "internal-istio.default.svc.cluster.local"
+    let awaited = compiler.compile(revision: 1, registryVersion: 1).snapshot.hostsAwaitingAddress
+    compiler.use(allocated: Dictionary(uniqueKeysWithValues: awaited.enumerated().map { ($1, "240.240.0.\($0 + 1)") }))
     compiler.removeWorkload(remote.key)
     #expect(served() == ["80 default/external"])
-    compiler.use(allocated: [:], freed: ["internal-istio.default.svc.cluster.local"])
+    #expect(compiler.compile(revision: 1, registryVersion: 1).snapshot.names.absentGatewayHosts == [host])
+    compiler.use(allocated: [:], freed: [host])
     #expect(served() == ["80 default/external,default/internal"])
+  }
+
+  @Test func `an application with the name of a Gateway's gateway closes nothing when it stops`() throws {
+    var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    let application = try Fixture.workload("web-istio")
+    compiler.replace(objects: Fixture.stored(Self.gateway("web")))
+    compiler.replace(workloads: [try Self.record(.nodeDefault), application])
+    let awaited = compiler.compile(revision: 1, registryVersion: 1).snapshot.hostsAwaitingAddress
+    compiler.use(allocated: Dictionary(uniqueKeysWithValues: awaited.enumerated().map { ($1, "240.240.0.\($0 + 1)") }))
+    compiler.removeWorkload(application.key)
+    let snapshot = compiler.compile(revision: 1, registryVersion: 1).snapshot
+    #expect(Self.places(snapshot) == ["80 default/web"])
+    #expect(!snapshot.names.unclaimed.isEmpty && snapshot.names.absentGatewayHosts.isEmpty)
+  }
+
+  @Test(arguments: ["{type: Hostname, value: edge.istio-system.svc.cluster.local}", "{value: 127.0.0.8}, {value: 127.0.0.9}"])
+  func `addresses add no gateway to a Gateway's own`(addresses: String) throws {
+    let (inner, edge) = (Self.own("a", at: "127.0.0.8"), GatewayDefinition(name: "edge", addresses: ["127.0.0.9"]))
+    #expect(try Self.places(Self.gateway("a", addresses: addresses), inner, edge) == ["127.0.0.8:80 default/a"])
   }
 
   @Test func `addresses choose the gateway, by its own address or by a Service`() throws {

@@ -244,6 +244,21 @@ spec: {{gatewayClassName: istio, infrastructure: {{labels: {{tier: edge}}}}, lis
     assert "default/edge has left" in site.command("gateway", "remove", "--for", "shop")
 
 
+def test_a_gateway_that_does_not_fit_the_registry_is_not_kept(site):
+    word, network = "a" * 61, site.inner.rpartition(".")[0]
+    options = [f"--label={word}.{word}.{word}.{word}.aaaaa/{word}{number}={word}aa" for number in range(10, 48)]
+    options += [f"--port={port}" for port in range(20000, 20064)] + [f"--address={network}.{last}" for last in range(100, 116)]
+    refused = subprocess.run(
+        [site.program, "gateway", "add", word, "-n", word, "--service-account", word, "--config", site.cluster_file, "--node", "n2", *options],
+        capture_output=True, text=True,
+    )
+    assert "does not fit" in refused.stderr
+    removed = subprocess.run(
+        [site.program, "gateway", "remove", word, "-n", word, "--config", site.cluster_file, "--node", "n2"], capture_output=True, text=True
+    )
+    assert "has no gateway" in removed.stderr
+
+
 def test_a_gateway_of_its_own_keeps_routes_apart_and_outlives_its_process(site):
     site.apply("---".join(f"""
 {API}

@@ -21,6 +21,11 @@ struct AbsentNames {
         deadlines[service.host] = now
       }
     }
+    // A mark has no time of its own: it goes with the gateway's name, or when something else takes that.
+    for mark in absent where mark.hasPrefix(MeshNames.gatewayMark) {
+      let host = String(mark.dropFirst(MeshNames.gatewayMark.count))
+      deadlines[mark] = absent.contains(host) || snapshot.names.gatewayHosts.contains(host) ? now + Self.lifetime : now
+    }
     return deadlines.filter { $0.value <= now }.keys.sorted()
   }
 }

@@ -55,10 +55,17 @@ public actor LocalGateways {
     return (version, accounts)
   }
 
+  /// Starts all gateways that can be published, and then throws the errors of the others.
   public func start() async throws {
     guard !all.isEmpty else { return }
-    for gateway in all { try await cluster.publish(workload: row(of: gateway, .healthy)) }
+    var failures: [String] = []
+    for gateway in all {
+      do { try await cluster.publish(workload: row(of: gateway, .healthy)) } catch {
+        failures.append("\(gateway.key): \(error)")
+      }
+    }
     try await prepare()
+    if !failures.isEmpty { throw MeshError(.conflict, failures.joined(separator: "; ")) }
   }
 
   /// Adds a gateway, or changes the one of its name. Returns when its ports are open.
@@ -91,7 +98,19 @@ public actor LocalGateways {
     guard !isChanging else { throw MeshError(.conflict, "another gateway of this node is being changed; try again") }
     isChanging = true
     defer { isChanging = false }
-    try await remember(gateways)
+    let before = added
+    do {
+      // A gateway that the registry refuses must not be stored.
+      try await use(gateways, publishing: changed)
+      try await remember(gateways)
+    } catch {
+      try? await use(before, publishing: changed)
+      throw error
+    }
+    try await prepare()
+  }
+
+  private func use(_ gateways: [GatewayDefinition], publishing changed: WorkloadRow) async throws {
     added = gateways
     version &+= 1
     if let gateway = all.first(where: { $0.key == "\(changed.namespace)/\(changed.name)" }) {
@@ -99,7 +118,6 @@ public actor LocalGateways {
     } else {
       try await cluster.withdraw(namespace: changed.namespace, name: changed.name)
     }
-    try await prepare()
   }
 
   /// Tells callers in the mesh to choose other gateways, as the node stops. The ports stay open.
@@ -151,6 +169,6 @@ extension ClusterView {
     let nodes = byNode.sorted { (rank($0.key), $0.key.string) < (rank($1.key), $1.key.string) }
     return GatewayAPI.Fleet(
       nodes: nodes.map { $0.value.map { GatewaySite($0, hosts: $0.nodeAddresses) } },
-      absentHosts: snapshot.map { Set($0.names.unclaimed.keys) } ?? [])
+      absentHosts: snapshot?.names.absentGatewayHosts ?? [])
   }
 }

@@ -5,7 +5,7 @@ extension GatewayAPI {
   public struct Fleet: Sendable {
     /// By node; that of the node that is asked comes first.
     let nodes: [[GatewaySite]]
-    /// Names of services whose workloads are all down.
+    /// Names of services whose workloads were a Gateway's own gateways, and are all down.
     let absentHosts: Set<String>
 
     public init(nodes: [[GatewaySite]], absentHosts: Set<String> = []) {

@@ -68,18 +68,19 @@ extension GatewayAPI {
       return (name == usual ? [usual] : [usual, name]).map { "\($0).\(gateway.namespace).svc.\(domain)" }
     }
 
-    /// - Parameter hasOwnGateways: then no default gateway stands in.
+    /// - Parameter hasOwnGateways: then no other gateway stands in, whatever its addresses name.
     package func isServed(by site: GatewaySite, hasOwnGateways: Bool) -> Bool {
       guard addresses.isEmpty || site.addresses.contains(where: addresses.contains) else { return false }
       if let name = site.labels[GatewayLabels.gatewayName] {
         return name == gateway.name && site.namespace == gateway.namespace
       }
+      if hasOwnGateways { return false }
       if !services.isEmpty {
         return services.contains { key, spec in
           spec.map { site.isSelected(by: $0, in: key.namespace) } ?? (key.name == site.name && key.namespace == site.namespace)
         }
       }
-      guard GatewayLabels.isNamed(site.labels) else { return !hasOwnGateways }
+      guard GatewayLabels.isNamed(site.labels) else { return true }
       return GatewayLabels.addresses(site.labels).contains(where: addresses.contains)
     }
 
