@@ -150,10 +150,15 @@ struct FilterCompiler: Sendable {
         }
       }
     }
+    // The code of all namespaces has one table, in which the root namespace's code has to find its own clusters.
+    var namesOfRoot: Set<String> = []
     for (namespace, target, alias) in aliases
     where namespace == scope.namespace || namespace == selection.rootNamespace
       || selection.selects(target, of: namespace, record)
     {
+      let isOfRoot = namespace == selection.rootNamespace
+      if !isOfRoot, namesOfRoot.contains(alias.name) { continue }
+      if isOfRoot, selection.selects(target, of: namespace, record) { namesOfRoot.insert(alias.name) }
       clusters[alias.name] = clusters["outbound|\(alias.service.port)||\(alias.service.host)"]
     }
     return clusters

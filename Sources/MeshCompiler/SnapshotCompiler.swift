@@ -134,7 +134,7 @@ public struct SnapshotCompiler: Sendable {
     routePatches.apply(to: &own, gateways, objects, pool)
     filters.apply(to: &own, gateways, local, objects, &pool)
     let listenerPatches = ListenerPatchCompiler(index: patches)
-    listenerPatches.apply(to: &own, &gateways, workloads)
+    let unshared = listenerPatches.apply(to: &own, &gateways, workloads)
     var shared = settings.snapshot
     shared.meshHop = listenerPatches.meshHop
     shared.metricReceivers = telemetry.metricReceivers
@@ -156,7 +156,7 @@ public struct SnapshotCompiler: Sendable {
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
       + pool.destinationRules.findings + routes.findings + conflicts + access.findings
-    return (snapshot, Self.unique(found))
+    return (snapshot, Self.unique(found + routePatches.findings + unshared))
   }
 
   private mutating func updateRoutes(_ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation) {

@@ -80,6 +80,57 @@ import Testing
     #expect(findings.allSatisfy { $0.path.description.hasSuffix(place) && $0.reason.contains(advice) }, "\(findings)")
   }
 
+  private static func module(digest: String) -> String {
+    filter("wasm", "config: {vm_config: {code: {remote: {http_uri: {uri: 'https://a.test/b'}, sha256: '\(digest)'}}}}")
+  }
+
+  private static func reply(_ settings: String) -> String {
+    patch("NETWORK_FILTER", "MERGE", "name: envoy.http_connection_manager, typed_config: {local_reply_config: {\(settings)}}")
+  }
+
+  private static let malformed: [(patch: String, field: String)] = [
+    (filter("local_ratelimit", "token_bucket: {max_tokens: 1}"), "fill_interval"),
+    (filter("local_ratelimit", "tokenBucket: {fillInterval: 1s}"), "max_tokens"),
+    (filter("local_ratelimit", "descriptors: [{entries: [{key: a}]}]"), "token_bucket"),
+    (module(digest: "sha256:" + String(repeating: "a", count: 64)), "sha256"),
+    (module(digest: String(repeating: "z", count: 64)), "sha256"),
+    (filter("ext_authz", #"http_service: {path_prefix: "/a\r\nb", server_uri: {cluster: a}}"#), "path_prefix"),
+    (reply(#"body_format: {text_format: a, content_type: "a/b\n"}"#), "content_type"),
+    (
+      reply(#"mappers: [{filter: {response_flag_filter: {}}, headers_to_add: [{header: {key: a, value: "1\r\nb: 2"}}]}]"#),
+      "value"
+    ),
+  ]
+
+  @Test(arguments: malformed) func `a malformed field is refused`(patch: String, field: String) {
+    let findings = Fixture.changeSet(Self.object(patch)).findings
+    #expect(findings.contains { $0.severity == .error && $0.path.description.hasSuffix(field) }, "\(findings)")
+  }
+
+  @Test(arguments: ["", "nil"]) func `a module may say that it has no digest`(digest: String) throws {
+    #expect(
+      try Self.effects(Self.module(digest: digest)).code.map(\.module) == [ModuleSource(url: "https://a.test/b", sha256: nil)])
+  }
+
+  @Test func `the patches of an object have a limit`() {
+    let patches = Array(
+      repeating: Self.patch("HTTP_ROUTE", "MERGE", "route: {timeout: 1s}"), count: ConfigLimits.patchesMax + 1)
+    #expect(Fixture.changeSet(Self.object(patches.joined(separator: ", "))).findings.map(\.reason) == ["at most 1024 patches"])
+  }
+
+  @Test(
+    arguments: [
+      ("", true), ("context: GATEWAY, listener: {portNumber: 80}", true), ("context: SIDECAR_INBOUND", false),
+      ("listener: {portNumber: 81}", false), ("listener: {filterChain: {sni: a.test}}", false),
+      ("proxy: {metadata: {NAME: a}}", false),
+    ], ["proxyVersion: '^1\\.9'", "metadata: {ISTIO_VERSION: 1.9.0}"])
+  func `a guard for another version needs a variant that holds wherever it would`(variant: (String, Bool), proxy: String) {
+    let guards = ["context: GATEWAY, listener: {portNumber: 80}, proxy: {\(proxy)}", variant.0].map {
+      Self.filter("ext_authz", "grpc_service: {envoy_grpc: {cluster_name: a}}", match: $0)
+    }
+    #expect(Fixture.changeSet(Self.object(guards[0], guards[1])).hasErrors != variant.1)
+  }
+
   @Test func `a stored patch that an earlier release did not read still loads, without effect`() throws {
     let text = Self.object(Self.patch("VIRTUAL_HOST", "MERGE", "request_headers_to_remove: [name]"))
     let canonical = String(decoding: try #require(Fixture.stored(text).first).object.canonical, as: UTF8.self)

@@ -15,18 +15,52 @@ struct ListenerPatchCompiler {
     return hop
   }
 
-  func apply(to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ store: WorkloadStore) {
-    if index.entries.isEmpty { return }
+  /// Returns the patches that a shared port keeps from their effect.
+  func apply(to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ store: WorkloadStore) -> [Finding] {
+    if index.entries.isEmpty { return [] }
     for local in workloads.indices where !workloads[local].isGateway {
-      let patches = matched(index.patches(for: store.entries[workloads[local].workload].record), of: workloads[local])
-      workloads[local].listenerPatches = patches.filter { $0.match.holds(in: .inbound) || $0.match.holds(in: .outbound) }
+      let written = index.patches(for: store.entries[workloads[local].workload].record).compactMap(Self.matched)
+      workloads[local].listenerPatches = (written + Self.builtinFilters(of: workloads[local]))
+        .filter { $0.match.holds(in: .inbound) || $0.match.holds(in: .outbound) }
     }
-    for place in gateways.indices {
-      let record = store.entries[workloads[gateways[place].localWorkload].workload].record
-      let patches = matched(index.patches(for: record, at: gateways[place]), of: workloads[gateways[place].localWorkload])
-      gateways[place].settings = patches.settings(at: PatchSite(gateways[place]))
-      for case .tls(let parameters) in gateways[place].settings {
-        gateways[place].role = parameters.applied(to: gateways[place].role)
+    var findings: [Finding] = []
+    for (position, listener) in gateways.enumerated() {
+      let workload = workloads[listener.localWorkload]
+      let atPort = gateways.filter { $0.localWorkload == listener.localWorkload && $0.place == listener.place }
+      gateways[position].settings =
+        settings(of: listener, among: atPort, of: store.entries[workload.workload].record, &findings)
+        + Self.builtinFilters(of: workload).settings(at: PatchSite(listener))
+    }
+    return findings
+  }
+
+  /// A setting acts before a request has a route, and so on all Gateways of the listener. It holds only where all have asked for it.
+  ///
+  /// - Parameter atPort: TLS servers have a connection manager each, and one socket together.
+  private func settings(
+    of listener: GatewayListener, among atPort: [GatewayListener], of record: WorkloadRecord, _ findings: inout [Finding]
+  ) -> [ListenerSetting] {
+    let site = PatchSite(listener)
+    var written: [(entry: PatchIndex.Entry, settings: [ListenerSetting])] = []
+    var askers: [ListenerSetting: Set<String>] = [:]
+    for entry in index.entries where entry.patch.proxy?.holds(for: record) != false {
+      guard let settings = Self.matched(entry).map({ [$0].settings(at: site) }), !settings.isEmpty else { continue }
+      let named =
+        index.selection.selects(entry.target, of: entry.namespace, record)
+        ? Set(atPort.flatMap(\.gateways))
+        : index.selection.gateways(of: entry.target, of: entry.namespace, at: atPort, of: record)
+      for setting in settings { askers[setting, default: []].formUnion(named) }
+      if !named.isDisjoint(with: listener.gateways) { written.append((entry, settings)) }
+    }
+    return written.flatMap { entry, settings in
+      let sharing = [.listener, .listenerFilter].contains(entry.patch.applyTo) ? atPort.flatMap(\.gateways) : listener.gateways
+      return settings.filter { setting in
+        guard let other = sharing.first(where: { askers[setting]?.contains($0) != true }) else { return true }
+        findings.append(
+          entry.notEnforced(
+            "at port \(listener.place.name): its settings would hold for the Gateway \(other), too",
+            hint: "give both Gateways the same settings, or one a gateway of its own: mesh-node gateway add --for NAME"))
+        return false
       }
     }
   }
@@ -35,16 +69,17 @@ struct ListenerPatchCompiler {
     patch.effects[ListenerPatch.self]?.settings ?? patch.effects[ClusterPatch.self]?.spelling.map { [$0] } ?? []
   }
 
-  private func matched(_ entries: [PatchIndex.Entry], of workload: LocalWorkload) -> [MatchedSettings] {
-    let written = entries.compactMap { entry -> MatchedSettings? in
-      // Each setting belongs to one kind of network filter, so the condition on that says nothing more.
-      var match = entry.patch.match
-      match.listener.isHTTP = nil
-      let settings = Self.settings(of: entry.patch)
-      return settings.isEmpty ? nil : MatchedSettings(settings, where: match)
-    }
+  private static func matched(_ entry: PatchIndex.Entry) -> MatchedSettings? {
+    // Each setting belongs to one kind of network filter, so the condition on that says nothing more.
+    var match = entry.patch.match
+    match.listener.isHTTP = nil
+    let settings = Self.settings(of: entry.patch)
+    return settings.isEmpty ? nil : MatchedSettings(settings, where: match)
+  }
+
+  private static func builtinFilters(of workload: LocalWorkload) -> [MatchedSettings] {
     let filters = workload.patches?.filters.filter { $0.effects[BuiltinFilterPatch.self] != nil } ?? []
-    return written + filters.map { MatchedSettings([.runsBuiltinFilters], where: $0.scope.match) }
+    return filters.map { MatchedSettings([.runsBuiltinFilters], where: $0.scope.match) }
   }
 }
 

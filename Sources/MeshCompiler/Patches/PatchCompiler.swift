@@ -6,6 +6,7 @@ struct PatchCompiler {
   let index: PatchIndex
   /// The limits that ConfigMaps have, by the name of the domain.
   private var domains: [String: RateLimitDomain] = [:]
+  private(set) var findings: [Finding] = []
 
   init() { index = PatchIndex() }
 
@@ -14,6 +15,26 @@ struct PatchCompiler {
     index = PatchIndex(objects, selection: selection)
     for case .configMap(let map) in objects.lazy.map(\.object.spec) {
       for domain in RateLimitConfiguration.domains(in: map) where domains[domain.name] == nil { domains[domain.name] = domain }
+    }
+    if selection.isolatesTenants { findings = changesOfRootFilters() }
+  }
+
+  /// `PatchedRoute` leaves these changes out.
+  private func changesOfRootFilters() -> [Finding] {
+    let root = index.selection.rootNamespace
+    let inserting = index.entries.filter { $0.namespace == root && $0.patch.placement != nil }.map(\.patch)
+    let names = Set(inserting.map(\.name))
+    let running = Set(inserting.filter { !$0.isDisabled && $0.effects[UnconfiguredFilter.self] == nil }.map(\.name))
+    return index.entries.filter { $0.namespace != root }.compactMap { entry in
+      var changed = entry.patch.effects.all.compactMap { ($0 as? FilterOverride)?.filter }.first(where: running.contains)
+      if [.remove, .replace].contains(entry.patch.operation), let name = entry.patch.subFilter, names.contains(name) {
+        changed = name
+      }
+      return changed.map {
+        entry.notEnforced(
+          "for the filter '\($0.prefix(120))' of \(root): with tenantIsolation, other namespaces do not change it",
+          hint: "write the patch in \(root)")
+      }
     }
   }
 
@@ -29,20 +50,24 @@ struct PatchCompiler {
     of record: WorkloadRecord, _ listeners: [GatewayListener], _ objects: ConfigStore, _ catalog: ServiceCatalog
   ) -> WorkloadPatches? {
     let reach = WorkloadReach(of: record, listeners, objects, catalog, index.selection)
+    let root = index.selection.rootNamespace
     let selected = index.entries.compactMap { entry -> (entry: PatchIndex.Entry, scope: PatchScope)? in
       guard entry.patch.proxy?.holds(for: record) != false, let found = reach.traffic(of: entry.target, of: entry.namespace)
       else { return nil }
       var scope = PatchScope(entry.patch.match)
       (scope.gateways, scope.exemptServices) = found
+      if index.selection.isolatesTenants, entry.namespace != root { scope.sparedNamespace = root }
       return (entry, scope)
     }
-    let definitions = selected.map(\.entry.patch)
+    let gateways = record.isGateway ? Set(listeners.flatMap(\.gateways)) : nil
+    let definitions = PatchDefinitions(selected, rootNamespace: root, gateways: gateways)
     let contexts: [PatchMatch.Context] = record.isGateway ? [.gateway] : [.inbound, .outbound]
     var patches = WorkloadPatches()
     for (entry, scope) in selected where contexts.contains(where: scope.match.holds(in:)) {
       let patch = entry.patch
       if let placement = patch.placement {
-        var filter = FilterPatch(id: entry.name, name: patch.name, placement, in: scope, effects(of: patch, definitions))
+        var filter = FilterPatch(
+          id: entry.name, name: patch.name, placement, in: scope, effects(of: entry, in: scope, definitions))
         filter.isDisabled = patch.isDisabled
         patches.filters.append(filter)
       } else if let level = patch.level, !patch.effects.isEmpty {
@@ -54,14 +79,13 @@ struct PatchCompiler {
     return patches
   }
 
-  /// - Parameter others: all patches of the workload. Some add clusters and the settings of filters.
-  private func effects(of patch: EnvoyFilter.Patch, _ others: [EnvoyFilter.Patch]) -> PatchEffects {
-    var effects = patch.effects
+  private func effects(of entry: PatchIndex.Entry, in scope: PatchScope, _ definitions: PatchDefinitions) -> PatchEffects {
+    var effects = entry.patch.effects
     if effects[DiscoveredFilter.self] != nil {
-      effects = others.last { $0.applyTo == .extensionConfig && $0.name == patch.name }?.effects ?? effects
+      effects = definitions.effects(of: .extensionConfig, named: entry.patch.name, for: entry, in: scope) ?? effects
     }
     func added(_ cluster: String) -> CalledService? {
-      others.compactMap { $0.effects[AddedCluster.self] }.last { $0.name == cluster }?.service
+      definitions.effects(of: .cluster, named: cluster, for: entry, in: scope)?[AddedCluster.self]?.service
     }
     if var inserted = effects[InsertedAuthorizer.self] {
       inserted.authorizer.service = added(inserted.cluster) ?? inserted.authorizer.service

@@ -6,9 +6,18 @@ struct PatchIndex: Sendable {
   struct Entry: Sendable {
     /// `EnvoyFilter default/login[0]`; unique in the mesh.
     let name: String
-    let namespace: String
+    let key: ObjectKey
+    let position: Int
     let target: PolicyTarget
     let patch: EnvoyFilter.Patch
+
+    var namespace: String { key.namespace }
+
+    func notEnforced(_ consequence: String, hint: String) -> Finding {
+      Finding(
+        severity: .warning, code: Finding.Code.notEnforced, object: key.description, path: (.spec / "configPatches")[position],
+        reason: "accepted, not enforced \(consequence)", hint: hint)
+    }
   }
 
   private(set) var entries: [Entry] = []
@@ -29,20 +38,14 @@ struct PatchIndex: Sendable {
       for (index, var patch) in filter.patches.enumerated() {
         let name = "\(key)[\(index)]"
         patch.effects = patch.effects.namingCode(after: name)
-        entries.append(Entry(name: name, namespace: key.namespace, target: filter.target, patch: patch))
+        entries.append(Entry(name: name, key: key, position: index, target: filter.target, patch: patch))
       }
     }
   }
 
   /// The patches for a workload's proxy, whatever their `match` says of its listeners, routes and clusters.
-  ///
-  /// - Parameter listener: of the workload. Patches whose `targetRefs` name one of its Gateways count, too.
-  func patches(for record: WorkloadRecord, at listener: GatewayListener? = nil) -> [Entry] {
-    entries.filter { entry in
-      entry.patch.proxy?.holds(for: record) != false
-        && (selection.selects(entry.target, of: entry.namespace, record)
-          || listener.map { !selection.gateways(of: entry.target, of: entry.namespace, at: [$0], of: record).isEmpty } == true)
-    }
+  func patches(for record: WorkloadRecord) -> [Entry] {
+    entries.filter { $0.patch.proxy?.holds(for: record) != false && selection.selects($0.target, of: $0.namespace, record) }
   }
 }
 

@@ -7,7 +7,7 @@ enum PatchAnalysis {
     Analyzer("envoyfilter.Match", "patches for a port, host or route that no gateway has", .workloads, matches),
   ]
 
-  private struct Written {
+  fileprivate struct Written {
     let resource: AnalyzedResource
     let path: FieldPath
     let patch: EnvoyFilter.Patch
@@ -23,9 +23,9 @@ enum PatchAnalysis {
 
   @Sendable private static func references(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let all = patches(in: input)
-    let known = KnownParts(all.map(\.patch), input)
+    let known = KnownParts(all, input)
     for written in all {
-      for problem in known.problems(of: written.patch) {
+      for problem in known.problems(of: written.patch, in: written.resource.namespace) {
         report.add(.referenceNotFound, written.resource, at: written.path, problem)
       }
     }
@@ -69,41 +69,53 @@ enum PatchAnalysis {
 
 /// The filters, clusters and services of a configuration, whatever workloads they are for.
 private struct KnownParts {
-  private let inserted: [EnvoyFilter.Patch]
-  private let extensions: [EnvoyFilter.Patch]
-  private let clusters: [AddedCluster]
+  /// By their names.
+  private let inserted: [String: [PatchAnalysis.Written]]
+  private let extensions: [String: [PatchAnalysis.Written]]
+  private let clusters: [String: [PatchAnalysis.Written]]
+  private let countsRequests: Bool
+  private let rootNamespace: String
   private let services: Set<String>
   private let hosts: Set<String>
 
-  init(_ patches: [EnvoyFilter.Patch], _ input: AnalysisInput) {
-    inserted = patches.filter { $0.addsFilter && $0.applyTo == .httpFilter }
-    extensions = patches.filter { $0.addsFilter && $0.applyTo == .extensionConfig }
-    clusters = patches.compactMap { $0.effects[AddedCluster.self] }
+  init(_ all: [PatchAnalysis.Written], _ input: AnalysisInput) {
+    func byName(_ isWanted: (EnvoyFilter.Patch) -> Bool) -> [String: [PatchAnalysis.Written]] {
+      Dictionary(grouping: all.filter { isWanted($0.patch) }, by: \.patch.name)
+    }
+    inserted = byName { $0.addsFilter && $0.applyTo == .httpFilter }
+    extensions = byName { $0.addsFilter && $0.applyTo == .extensionConfig }
+    clusters = byName { $0.effects[AddedCluster.self] != nil }
+    countsRequests = all.contains { $0.patch.addsFilter && $0.patch.countsRequests }
+    rootNamespace = input.rootNamespace
     services = Set(input.all("Service").map { "\($0.name).\($0.namespace)." })
     hosts = Set(input.all("ServiceEntry").flatMap { $0.spec["hosts"].texts })
   }
 
-  func problems(of patch: EnvoyFilter.Patch) -> [String] {
+  func problems(of patch: EnvoyFilter.Patch, in namespace: String) -> [String] {
+    func isVisible(_ definition: PatchAnalysis.Written) -> Bool {
+      [namespace, rootNamespace].contains(definition.resource.namespace)
+    }
     guard !patch.effects.isEmpty else { return [] }
     var found = patch.effects.all.compactMap { $0 as? FilterOverride }.compactMap(problem)
     let name = "'\(patch.name.prefix(120))'"
     if let neighbour = patch.placement?.neighbour, !IstioFilters.has(neighbour), !neighbour.hasPrefix("extensions.istio.io/"),
-      !inserted.contains(where: { $0.name == neighbour && $0 != patch })
+      inserted[neighbour]?.contains(where: { $0.patch != patch }) != true
     {
       let outcome = patch.effects.mayGuard ? "may restrict access, so it is inserted before the router" : "is not inserted"
       found.append("neither Istio nor an EnvoyFilter has the filter '\(neighbour.prefix(120))': \(name) \(outcome)")
     }
-    if patch.effects[DiscoveredFilter.self] != nil, !extensions.contains(where: { $0.name == patch.name }) {
-      found.append("no EXTENSION_CONFIG has the name \(name): requests get 500")
+    if patch.effects[DiscoveredFilter.self] != nil, extensions[patch.name]?.contains(where: isVisible) != true {
+      found.append("no EXTENSION_CONFIG of this or the root namespace has the name \(name): requests get 500")
     }
-    if patch.applyTo == .extensionConfig, !inserted.contains(where: { $0.name == patch.name }) {
+    if patch.applyTo == .extensionConfig, inserted[patch.name] == nil {
       found.append("no HTTP_FILTER with config_discovery has the name \(name): the filter does not run")
     }
-    if patch.effects[RouteDescriptors.self] != nil, !(inserted + extensions).contains(where: \.countsRequests) {
+    if patch.effects[RouteDescriptors.self] != nil, !countsRequests {
       found.append("no EnvoyFilter inserts the filter ratelimit or local_ratelimit: requests are not counted")
     }
     if let asked = patch.effects[InsertedAuthorizer.self] {
-      let host = (clusters.last { $0.name == asked.cluster }?.service ?? asked.authorizer.service).host
+      let added = clusters[asked.cluster]?.last(where: isVisible)?.patch.effects[AddedCluster.self]
+      let host = (added?.service ?? asked.authorizer.service).host
       if !hosts.contains(host), !services.contains(where: "\(host).".hasPrefix) {
         found.append("no Service or ServiceEntry has the authorizer's host '\(host.prefix(120))': requests are refused")
       }
@@ -113,12 +125,12 @@ private struct KnownParts {
 
   private func problem(of override: FilterOverride) -> String? {
     let name = "'\(override.filter.prefix(120))'"
-    guard inserted.contains(where: { $0.name == override.filter }) else {
+    guard let filters = inserted[override.filter] else {
       return "no EnvoyFilter inserts a filter of the name \(name): the settings for it have no effect"
     }
     guard let script = override.effects[LuaScripts.Choice.self]?.name else { return nil }
-    let isKnown = (inserted + extensions).contains {
-      $0.name == override.filter && $0.effects[LuaScripts.self]?.named[script] != nil
+    let isKnown = (filters + extensions[override.filter, default: []]).contains {
+      $0.patch.effects[LuaScripts.self]?.named[script] != nil
     }
     return isKnown ? nil : "the filter \(name) has no script '\(script.prefix(120))' in source_codes: none runs"
   }

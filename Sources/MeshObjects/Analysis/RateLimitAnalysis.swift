@@ -17,9 +17,10 @@ enum RateLimitAnalysis {
     let hosts = Set(input.all("ServiceEntry").flatMap { $0.spec["hosts"].texts })
     for resource in input.all("EnvoyFilter") {
       guard let filter = resource.envoyFilter else { continue }
+      let asked = filter.askedServices
       for (index, patch) in filter.patches.enumerated() {
         guard let limit = patch.effects[RateLimitPolicy.self], !known.contains(limit.filter.domain) else { continue }
-        let host = filter.askedService(of: patch)?.host ?? ""
+        let host = asked[index]?.host ?? ""
         if hosts.contains(host) || services.contains(where: host.hasPrefix) { continue }
         report.add(
           .referenceNotFound, resource, at: (.spec / "configPatches")[index] / "patch",

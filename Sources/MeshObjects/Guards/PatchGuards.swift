@@ -139,7 +139,11 @@ enum PatchGuards {
 
 extension EnvoyFilter.Patch {
   fileprivate var isClassed: Bool { filterClass == .authentication || filterClass == .authorization }
-  fileprivate func isVariant(of other: Self) -> Bool { applyTo == other.applyTo && name == other.name }
+  /// Whether it stands wherever the other patch would in the proxies that that is written for.
+  fileprivate func isVariant(of other: Self) -> Bool {
+    applyTo == other.applyTo && name == other.name && match.includes(other.match) && (!isDisabled || other.isDisabled)
+      && proxy?.includesWorkloads(of: other.proxy) != false
+  }
   fileprivate var hasPlace: Bool { placement != nil && match.listener.isHTTP != false && match.context != .waypoint }
 }
 

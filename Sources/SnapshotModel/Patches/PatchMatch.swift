@@ -50,6 +50,11 @@ public struct PatchMatch: Hashable, Sendable {
 
   public func holds(in context: Context) -> Bool { self.context == .any || self.context == context }
 
+  /// Whether these conditions hold at all HTTP listeners where the other ones do.
+  public func includes(_ other: PatchMatch) -> Bool {
+    holds(in: other.context) && listener.includes(other.listener) && (routes == Routes() || routes == other.routes)
+  }
+
   /// The conditions on the listener, its filter chain and its route configuration.
   public func holds(at site: PatchSite) -> Bool {
     holds(in: site.context) && listener.holds(at: site) && routes.holds(at: site)
@@ -78,6 +83,12 @@ public struct PatchMatch: Hashable, Sendable {
 }
 
 extension PatchMatch.Listener {
+  fileprivate func includes(_ other: Self) -> Bool {
+    name.admits(other.name) && ports.allSatisfy(other.ports.contains) && chain.admits(other.chain)
+      && serverName.admits(other.serverName) && transportProtocol.admits(other.transportProtocol)
+      && applicationProtocols.allSatisfy(other.applicationProtocols.contains) && isHTTP.admits(other.isHTTP ?? true)
+  }
+
   fileprivate func holds(at site: PatchSite) -> Bool {
     name.admits(site.listenerName) && ports.allSatisfy { $0 == site.port } && chain.admits(site.chainName)
       && serverName.allSatisfy(site.hasServerName) && transportProtocol.admits(site.isTLS ? "tls" : "raw_buffer")

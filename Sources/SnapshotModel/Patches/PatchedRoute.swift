@@ -50,6 +50,8 @@ public struct PatchedRoute: Sendable {
   private var hostRetries: [RetryPatch] = []
   private var routeDescriptors: [RouteDescriptors] = []
   private var hostDescriptors: [RouteDescriptors] = []
+  /// The rules that a tenant gives a route do not take the place of those that the root namespace gives its host.
+  private var keepsHostDescriptors = false
   private(set) var routeMetadata: [ScriptMetadata] = []
   private(set) var hostMetadata: [ScriptMetadata] = []
 
@@ -64,6 +66,10 @@ public struct PatchedRoute: Sendable {
     }
     (routeRetries, hostRetries, routeDescriptors, hostDescriptors) = (settings(0), settings(1), settings(0), settings(1))
     (routeMetadata, hostMetadata) = (settings(0), settings(1))
+    let counting = levels.map { $0.filter { $0.effects[RouteDescriptors.self] != nil } }
+    keepsHostDescriptors = counting[1].contains { host in
+      !counting[0].isEmpty && counting[0].allSatisfy { $0.scope.spares(host.id) }
+    }
     timeout = (settings(0) as [RouteTimeout]).last?.duration
     merge(headers: levels.indices.map { settings($0) })
     var list = FilterList(plugins)
@@ -87,10 +93,14 @@ public struct PatchedRoute: Sendable {
 
   /// A later patch replaces an earlier one's entry, and the most specific entry says whether the filter runs.
   private mutating func configure(_ index: Int, by levels: [[RoutePatch]], at place: Place) {
-    let name = filters[index].name
-    for level in levels.reversed() {
-      let entries = level.flatMap { patch in patch.overrides.filter { $0.filter == name }.map { (patch, $0) } }
-      guard let (patch, entry) = entries.last else { continue }
+    let filter = filters[index]
+    let all = levels.map { $0.flatMap { patch in patch.overrides.filter { $0.filter == filter.name }.map { (patch, $0) } } }
+    // A tenant may set up a filter of the root namespace that would otherwise do nothing here.
+    let isIdle =
+      (!filter.isEnabled || filter.effects[UnconfiguredFilter.self] != nil)
+      && all.joined().allSatisfy { $0.0.scope.spares(filter.id) }
+    for entries in all.reversed() {
+      guard let (patch, entry) = entries.last(where: { isIdle || !$0.0.scope.spares(filter.id) }) else { continue }
       let parts = [place.site.routeConfigurationNames[0], place.names?.virtualHost ?? "", place.names?.identity ?? ""]
       let owner = parts.prefix(patch.level == .route ? 3 : patch.level == .virtualHost ? 2 : 1).joined(separator: " ")
       filters[index].isEnabled = !entry.isDisabled
@@ -109,7 +119,8 @@ public struct PatchedRoute: Sendable {
   private func descriptors(stage: Int, _ hostRules: HostRules) -> [RateLimitDescriptorRule] {
     let own = routeDescriptors.flatMap(\.rules)
     let includesHost =
-      hostRules == .include || routeDescriptors.contains(where: \.includesVirtualHost) || hostRules == .override && own.isEmpty
+      keepsHostDescriptors || hostRules == .include || routeDescriptors.contains(where: \.includesVirtualHost)
+      || hostRules == .override && own.isEmpty
     return (own + (includesHost ? hostDescriptors.flatMap(\.rules) : [])).filter { $0.stage == stage }
   }
 
@@ -209,14 +220,15 @@ private struct FilterList {
   mutating func apply(_ patch: FilterPatch) {
     let name = patch.placement.neighbour
     let found = items.firstIndex { $0.name == name && $0.filter != nil } ?? items.firstIndex { $0.name == name }
+    func isRemovable(_ item: Item) -> Bool { item.filter.map { !patch.scope.spares($0.id) } ?? false }
     switch (patch.placement, found) {
     case (.first, _): insert(patch, at: 0)
     case (.before, let index?): insert(patch, at: index)
     case (.after, let index?): insert(patch, at: min(index + 1, items.count - 1))
     case (.replacing, let index?):
-      if items[index].filter != nil { items.remove(at: index) }
+      if isRemovable(items[index]) { items.remove(at: index) }
       insert(patch, at: index)
-    case (.removing, _): items.removeAll { $0.name == name && $0.filter != nil }
+    case (.removing, _): items.removeAll { $0.name == name && isRemovable($0) }
     case (_, nil): if patch.effects.mayGuard { insert(patch, at: items.count - 1) }
     }
   }

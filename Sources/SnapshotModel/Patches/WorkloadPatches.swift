@@ -34,8 +34,13 @@ public struct PatchScope: Hashable, Sendable {
   /// As in `FilterBinding`.
   public var gateways: Set<String>?
   public var exemptServices: Set<Int>? = []
+  /// Set for the patches of isolated tenants: the root namespace, whose filters they leave as they are.
+  public var sparedNamespace: String?
 
   public init(_ match: PatchMatch = PatchMatch()) { self.match = match }
+
+  /// - Parameter id: of a filter; it begins with `Kind namespace/`.
+  func spares(_ id: String) -> Bool { sparedNamespace.map { id.contains(" \($0)/") } ?? false }
 
   func covers(_ place: PatchedRoute.Place) -> Bool {
     guard place.site.context == .inbound else { return gateways.map { !$0.isDisjoint(with: place.gateways) } ?? true }

@@ -1,11 +1,21 @@
 import SnapshotModel
 
+extension ConfigLimits {
+  /// Of one EnvoyFilter. Each compile matches every patch against every workload of the node, and each route its first request.
+  static let patchesMax = 1024
+}
+
 extension EnvoyFilter: FieldDecodable {
   init(_ fields: inout Fields) {
     workloadSelector = (fields.object("workloadSelector") as WorkloadSelector?)?.labels
     targets = fields.list("targetRefs")
     priority = fields.int("priority", in: Int(Int32.min)...Int(Int32.max)) ?? 0
     patches = fields.list("configPatches")
+    if patches.count > ConfigLimits.patchesMax {
+      fields.report.errorUnlessStored(
+        fields.path / "configPatches", "at most \(ConfigLimits.patchesMax) patches",
+        hint: "write one patch with a wider match for those that are alike")
+    }
     if targets.count > 16 { fields.error("targetRefs", "at most 16 targetRefs") }
     if workloadSelector != nil && !targets.isEmpty {
       fields.error("targetRefs", "only one of targetRefs or workloadSelector can be set")

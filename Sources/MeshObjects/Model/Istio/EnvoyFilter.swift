@@ -84,10 +84,12 @@ public struct EnvoyFilter: Hashable, Sendable {
     }
   }
 
-  /// The service that a patch's authorizer or rate limit asks, as far as this object says.
-  func askedService(of patch: Patch) -> CalledService? {
-    let (inserted, policy) = (patch.effects[InsertedAuthorizer.self], patch.effects[RateLimitPolicy.self])
-    let added = patches.compactMap { $0.effects[AddedCluster.self] }.last { $0.name == inserted?.cluster ?? policy?.cluster }
-    return added?.service ?? inserted?.authorizer.service ?? policy?.service
+  /// For each patch, the service that its authorizer or rate limit asks, as far as this object says.
+  var askedServices: [CalledService?] {
+    let added = Dictionary(patches.compactMap { $0.effects[AddedCluster.self] }.map { ($0.name, $0.service) }) { $1 }
+    return patches.map { patch in
+      if let inserted = patch.effects[InsertedAuthorizer.self] { return added[inserted.cluster] ?? inserted.authorizer.service }
+      return patch.effects[RateLimitPolicy.self].flatMap { added[$0.cluster] ?? $0.service }
+    }
   }
 }

@@ -134,11 +134,19 @@ public struct ProxyMatch: Hashable, Sendable, FieldDecodable {
     if let key = metadata.keys.sorted().first(where: { Self.keys[$0] == nil }) {
       mismatch = "proxies have no metadata \(key.prefix(60)); write a workloadSelector instead"
     }
+    if metadata["ISTIO_VERSION", default: Self.version] != Self.version {
+      mismatch = "ISTIO_VERSION is not \(Self.version), the version of Istio that the proxy stands for"
+    }
     guard let written = fields.text("proxyVersion"), fields.checkPattern("proxyVersion", written) != nil else { return }
     // Istio searches the version for the expression.
     if (try? Pattern(".*(?:\(written)).*"))?.matches(Array(Self.version.utf8)) != true {
       mismatch = "proxyVersion does not match \(Self.version), the version of Istio that the proxy stands for"
     }
+  }
+
+  /// Whether it holds for all workloads that the other conditions would, versions aside.
+  func includesWorkloads(of other: ProxyMatch?) -> Bool {
+    metadata.allSatisfy { $0.key == "ISTIO_VERSION" || other?.metadata[$0.key] == $0.value }
   }
 
   public func holds(for record: WorkloadRecord) -> Bool {

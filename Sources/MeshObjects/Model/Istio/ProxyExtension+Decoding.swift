@@ -148,10 +148,7 @@ private struct WasmModule: FieldDecodable {
       }
     }
     let digest = fields.text("sha256")
-    if let digest {
-      let isHexadecimal = digest.utf8.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
-      if digest.utf8.count != 64 || !isHexadecimal { fields.error("sha256", "must be 64 lower-case hexadecimal digits") }
-    }
+    if let digest { ModuleSource.check(digest: digest, at: fields.path / "sha256", into: &fields.report) }
     return ModuleSource(url: url, sha256: digest)
   }
 
@@ -183,5 +180,12 @@ private struct WasmModule: FieldDecodable {
         fields.error("value", "value must not be set with valueFrom HOST")
       }
     }
+  }
+}
+
+extension ModuleSource {
+  static func check(digest: String, at path: FieldPath, into report: inout Report) {
+    let isHexadecimal = digest.utf8.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
+    if digest.utf8.count != 64 || !isHexadecimal { report.error(path, "must be 64 lower-case hexadecimal digits") }
   }
 }

@@ -162,7 +162,7 @@ enum HeaderKeyFormat {
 
 extension Fields {
   /// A text that the proxy writes into a header; nil for an empty one.
-  fileprivate mutating func headerValue(_ snake: String) -> String? {
+  mutating func headerValue(_ snake: String) -> String? {
     guard let text = envoyString(snake), !text.isEmpty else { return nil }
     if text.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) { return text }
     error(spelling(snake), "a header cannot hold control characters")

@@ -31,7 +31,7 @@ enum LocalReplyPatch {
     let action = fields.envoyChoice("append_action", actions) ?? actions[0]
     let replaces = fields.envoyBool("append") == false || action != actions[0]
     return fields.message("header") { pair -> (HeaderOperations.Field, replaces: Bool)? in
-      let (name, value) = (pair.requiredString("key"), pair.envoyString("value") ?? "")
+      let (name, value) = (pair.requiredString("key"), pair.headerValue("value") ?? "")
       guard NameForm.isFieldName(name) else {
         pair.error("key", "'\(name.prefix(60))' is no header name")
         return nil
@@ -45,7 +45,7 @@ enum LocalReplyPatch {
   }
 
   private static func format(_ fields: inout Fields) -> ReplyFormat? {
-    let type = fields.envoyString("content_type").flatMap { $0.isEmpty ? nil : $0 }
+    let type = fields.headerValue("content_type")
     let omitsMissing = fields.envoyBool("omit_empty_values") ?? false
     var format: ReplyFormat?
     switch SubstitutionFormat(&fields) {

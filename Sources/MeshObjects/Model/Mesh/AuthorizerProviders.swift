@@ -16,8 +16,7 @@ struct HTTPAuthorizer: FieldDecodable {
   init(_ fields: inout Fields) {
     var form = ExternalAuthorizer.HTTPForm()
     if let prefix = fields.string("pathPrefix"), !prefix.isEmpty {
-      // With a query, as in `/auth?group=admins&rd=`, the request's path becomes the value of the last parameter.
-      if prefix.utf8.first != 0x2F || prefix.utf8.contains(where: { $0 <= 0x20 || $0 == 0x23 || $0 >= 0x7F }) {
+      if !ExternalAuthorizer.HTTPForm.isPathPrefix(prefix) {
         fields.error("pathPrefix", "must be a path that begins with a slash")
       }
       form.pathPrefix = Array(prefix.utf8)
@@ -124,5 +123,12 @@ extension Fields {
       report.error((path / name)[index], "must be a name, with at most one * at its beginning or end")
       return nil
     }
+  }
+}
+
+extension ExternalAuthorizer.HTTPForm {
+  /// With a query, as in `/auth?group=admins&rd=`, the request's path becomes the value of the last parameter.
+  static func isPathPrefix(_ text: String) -> Bool {
+    text.utf8.first == 0x2F && !text.utf8.contains { $0 <= 0x20 || $0 == 0x23 || $0 >= 0x7F }
   }
 }

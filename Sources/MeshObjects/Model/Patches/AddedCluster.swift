@@ -19,7 +19,9 @@ extension PatchTranslation {
       value.ignoreOthers()
       guard let host = socket?["address"].text, let port = socket?[snake: "port_value"].number.flatMap(UInt16.init(exactly:))
       else { return nil }
-      return AddedCluster(name: name, service: CalledService(named: host[...], port: port))
+      let service = CalledService(named: host[...], port: port)
+      let replacesService = name.hasPrefix("outbound|") && name != "outbound|\(port)||\(service.host)"
+      return replacesService ? nil : AddedCluster(name: name, service: service)
     },
     rows: Row(
       purpose: "a name for a service that filters call", patch: "`CLUSTER`, `ADD`",

@@ -46,7 +46,15 @@ extension Fields {
   private mutating func httpAuthorizer(telling told: [ValueMatch], _ isExact: inout Bool) -> InsertedAuthorizer? {
     var form = ExternalAuthorizer.HTTPForm()
     form.told = told
-    form.pathPrefix = Array((envoyString("path_prefix") ?? "").utf8)
+    if let prefix = envoyString("path_prefix"), !prefix.isEmpty {
+      if !ExternalAuthorizer.HTTPForm.isPathPrefix(prefix) {
+        // A stored authorizer has to go on refusing requests.
+        report.errorUnlessStored(
+          path / spelling("path_prefix"), "must be a path that begins with a slash", hint: "percent-encode blanks and line ends"
+        )
+      }
+      form.pathPrefix = Array(prefix.utf8)
+    }
     message("authorization_request") { request in
       form.told += request.headerNames("allowed_headers", &isExact)
       form.added = request.messages("headers_to_add") { $0.headerValue() }

@@ -125,7 +125,10 @@ extension Fields {
     let file = code["local"]["filename"].text
     let source: ModuleSource
     if let url = code["remote"][snake: "http_uri"]["uri"].text, ["http", "https", "oci"].contains(WrittenURL(url)?.scheme) {
-      source = ModuleSource(url: url, sha256: code["remote"]["sha256"].text.flatMap { $0.count == 64 ? $0.lowercased() : nil })
+      // Istio's agent takes both of these for no digest.
+      let digest = code["remote"]["sha256"].text.flatMap { ["", "nil"].contains($0) ? nil : $0.lowercased() }
+      if let digest { ModuleSource.check(digest: digest, at: path / "code" / "remote" / "sha256", into: &report) }
+      source = ModuleSource(url: url, sha256: digest)
     } else if let file, file.hasPrefix("/"), !file.hasPrefix("/etc/istio/extensions/") {
       source = ModuleSource(url: "file://\(file)", sha256: nil)
     } else {

@@ -5,7 +5,10 @@ struct IdlePatches {
   private let found: [(index: Int, reason: String)]
 
   init(of filter: EnvoyFilter) {
-    found = filter.patches.enumerated().compactMap { index, patch in Self.reason(patch, in: filter).map { (index, $0) } }
+    let inserted = Set(filter.patches.filter(\.addsFilter).map(\.name))
+    found = filter.patches.enumerated().compactMap { index, patch in
+      Self.reason(patch, in: filter, inserted).map { (index, $0) }
+    }
   }
 
   /// For the whole object; nil when all its patches have an effect.
@@ -17,7 +20,8 @@ struct IdlePatches {
     for (index, reason) in found { report.notEnforced((FieldPath.spec / "configPatches")[index], reason) }
   }
 
-  private static func reason(_ patch: EnvoyFilter.Patch, in filter: EnvoyFilter) -> String? {
+  /// - Parameter inserted: the names of the filters that the object adds.
+  private static func reason(_ patch: EnvoyFilter.Patch, in filter: EnvoyFilter, _ inserted: Set<String>) -> String? {
     if let mismatch = patch.proxy?.mismatch { return mismatch }
     if patch.match.context == .waypoint { return "there are no waypoint proxies; write context SIDECAR_INBOUND instead" }
     if patch.effects[ListenerPatch.self] != nil, filter.targets.contains(where: { $0.kind.hasPrefix("Service") }) {
@@ -29,21 +33,24 @@ struct IdlePatches {
         return "only the clusters of services are patched; write a ServiceEntry"
       }
     }
-    if patch.effects[AddedCluster.self] != nil, !filter.patches.contains(where: \.addsFilter) {
+    if patch.applyTo == .cluster, patch.operation == .add, patch.effects.isEmpty, patch.name.hasPrefix("outbound|") {
+      return "a name with outbound| always means the service in it; give the cluster another name, or write a ServiceEntry"
+    }
+    if patch.effects[AddedCluster.self] != nil, inserted.isEmpty {
       return "only filters call an added cluster; for routes, write a ServiceEntry instead"
     }
-    if patch.applyTo == .httpFilter, let problem = problem(withPlaceOf: patch, in: filter) { return problem }
+    if patch.applyTo == .httpFilter, let problem = problem(withPlaceOf: patch, inserted) { return problem }
     if !patch.effects.isEmpty || patch.applyTo == .httpFilter && patch.operation == .remove { return nil }
     let subject = [patch.name, patch.subFilter ?? "", patch.words.joined(separator: ", ")].first { !$0.isEmpty }
     let consequence = "\(patch.applyTo.rawValue) \(patch.operation.rawValue)\(subject.map { " of \($0.prefix(120))" } ?? "")"
     return NativeAdvice.sentence("\(consequence) is not translated", patch.words + [patch.applyTo.rawValue])
   }
 
-  private static func problem(withPlaceOf patch: EnvoyFilter.Patch, in filter: EnvoyFilter) -> String? {
+  private static func problem(withPlaceOf patch: EnvoyFilter.Patch, _ inserted: Set<String>) -> String? {
     if patch.match.listener.isHTTP == false { return "only \(EnvoyFilterName.connectionManager) has HTTP filters" }
     guard patch.operation == .remove || patch.operation == .replace else { return nil }
     guard let name = patch.subFilter else { return "\(patch.operation.rawValue) needs a subFilter in match" }
-    let isOfIstio = IstioFilters.has(name) && !filter.patches.contains { $0.addsFilter && $0.name == name }
-    return patch.operation == .remove && isOfIstio ? "the work of \(name) is part of the proxy, and cannot be removed" : nil
+    guard patch.operation == .remove, IstioFilters.has(name), !inserted.contains(name) else { return nil }
+    return "the proxy's own \(name) stays; the patch does remove filters that other EnvoyFilters insert under this name"
   }
 }

@@ -45,6 +45,9 @@ extension Fields {
         RateLimitDomain.Level.Entry(
           key: Array(entry.requiredString("key").utf8), value: Array((entry.scalar("value") ?? "").utf8))
       }
+      if !descriptor.tree("token_bucket").exists {
+        descriptor.report.errorUnlessStored(descriptor.path / "token_bucket", "required", hint: nil)
+      }
       return descriptor.tokenBucket().map { LocalRateLimit.Descriptor(entries: entries, bucket: $0) }
     }
     limit.rules = descriptorRules()
@@ -65,6 +68,10 @@ extension Fields {
   private mutating func tokenBucket() -> LocalRateLimit.Bucket? {
     message("token_bucket") { bucket in
       let (most, perFill) = (bucket.envoyInt("max_tokens"), bucket.envoyInt("tokens_per_fill", in: 1...Int(UInt32.max)))
+      for name in ["max_tokens", "fill_interval"] where !bucket.tree(name).exists {
+        bucket.error(
+          name, "required", hint: "a bucket is written like {max_tokens: 10, tokens_per_fill: 10, fill_interval: 1s}")
+      }
       guard let interval = bucket.envoyDuration("fill_interval") else { return nil }
       if interval < .milliseconds(50) { bucket.error(bucket.spelling("fill_interval"), "must be at least 50ms") }
       return most.map { LocalRateLimit.Bucket(maxTokens: $0, tokensPerFill: perFill ?? 1, fillInterval: interval) }
