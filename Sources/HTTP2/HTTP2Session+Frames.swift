@@ -298,7 +298,8 @@ extension HTTP2Session {
     if stream.pending == 0 {
       stream.sendBuffer.removeAll(keepingCapacity: true)
       stream.sendStart = 0
-    } else if stream.sendStart >= limits.streamSendBuffer {
+    } else if stream.sendStart >= limits.streamSendBuffer, stream.sendStart >= stream.pending {
+      // Any earlier, a long body would be moved again for each part of it that is sent.
       stream.sendBuffer.removeSubrange(0..<stream.sendStart)
       stream.sendStart = 0
     }

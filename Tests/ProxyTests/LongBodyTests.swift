@@ -66,6 +66,27 @@ import Testing
     #expect(response?.status == 413 && String(decoding: response?.body ?? [], as: UTF8.self).contains("896 MiB"))
   }
 
+  @Test func `a held response keeps its room until its client has read it`() async throws {
+    var options = ProxyOptions()
+    options.overload.memoryBytes = 7 << 30
+    let script = Self.insert(
+      "lua", "inline_code: 'function envoy_on_response(h) if h:headers():get(\":status\") == \"200\" then h:body() end end'")
+    let limit = Mesh.patch("LISTENER", "MERGE", "context: GATEWAY", "per_connection_buffer_limit_bytes: 100000000")
+    let origin = Origin.serving {
+      HTTPResponse(status: 200, headers: [], body: $0.path == "/" ? .init(repeating: 0, count: 40 << 20) : [])
+    }
+    let filter = Mesh.filter(limit, script, Self.authorizer(bytes: 1 << 30))
+    let status = try await Mesh.run(filter, origin, options: options) { mesh in
+      let stalled = TestClient(port: mesh.gateways[80] ?? 0)
+      stalled.wire.send(Mesh.get("near"))
+      _ = stalled.wire.receive(until: "200")
+      return withExtendedLifetime(stalled) {
+        mesh.response(to: "POST / HTTP/1.1\r\nHost: near\r\nContent-Length: \(880 << 20)\r\n\r\n")?.status
+      }
+    }
+    #expect(status == 503)
+  }
+
   @Test func `bodies share a budget, and give their part back`() {
     let budget = ByteBudget(10 << 20)
     do {

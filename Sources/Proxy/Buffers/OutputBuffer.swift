@@ -58,7 +58,8 @@ struct OutputBuffer {
         stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))
       }
       guard case .bytes(let count) = result else {
-        if sent > ProxyLimits.outputHighWater { compact() }
+        // Any earlier, a long body would be moved again for each part of it that is sent.
+        if sent > ProxyLimits.outputHighWater, sent >= pending { compact() }
         isBlocked = true
         return result
       }

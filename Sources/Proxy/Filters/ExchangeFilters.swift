@@ -41,6 +41,7 @@ final class ExchangeFilters: FilterChainOwner {
 
   func close() {
     continuation = nil
+    chain.place?.keep(whileSendingTo: exchange.client, on: exchange.worker.loop)
     chain.close()
     exchange.info.notes?.properties = chain.properties
   }

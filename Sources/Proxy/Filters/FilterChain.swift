@@ -55,7 +55,7 @@ final class FilterChain: TurnHandler {
   private(set) var recorded: MessageParts?
   private var lastAttributes: RecordedAttributes?
   /// For the longest body that a filter has held.
-  private var place: BodyPlace?
+  private(set) var place: BodyPlace?
 
   init(on loop: EventLoop, isNetwork: Bool = false) {
     self.loop = loop

@@ -144,7 +144,7 @@ final class HTTP2Downstream: Downstream {
     if let stream { session.end(stream, trailers: trailers) }
   }
 
-  var pendingOutput: Int { isFull ? ProxyLimits.outputHighWater : stream?.pending ?? 0 }
+  var pendingOutput: Int { isFull && stream != nil ? ProxyLimits.outputHighWater : stream?.pending ?? 0 }
 
   func flush() { connection.flush() }
 

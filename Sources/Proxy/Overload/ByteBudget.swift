@@ -1,3 +1,4 @@
+import Networking
 import Synchronization
 import Traffic
 
@@ -42,6 +43,12 @@ final class BodyPlace {
     isFull = isFull || !budget.reserve(more)
     if !isFull { bytes += more }
     return !isFull
+  }
+
+  /// An exchange ends when its response is queued, and a slow client leaves it there for long.
+  func keep(whileSendingTo client: (any Downstream)?, on loop: EventLoop) {
+    guard client?.pendingOutput ?? 0 >= ProxyLimits.outputHighWater else { return }
+    loop.schedule(after: OverloadLimits.interval) { [self, weak client] in keep(whileSendingTo: client, on: loop) }
   }
 }
 
