@@ -23,6 +23,8 @@ extension ProcessTests {
       }
       let calm = try known(at: "n3")
       #expect(calm.problems == [] && calm.missing == [:])
+      // The called node sees these calls, too.
+      #expect(calm.edges.filter { $0.destination == "details" }.map(\.source) == ["istio-ingressgateway"])
       #expect(calm.services.first { $0.name == "details" }?.endpointsUp == 1)
 
       details.kill()

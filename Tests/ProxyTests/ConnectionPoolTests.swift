@@ -231,11 +231,11 @@ import Testing
       _ = wire.receiveAll()
       while isWaiting.withLock({ $0 }) { poll(nil, 0, 10) }
     }
-    defer { isWaiting.withLock { $0 = false } }
     let mesh = TestMesh.database([TestMesh.endpoint(origin.port)]) {
       $0.connectionPool.keepAlive = TCPKeepAlive(time: .seconds(30))
     }
     let (seconds, _) = try await mesh.serve(TestMesh.forward) { port -> Int32? in
+      defer { isWaiting.withLock { $0 = false } }
       let wire = Wire.connect(port: port)
       wire.send("question")
       wire.endSending()

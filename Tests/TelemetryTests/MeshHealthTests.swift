@@ -20,11 +20,11 @@ import Testing
     /// So many requests in each of the last steps, as a node tells them.
     mutating func call(
       _ from: String, _ to: String, version: String = "v1", _ requests: UInt64, failures: UInt64 = 0, steps: UInt64 = 3,
-      bucket: Int = 2, fault: CallFault? = nil, protection: ServiceCall.Protection = .mutualTLS
+      bucket: Int = 2, fault: CallFault? = nil
     ) {
       let end = CallSeriesSteps.step(at: now).number
       var series = CallSeries<ServiceCall>(step: end - steps)
-      let name = ServiceCall(from.isEmpty ? .unknown : party(from), to: party(to), version: version, protection: protection)
+      let name = ServiceCall(party(from), to: party(to), version: version)
       for step in (end - steps)...end {
         series.advance(to: step)
         var buckets = [UInt64](repeating: 0, count: 20)
@@ -51,16 +51,6 @@ import Testing
     mesh.facts.refusals = history.recent(at: Self.now)
     #expect(mesh.health.problems.count == problems)
     #expect(mesh.health.problems.first?.text.contains("calls from reviews to ratings") == true)
-  }
-
-  @Test(arguments: [UInt64(0), 30]) func `a workload's plain calls are not those of unknown callers, too`(strangers: UInt64) {
-    var mesh = Mesh()
-    mesh.call("productpage", "reviews", 100, protection: .none)
-    mesh.call("", "reviews", 100 + strangers, protection: .none)
-    let graph = MeshGraph(mesh.services, mesh.calls)
-    let unknown = graph.lines.filter { graph.services[$0.from].party == .unknown }
-    #expect(unknown.map(\.flow.latest.requests) == (strangers == 0 ? [] : [strangers]))
-    #expect(graph.services.first { $0.party.name == "reviews" }?.flow.latest.requests == 100 + strangers)
   }
 
   @Test func `a mesh at work has nothing to say`() {

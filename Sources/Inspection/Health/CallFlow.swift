@@ -44,14 +44,6 @@ public struct CallFlow: Sendable {
     if let fault = other.fault, self.fault == nil || other.minute.failures > minute.failures / 2 { self.fault = fault }
   }
 
-  /// Takes out calls that are among these, and are shown elsewhere.
-  mutating func remove(_ other: CallFlow) {
-    (latest, minute) = (latest.without(other.latest), minute.without(other.minute))
-    (latestRate, minuteRate) = (max(0, latestRate - other.latestRate), max(0, minuteRate - other.minuteRate))
-    requests -= min(requests, other.requests)
-    failures = min(requests, failures - min(failures, other.failures))
-  }
-
   // MARK: As shown
 
   /// A few seconds say enough of what is called often; of others the last minute does.
@@ -99,8 +91,6 @@ enum HealthRules {
   static let slownessFactor = 5.0
   /// Nobody waits for less.
   static let slownessMillisecondsMin = 100.0
-  /// Two nodes read their counts of the same calls at different moments.
-  static let readingSpread = 1.02
 }
 
 /// Calls of the whole mesh.
@@ -116,27 +106,5 @@ public struct MeshCalls: Sendable {
   ///   - milliseconds: now, since 1970.
   public mutating func add(_ recent: RecentCalls, _ names: [ServiceCall?], at milliseconds: UInt64) {
     reports.append((recent, names, milliseconds))
-  }
-
-  /// The plain calls of workloads by the called service, and the names without the unknown callers that are only those workloads.
-  var plainCalls: (sent: [CallParty: CallFlow], names: [[ServiceCall?]]) {
-    var (sent, received) = ([CallParty: CallFlow](), [CallParty: UInt64]())
-    for (recent, names, milliseconds) in reports {
-      for call in recent.calls
-      where names.indices.contains(call.place) && names[call.place]?.protection == ServiceCall.Protection.none {
-        guard let name = names[call.place] else { continue }
-        if name.isSentPlain {
-          sent[name.called, default: CallFlow()].add(CallFlow(call, over: recent.seconds, at: milliseconds))
-        } else {
-          received[name.called, default: 0] &+= call.requests
-        }
-      }
-    }
-    let explained = received.filter { service, requests in
-      sent[service].map { Double(requests) <= Double($0.requests) * HealthRules.readingSpread } ?? false
-    }
-    if explained.isEmpty { return (sent, reports.map(\.names)) }
-    func isShown(_ call: ServiceCall) -> Bool { call.caller != .unknown || explained[call.called] == nil }
-    return (sent, reports.map { $0.names.map { $0.flatMap { isShown($0) ? $0 : nil } } })
   }
 }

@@ -44,7 +44,7 @@ public struct MeshGraph: Sendable {
   ///   - known: the services of the registry and the configuration; callers and external services come from the calls.
   ///   - previous: an earlier graph of the same `known`.
   public init(_ known: [Service], _ calls: MeshCalls, after previous: MeshGraph? = nil) {
-    let (sentPlain, names) = calls.plainCalls
+    let names = calls.reports.map(\.names)
     if let previous, previous.layout.names == names { layout = previous.layout } else { layout = Layout(known, names) }
     (services, lines) = (layout.services, layout.lines)
     versionRequests = Array(repeating: (0, 0), count: layout.versionStarts[services.count])
@@ -56,9 +56,6 @@ public struct MeshGraph: Sendable {
         versionRequests[version].latest &+= call.latest.requests
         versionRequests[version].minute &+= call.minute.requests
       }
-    }
-    for line in layout.places[.unknown].map({ services[$0].calls }) ?? [] {
-      if let sent = sentPlain[services[lines[line].to].party] { lines[line].flow.remove(sent) }
     }
     for line in lines {
       services[line.to].flow.add(line.flow)

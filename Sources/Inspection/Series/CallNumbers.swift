@@ -60,15 +60,6 @@ public struct CallNumbers: Hashable, Sendable {
     self.durations = durations
   }
 
-  /// The rest, where some of these calls are counted elsewhere. Durations stay those of all, unless nothing is left.
-  public func without(_ other: CallNumbers) -> CallNumbers {
-    guard requests > other.requests else { return other.requests == 0 ? self : CallNumbers() }
-    let rest = requests - other.requests
-    return CallNumbers(
-      requests: rest, failures: min(rest, failures - min(failures, other.failures)),
-      microseconds: microseconds - min(microseconds, other.microseconds), durations: durations)
-  }
-
   public mutating func add(_ other: CallNumbers) {
     requests &+= other.requests
     failures &+= other.failures

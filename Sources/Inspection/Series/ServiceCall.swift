@@ -60,9 +60,6 @@ public struct ServiceCall: Hashable, Sendable, Codable {
     self.version = version
     self.protection = protection
   }
-
-  /// A workload's call without mutual TLS, which the called workload's node takes for one of an unknown caller.
-  public var isSentPlain: Bool { protection == .none && caller != .unknown }
 }
 
 extension RequestOutcome {

@@ -96,6 +96,15 @@ final class DownstreamConnectionInfo {
 }
 
 extension DownstreamConnectionInfo {
+  /// The client's address, for the record of a call that has no identity.
+  var plainSource: PlainSources.Address {
+    switch address.ip {
+    case .v4(let address)?: PlainSources.Address(0, 0xFFFF << 32 | UInt64(address))
+    case .v6(let high, let low)?: PlainSources.Address(high, low)
+    case nil: .zero
+    }
+  }
+
   /// Its address and the one that it connected to, as a PROXY header.
   func proxyHeader(_ version: ProxyProtocolVersion) -> [UInt8] {
     var header = ProxyProtocol.unknown

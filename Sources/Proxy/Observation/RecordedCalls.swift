@@ -41,17 +41,6 @@ struct CallRecorder {
   }
 }
 
-extension DownstreamConnectionInfo {
-  /// The client's address, for the record of a call that has no identity.
-  var plainSource: PlainSources.Address {
-    switch address.ip {
-    case .v4(let address)?: PlainSources.Address(0, 0xFFFF << 32 | UInt64(address))
-    case .v6(let high, let low)?: PlainSources.Address(high, low)
-    case nil: .zero
-    }
-  }
-}
-
 extension MeshSnapshot {
   /// The Gateways whose listener a client has called.
   fileprivate func gateways(called call: RecordedCall) -> [String] {

@@ -139,7 +139,7 @@ public actor TrafficCollection {
   private func collectHistory(of id: String) async -> [[CallNumbers]] {
     var question = TrafficQuestion()
     question.history = id
-    var sums = [[CallNumbers]](repeating: Array(repeating: CallNumbers(), count: CallSeriesSteps.count), count: 4)
+    var sums = [[CallNumbers]](repeating: Array(repeating: CallNumbers(), count: CallSeriesSteps.count), count: 2)
     for (_, answer) in await ask(all: question, within: Self.timeout) {
       for (list, packed) in ((try? answer.get())?.history ?? []).prefix(sums.count).enumerated() {
         for (step, numbers) in ((try? CallNumbers.history(decoding: packed)) ?? []).enumerated() {
@@ -147,8 +147,7 @@ public actor TrafficCollection {
         }
       }
     }
-    for step in 0..<CallSeriesSteps.count { sums[id.isEmpty ? 1 : 0][step].add(sums[2][step].without(sums[3][step])) }
-    return Array(sums.prefix(2))
+    return sums
   }
 
   /// The requests that have reached workloads, by `namespace/name@node`.

@@ -198,14 +198,10 @@ public actor TrafficRecorder {
     }
   }
 
-  /// The lists of `TrafficCollection.history` without unknown callers; then those, and the plain calls that are among them.
   private func history(of id: String) -> [[UInt8]] {
-    let lists = [
-      calls.history { id.isEmpty ? $0.caller.kind == .gateway : $0.called.id == id && $0.caller != .unknown },
-      calls.history { id.isEmpty ? $0.caller != .unknown : $0.caller.id == id },
-      calls.history { $0.caller == .unknown && (id.isEmpty || $0.called.id == id) },
-      calls.history { $0.isSentPlain && (id.isEmpty || $0.called.id == id) },
-    ]
-    return lists.map(CallNumbers.encode)
+    if id.isEmpty {
+      return [calls.history { $0.caller.kind == .gateway }, calls.history { _ in true }].map(CallNumbers.encode)
+    }
+    return [calls.history { $0.called.id == id }, calls.history { $0.caller.id == id }].map(CallNumbers.encode)
   }
 }

@@ -41,8 +41,7 @@ public struct TrafficReport: Sendable, Codable {
   public var problems: [String]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
-  /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all. Two more
-  /// lists have the calls of unknown callers, and the plain calls of workloads.
+  /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.
   public var history: [[UInt8]]?
   /// To be known next time.
   public var eventsVersion: UInt64?
