@@ -16,7 +16,7 @@ import Testing
     "VirtualService": ["statPrefix", "sourceSubnet"],
     "DestinationRule": ["zoneAwareLbSetting", "backendUtilization", "tunnel", "subjectAltNames"],
     "ServiceEntry, WorkloadEntry, WorkloadGroup": [],
-    "Sidecar": ["egressProxy"],
+    "Sidecar": ["egressProxy", "bind"],
   ]
 
   /// Names after the last `/ "` of each place that reports a field as not enforced.

@@ -162,8 +162,9 @@ extension DestinationRule.ConsistentHash: FieldDecodable {
     let written = [header != nil, cookie != nil, sourceAddress, query != nil].count { $0 }
     if written > 1 { fields.error("", "more than one hash key") }
     if written == 0 && !fields.report.hasErrors {
-      fields.report.notEnforced(
-        fields.path, "there is no hash key; write httpHeaderName, httpCookie, useSourceIp or httpQueryParameterName")
+      fields.report.warning(
+        fields.path, "no hash key: as in Istio, requests are not kept at one endpoint",
+        hint: "write httpHeaderName, httpCookie, useSourceIp or httpQueryParameterName")
     }
     if let header {
       key = .header(header)
