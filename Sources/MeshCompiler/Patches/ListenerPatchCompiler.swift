@@ -30,6 +30,9 @@ struct ListenerPatchCompiler {
       gateways[position].settings =
         settings(of: listener, among: atPort, of: store.entries[workload.workload].record, &findings)
         + Self.builtinFilters(of: workload).settings(at: PatchSite(listener))
+      for case .tls(let parameters) in gateways[position].settings {
+        gateways[position].role = parameters.applied(to: gateways[position].role)
+      }
     }
     return findings
   }
@@ -52,7 +55,7 @@ struct ListenerPatchCompiler {
       for setting in settings { askers[setting, default: []].formUnion(named) }
       if !named.isDisjoint(with: listener.gateways) { written.append((entry, settings)) }
     }
-    return written.flatMap { entry, settings in
+    let agreed = written.flatMap { entry, settings in
       let sharing = [.listener, .listenerFilter].contains(entry.patch.applyTo) ? atPort.flatMap(\.gateways) : listener.gateways
       return settings.filter { setting in
         guard let other = sharing.first(where: { askers[setting]?.contains($0) != true }) else { return true }
@@ -63,6 +66,9 @@ struct ListenerPatchCompiler {
         return false
       }
     }
+    // A log that two Gateways ask for is written once. The last of equal settings decides, but the first mapper that matches.
+    var seen: Set<ListenerSetting> = []
+    return agreed.reversed().filter { if case .replyMapper = $0 { true } else { seen.insert($0).inserted } }.reversed()
   }
 
   private static func settings(of patch: EnvoyFilter.Patch) -> [ListenerSetting] {
