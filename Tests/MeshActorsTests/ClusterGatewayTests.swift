@@ -14,6 +14,7 @@ import Testing
     var remote = Registry(owner: other, incarnation: 1, seed: 1, at: .zero)
     remote.peersChanged([local], at: .zero)
     var node = NodeRow(certificates: [[1]])
+    node.authorities = AuthorityUse()
     node.unreachableFrom = isBehindNAT ? [local] : []
     let gateway = WorkloadRow(
       name: name, namespace: name, service: name, serviceAccount: name, address: "10.0.0.2", ports: [], health: .healthy,
