@@ -106,12 +106,14 @@ struct DrawnObjects {
 
   private mutating func serviceEntry() -> String {
     let host = one(of: ["e0.example.com", "e1.example.com", "*.example.com", "s2.default.svc.cluster.local"])
-    let addresses = one(of: ["[]", "[240.0.0.\(random.below(3) + 1)]", "[10.\(random.below(3)).0.0/16]"])
+    var addresses = one(of: ["[]", "[240.0.0.\(random.below(3) + 1)]", "[10.\(random.below(3)).0.0/16]"])
     let behind = one(of: [
       "resolution: STATIC\nendpoints: [{address: 10.9.0.1, labels: {version: v1}}]",
       "resolution: STATIC\nworkloadSelector: {labels: {app: s\(random.below(4))}}", "resolution: NONE",
       "resolution: DNS\nendpoints: [{address: s\(random.below(4)).default.svc.cluster.local}]",
     ])
+    // With resolution DNS, a CIDR block is refused.
+    if behind.contains("DNS"), addresses.contains("/") { addresses = "[]" }
     return Fixture.object(
       "ServiceEntry", "e\(random.below(4))", namespace: namespace(),
       spec: "hosts: ['\(host)']\naddresses: \(addresses)\nexportTo: \(exportTo())\nlocation: MESH_INTERNAL\n"
