@@ -243,7 +243,7 @@ import Testing
     ("Gateway", server(", tls: {mode: PASSTHROUGH, credentialName: c}", "TLS"), "IST0133"),
     ("ServiceEntry", "hosts: ['*foo.com']\nports: [{number: 80, name: http, protocol: HTTP}]", "IST0133"),
     ("ServiceEntry", "hosts: [a.com]\nworkloadSelector: {labels: {a: b}}\nresolution: DNS", "IST0133"),
-    ("WorkloadEntry", "network: far", "IST0133"),
+    ("WorkloadEntry", "network: far", "MESH0030"),
     ("Sidecar", "workloadSelector: {}\negress: [{hosts: ['*/*']}]", "IST0133"),
     ("PeerAuthentication", "selector: {}\nmtls: {mode: STRICT}", "IST0133"),
     ("Telemetry", "tracing: [{}, {}]", "IST0133"),
