@@ -173,6 +173,7 @@ final class ManagedRequest: TimerHandler {
     let exchange = exchange
     guard exchange.managed === self else { return }
     let isWhole = exchange.body.hasEnded || exchange.head.wantsUpgrade || exchange.client?.requestIsComplete == true
+    if token != requestTimer { exchange.takeBackHeldResponse() }
     let isAnswered = exchange.phase == .responding || exchange.phase == .tunnel
     if token == requestTimer {
       if isWhole || isAnswered { return }

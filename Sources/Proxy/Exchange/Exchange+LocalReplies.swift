@@ -8,6 +8,11 @@ import Traffic
 extension Exchange {
   func reply(_ error: ProxyError) { reply(ProxyReply(error)) }
 
+  /// While a filter holds a response's head the client has seen nothing, and can still get a reply instead of a closed connection.
+  func takeBackHeldResponse() {
+    if phase == .responding, filters?.holdsResponse == true { phase = .deciding }
+  }
+
   /// Answers once, whatever was under way.
   func reply(_ answer: ProxyReply) {
     guard phase != .idle, phase != .responding, phase != .tunnel, let client else { return }

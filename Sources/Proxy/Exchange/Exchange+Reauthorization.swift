@@ -12,6 +12,7 @@ extension Exchange: OpenStream {
     else {
       return
     }
+    takeBackHeldResponse()
     guard phase == .responding || phase == .tunnel else { return reply(ProxyReply(refusal)) }
     dropUpstream()
     info.flags.formUnion(refusal.answer.flags)

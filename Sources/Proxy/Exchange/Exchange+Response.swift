@@ -186,7 +186,7 @@ extension Exchange: UpstreamObserver {
       if mayReconnect(failure) { return reconnect() }
       attemptFailed(failure)
     case .responding where filters?.holdsResponse == true:
-      phase = .deciding
+      takeBackHeldResponse()
       reply(failure.error)
     case .responding:
       // Part of the answer is out: it must be seen as cut.
@@ -371,9 +371,11 @@ extension Exchange: UpstreamObserver {
   }
 
   func timedOut(_ error: ProxyError) {
+    let wasAnswered = phase == .responding
+    takeBackHeldResponse()
     guard phase != .responding else { return responseTimedOut() }
     dropUpstream()
-    settleAttempt(status: 0)
+    if !wasAnswered { settleAttempt(status: 0) }
     var answer = LocalReply(error)
     if grpc?.isCallersDeadline == true { answer.grpcStatus = GRPCStatus.deadlineExceeded }
     reply(ProxyReply(answer))
@@ -389,6 +391,7 @@ extension Exchange: UpstreamObserver {
 
   /// Nothing moved for too long.
   func streamIdle() {
+    takeBackHeldResponse()
     if phase == .responding || phase == .tunnel {
       info.flags.insert(.streamIdleTimeout)
       dropUpstream()
