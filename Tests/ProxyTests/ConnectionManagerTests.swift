@@ -128,6 +128,19 @@ import Testing
     #expect(silent == "stream timeout" && isEnded)
   }
 
+  @Test(arguments: ["", "stream_idle_timeout: 0.5s", "common_http_protocol_options: {max_stream_duration: 0.5s}"])
+  func `a timeout gives a reply while a script holds the response`(setting: String) async throws {
+    let origin = Origin { _, wire in
+      while !wire.receive(until: "\r\n\r\n").isEmpty { wire.send("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n") }
+    }
+    let script = Mesh.patch(
+      "HTTP_FILTER", "ADD", "context: GATEWAY",
+      "name: envoy.filters.http.lua, typed_config: {inline_code: 'function envoy_on_response(h) h:body() end'}")
+    let limit =
+      setting.isEmpty ? Mesh.patch("HTTP_ROUTE", "MERGE", "context: GATEWAY", "route: {timeout: 0.5s}") : Mesh.manager(setting)
+    #expect(try await Mesh.run(Mesh.filter(script, limit), origin) { $0.response(to: Mesh.get("near"))?.status } == 504)
+  }
+
   @Test func `a client of the proxy has the idle timeouts of the port that it calls`() async throws {
     let filter = Mesh.filter(
       Mesh.manager("stream_idle_timeout: 0.05s, common_http_protocol_options: {idle_timeout: 0.05s}", "SIDECAR_OUTBOUND"))
