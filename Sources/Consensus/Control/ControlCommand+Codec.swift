@@ -74,6 +74,9 @@ extension ControlCommand {
     case .changeSettings(let change):
       writer.uint8(19)
       change.encode(to: &writer)
+    case .changeRights(let change):
+      writer.uint8(20)
+      change.encode(to: &writer)
     }
     return writer.bytes
   }
@@ -130,6 +133,7 @@ extension ControlCommand {
       change.auxiliary = try AuxiliaryChange(from: &reader)
       return .configuration(change)
     case 19: return .changeSettings(try ClusterSettings(from: &reader))
+    case 20: return .changeRights(try RightsChange(from: &reader))
     default: throw .malformed
     }
   }

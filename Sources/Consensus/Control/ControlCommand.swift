@@ -30,6 +30,7 @@ public enum ControlCommand: Hashable, Sendable {
   case changeSecret(SecretChange)
   /// Replaces the settings that it has, and leaves the others.
   case changeSettings(ClusterSettings)
+  case changeRights(RightsChange)
 }
 
 /// Configuration objects that change together: all of it, or nothing.

@@ -60,6 +60,9 @@ extension ControlState {
     case .changeSettings(let change):
       outcome = changeSettings(change)
       touched = [.nodes, .trust]
+    case .changeRights(let change):
+      outcome = changeRights(change)
+      touched = [.nodes, .trust]
     }
     let isApplied = if case .applied = outcome { true } else { false }
     return AppliedEntry(position: position, outcome: outcome, touched: isApplied ? touched : [])

@@ -53,6 +53,7 @@ extension ControlState {
     guard nodes[name] != nil || hasAnchors || postures[name] != nil else { return .unchanged(revision: revision) }
     nodes[name] = nil
     postures[name] = nil
+    rights.workers[name] = nil
     if hasAnchors {
       trust.anchors.removeAll { $0.node == name }
       trust.version = index

@@ -33,6 +33,7 @@ extension ControlState {
     for revision in revisions.all { state.revisions.append(revision.rewritten(rewriting)) }
     state.addresses = addresses
     state.auxiliary = auxiliary
+    state.rights.isHardened = rights.isHardened
     if !settings.isEmpty { state.settings = settings.changed(by: ClusterSettings().change(toward: file, last: nil)) }
     for role in Role.allCases { state.roles[role] = RoleState(epoch: roles[role].epoch) }
     return state

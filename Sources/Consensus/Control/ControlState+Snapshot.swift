@@ -3,14 +3,16 @@ import Primitives
 /// The canonical bytes of a control state: equal states have equal bytes, and the last 32 are the SHA-256 of the rest.
 extension ControlState {
   /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity, 5 auxiliary records,
-  /// 6 settings; older ones are still read.
-  private static let version: UInt8 = 6
+  /// 6 settings, 7 rights; older ones are still read.
+  private static let version: UInt8 = 7
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
     // The oldest format that holds the state: there may be nodes that know no newer one.
     let version: UInt8 =
-      if !settings.isEmpty { 6 } else if auxiliary.revision != .zero { 5 } else if identity != nil { 4 } else { 3 }
+      if rights != Rights() { 7 } else if !settings.isEmpty { 6 } else if auxiliary.revision != .zero {
+        5
+      } else if identity != nil { 4 } else { 3 }
     writer.uint8(version)
     applied.encode(to: &writer)
     writer.varint(revision.number)
@@ -33,6 +35,7 @@ extension ControlState {
     }
     identity?.encode(to: &writer)
     if version >= 6 { settings.encode(to: &writer) }
+    if version >= 7 { rights.encode(to: &writer) }
     let digest = Digest(of: writer.bytes)
     writer.raw(digest.bytes)
     return writer.bytes
@@ -71,6 +74,7 @@ extension ControlState {
     let hasIdentity = version >= 5 ? try reader.bool() : version == 4
     if hasIdentity { state.identity = try ClusterIdentity(from: &reader) }
     if version >= 6 { state.settings = try ClusterSettings(from: &reader) }
+    if version >= 7 { state.rights = try Rights(from: &reader) }
     try reader.finish()
     return state
   }

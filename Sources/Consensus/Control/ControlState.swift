@@ -26,6 +26,7 @@ public struct ControlState: Sendable, Equatable {
   /// Nil until all nodes can apply what gives the cluster one.
   public internal(set) var identity: ClusterIdentity?
   public internal(set) var settings = ClusterSettings()
+  public internal(set) var rights = Rights()
   /// Nodes that are not `active`.
   public internal(set) var postures: [NodeName: NodePosture] = [:]
   /// The latest changes of the configuration, oldest first.

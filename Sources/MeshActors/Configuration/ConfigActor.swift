@@ -260,7 +260,7 @@ public distributed actor ConfigActor: MeshActor {
       case .allocateAddresses: try isHolder(caller, of: .discovery)
       // Or a member vouches for a node of its cluster file, which has proved the join secret to it.
       case .admitNode(let node): isMember(caller) && cluster.view.control.posture(of: node.name) != .gone
-      case .changeSettings: isMember(caller)
+      case .changeSettings, .changeRights: isMember(caller)
       // Operators issue these commands from any node.
       case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses:
         isMember(caller)

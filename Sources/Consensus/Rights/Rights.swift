@@ -1,0 +1,38 @@
+import Primitives
+
+/// The part of the control state that says who may do less than administer the cluster.
+public struct Rights: Hashable, Sendable {
+  /// The `ControlState.commandVersion` that every node needs before the log has a `RightsChange`.
+  public static let commandVersion: UInt16 = 5
+
+  /// Set by `mesh-node harden`: nodes refuse what earlier releases allowed to every local user and object.
+  public internal(set) var isHardened = false
+  /// All other members are control nodes.
+  public internal(set) var workers: [NodeName: WorkerGrant] = [:]
+
+  public init() {}
+
+  public func isWorker(_ node: NodeName) -> Bool { workers[node] != nil }
+
+  /// Whether the node may run workloads of that identity.
+  public func mayHost(_ node: NodeName, namespace: DNSLabel, account: String) -> Bool {
+    workers[node]?.allows(namespace: namespace, account: account) ?? true
+  }
+
+  func encode(to writer: inout ByteWriter) {
+    writer.bool(isHardened)
+    writer.count(workers.count)
+    for (node, grant) in workers.sorted(by: { $0.key < $1.key }) {
+      writer.string(node.string)
+      grant.encode(to: &writer)
+    }
+  }
+
+  init(from reader: inout ByteReader) throws(ByteError) {
+    isHardened = try reader.bool()
+    for _ in 0..<(try reader.count(max: ControlLimits.nodesMax)) {
+      let node = try reader.nodeName()
+      workers[node] = try WorkerGrant(from: &reader)
+    }
+  }
+}

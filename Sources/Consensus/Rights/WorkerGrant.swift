@@ -1,0 +1,48 @@
+import Primitives
+
+/// The identities under which a worker node may run workloads.
+public struct WorkerGrant: Hashable, Sendable, CustomStringConvertible {
+  /// Far above the applications of one host; 1,000 workers with as many take 33 MB of the state at most.
+  public static let entriesMax = 100
+  private static let accountBytesMax = 253
+
+  /// `NAMESPACE` or `NAMESPACE/ACCOUNT`.
+  public struct Entry: Hashable, Sendable, CustomStringConvertible {
+    public let namespace: DNSLabel
+    /// Nil for all accounts of the namespace.
+    public let account: String?
+
+    public init(namespace: DNSLabel, account: String? = nil) {
+      self.namespace = namespace
+      self.account = account
+    }
+
+    public var description: String { account.map { "\(namespace)/\($0)" } ?? namespace.string }
+  }
+
+  public let entries: [Entry]
+
+  public init(_ entries: [Entry]) { self.entries = entries }
+
+  public func allows(namespace: DNSLabel, account: String) -> Bool {
+    entries.contains { $0.namespace == namespace && ($0.account ?? account) == account }
+  }
+
+  public var description: String { entries.map(\.description).joined(separator: ", ") }
+
+  public func encode(to writer: inout ByteWriter) {
+    writer.count(entries.count)
+    for entry in entries {
+      writer.string(entry.namespace.string)
+      writer.string(entry.account ?? "")
+    }
+  }
+
+  public init(from reader: inout ByteReader) throws(ByteError) {
+    entries = try reader.list(max: Self.entriesMax) { r throws(ByteError) in
+      guard let namespace = try? DNSLabel(try r.string(max: DNSLabel.bytesMax)) else { throw .malformed }
+      let account = try r.string(max: Self.accountBytesMax)
+      return Entry(namespace: namespace, account: account.isEmpty ? nil : account)
+    }
+  }
+}
