@@ -15,7 +15,7 @@ public struct Rights: Hashable, Sendable {
   public func isWorker(_ node: NodeName) -> Bool { workers[node] != nil }
 
   /// Whether the node may run workloads of that identity.
-  public func mayHost(_ node: NodeName, namespace: DNSLabel, account: String) -> Bool {
+  public func mayHost(_ node: NodeName, namespace: DNSLabel, account: DNSLabel) -> Bool {
     workers[node]?.allows(namespace: namespace, account: account) ?? true
   }
 

@@ -2,17 +2,16 @@ import Primitives
 
 /// The identities under which a worker node may run workloads.
 public struct WorkerGrant: Hashable, Sendable, CustomStringConvertible {
-  /// Far above the applications of one host; 1,000 workers with as many take 33 MB of the state at most.
+  /// Far above the applications of one host; 1,000 workers with as many take 13 MB of the state at most.
   public static let entriesMax = 100
-  private static let accountBytesMax = 253
 
   /// `NAMESPACE` or `NAMESPACE/ACCOUNT`.
   public struct Entry: Hashable, Sendable, CustomStringConvertible {
     public let namespace: DNSLabel
     /// Nil for all accounts of the namespace.
-    public let account: String?
+    public let account: DNSLabel?
 
-    public init(namespace: DNSLabel, account: String? = nil) {
+    public init(namespace: DNSLabel, account: DNSLabel? = nil) {
       self.namespace = namespace
       self.account = account
     }
@@ -24,7 +23,7 @@ public struct WorkerGrant: Hashable, Sendable, CustomStringConvertible {
 
   public init(_ entries: [Entry]) { self.entries = entries }
 
-  public func allows(namespace: DNSLabel, account: String) -> Bool {
+  public func allows(namespace: DNSLabel, account: DNSLabel) -> Bool {
     entries.contains { $0.namespace == namespace && ($0.account ?? account) == account }
   }
 
@@ -34,15 +33,17 @@ public struct WorkerGrant: Hashable, Sendable, CustomStringConvertible {
     writer.count(entries.count)
     for entry in entries {
       writer.string(entry.namespace.string)
-      writer.string(entry.account ?? "")
+      writer.string(entry.account?.string ?? "")
     }
   }
 
   public init(from reader: inout ByteReader) throws(ByteError) {
     entries = try reader.list(max: Self.entriesMax) { r throws(ByteError) in
       guard let namespace = try? DNSLabel(try r.string(max: DNSLabel.bytesMax)) else { throw .malformed }
-      let account = try r.string(max: Self.accountBytesMax)
-      return Entry(namespace: namespace, account: account.isEmpty ? nil : account)
+      let text = try r.string(max: DNSLabel.bytesMax)
+      let account = try? DNSLabel(text)
+      guard text.isEmpty || account != nil else { throw .malformed }
+      return Entry(namespace: namespace, account: account)
     }
   }
 }
