@@ -1,0 +1,28 @@
+/// One difference between a node as it runs now and the same node in a hardened cluster.
+public struct HardeningFinding: Codable, Sendable, Hashable {
+  public enum Effect: String, Codable, Sendable {
+    /// It works today, and hardening stops it unless the remedy is applied first.
+    case stops
+    /// It is open today, and hardening closes it without harm to a workload or object that the cluster has.
+    case closes
+    /// It stays open in a hardened cluster until the remedy is applied.
+    case remains
+  }
+
+  public var effect: Effect
+  /// The workload, object or setting, such as `workload shop/reviews` or `DestinationRule shop/db`.
+  public var subject: String
+  /// One clause without a full stop. Equal findings of several nodes are shown once, so it names no node.
+  public var reason: String
+  /// A command, or a key of the cluster file, that can be pasted.
+  public var remedy: String?
+  /// Filled in when the findings of all nodes are joined.
+  public var nodes: [String] = []
+
+  public init(_ effect: Effect, subject: String, reason: String, remedy: String? = nil) {
+    self.effect = effect
+    self.subject = subject
+    self.reason = reason
+    self.remedy = remedy
+  }
+}
