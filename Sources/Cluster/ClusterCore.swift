@@ -12,6 +12,7 @@ final class ClusterCore: TurnHandler {
   let links: LinkNetwork
   private let storage: NodeStorage
   let clock: WallClock
+  let denied: DeniedAct.Report
   private let publication: ClusterPublication
   private let verifier: RowVerifier
   private let signing: RowSigning
@@ -56,13 +57,14 @@ final class ClusterCore: TurnHandler {
   init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
     identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRows?, clock: WallClock, seed: UInt64,
-    publication: ClusterPublication
+    publication: ClusterPublication, denied: @escaping DeniedAct.Report
   ) throws {
     self.loop = loop
     self.local = local
     self.links = links
     self.storage = storage
     self.clock = clock
+    self.denied = denied
     self.secrets = secrets
     self.publication = publication
     var seeds = SeededGenerator(seed: seed)

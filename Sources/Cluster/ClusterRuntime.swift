@@ -15,6 +15,8 @@ public actor ClusterRuntime {
   public nonisolated var secrets: SecretSeal { joinSecrets.seal }
   /// The join secret in force.
   public nonisolated let joinSecrets: ClusterSecrets
+  /// Audits an act that this node refuses for lack of a right.
+  public nonisolated let denied: DeniedAct.Report
   private nonisolated let loop: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
@@ -25,16 +27,17 @@ public actor ClusterRuntime {
   public init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
     identity: NodeIdentity, trust: TrustBundle, rememberedRows: SavedRows?,
-    clock: WallClock, seed: UInt64
+    clock: WallClock, seed: UInt64, denied: @escaping DeniedAct.Report
   ) throws {
     self.loop = loop
     self.local = local
     self.links = links
+    self.denied = denied
     joinSecrets = secrets
     publication = ClusterPublication()
     core = try ClusterCore(
       loop: loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
-      rememberedRows: rememberedRows, clock: clock, seed: seed, publication: publication)
+      rememberedRows: rememberedRows, clock: clock, seed: seed, publication: publication, denied: denied)
   }
 
   /// Carries a command to the node that leads Raft, by a remote call.

@@ -1,5 +1,6 @@
 import MeshActors
 import MeshObjects
+import Primitives
 import Telemetry
 
 /// The audit log of a node, as far as the admin API writes to it.
@@ -33,6 +34,19 @@ extension AuditSink {
         line.add("more_objects", changed.count - AdminLimits.auditedObjectsMax)
       }
       tellClient(&line)
+    }
+  }
+}
+
+extension AuditLine {
+  /// Looks up the name of a user, which can take time.
+  public mutating func add(_ asker: DeniedAct.Asker) {
+    switch asker {
+    case .user(let uid):
+      add("user", AuditedClient.name(of: uid))
+      add("uid", uid)
+    case .kubernetesUser(let name): add("user", name)
+    case .node(let node): add("from_node", node.string)
     }
   }
 }

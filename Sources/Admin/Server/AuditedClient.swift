@@ -36,7 +36,7 @@ struct AuditedClient: Sendable {
   }
 
   /// The number where the host knows no name.
-  private static func name(of user: uid_t) -> String {
+  static func name(of user: uid_t) -> String {
     var entry = passwd()
     var found: UnsafeMutablePointer<passwd>?
     var texts = [CChar](repeating: 0, count: 16 * 1024)

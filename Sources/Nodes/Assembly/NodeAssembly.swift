@@ -54,7 +54,7 @@ extension NodeParts {
     local.isResuming = isResuming
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
-      rememberedRows: rememberedRows, clock: clock, seed: seed)
+      rememberedRows: rememberedRows, clock: clock, seed: seed, denied: denials.report)
   }
 
   /// The proxy's settings that do not depend on the configuration.

@@ -31,6 +31,7 @@ struct NodeParts {
   let clock: WallClock
   /// nil where there is none.
   let audit: AuditLog?
+  let denials: DenialLog
   /// Workers of the process whose listeners this one has inherited: each had a socket at the mesh port.
   let previousWorkers: Int
   var isResuming: Bool { previousWorkers > 0 }
@@ -77,6 +78,7 @@ struct NodeParts {
       operatorRoots = OperatorRoots(in: pki).certificates
       trust = try Self.initialTrust(authority, remembered, operatorRoots)
       audit = try Self.auditLog(file, node, clock)
+      denials = DenialLog(audit)
     } catch let error as Departed {
       throw error
     } catch let error as CertificateError {

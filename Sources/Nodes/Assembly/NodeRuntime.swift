@@ -352,6 +352,7 @@ actor NodeRuntime {
 
   func stopProxy() async {
     await proxy.stop()
+    parts.denials.tellLeftOut()
     await parts.audit?.flush()
   }
 

@@ -52,6 +52,9 @@ final class AuditLog: AuditSink {
     }
   }
 
+  /// Counts a line that was not handed over because the file is full.
+  func noteDropped() { dropped.add(1, ordering: .relaxed) }
+
   private func write() {
     let begins = queue.withLock { queue in
       defer { queue.isWriting = true }

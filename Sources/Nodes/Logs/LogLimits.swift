@@ -7,6 +7,13 @@ enum LogLimits {
   static let auditBytesWaitingMax = 1 << 20
   /// Bytes of an audit log that nobody rotates; then no more decisions are written into it.
   static let auditFileBytesMax = 1 << 30
+  /// Refused acts of one asker that are written at once, and then each second: 20 MB a day at most.
+  static let denialsBurst = 200
+  static let denialsPerSecond = 1
+  /// Askers with a budget of their own; further ones share one.
+  static let deniedAskersMax = 256
+  /// The time after which refused acts that were left out are counted in a line.
+  static let denialsLeftOutInterval = Duration.seconds(10)
   /// Nodes and strangers whose troubles with links are remembered.
   static let linkTroublesMax = 1_024
   /// Bytes of the latest lines that a node keeps for a report, at least: some 1,000 lines. Requests are not among them.

@@ -72,6 +72,9 @@ struct NodeMetrics {
       counter("mesh_audit_lines_total", "Lines written into the audit log.", node.parts.audit?.counts.written ?? 0),
       counter(
         "mesh_audit_lines_dropped_total", "Lines that the audit log could not take.", node.parts.audit?.counts.dropped ?? 0),
+      MetricFamily(
+        name: "mesh_acts_denied_total", help: "Acts refused for lack of a right.", kind: .counter, labelNames: ["asker"],
+        series: node.parts.denials.counts.map { MetricSeries(labelValues: [$0.asker], value: .number(Double($0.count))) }),
     ]
   }
 

@@ -1,0 +1,82 @@
+import Admin
+import Networking
+import Primitives
+import Synchronization
+import Telemetry
+
+/// Counts the acts that this node refuses for lack of a right, and writes them into the audit log.
+final class DenialLog: Sendable {
+  private let audit: AuditLog?
+  private let state = Mutex(DenialBudgets())
+
+  init(_ audit: AuditLog?) { self.audit = audit }
+
+  var report: DeniedAct.Report { { [self] in note($0) } }
+
+  /// Since the start, by the kind of the asker.
+  var counts: [(asker: String, count: UInt64)] {
+    state.withLock { state in DenialBudgets.kinds.indices.map { (DenialBudgets.kinds[$0], state.counts[$0]) } }
+  }
+
+  private func note(_ denied: DeniedAct) {
+    switch state.withLock({ $0.take(denied.asker, at: EventLoop.monotonicNow()) }) {
+    case .write:
+      guard audit?.trouble == nil else { return audit?.noteDropped() ?? () }
+      audit?.note("denied") { line in
+        line.add("action", denied.act)
+        line.add("missing_right", denied.right)
+        line.add(denied.asker)
+        if let process = denied.process { line.add("pid", process) }
+      }
+    case .firstLeftOut:
+      Task {
+        try? await Task.sleep(for: LogLimits.denialsLeftOutInterval)
+        tellLeftOut()
+      }
+    case .leftOut: break
+    }
+  }
+
+  func tellLeftOut() {
+    for (asker, count) in state.withLock({ $0.takeLeftOut() }) where audit?.trouble == nil {
+      audit?.note("left-out") { line in
+        line.add("denied_acts", count)
+        if let asker { line.add(asker) }
+      }
+    }
+  }
+}
+
+/// Each asker has a budget of its own, so that the flood of one does not hide the attempt of another.
+struct DenialBudgets {
+  enum Verdict { case write, firstLeftOut, leftOut }
+  static let kinds = ["user", "kubernetes_user", "node"]
+
+  private(set) var counts: [UInt64] = [0, 0, 0]
+  /// Askers beyond the limit share the budget under nil.
+  private var budgets: [DeniedAct.Asker?: AuditBudget] = [:]
+  private var hasLeftOut = false
+
+  mutating func take(_ asker: DeniedAct.Asker, at now: Instant) -> Verdict {
+    switch asker {
+    case .user: counts[0] += 1
+    case .kubernetesUser: counts[1] += 1
+    case .node: counts[2] += 1
+    }
+    let key = budgets[asker] != nil || budgets.count < LogLimits.deniedAskersMax ? asker : nil
+    if budgets[key, default: AuditBudget(burst: LogLimits.denialsBurst)].admits(at: now, perSecond: LogLimits.denialsPerSecond)
+    {
+      return .write
+    }
+    defer { hasLeftOut = true }
+    return hasLeftOut ? .leftOut : .firstLeftOut
+  }
+
+  mutating func takeLeftOut() -> [(DeniedAct.Asker?, UInt64)] {
+    hasLeftOut = false
+    return Array(budgets.keys).compactMap { key in
+      let count = budgets[key]?.takeLeftOut() ?? 0
+      return count > 0 ? (key, count) : nil
+    }
+  }
+}
