@@ -46,6 +46,9 @@ public struct AuxiliaryStore: Sendable, Equatable {
     remember(Write(index: index, key: key, before: old))
   }
 
+  /// For a change of the kubeconfigs: a node that has caught up with the store for a request then knows of every revocation.
+  mutating func advance(to index: LogIndex) { revision = index }
+
   private mutating func remember(_ write: Write) {
     history.append(write)
     historyBytes += write.cost

@@ -61,8 +61,13 @@ extension ControlState {
       outcome = changeSettings(change)
       touched = [.nodes, .trust]
     case .changeRights(let change):
+      let kubeconfigs = rights.kubeconfigs
       outcome = changeRights(change)
       touched = [.nodes, .trust]
+      if rights.kubeconfigs != kubeconfigs {
+        auxiliary.advance(to: position.index)
+        touched.insert(.auxiliary)
+      }
     }
     let isApplied = if case .applied = outcome { true } else { false }
     return AppliedEntry(position: position, outcome: outcome, touched: isApplied ? touched : [])

@@ -54,6 +54,7 @@ extension ControlState {
     nodes[name] = nil
     postures[name] = nil
     rights.workers[name] = nil
+    rights.kubeconfigs.removeAll { $0.node == name }
     if hasAnchors {
       trust.anchors.removeAll { $0.node == name }
       trust.version = index

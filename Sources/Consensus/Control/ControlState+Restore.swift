@@ -34,6 +34,7 @@ extension ControlState {
     state.addresses = addresses
     state.auxiliary = auxiliary
     state.rights.isHardened = rights.isHardened
+    state.rights.teams = rights.teams
     if !settings.isEmpty { state.settings = settings.changed(by: ClusterSettings().change(toward: file, last: nil)) }
     for role in Role.allCases { state.roles[role] = RoleState(epoch: roles[role].epoch) }
     return state

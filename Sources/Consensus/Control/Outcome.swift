@@ -16,7 +16,7 @@ public enum Outcome: Hashable, Sendable {
   case invalid(Reason)
 
   public enum Limit: UInt8, Hashable, Sendable {
-    case objects = 1, objectBytes, allBytes, changes, trustAnchors, nodes, addresses, fieldBytes, tokens
+    case objects = 1, objectBytes, allBytes, changes, trustAnchors, nodes, addresses, fieldBytes, tokens, kubeconfigs
   }
 
   public enum Reason: UInt8, Hashable, Sendable {

@@ -9,6 +9,10 @@ public struct Rights: Hashable, Sendable {
   public internal(set) var isHardened = false
   /// All other members are control nodes.
   public internal(set) var workers: [NodeName: WorkerGrant] = [:]
+  /// Oldest first.
+  public internal(set) var kubeconfigs: [KubeconfigRecord] = []
+  /// Namespaces that were given to teams. The mark outlasts their kubeconfigs, as their objects do.
+  public internal(set) var teams: Set<DNSLabel> = []
 
   public init() {}
 
@@ -21,6 +25,9 @@ public struct Rights: Hashable, Sendable {
 
   func encode(to writer: inout ByteWriter) {
     writer.bool(isHardened)
+    writer.count(kubeconfigs.count)
+    for record in kubeconfigs { record.encode(to: &writer) }
+    writer.labels(teams.sorted())
     writer.count(workers.count)
     for (node, grant) in workers.sorted(by: { $0.key < $1.key }) {
       writer.string(node.string)
@@ -30,6 +37,8 @@ public struct Rights: Hashable, Sendable {
 
   init(from reader: inout ByteReader) throws(ByteError) {
     isHardened = try reader.bool()
+    kubeconfigs = try reader.list(max: KubeconfigRecord.recordsMax) { r throws(ByteError) in try KubeconfigRecord(from: &r) }
+    teams = Set(try reader.labels(max: KubeconfigRecord.teamsMax))
     for _ in 0..<(try reader.count(max: ControlLimits.nodesMax)) {
       let node = try reader.nodeName()
       workers[node] = try WorkerGrant(from: &reader)

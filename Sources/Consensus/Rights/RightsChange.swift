@@ -5,9 +5,24 @@ public enum RightsChange: Hashable, Sendable {
   case harden(Bool)
   /// Replaces the grant of a node that is a worker already.
   case grant(NodeName, WorkerGrant)
+  /// - Parameter confining: its namespaces become those of a team.
+  case recordKubeconfig(KubeconfigRecord, confining: Bool)
+  case revokeKubeconfig(String)
+  /// Takes a namespace back from its team, and revokes the kubeconfigs that name it.
+  case releaseNamespace(DNSLabel)
 
   func encode(to writer: inout ByteWriter) {
     switch self {
+    case .recordKubeconfig(let record, let confining):
+      writer.uint8(10)
+      record.encode(to: &writer)
+      writer.bool(confining)
+    case .revokeKubeconfig(let id):
+      writer.uint8(11)
+      writer.string(id)
+    case .releaseNamespace(let namespace):
+      writer.uint8(12)
+      writer.label(namespace)
     case .harden(let isHardened):
       writer.uint8(1)
       writer.bool(isHardened)
@@ -22,6 +37,9 @@ public enum RightsChange: Hashable, Sendable {
     switch try reader.uint8() {
     case 1: self = .harden(try reader.bool())
     case 2: self = .grant(try reader.nodeName(), try WorkerGrant(from: &reader))
+    case 10: self = .recordKubeconfig(try KubeconfigRecord(from: &reader), confining: try reader.bool())
+    case 11: self = .revokeKubeconfig(try reader.string(max: ControlLimits.noteBytesMax))
+    case 12: self = .releaseNamespace(try reader.label())
     default: throw .malformed
     }
   }
@@ -32,6 +50,12 @@ extension ControlState {
     let before = rights
     switch change {
     case .harden(let isHardened): rights.isHardened = isHardened
+    case .recordKubeconfig(let record, let confining):
+      guard rights.add(record, confining: confining) else { return .limit(.kubeconfigs) }
+    case .revokeKubeconfig(let id): rights.revokeKubeconfigs { $0.id == id }
+    case .releaseNamespace(let namespace):
+      rights.teams.remove(namespace)
+      rights.revokeKubeconfigs { $0.namespaces.contains(namespace) }
     case .grant(let node, let grant):
       guard rights.isWorker(node) else { return .invalid(.unknownNode) }
       rights.workers[node] = grant
