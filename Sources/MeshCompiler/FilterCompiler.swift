@@ -30,7 +30,7 @@ struct FilterCompiler: Sendable {
   private var entries: [Entry] = []
   /// Clusters that EnvoyFilters add.
   private var aliases: [(namespace: String, target: PolicyTarget, cluster: AddedCluster)] = []
-  private var environments = ScriptEnvironments()
+  private var environments = ProxyEnvironments()
   private var selection = PolicySelection(rootNamespace: "")
   /// Of the whole mesh: every node loads them before a workload needs them.
   private(set) var modules: Set<ModuleSource> = []
@@ -39,7 +39,7 @@ struct FilterCompiler: Sendable {
 
   init(_ objects: inout ConfigStore, _ patches: PatchIndex) {
     selection = patches.selection
-    environments = ScriptEnvironments(&objects)
+    environments = ProxyEnvironments(&objects)
     for stored in objects.oldestFirst([.wasmPlugin, .trafficExtension]).map(\.stored) {
       if case .proxyExtension(let written) = stored.object.spec { add(written, stored, objects) }
     }
@@ -101,6 +101,7 @@ struct FilterCompiler: Sendable {
     to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ clients: [LocalClient], _ objects: ConfigStore,
     _ pool: inout ClusterPool
   ) {
+    defer { environments.apply(to: &workloads, pool.workloads, selection) }
     if entries.isEmpty { return }
     var callable: [ClientScope: [String: ClusterIndex]] = [:]
     for index in workloads.indices {
@@ -109,7 +110,6 @@ struct FilterCompiler: Sendable {
       let own = pool.catalog.services(of: record)
       let reach = WorkloadReach(of: record, listeners, objects, pool.catalog, selection)
       workloads[index].filters = entries.compactMap { binding(of: $0, for: record, reach) }
-      environments.apply(to: &workloads[index].filters, of: record, selection)
       guard workloads[index].filters.contains(where: \.filter.mayCallServices),
         let scope = clients.first(where: { $0.key == record.key })?.scope
       else { continue }

@@ -45,6 +45,7 @@ public struct AccessLogFormat: Hashable, Sendable {
   public private(set) var problems: [CommandProblem] = []
   /// Operators that are right, and for which every line says that there is no value.
   public private(set) var absent: [String] = []
+  public private(set) var slips: [String] = []
   /// Whether it needs values that have to be kept until a request's end.
   public private(set) var asksForPast = false
 
@@ -147,6 +148,7 @@ public struct AccessLogFormat: Hashable, Sendable {
     }
     for problem in parsed.problems where !problems.contains(problem) { problems.append(problem) }
     for name in parsed.absent where !absent.contains(name) { absent.append(name) }
+    slips = Array((slips + parsed.slips).prefix(TelemetryLimits.formatProblemsMax))
     if format.isEmpty { return [] }
     var items: [Item] = []
     for part in parsed.parts {

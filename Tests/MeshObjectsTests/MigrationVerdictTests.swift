@@ -20,6 +20,16 @@ import Testing
   }
   private static let api = "gateway.networking.k8s.io/v1"
 
+  @Test(arguments: [
+    ("certificates: []", true), ("noSuchSetting: 1", true), ("defaultConfig: {concurrency: 0}", true),
+    ("accessLogFormat: '%CEL(request.headers[x-user])%'", true), ("accessLogFormat: '%CEL(xds.filter_chain_name)%'", false),
+    ("accessLogFormat: '%CEL(xds.listener_direction==1?source.port:nil)%'", true), ("defaultConfig: {concurrency: 2}", false),
+  ])
+  func `a setting that does the same with Istio leaves the mesh's configuration in force`(setting: String, isWhole: Bool) {
+    let text = Self.object("IstioOperator", "{meshConfig: {\(setting)}}", group: "install.istio.io/v1alpha1")
+    #expect(verdict(["a.yaml": text]).objects.map(\.outcome) == [isWhole ? .inForce : .partly])
+  }
+
   private func verdict(_ files: KeyValuePairs<String, String>) -> MigrationVerdict {
     MigrationVerdict(files.map { ConfigSource(name: $0, text: $1) })
   }

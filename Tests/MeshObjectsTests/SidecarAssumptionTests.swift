@@ -23,7 +23,7 @@ import Testing
     "{gatewayClassName: istio-waypoint, listeners: [{name: mesh, port: 15008, protocol: HBONE}]}")
   private static let entry = object(
     "networking.istio.io/v1", "ServiceEntry", "name: e",
-    "{hosts: [api.partner.test], resolution: DNS, ports: [{number: 80, name: http, protocol: HTTP}]}")
+    "{hosts: [api.partner.test], location: MESH_INTERNAL, resolution: DNS, ports: [{number: 80, name: http, protocol: HTTP}]}")
   private static func rule(_ host: String, _ mode: String) -> String {
     object("networking.istio.io/v1", "DestinationRule", "name: r", "{host: '\(host)', trafficPolicy: {tls: {mode: \(mode)}}}")
   }
@@ -41,5 +41,11 @@ import Testing
       let plan = Plan(applying: Fixture.changeSet(text), to: Fixture.stored(state), settings: ReferenceRules.Settings())
       #expect(plan.findings.count { Self.codes.contains($0.code) && $0.severity == .warning } == warnings)
     }
+  }
+
+  @Test func `ISTIO_MUTUAL towards a server outside the mesh is named, and in force as with Istio`() {
+    let text = Self.entry.replacing("INTERNAL", with: "EXTERNAL") + Self.rule("api.partner.test", "ISTIO_MUTUAL")
+    let verdict = MigrationVerdict([ConfigSource(name: "a.yaml", text: text)])
+    #expect(verdict.isWhole && verdict.warnings == 2)
   }
 }

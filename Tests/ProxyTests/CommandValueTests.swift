@@ -61,6 +61,7 @@ import Testing
     ("%REQUESTED_SERVER_NAME(SNI_FIRST)% %REQUESTED_SERVER_NAME(HOST_FIRST:ORIG)%", "reviews -"),
     ("%GRPC_STATUS% %ENVIRONMENT(PATH)% %CEL(no.such)% %RESPONSE_CODE_DETAILS(ALLOW_WHITESPACES)%", "- - - via_upstream"),
     ("%CEL(string(response.code / 100) + 'xx')% %CEL(request.method)%", "2xx GET"),
+    ("%CEL(xds.listener_direction)% %CEL(xds.listener_direction==1?source.port:nil)% %CEL(request.headers[x-a])%", "2 - -"),
     (#"%COALESCE({"operators": ["REQUESTED_SERVER_NAME", {"command": "REQ", "param": ":authority"}]})%"#, "reviews"),
   ])
   func `a plain request's values`(format: String, expected: String) async throws {

@@ -25,7 +25,7 @@ import Testing
       switch fact {
       case .responseCode: .int(503)
       case .responseFlags: .int(0)
-      case .isMutualTLS: .bool(true)
+      case .isMutualTLS, .isInbound: .bool(true)
       case .source(.name): .string("productpage-v1")
       case .source(.label("app")): .string("productpage")
       case .destination(.namespace): .string("default")
@@ -61,6 +61,11 @@ import Testing
     let expression = try AttributeExpression(text)
     #expect(expression.isCondition)
     #expect(expression.holds(for: Call()) == holds)
+  }
+
+  @Test(arguments: [(true, "in"), (false, nil), (nil, "in")] as [(Bool?, String?)])
+  func `the direction is that of the side that asks, or else of the call`(isServer: Bool?, value: String?) throws {
+    #expect(try AttributeExpression("xds.listener_direction == 1 ? 'in' : nil").text(Call(), isServer: isServer) == value)
   }
 
   /// As an error in CEL: a side that decides is enough, and nothing else is made of it.

@@ -93,7 +93,7 @@ struct Fields {
       let reason = "unknown field '\(entry.key.prefix(100))'"
       // A slip is refused all the same: the field that was meant may restrict access.
       if report.isProtobufJSON, slipAdvice(for: entry.key) == nil {
-        report.notEnforced(path / entry.key, "\(reason), which Istio ignores, too" + (hint.map { "; \($0)" } ?? ""))
+        report.warning(path / entry.key, "\(reason), which Istio ignores, too", hint: hint)
       } else {
         report.error(path / entry.key, reason, hint: hint)
       }

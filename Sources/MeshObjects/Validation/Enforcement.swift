@@ -5,7 +5,8 @@ enum Enforcement {
     switch spec {
     case .envoyFilter(let filter): IdlePatches(of: filter).summary
     case .connectionRoute where kind == .udpRoute: "UDP is not carried"
-    case .proxyConfig: "a node has one proxy, set by its command line; only Lua scripts read environmentVariables"
+    case .proxyConfig:
+      "a node has one proxy, set by its command line; only Lua scripts and resource detectors read environmentVariables"
     case .ingress(let ingress): ingress.className == nil ? "it names no class: write ingressClassName: istio" : nil
     case .workloadGroup: "workloads take it with mesh-node run --group"
     default: nil

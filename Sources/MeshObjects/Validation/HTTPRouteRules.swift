@@ -215,6 +215,7 @@ enum HeaderValueForm {
       return
     }
     for problem in format.problems { report.errorUnlessStored(place, problem.description, hint: problem.hint) }
+    for slip in format.slips.prefix(3) { report.warning(place, slip) }
     for name in format.absent {
       report.notEnforced(place, "'%\(name.prefix(60))%' has no value here, and stands for nothing")
     }

@@ -10,7 +10,7 @@ struct OutsideMutualTLS {
       guard case .serviceEntry(let entry)? = index[key]?.object.spec, entry.mayLeadOutside,
         let own = entry.hosts.first(where: { HostName.covers(host, $0.lowercased()) })
       else { return nil }
-      return problem(host: own, at: .spec / "host", "it demands ISTIO_MUTUAL of the endpoints of \(key)")
+      return problem(host: own, of: entry, at: .spec / "host", "it demands ISTIO_MUTUAL of the endpoints of \(key)")
     }
     return Array(reached.prefix(1))
   }
@@ -24,13 +24,16 @@ struct OutsideMutualTLS {
       }
       guard let nearest = rules.min(by: { HostName.isMoreSpecific($0.rule.host, $1.rule.host) }), nearest.rule.demandsMutualTLS
       else { return nil }
-      return problem(host: host, at: (.spec / "hosts")[position], "\(nearest.key) demands ISTIO_MUTUAL of its endpoints")
+      return problem(
+        host: host, of: entry, at: (.spec / "hosts")[position], "\(nearest.key) demands ISTIO_MUTUAL of its endpoints")
     }
   }
 
-  private func problem(host: String, at path: FieldPath, _ demand: String) -> References.Problem {
+  /// Outside the mesh, Istio demands the same. Inside, it would find a sidecar at the endpoint's own port.
+  private func problem(host: String, of entry: ServiceEntry, at path: FieldPath, _ demand: String) -> References.Problem {
     References.Problem(
-      severity: .warning, code: Finding.Code.differentProxy, path: path,
+      severity: .warning, code: entry.location == .meshInternal ? Finding.Code.differentProxy : Finding.Code.schemaWarning,
+      path: path,
       reason: "\(demand): calls to \(host.prefix(253)) get 503 unless the server has a SPIFFE certificate that the mesh trusts",
       hint: "for other servers write tls.mode DISABLE, SIMPLE, or MUTUAL with certificates")
   }

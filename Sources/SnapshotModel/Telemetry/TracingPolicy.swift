@@ -63,6 +63,27 @@ public struct TelemetryReceiver: Sendable, Hashable {
   public var loggedFields = LoggedFields()
   /// Lines of JSON whose members are the attributes of a log record (OpenTelemetry); the record's body is the log's own format.
   public var labels: AccessLogFormat?
+  /// `key=value,…` for the resource of spans; nil unless the provider detects it in the environment.
+  public var detectedResource: String?
+
+  public mutating func detectResource(in environment: [String: String]) {
+    if detectedResource != nil, let written = environment["OTEL_RESOURCE_ATTRIBUTES"] { detectedResource = written }
+  }
+
+  /// A resource with the detected attributes, which win. As in Envoy, an item without exactly one `=` is left out.
+  public func resource(over own: [(name: String, value: String)]) -> [(name: String, value: String)] {
+    var all = own
+    for item in (detectedResource ?? "").split(separator: ",") {
+      let parts = item.split(separator: "=").map(String.init)
+      guard parts.count == 2 else { continue }
+      if let index = all.firstIndex(where: { $0.name == parts[0] }) {
+        all[index].value = parts[1]
+      } else {
+        all.append((parts[0], parts[1]))
+      }
+    }
+    return all
+  }
 
   public struct Header: Sendable, Hashable {
     public var name: String

@@ -17,6 +17,8 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
   public let constantText: String?
   /// A sentence for each attribute that no call has here.
   public let unknownAttributes: [String]
+  /// Those of these sentences that hold for Envoy, too.
+  public let slips: [String]
 
   /// - Parameters:
   ///   - allowsUnknown: an unknown attribute has no value, as in Envoy. Otherwise it is an error.
@@ -36,6 +38,7 @@ public struct AttributeExpression: Sendable, Hashable, CustomStringConvertible {
     }
     if !allowsUnknown, let unknown = parser.unknownAttributes.first { throw AttributeExpressionError(description: unknown) }
     unknownAttributes = parser.unknownAttributes
+    slips = parser.slips
     description = text
     root = parsed.node
     kind = parsed.kind

@@ -26,6 +26,7 @@ enum AttributeNames {
     all["response.code"] = (.fact(.responseCode), .number)
     all["response.flags"] = (.fact(.responseFlags), .number)
     all["connection.mtls"] = (.fact(.isMutualTLS), .bool)
+    for name in ["xds.listener_direction", "listener_direction"] { all[name] = (.direction, .number) }
     for (end, isSource) in ends {
       for (name, fact) in workloadFacts {
         all["\(end).\(name)"] = (.fact(isSource ? .source(fact) : .destination(fact)), .string)
@@ -117,6 +118,10 @@ enum AttributeNames {
     ("upstream.tls_version", .tls(.upstream, .version)), ("upstream.transport_failure_reason", .transportFailure),
     ("upstream.subject_peer_certificate", .certificate(.upstream, .peer, .subject)),
     ("upstream.uri_san_peer_certificate", .certificate(.upstream, .peer, .uris)),
+    ("upstream.dns_san_peer_certificate", .certificate(.upstream, .peer, .dnsNames)),
+    ("upstream.subject_local_certificate", .certificate(.upstream, .own, .subject)),
+    ("upstream.uri_san_local_certificate", .certificate(.upstream, .own, .uris)),
+    ("upstream.dns_san_local_certificate", .certificate(.upstream, .own, .dnsNames)),
     ("xds.cluster_name", .upstreamCluster), ("xds.route_name", .routeName),
   ]
 

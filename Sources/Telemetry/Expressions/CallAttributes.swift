@@ -9,6 +9,8 @@ public enum CallFact: Hashable, Sendable {
   case responseCode, responseFlags
   /// Whether the caller has proved who it is by a certificate of the mesh.
   case isMutualTLS
+  /// Whether the call has come to this node for one of its workloads, and not from one or through a gateway.
+  case isInbound
   case source(WorkloadFact)
   case destination(WorkloadFact)
   case service(ServiceFact)

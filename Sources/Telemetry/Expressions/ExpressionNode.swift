@@ -41,6 +41,8 @@ indirect enum ExpressionNode: Sendable {
   /// These are of the workload that evaluates the expression.
   case own(WorkloadFact)
   case filterValue(FilterValue)
+  /// Envoy's `TrafficDirection`: 1 is inbound, 2 outbound.
+  case direction
   case not(ExpressionNode)
   case both(ExpressionNode, ExpressionNode)
   case either(ExpressionNode, ExpressionNode)
@@ -74,6 +76,7 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
     case .fact(let fact): return attributes.value(of: fact)
     case .own(let fact): return isServer.map { attributes.value(of: $0 ? .destination(fact) : .source(fact)) } ?? .missing
     case .filterValue(let value): return isServer.map { attributes.value(of: .filterValue(value, isOfServer: $0)) } ?? .missing
+    case .direction: return .int(isServer ?? (attributes.value(of: .isInbound) == .bool(true)) ? 1 : 2)
     case .command(let command, let kind): return value(of: command, kind)
     case .not(let inner):
       guard case .bool(let value) = value(of: inner) else { return .missing }

@@ -13,6 +13,7 @@ struct ExpressionParser {
   private(set) var asksForSide = false
   private(set) var readsSecrets = false
   private(set) var unknownAttributes: [String] = []
+  private(set) var slips: [String] = []
   /// Something in it is not the same for every call.
   private(set) var asksForCall = false
 
@@ -35,12 +36,17 @@ struct ExpressionParser {
     let condition = try either(pattern)
     guard scanner.take("?") else { return condition }
     try expect(.bool, condition, "before ?")
-    let first = try choice(pattern)
+    let first = try branch(pattern)
     guard scanner.take(":") else { throw scanner.failure("expected : and what holds otherwise") }
-    let second = try choice(pattern)
+    let second = try branch(pattern)
     return (
       try term(.choice(condition.node, first.node, otherwise: second.node)), first.kind == second.kind ? first.kind : .any
     )
+  }
+
+  /// CEL has no `nil`. People write it for "no value", which is what an unknown name gives in Envoy.
+  private mutating func branch(_ pattern: PatternMaker) throws(Failure) -> Typed {
+    scanner.take(word: "nil") ? (try term(.constant(.missing)), .any) : try choice(pattern)
   }
 
   private mutating func either(_ pattern: PatternMaker) throws(Failure) -> Typed {
@@ -171,6 +177,11 @@ struct ExpressionParser {
     if path == "true" || path == "false" { return (try term(.constant(.bool(path == "true"))), .bool) }
     if path == "null" { return (try term(.constant(.missing)), .null) }
     if scanner.take("(") { return try function(path, pattern) }
+    if AttributeNames.groups[path] != nil, let key = scanner.unquotedKey() {
+      let slip = "\(path)[\(key.prefix(60))] has no value, in Envoy neither: a name stands in quotes"
+      (slips, unknownAttributes, asksForCall) = (slips + [slip], unknownAttributes + [slip], true)
+      return (try term(.constant(.missing)), .any)
+    }
     let names = try selectors(after: path)
     return try attribute(names)
   }

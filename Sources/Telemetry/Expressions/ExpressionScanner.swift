@@ -74,6 +74,16 @@ struct ExpressionScanner {
     }
   }
 
+  /// `[x-user]`, which CEL reads as a calculation with unknown names.
+  mutating func unquotedKey() -> String? {
+    var ahead = self
+    guard ahead.take("["), var key = ahead.name() else { return nil }
+    while ahead.take("-"), let word = ahead.name() { key += "-" + word }
+    guard ahead.take("]") else { return nil }
+    self = ahead
+    return key
+  }
+
   mutating func number() throws(AttributeExpressionError) -> AttributeValue? {
     skipBlanks()
     let start = position

@@ -4,6 +4,7 @@ public struct RecordedAttributes: CallAttributes {
   private var facts: [CallFact: AttributeValue] = [:]
 
   public init(_ call: any CallAttributes) {
+    facts[.isInbound] = call.value(of: .isInbound)
     for (node, _) in AttributeNames.attributes.values {
       if case .fact(let fact) = node { facts[fact] = call.value(of: fact) }
       if case .command(let command, _) = node, commands[command] == nil {

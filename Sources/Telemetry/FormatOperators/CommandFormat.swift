@@ -74,6 +74,11 @@ public struct CommandFormat: Hashable, Sendable {
     return nil
   }
 
+  /// `AttributeExpression.slips` of its expressions.
+  public var slips: [String] {
+    parts.flatMap { if case .command(.expression(let expression), _) = $0 { expression.slips } else { [String]() } }
+  }
+
   /// The value where nothing has to be filled in.
   public var fixed: [UInt8]? {
     if case .text(let text) = parts.first, parts.count == 1 { text } else { nil }

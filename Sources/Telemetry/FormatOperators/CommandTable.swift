@@ -145,7 +145,9 @@ extension CommandOperator {
       "METADATA": Row(.required) { $0.hasPrefix("DYNAMIC:") ? metadata(String($0.trimmingPrefix("DYNAMIC:"))) : .absent },
       "FILTER_STATE": Row(.required, filterState), "UPSTREAM_FILTER_STATE": .absent(.required),
       "CEL": Row(.required) { text in
-        guard let expression = try? AttributeExpression(text), !expression.asksForSide else { return .absent }
+        guard let expression = try? AttributeExpression(text, allowsUnknown: true), !expression.asksForSide,
+          expression.unknownAttributes == expression.slips
+        else { return .absent }
         return .expression(expression)
       },
       // An author of configuration would read the environment of every node, secrets included.

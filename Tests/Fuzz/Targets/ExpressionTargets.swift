@@ -25,7 +25,7 @@ private struct FuzzedCall: CallAttributes {
   func value(of fact: CallFact) -> AttributeValue {
     switch fact {
     case .responseCode, .responseFlags: Int64(value).map { .int($0) } ?? .missing
-    case .isMutualTLS: .bool(!value.isEmpty)
+    case .isMutualTLS, .isInbound: .bool(!value.isEmpty)
     case .source, .destination, .service, .filterValue: value.isEmpty ? .missing : .string(value)
     }
   }

@@ -210,7 +210,13 @@ extension Fields {
     for call in text.split(separator: "matches").dropFirst() where !admitPattern(name, String(call)) { return nil }
     do throws(AttributeExpressionError) {
       let expression = try AttributeExpression(parsing: text, allowsUnknown: true)
-      for unknown in expression.unknownAttributes.prefix(3) { report.notEnforced(path / name, unknown) }
+      for unknown in expression.unknownAttributes.prefix(3) {
+        if expression.slips.contains(unknown) {
+          report.warning(path / name, unknown)
+        } else {
+          report.notEnforced(path / name, unknown)
+        }
+      }
       return expression
     } catch {
       if use == .tag || use == .logFilter && !error.isOfSyntax {

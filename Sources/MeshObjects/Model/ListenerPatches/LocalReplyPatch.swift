@@ -79,6 +79,7 @@ enum LocalReplyPatch {
       return nil
     }
     for problem in formats.flatMap(\.problems) { fields.error(field, problem.description, hint: problem.hint) }
+    for slip in formats.flatMap(\.slips).prefix(3) { fields.report.warning(fields.path / field, slip) }
     for name in formats.flatMap(\.absent) {
       fields.report.notEnforced(fields.path / field, "'%\(name.prefix(60))%' has no value here: it is written as - or null")
     }

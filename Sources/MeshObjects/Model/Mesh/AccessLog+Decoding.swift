@@ -53,6 +53,7 @@ extension Fields {
     do throws(AccessLogFormatError) {
       let format = try make()
       for problem in format.problems { report.errorUnlessStored(path / name, problem.description, hint: problem.hint) }
+      for slip in format.slips { report.warning(path / name, slip) }
       for absent in format.absent {
         report.notEnforced(path / name, "'%\(absent.prefix(80))%' has no value here: it is written as - or null")
       }

@@ -121,6 +121,7 @@ struct ExtensionProvider: FieldDecodable {
       var receiver = TelemetryReceiver(service, http.map { .otlpHTTP(path: $0.path) } ?? .otlpGRPC)
       receiver.headers = http?.headers ?? grpc?.headers ?? []
       receiver.timeout = http?.timeout ?? grpc?.timeout ?? receiver.timeout
+      if (fields.object("resourceDetectors") as Detectors?)?.readsEnvironment == true { receiver.detectedResource = "" }
       var policy = TracingPolicy(receiver: receiver)
       policy.urlBytesMax = fields.tagLength() ?? policy.urlBytesMax
       self.policy = policy
@@ -128,13 +129,18 @@ struct ExtensionProvider: FieldDecodable {
         fields.report.notEnforced(
           fields.path / "dynatraceSampler", "randomSamplingPercentage of a Telemetry says what is traced")
       }
-      if fields.has("resourceDetectors") {
-        fields.report.notEnforced(fields.path / "resourceDetectors", "a span says of its workload what the mesh knows")
-      }
       if fields.string("serviceAttributeEnrichment") == "OTEL_SEMANTIC_CONVENTIONS" {
         fields.report.notEnforced(
           fields.path / "serviceAttributeEnrichment", "services are named by their canonical name")
       }
+    }
+  }
+
+  private struct Detectors: FieldDecodable {
+    let readsEnvironment: Bool
+    init(_ fields: inout Fields) {
+      readsEnvironment = fields.has("environment")
+      if fields.has("dynatrace") { fields.report.notEnforced(fields.path / "dynatrace", "Dynatrace's files are not read") }
     }
   }
 

@@ -42,6 +42,7 @@ extension MeshConfiguration: FieldDecodable {
     accessLog.use(telemetry)
     proxy = fields.object("defaultConfig") ?? ProxyDefaults()
     telemetry.tracer = (fields.object("defaultConfig") as ProxyTracing?)?.tracer ?? TelemetryDefaults.Tracer()
+    telemetry.use(proxyMetadata: fields.tree("defaultConfig")["proxyMetadata"].textMap)
     if fields.bool("enableTracing") == false { telemetry.tracer.byDefault = nil }
     authorizers = Dictionary(providers.compactMap { item in item.authorizer.map { (item.name, $0) } }) { first, _ in first }
     check(&fields)
@@ -110,7 +111,7 @@ extension MeshConfiguration: FieldDecodable {
     fields.noteRetired(
       "mixerCheckServer", "mixerReportServer", "disablePolicyChecks", "policyCheckFailOpen", "disableMixerHttpReports",
       "reportBatchMaxEntries", "reportBatchMaxTime", "disableReportBatch", "enableClientSidePolicyCheck", "sdsUdsPath",
-      "enableSdsTokenMount", "sdsUseK8sSaJwt", "authPolicy", "rdsRefreshDelay", "mixerAddress")
+      "enableSdsTokenMount", "sdsUseK8sSaJwt", "authPolicy", "rdsRefreshDelay", "mixerAddress", "certificates")
   }
 
   private static let ofIngresses: [(name: String, usual: [String], consequence: String)] = [
@@ -121,7 +122,7 @@ extension MeshConfiguration: FieldDecodable {
   ]
 
   private static let unread: [(name: String, consequence: String)] = [
-    ("certificates", "nodes issue their own"), ("ca", "nodes issue their own certificates"),
+    ("ca", "nodes issue their own certificates"),
     ("inboundClusterStatName", "clusters have their own names"), ("outboundClusterStatName", "clusters have their own names"),
   ]
 
@@ -228,7 +229,8 @@ extension ProxyDefaults: FieldDecodable {
     fields.ignore("tracing")
     // It adds Envoy's own statistics to Istio's standard metrics. There is no Envoy here: all there is, is always shown.
     _ = fields.object("proxyStatsMatcher") as StatsMatcher?
-    if fields.has("concurrency") {
+    // Zero asks for a thread for each core.
+    if fields.has("concurrency"), fields.tree("concurrency").number != 0 {
       fields.report.notEnforced(fields.path / "concurrency", "`start --workers` says how many threads serve")
     }
     // Of Envoy's own process, of its injection into pods, and of the control plane, none of which there is. Commands are

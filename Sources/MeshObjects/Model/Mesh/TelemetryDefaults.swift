@@ -40,6 +40,14 @@ public struct TelemetryDefaults: Hashable, Sendable {
     (tracing, metrics, accessLogging) = (defaults.tracing, defaults.metrics, defaults.accessLogging)
   }
 
+  /// Istio makes `proxyMetadata` the environment of every sidecar.
+  mutating func use(proxyMetadata: [String: String]) {
+    for case (let name, .tracer(var policy)) in providers {
+      policy.receiver?.detectResource(in: proxyMetadata)
+      providers[name] = .tracer(policy)
+    }
+  }
+
   /// Those that providers are.
   var services: [CalledService] {
     (Array(providers.values) + [tracer.byDefault.map { .tracer($0) }].compactMap { $0 }).compactMap { provider in

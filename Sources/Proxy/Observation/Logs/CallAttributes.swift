@@ -23,6 +23,7 @@ struct ExchangeAttributes: CallAttributes {
     case .responseCode: return .int(Int64(exchange.info.status))
     case .responseFlags: return .int(Int64(exchange.info.flags.rawValue))
     case .isMutualTLS: return .bool(exchange.caller.peer != nil)
+    case .isInbound: return .bool(exchange.peers.sourceLocal == nil)
     case .source(let fact):
       return exchange.snapshot.value(of: fact, workload: exchange.peers.source, proven: exchange.caller.peer?.identity)
     case .destination(let fact):
@@ -52,6 +53,7 @@ struct ConnectionAttributes: CallAttributes {
     case .responseCode: return forwarding.answer.map { .int(Int64($0.status)) } ?? .missing
     case .responseFlags: return .int(Int64(forwarding.flags.rawValue))
     case .isMutualTLS: return .bool(forwarding.caller.peer != nil)
+    case .isInbound: return .bool(forwarding.routeInput.sourceLocal == nil)
     case .source(let fact):
       return snapshot.value(of: fact, workload: forwarding.routeInput.source, proven: forwarding.caller.peer?.identity)
     case .destination(let fact):
@@ -86,6 +88,7 @@ struct CallerAttributes: CallAttributes {
     switch fact {
     case .responseCode, .responseFlags, .filterValue: return .missing
     case .isMutualTLS: return .bool(caller.peer != nil)
+    case .isInbound: return .bool(target != nil)
     case .source(let fact):
       let named = caller.sourceKey.flatMap { snapshot.workloads.index(ofKey: $0) }
       let source = target == nil ? workload(caller.port.localWorkload) : named

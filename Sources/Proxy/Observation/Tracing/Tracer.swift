@@ -33,7 +33,7 @@ final class Tracer: Sendable {
     hasReceiver = policy.receiver != nil
     workload = facts.key
     if case .zipkin = policy.receiver?.form { form = .zipkin } else { form = .otlp }
-    resource = Self.resource(of: facts)
+    resource = policy.receiver?.resource(over: Self.resource(of: facts)) ?? Self.resource(of: facts)
     origin = Self.endpoint(resource[0].value, IPAddress(local.address), port: local.ports.first?.port)
     var tags = [("node_id", Self.nodeID(of: local, facts)), ("component", "proxy")]
     if policy.hasIstioTags {
