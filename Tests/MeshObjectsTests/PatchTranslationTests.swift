@@ -118,6 +118,18 @@ import Testing
     #expect(Fixture.changeSet(Self.object(patches.joined(separator: ", "))).findings.map(\.reason) == ["at most 1024 patches"])
   }
 
+  @Test(arguments: [(15, false), (16, true)])
+  func `the patches of all objects share the budget`(count: Int, isRefused: Bool) {
+    let mesh =
+      "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system, "
+      + "annotations: {\(CompileBudget.annotation): '1'}}, data: {mesh: '{}'}}"
+    let patches = Array(repeating: Self.patch("HTTP_ROUTE", "MERGE", "route: {timeout: 1s}"), count: count)
+    let plan = Plan(
+      applying: Fixture.changeSet(Self.object(patches.joined(separator: ", "))), to: Fixture.stored(mesh),
+      settings: ReferenceRules.Settings())
+    #expect(plan.findings.contains { $0.severity == .error && $0.reason.contains("patches × workloads") } == isRefused)
+  }
+
   @Test(
     arguments: [
       ("", true), ("context: GATEWAY, listener: {portNumber: 80}", true), ("context: SIDECAR_INBOUND", false),

@@ -60,7 +60,7 @@ struct PatchCompiler {
       return (entry, scope)
     }
     let gateways = record.isGateway ? Set(listeners.flatMap(\.gateways)) : nil
-    let definitions = PatchDefinitions(selected, rootNamespace: root, gateways: gateways)
+    let definitions = PatchDefinitions(selected.map { $0.placed(in: $1) }, rootNamespace: root, gateways: gateways)
     let contexts: [PatchMatch.Context] = record.isGateway ? [.gateway] : [.inbound, .outbound]
     var patches = WorkloadPatches()
     for (entry, scope) in selected where contexts.contains(where: scope.match.holds(in:)) {
@@ -80,19 +80,9 @@ struct PatchCompiler {
   }
 
   private func effects(of entry: PatchIndex.Entry, in scope: PatchScope, _ definitions: PatchDefinitions) -> PatchEffects {
-    var effects = entry.patch.effects
-    if effects[DiscoveredFilter.self] != nil {
-      effects = definitions.effects(of: .extensionConfig, named: entry.patch.name, for: entry, in: scope) ?? effects
-    }
-    func added(_ cluster: String) -> CalledService? {
-      definitions.effects(of: .cluster, named: cluster, for: entry, in: scope)?[AddedCluster.self]?.service
-    }
-    if var inserted = effects[InsertedAuthorizer.self] {
-      inserted.authorizer.service = added(inserted.cluster) ?? inserted.authorizer.service
-      return PatchEffects([inserted])
-    }
+    let effects = definitions.effects(of: entry.placed(in: scope))
     if var policy = effects[RateLimitPolicy.self] {
-      (policy.service, policy.limits) = (added(policy.cluster) ?? policy.service, domains[policy.filter.domain])
+      policy.limits = domains[policy.filter.domain]
       return PatchEffects([policy])
     }
     return effects

@@ -13,6 +13,8 @@ struct PatchIndex: Sendable {
 
     var namespace: String { key.namespace }
 
+    func placed(in scope: PatchScope) -> PatchDefinitions.Placed { PatchDefinitions.Placed(patch, of: namespace, in: scope) }
+
     func notEnforced(_ consequence: String, hint: String) -> Finding {
       Finding(
         severity: .warning, code: Finding.Code.notEnforced, object: key.description, path: (.spec / "configPatches")[position],

@@ -7,13 +7,15 @@ enum PatchAnalysis {
     Analyzer("envoyfilter.Match", "patches for a port, host or route that no gateway has", .workloads, matches),
   ]
 
-  fileprivate struct Written {
+  struct Written {
     let resource: AnalyzedResource
     let path: FieldPath
     let patch: EnvoyFilter.Patch
+
+    var placed: PatchDefinitions.Placed { PatchDefinitions.Placed(patch, of: resource.namespace) }
   }
 
-  private static func patches(in input: AnalysisInput) -> [Written] {
+  static func patches(in input: AnalysisInput) -> [Written] {
     input.all("EnvoyFilter").flatMap { resource in
       (resource.envoyFilter?.patches ?? []).enumerated().filter { $1.proxy?.mismatch == nil }.map { index, patch in
         Written(resource: resource, path: (.spec / "configPatches")[index], patch: patch)
@@ -25,7 +27,7 @@ enum PatchAnalysis {
     let all = patches(in: input)
     let known = KnownParts(all, input)
     for written in all {
-      for problem in known.problems(of: written.patch, in: written.resource.namespace) {
+      for problem in known.problems(of: written) {
         report.add(.referenceNotFound, written.resource, at: written.path, problem)
       }
     }
@@ -72,9 +74,8 @@ private struct KnownParts {
   /// By their names.
   private let inserted: [String: [PatchAnalysis.Written]]
   private let extensions: [String: [PatchAnalysis.Written]]
-  private let clusters: [String: [PatchAnalysis.Written]]
+  private let definitions: PatchDefinitions
   private let countsRequests: Bool
-  private let rootNamespace: String
   private let services: Set<String>
   private let hosts: Set<String>
 
@@ -84,17 +85,14 @@ private struct KnownParts {
     }
     inserted = byName { $0.addsFilter && $0.applyTo == .httpFilter }
     extensions = byName { $0.addsFilter && $0.applyTo == .extensionConfig }
-    clusters = byName { $0.effects[AddedCluster.self] != nil }
+    definitions = PatchDefinitions(all.map(\.placed), rootNamespace: input.rootNamespace)
     countsRequests = all.contains { $0.patch.addsFilter && $0.patch.countsRequests }
-    rootNamespace = input.rootNamespace
     services = Set(input.all("Service").map { "\($0.name).\($0.namespace)." })
     hosts = Set(input.all("ServiceEntry").flatMap { $0.spec["hosts"].texts })
   }
 
-  func problems(of patch: EnvoyFilter.Patch, in namespace: String) -> [String] {
-    func isVisible(_ definition: PatchAnalysis.Written) -> Bool {
-      [namespace, rootNamespace].contains(definition.resource.namespace)
-    }
+  func problems(of written: PatchAnalysis.Written) -> [String] {
+    let (patch, resolved) = (written.patch, definitions.effects(of: written.placed))
     guard !patch.effects.isEmpty else { return [] }
     var found = patch.effects.all.compactMap { $0 as? FilterOverride }.compactMap(problem)
     let name = "'\(patch.name.prefix(120))'"
@@ -104,7 +102,7 @@ private struct KnownParts {
       let outcome = patch.effects.mayGuard ? "may restrict access, so it is inserted before the router" : "is not inserted"
       found.append("neither Istio nor an EnvoyFilter has the filter '\(neighbour.prefix(120))': \(name) \(outcome)")
     }
-    if patch.effects[DiscoveredFilter.self] != nil, extensions[patch.name]?.contains(where: isVisible) != true {
+    if resolved[DiscoveredFilter.self] != nil {
       found.append("no EXTENSION_CONFIG of this or the root namespace has the name \(name): requests get 500")
     }
     if patch.applyTo == .extensionConfig, inserted[patch.name] == nil {
@@ -113,9 +111,7 @@ private struct KnownParts {
     if patch.effects[RouteDescriptors.self] != nil, !countsRequests {
       found.append("no EnvoyFilter inserts the filter ratelimit or local_ratelimit: requests are not counted")
     }
-    if let asked = patch.effects[InsertedAuthorizer.self] {
-      let added = clusters[asked.cluster]?.last(where: isVisible)?.patch.effects[AddedCluster.self]
-      let host = (added?.service ?? asked.authorizer.service).host
+    if patch.effects[InsertedAuthorizer.self] != nil, let host = resolved.askedService?.host {
       if !hosts.contains(host), !services.contains(where: "\(host).".hasPrefix) {
         found.append("no Service or ServiceEntry has the authorizer's host '\(host.prefix(120))': requests are refused")
       }
@@ -154,7 +150,8 @@ extension EnvoyFilter.Patch {
   /// The names by which this patch depends on others.
   var neededNames: [String] {
     let overridden = effects.all.compactMap { ($0 as? FilterOverride)?.filter }
-    return overridden + [placement?.neighbour, effects[InsertedAuthorizer.self]?.cluster].compactMap(\.self)
+    let cluster = effects[InsertedAuthorizer.self]?.cluster ?? effects[RateLimitPolicy.self]?.cluster
+    return overridden + [placement?.neighbour, cluster].compactMap(\.self)
       + (effects[RouteDescriptors.self] != nil ? ["rate_limits"] : [])
   }
 }

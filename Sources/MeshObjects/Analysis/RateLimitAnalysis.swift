@@ -15,17 +15,15 @@ enum RateLimitAnalysis {
     }
     let services = Set(input.all("Service").map { "\($0.name).\($0.namespace)." })
     let hosts = Set(input.all("ServiceEntry").flatMap { $0.spec["hosts"].texts })
-    for resource in input.all("EnvoyFilter") {
-      guard let filter = resource.envoyFilter else { continue }
-      let asked = filter.askedServices
-      for (index, patch) in filter.patches.enumerated() {
-        guard let limit = patch.effects[RateLimitPolicy.self], !known.contains(limit.filter.domain) else { continue }
-        let host = asked[index]?.host ?? ""
-        if hosts.contains(host) || services.contains(where: host.hasPrefix) { continue }
-        report.add(
-          .referenceNotFound, resource, at: (.spec / "configPatches")[index] / "patch",
-          "no ConfigMap has limits for the domain '\(limit.filter.domain.prefix(80))', and the mesh has no rate-limit service")
-      }
+    let all = PatchAnalysis.patches(in: input)
+    let definitions = PatchDefinitions(all.map(\.placed), rootNamespace: input.rootNamespace)
+    for written in all {
+      guard let limit = written.patch.effects[RateLimitPolicy.self], !known.contains(limit.filter.domain) else { continue }
+      let host = definitions.effects(of: written.placed).askedService?.host ?? ""
+      if hosts.contains(host) || services.contains(where: "\(host).".hasPrefix) { continue }
+      report.add(
+        .referenceNotFound, written.resource, at: written.path / "patch",
+        "no ConfigMap has limits for the domain '\(limit.filter.domain.prefix(80))', and the mesh has no rate-limit service")
     }
   }
 

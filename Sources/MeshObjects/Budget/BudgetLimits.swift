@@ -26,6 +26,8 @@ enum BudgetLimits {
   static let cluster = 512
   static let endpoint = 192
   static let listener = 2_048
+  /// Each compile matches a patch against every workload of the node, and gives it a copy: 512 bytes for each of 128 workloads.
+  static let patch = 64 << 10
   /// An entry of the budget's own table.
   static let term = 192
   /// Services that a wildcard within the mesh's domain is taken to cover: registered workloads imply services without any object.

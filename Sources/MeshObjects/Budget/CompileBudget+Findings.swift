@@ -53,6 +53,7 @@ extension CompileBudget {
     case .ingress: " (paths × TLS hosts)"
     case .destinationRule: " (subsets and hash tables × hosts × ports × endpoints)"
     case .service, .serviceEntry: " (hosts × ports × endpoints)"
+    case .envoyFilter: " (patches × workloads of a node)"
     case .sidecar: " (listeners × services)"
     case .authorizationPolicy: " (values × trust domains and targets)"
     default: ""

@@ -33,7 +33,7 @@ extension Footprint.Draft {
       // An entry without providers has all that were named before it.
       let lists = policy.accessLogging.map(\.providers) + policy.metrics.map(\.providers)
       own.fixed = saturatingProduct(lists.count, lists.sum(\.count), MemoryLayout<String>.stride) + patterns
-    case .envoyFilter: own.fixed = patterns
+    case .envoyFilter(let filter): own.fixed = patterns + filter.patches.count * BudgetLimits.patch
     case .backendTLSPolicy(let policy): addReferences(to: policy.authorities, from: key.namespace, copies: 2)
     case .secret(let secret): addAuthorities(bytes: secret.authorities?.count ?? 0, key)
     case .configMap(let map): add(map, object)

@@ -218,7 +218,7 @@ public struct ConfigurationIndex: Sendable {
       return backends.compactMap { $0 }.map { .host("\($0.service).\(key.namespace).svc.\(domain)") }
     case .envoyFilter(let filter):
       let domains = filter.patches.compactMap { $0.effects[RateLimitPolicy.self]?.filter.domain }
-      return domains.map { .rateLimits($0) } + filter.askedServices.compactMap(\.?.host).map { .host($0) }
+      return domains.map { .rateLimits($0) } + filter.askedServices.map { .host($0.host) }
         + filter.patches.flatMap(\.neededNames).map { .patched($0) }
     case .authorizationPolicy(let policy):
       return policy.namedAccounts.map { .waypoint(namespace: $0.namespace, account: $0.account) }

@@ -128,6 +128,11 @@ extension PatchEffects {
     all.contains { $0 is InsertedAuthorizer || $0 is LuaScripts || $0 is ExtensionFilter || $0 is DiscoveredFilter }
   }
 
+  /// Of an authorizer or a rate limit.
+  public var askedService: CalledService? {
+    self[InsertedAuthorizer.self]?.authorizer.service ?? self[RateLimitPolicy.self]?.service
+  }
+
   /// Scripts, plug-ins and external processors.
   public var code: [ExtensionFilter] {
     all.flatMap { settings -> [ExtensionFilter] in

@@ -14,11 +14,13 @@ public struct WorkloadPatches: Hashable, Sendable {
   }
 
   /// Authorizers and rate-limit services.
-  public var askedServices: [CalledService] { filters.compactMap(\.askedService) }
+  public var askedServices: [CalledService] { filters.compactMap(\.effects.askedService) }
 
   /// The filters that ask the service keep their place, and do nothing.
   public mutating func stopAsking(_ service: CalledService) {
-    for index in filters.indices where filters[index].askedService == service { filters[index].effects = PatchEffects() }
+    for index in filters.indices where filters[index].effects.askedService == service {
+      filters[index].effects = PatchEffects()
+    }
   }
 
   /// The local rate limits, each with the patch that has it.
@@ -80,10 +82,6 @@ public struct FilterPatch: Hashable, Sendable {
 
   public init(id: String, name: String, _ placement: Placement, in scope: PatchScope = PatchScope(), _ effects: PatchEffects) {
     (self.id, self.name, self.placement, self.scope, self.effects) = (id, name, placement, scope, effects)
-  }
-
-  fileprivate var askedService: CalledService? {
-    effects[InsertedAuthorizer.self]?.authorizer.service ?? effects[RateLimitPolicy.self]?.service
   }
 }
 

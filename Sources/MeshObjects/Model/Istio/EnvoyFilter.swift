@@ -84,12 +84,10 @@ public struct EnvoyFilter: Hashable, Sendable {
     }
   }
 
-  /// For each patch, the service that its authorizer or rate limit asks, as far as this object says.
-  var askedServices: [CalledService?] {
-    let added = Dictionary(patches.compactMap { $0.effects[AddedCluster.self] }.map { ($0.name, $0.service) }) { $1 }
-    return patches.map { patch in
-      if let inserted = patch.effects[InsertedAuthorizer.self] { return added[inserted.cluster] ?? inserted.authorizer.service }
-      return patch.effects[RateLimitPolicy.self].flatMap { added[$0.cluster] ?? $0.service }
-    }
+  /// The services that its authorizers and rate limits ask, as far as this object says.
+  var askedServices: [CalledService] {
+    let placed = patches.map { PatchDefinitions.Placed($0, of: "") }
+    let definitions = PatchDefinitions(placed, rootNamespace: "")
+    return placed.compactMap { definitions.effects(of: $0).askedService }
   }
 }

@@ -1,0 +1,63 @@
+import SnapshotModel
+
+/// The clusters and the settings of filters that patches add, by their names.
+///
+/// Namespaces and Gateways share a gateway here that Istio would give proxies of their own. So a filter takes a definition only
+/// from its own or the root namespace, and only one that is for all of the filter's traffic.
+package struct PatchDefinitions {
+  package struct Placed {
+    let patch: EnvoyFilter.Patch
+    let namespace: String
+    let scope: PatchScope
+
+    /// - Parameter scope: all traffic, where no workload is known.
+    package init(_ patch: EnvoyFilter.Patch, of namespace: String, in scope: PatchScope = PatchScope()) {
+      (self.patch, self.namespace, self.scope) = (patch, namespace, scope)
+    }
+  }
+
+  private var byName: [String: [Placed]] = [:]
+  private let rootNamespace: String
+  private let gateways: Set<String>?
+
+  /// - Parameter gateways: all that the workload serves; nil unless it is a gateway.
+  package init(_ patches: [Placed], rootNamespace: String, gateways: Set<String>? = nil) {
+    (self.rootNamespace, self.gateways) = (rootNamespace, gateways)
+    for placed in patches {
+      let patch = placed.patch
+      if patch.applyTo == .extensionConfig && patch.addsFilter || patch.effects[AddedCluster.self] != nil {
+        byName[patch.name, default: []].append(placed)
+      }
+    }
+  }
+
+  /// The settings of a filter with what it names filled in. A `DiscoveredFilter` stays where nothing defines it.
+  package func effects(of filter: Placed) -> PatchEffects {
+    var effects = filter.patch.effects
+    if effects[DiscoveredFilter.self] != nil { effects = find(.extensionConfig, filter.patch.name, for: filter) ?? effects }
+    func added(_ cluster: String) -> CalledService? { find(.cluster, cluster, for: filter)?[AddedCluster.self]?.service }
+    if var inserted = effects[InsertedAuthorizer.self] {
+      inserted.authorizer.service = added(inserted.cluster) ?? inserted.authorizer.service
+      return PatchEffects([inserted])
+    }
+    if var policy = effects[RateLimitPolicy.self] {
+      policy.service = added(policy.cluster) ?? policy.service
+      return PatchEffects([policy])
+    }
+    return effects
+  }
+
+  private func find(_ target: EnvoyFilter.Target, _ name: String, for filter: Placed) -> PatchEffects? {
+    byName[name]?.last {
+      $0.patch.applyTo == target && ($0.namespace == filter.namespace || $0.namespace == rootNamespace)
+        && covers($0.scope, filter.scope)
+    }?.patch.effects
+  }
+
+  private func covers(_ definition: PatchScope, _ filter: PatchScope) -> Bool {
+    if let gateways { return definition.gateways?.isSuperset(of: filter.gateways ?? gateways) ?? true }
+    if definition.gateways == nil { return true }
+    guard filter.gateways != nil, let exempt = filter.exemptServices else { return false }
+    return definition.exemptServices?.isSubset(of: exempt) ?? false
+  }
+}
