@@ -28,8 +28,9 @@ extension JSONValue {
 }
 
 extension DynamicMetadata.Value {
+  /// The script parses its own JSON, in slices: the host would keep its worker for the whole of a large value.
   var luaEncoded: [UInt8] {
-    if case .bytes(let bytes) = self { "s\(bytes.count):".utf8 + bytes } else { (parsed ?? .null).luaEncoded }
+    if case .bytes = self { "s\(text.count):".utf8 + text } else { "j\(text.count):".utf8 + text }
   }
 }
 

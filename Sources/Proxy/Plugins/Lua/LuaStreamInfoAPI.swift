@@ -1,6 +1,32 @@
+import Primitives
+
 /// The part of `LuaPrelude` that tells of a stream and keeps values: metadata, filter state, TLS and metrics. `ScriptStreamInfo` answers.
 enum LuaStreamInfoAPI {
   static let source = #"""
+    local function unescape(digits) return string.char(tonumber(digits, 16)) end
+
+    -- Reads what `json` has written, from an index on. Returns the value, and the index behind it.
+    local function parse(text, at)
+      local first = string.sub(text, at, at)
+      if first == '"' then
+        local close = string.find(text, '"', at + 1, true)
+        return (string.gsub(string.sub(text, at + 1, close - 1), "\\u00(%x%x)", unescape)), close + 1
+      elseif first == "[" or first == "{" then
+        local items, key = {}, 0
+        if string.sub(text, at + 1, at + 1) == "}" then return items, at + 2 end
+        repeat
+          if first == "[" then key = key + 1 else key, at = parse(text, at + 1) end
+          items[key], at = parse(text, at + 1)
+        until string.sub(text, at, at) ~= ","
+        return items, at + 1
+      end
+      if first == "n" then return nil, at + 4 end
+      if first == "t" then return true, at + 4 end
+      if first == "f" then return false, at + 5 end
+      local number, behind = string.match(text, "^([%d.e+-]+)()", at)
+      return tonumber(number), behind
+    end
+
     -- Returns the value that begins at an index of `JSONValue.luaEncoded`, and the index behind it.
     local function decode(text, start)
       local kind, count, at = string.match(text, "^(%l)(%d+):()", start)
@@ -8,6 +34,7 @@ enum LuaStreamInfoAPI {
       if kind == "z" then return nil, at end
       if kind == "b" then return count == 1, at end
       if kind == "s" then return string.sub(text, at, at + count - 1), at + count end
+      if kind == "j" then return (parse(text, at)), at + count end
       if kind == "n" then return tonumber(string.sub(text, at, at + count - 1)), at + count end
       local items = {}
       for index = 1, count do
@@ -22,19 +49,23 @@ enum LuaStreamInfoAPI {
     local function quote(text) return '"' .. string.gsub(text, '[%c"\\]', escape) .. '"' end
 
     -- As Envoy makes a protobuf value: a table with a length is a list.
-    local function json(value)
+    local function json(value, depth, room)
+      room.values = room.values - 1
       local kind = type(value)
+      if room.values < 0 or kind == "table" and depth > \#(FilterLimits.metadata.depth) then
+        error("the metadata is too large", 0)
+      end
       if kind == "string" then return quote(value) end
       if kind == "boolean" then return tostring(value) end
       if kind == "nil" or kind == "number" and value * 0 ~= 0 then return "null" end
       if kind == "number" then return tonumber(tostring(value)) == value and tostring(value) or string.format("%.17g", value) end
       if kind ~= "table" then error("unexpected type '" .. kind .. "' in dynamicMetadata", 0) end
       local items = {}
-      for index = 1, #value do items[index] = json(value[index]) end
+      for index = 1, #value do items[index] = json(value[index], depth + 1, room) end
       if #items > 0 then return "[" .. table.concat(items, ",") .. "]" end
       for key, member in next, value do
         if type(key) ~= "string" then error("the keys of a table in dynamicMetadata have to be strings", 0) end
-        items[#items + 1] = quote(key) .. ":" .. json(member)
+        items[#items + 1] = quote(key) .. ":" .. json(member, depth + 1, room)
       end
       return "{" .. table.concat(items, ",") .. "}"
     end
@@ -58,7 +89,8 @@ enum LuaStreamInfoAPI {
     end
     function DynamicMetadata:set(namespace, key, value)
       local is_text = type(value) == "string"
-      if not on(self, "set metadata", namespace, key, is_text and 1 or 0, is_text and value or json(value)) then
+      local text = is_text and value or json(value, 1, { values = \#(FilterLimits.metadata.values) })
+      if not on(self, "set metadata", namespace, key, is_text and 1 or 0, text) then
         error("the metadata is too large", 2)
       end
     end

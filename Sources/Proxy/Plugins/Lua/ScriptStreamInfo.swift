@@ -78,7 +78,7 @@ struct ScriptStreamInfo {
   private func setMetadata(_ arguments: inout LuaArguments) -> Bool {
     let (namespace, key, isText) = (arguments.text(), arguments.text(), arguments.number() == 1)
     let value: DynamicMetadata.Value = isText ? .bytes(arguments.bytes()) : .json(Array(arguments.text().utf8))
-    return (isText || value.parsed != nil) && chain.properties.metadata.set(key, in: namespace, to: value, of: workload)
+    return chain.properties.metadata.set(key, in: namespace, to: value, of: workload)
   }
 
   private func state(_ key: String, field: String) -> [UInt8]? {
