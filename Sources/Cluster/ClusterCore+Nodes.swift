@@ -37,10 +37,27 @@ extension ClusterCore {
   func nodesChanged() {
     takePosture(raft.state.posture(of: local.name))
     membership.take(raft.state.gossipKeys)
+    classesChanged()
     identityChanged()
     partFromTheRemoved()
     partFromTheShutOut()
     forgetTheRemoved()
+  }
+
+  func classesChanged() {
+    let classes = raft.state.nodeClasses
+    membership.take(classes, anchors: raft.state.trust.anchors)
+    registry.classify(classes)
+  }
+
+  func auditUngranted(_ changes: [RowChange]) {
+    for row in changes.compactMap(\.new) where row.key.owner != local.name {
+      guard case .workload(let workload) = row.content,
+        !raft.state.rights.mayHost(row.key.owner, namespace: workload.namespace, account: workload.serviceAccount)
+      else { continue }
+      let identity = "\(workload.namespace)/\(workload.serviceAccount)"
+      denied(DeniedAct(.node(row.key.owner), mayNot: "publish the workload \(workload.name)", needs: "a grant for \(identity)"))
+    }
   }
 
   /// A node that drains or goes looks to others as one whose workloads are leaving, and gives its roles back.
@@ -117,5 +134,17 @@ extension ClusterCore {
     for owner in registry.registry.ownersWithRows where owner != local.name && !known.contains(owner) && !live.contains(owner) {
       registry.forget(owner)
     }
+  }
+}
+
+extension ControlState {
+  /// Nil while all members are control nodes.
+  var nodeClasses: NodeClasses? {
+    guard !rights.workers.isEmpty else { return nil }
+    let workers = rights.workers.map { name, grant in
+      (name, NodeClasses.WorkerNode(host: nodes[name]?.address ?? "", grants: Set(grant.entries.map(\.description))))
+    }
+    return NodeClasses(
+      controlNodes: Set(trust.anchors.map(\.node)).subtracting(rights.workers.keys), workerNodes: Dictionary(workers) { $1 })
   }
 }

@@ -97,6 +97,7 @@ final class ClusterCore: TurnHandler {
     let now = EventLoop.monotonicNow()
     var rows = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
     rows.keepsPreviousRows = local.isResuming
+    _ = rows.classify(raft.state.nodeClasses)
     rememberedRows?.restore(into: &rows, trust: trust, wallSeconds: clock.seconds, at: now)
     registry = RegistryDriver(
       loop: loop, registry: rows,
@@ -108,6 +109,7 @@ final class ClusterCore: TurnHandler {
     }
     nodeRow.secretCheck = secrets.check
     membership.take(raft.state.gossipKeys)
+    membership.take(raft.state.nodeClasses, anchors: raft.state.trust.anchors)
     posture = raft.state.posture(of: local.name)
     publishNow(.all)
   }
@@ -152,6 +154,8 @@ final class ClusterCore: TurnHandler {
     membership.feed(.evidenceOfLife(node, at: EventLoop.monotonicNow()))
     switch frame.kind {
     case .raft: raft.receive(frame.body, from: node)
+    case .membership where !membership.admits(bytes: frame.body.count, from: node): break
+    case .registry where !membership.admits(bytes: frame.body.count, from: node): break
     case .membership: membership.receive(frame.body, from: node)
     case .registry: registry.receive(frame.body, from: node)
     case .lease: roles.receive(frame.body, from: node)
@@ -245,6 +249,7 @@ final class ClusterCore: TurnHandler {
   func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
     rowsChanged(changes)
+    auditUngranted(changes)
     publish(.registry)
   }
 

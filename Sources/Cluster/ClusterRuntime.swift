@@ -49,6 +49,8 @@ public actor ClusterRuntime {
   /// - Parameter contacts: the nodes that a join token names, which may be newer than those of the cluster file.
   public func prepare(authorityKey: PrivateKey, contacts: [Seed]) {
     core.authorityKey = authorityKey
+    core.membership.prove(by: PairKeys(cluster: local.cluster, authority: authorityKey))
+    core.classesChanged()
     core.peers.contacts = contacts
     core.proveMembership()
   }

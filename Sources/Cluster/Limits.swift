@@ -8,6 +8,10 @@ public enum ClusterLimits {
   static let datagramBytesMax = 1_500
   /// Datagrams read before the control loop serves links and timers again.
   static let datagramsPerTurn = 64
+  /// A worker node may send a kilobyte of gossip and rows this often: 2,500 rows a second, or fifty times its gossip in a storm.
+  static let workerKilobyteGap: Duration = .milliseconds(1)
+  /// How far a worker may be ahead of that rate: all rows that one node may have pass at once.
+  static let workerBurst: Duration = .seconds(3)
   /// Pings in a row that a live member leaves unanswered before UDP is called blocked: more than fit into the longest stall that
   /// SWIM forgives.
   static let unansweredPingsMax = 12

@@ -9,8 +9,11 @@ import Primitives
 /// `format u8 · key id u8 · nonce 12 · ciphertext · tag 16`; format, key id and cluster name are authenticated too. The plaintext is
 /// `life u64 · number u64 · message`. Key 1 is derived from the join secret; the others come from the log, and the two newest
 /// of all are accepted. A new one is used for sending once there was time for it to spread; who lacks it is reached by links.
+///
+/// In a cluster with worker nodes only `PairKeys` count: `format 3 · sender string · nonce 12 · ciphertext · tag 16`.
 final class GossipSeal {
   static let format: UInt8 = 2
+  static let pairFormat: UInt8 = 3
   static let markBytes = 16
   static let overheadBytes = 2 + AEAD.nonceBytes + AEAD.tagBytes + markBytes
   /// The key derived from the join secret.
@@ -27,6 +30,9 @@ final class GossipSeal {
   private let life: UInt64
   private let secretKey: Key?
   private var ring: [Key] = []
+  var pairs: PairKeys?
+  /// This node's name, while every datagram has to prove its sender.
+  var provenSender: NodeName?
   private var number: UInt64 = 0
   private var window = ReplayWindow()
   /// Datagrams that no key opened, and those that had come before.
@@ -64,31 +70,50 @@ final class GossipSeal {
     return keys.last { $0.since == .zero || now - $0.since >= ClusterLimits.keySpread } ?? keys.first
   }
 
-  private func authenticated(_ id: UInt8) -> [UInt8] { [Self.format, id] + Array(cluster.string.utf8) }
+  private func authenticated(_ head: some Sequence<UInt8>) -> [UInt8] { Array(head) + cluster.string.utf8 }
+
+  private func sealing(for peer: NodeName?, at now: Instant) -> (head: [UInt8], cipher: AEAD)? {
+    guard let provenSender else { return sealing(at: now).map { ([Self.format, $0.id], $0.cipher) } }
+    guard let peer, let cipher = pairs?.cipher(for: peer) else { return nil }
+    var head = ByteWriter()
+    head.uint8(Self.pairFormat)
+    head.string(provenSender.string)
+    return (head.bytes, cipher)
+  }
 
   /// Nil while this node has no key: what it has to say goes over links.
-  func seal(_ message: [UInt8], at now: Instant) -> [UInt8]? {
-    guard let key = sealing(at: now) else { return nil }
+  func seal(_ message: [UInt8], for peer: NodeName? = nil, at now: Instant) -> [UInt8]? {
+    guard let (head, cipher) = sealing(for: peer, at: now) else { return nil }
     number &+= 1
     var writer = ByteWriter(reserving: message.count + Self.markBytes)
     writer.uint64(life)
     writer.uint64(number)
     writer.raw(message)
     let nonce = secureRandom(count: AEAD.nonceBytes)
-    return [Self.format, key.id] + nonce + key.cipher.seal(writer.bytes, nonce: nonce, authenticating: authenticated(key.id))
+    return head + nonce + cipher.seal(writer.bytes, nonce: nonce, authenticating: authenticated(head))
+  }
+
+  /// The key that a datagram's head names, the length of that head, and the sender if the key proves it.
+  private func opening(_ datagram: ArraySlice<UInt8>) -> (cipher: AEAD, headBytes: Int, sender: NodeName?)? {
+    guard datagram.count > Self.overheadBytes else { return nil }
+    if datagram.first == Self.pairFormat {
+      var reader = ByteReader(datagram.dropFirst())
+      guard let sender = try? NodeName(reader.string(max: NodeName.bytesMax)), let cipher = pairs?.cipher(for: sender) else {
+        return nil
+      }
+      return (cipher, 2 + sender.string.utf8.count, sender)
+    }
+    guard datagram.first == Self.format, provenSender == nil else { return nil }
+    return accepted.first { $0.id == datagram[datagram.startIndex + 1] }.map { ($0.cipher, 2, nil) }
   }
 
   /// The message, or nil from a stranger or when it has come before.
   func open(_ datagram: ArraySlice<UInt8>) -> SWIMMessage? {
-    guard datagram.count > Self.overheadBytes, datagram.first == Self.format,
-      let key = accepted.first(where: { $0.id == datagram[datagram.startIndex + 1] })
+    guard let (cipher, headBytes, sender) = opening(datagram),
+      let opened = cipher.open(
+        datagram.dropFirst(headBytes + AEAD.nonceBytes), nonce: datagram.dropFirst(headBytes).prefix(AEAD.nonceBytes),
+        authenticating: authenticated(datagram.prefix(headBytes)))
     else {
-      strangers &+= 1
-      return nil
-    }
-    let nonce = datagram.dropFirst(2).prefix(AEAD.nonceBytes)
-    let sealed = datagram.dropFirst(2 + AEAD.nonceBytes)
-    guard let opened = key.cipher.open(sealed, nonce: nonce, authenticating: authenticated(key.id)) else {
       strangers &+= 1
       return nil
     }
@@ -97,6 +122,10 @@ final class GossipSeal {
       let message = try? SWIMMessage(decoding: opened.dropFirst(Self.markBytes))
     else {
       unreadable &+= 1
+      return nil
+    }
+    guard message.sender == sender ?? message.sender else {
+      strangers &+= 1
       return nil
     }
     guard window.accepts(ReplayWindow.Mark(life: life, number: number), from: message.sender) else {

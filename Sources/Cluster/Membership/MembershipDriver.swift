@@ -26,6 +26,11 @@ final class MembershipDriver: EventHandler, TimerHandler {
   private var refused = GossipRefusals()
   private var excluded: Set<NodeName> = []
   private var pings = UnansweredPings()
+  private var allowance = WorkerAllowance()
+  /// Chooses the pair key of a datagram.
+  private var nodeAt: [NodeAddress: NodeName] = [:]
+  /// The source and sender of the datagram that is being answered.
+  private var answering: (source: NodeAddress, node: NodeName)?
 
   private let loop: EventLoop
   /// One for each address family of this node.
@@ -77,9 +82,29 @@ final class MembershipDriver: EventHandler, TimerHandler {
   /// The gossip keys of the log, oldest first.
   func take(_ keys: [GossipKey]) { seal.take(keys, at: EventLoop.monotonicNow()) }
 
+  func prove(by keys: PairKeys) { seal.pairs = keys }
+
+  /// - Parameter classes: nil while all members are control nodes.
+  func take(_ classes: NodeClasses?, anchors: [TrustAnchor]) {
+    swim.classes = classes
+    seal.pairs?.update(anchors)
+    seal.provenSender = classes == nil ? nil : swim.local.name
+  }
+
+  /// Whether a message of gossip or of the registry is within its sender's allowance.
+  func admits(bytes: Int, from node: NodeName) -> Bool {
+    guard swim.classes?.workerNodes[node] != nil, !allowance.admits(bytes: bytes, from: node, at: EventLoop.monotonicNow())
+    else {
+      return true
+    }
+    refused.claims &+= 1
+    return false
+  }
+
   /// The cluster has removed a node: nothing is kept of it.
   func forget(_ node: NodeName) {
     seal.forget(node)
+    allowance.forget(node)
     feed(.forget(node))
   }
 
@@ -94,6 +119,8 @@ final class MembershipDriver: EventHandler, TimerHandler {
       guard let name = change.name else { continue }
       peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts)
       pings.forget(name)
+      if let old = change.old, nodeAt[old.address] == name { nodeAt[old.address] = nil }
+      if let new = change.new, new.state.isLive || nodeAt[new.address] == nil { nodeAt[new.address] = name }
     }
     for effect in effects { perform(effect) }
     arm()
@@ -125,7 +152,10 @@ final class MembershipDriver: EventHandler, TimerHandler {
       let port = ports.first(where: { $0.socket.address.ip?.isV6 == target.ip?.isV6 })
     else { return }
     pings.sent(message)
-    seal.seal(message.encoded(), at: EventLoop.monotonicNow())?.withUnsafeBytes { _ = port.socket.send($0, to: target) }
+    let peer = answering?.source == address ? answering?.node : nodeAt[address]
+    seal.seal(message.encoded(), for: peer, at: EventLoop.monotonicNow())?.withUnsafeBytes {
+      _ = port.socket.send($0, to: target)
+    }
   }
 
   func ready(_ readiness: Readiness) {
@@ -152,7 +182,10 @@ final class MembershipDriver: EventHandler, TimerHandler {
     }
     guard let message = seal.open(Array(UnsafeRawBufferPointer(rebasing: buffer[..<count]))[...]) else { return }
     guard !excluded.contains(message.sender) else { return refused.claims &+= 1 }
+    guard admits(bytes: count, from: message.sender) else { return }
     pings.received(message)
+    answering = (address, message.sender)
+    defer { answering = nil }
     feed(.datagram(message, from: address))
   }
 

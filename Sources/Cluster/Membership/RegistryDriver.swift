@@ -87,6 +87,10 @@ final class RegistryDriver: TimerHandler {
     act { registry, _, effects in registry.forget(node, into: &effects) }
   }
 
+  func classify(_ classes: NodeClasses?) {
+    if registry.classify(classes) { outputs.changed([]) }
+  }
+
   func readmit(_ nodes: Set<NodeName>) { registry.readmit(nodes) }
 
   private func act(_ body: (inout Registry, Instant, inout [Registry.Effect]) -> Void) {

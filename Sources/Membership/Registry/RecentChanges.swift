@@ -41,10 +41,7 @@ extension Registry {
 
   /// One workload as `workloads(live:)` has it; nil when there is none under the key.
   public func workload(_ key: RowKey, live: Set<NodeName>) -> PlacedWorkload? {
-    guard let stored = owners[key.owner]?.rows[key]?.row, case .workload(let row) = stored.content else { return nil }
-    return PlacedWorkload(
-      owner: key.owner, row: row, version: stored.version, meshPort: meshPort(of: key.owner),
-      isReachable: key.owner == owner || live.contains(key.owner))
+    row(key).flatMap { placed($0, meshPort: meshPort(of: key.owner), live: live) }
   }
 
   /// Keys of an owner's workloads, those that are withdrawn included.

@@ -91,6 +91,8 @@ public struct Registry: Hashable, Sendable {
   public internal(set) var changeCount: UInt64 = 0
   /// Leaves the rows of this node's previous process in force until `compact`: its workloads still run, and register again.
   public var keepsPreviousRows = false
+  /// Nil while all members are control nodes.
+  public private(set) var classes: NodeClasses?
   var recent = RecentChanges()
 
   var sequence: UInt64 = 0
@@ -133,6 +135,37 @@ public struct Registry: Hashable, Sendable {
     public let meshPort: UInt16
     /// Whether the owner is a live member.
     public let isReachable: Bool
+    /// Of a worker node: the only address under which its workloads may be found.
+    public let provenHost: String?
+  }
+
+  /// Nil for a row that is no workload, or that its owner may not have. Such a row is still stored and passed on, so that digests agree
+  /// and a new grant shows it.
+  func placed(_ stored: Row, meshPort: UInt16, live: Set<NodeName>) -> PlacedWorkload? {
+    guard case .workload(var row) = stored.content else { return nil }
+    let name = stored.key.owner
+    var provenHost: String?
+    if let classes, name != owner, !classes.controlNodes.contains(name) {
+      guard let worker = classes.workerNodes[name], worker.mayHost(row) else { return nil }
+      row.address = worker.host
+      provenHost = worker.host
+    }
+    return PlacedWorkload(
+      owner: name, row: row, version: stored.version, meshPort: meshPort, isReachable: name == owner || live.contains(name),
+      provenHost: provenHost)
+  }
+
+  /// Whether workloads may have appeared or vanished by the new classes.
+  public mutating func classify(_ new: NodeClasses?) -> Bool {
+    guard new != classes else { return false }
+    let old = exchange(&classes, with: new)
+    let concerned = ownerNames.filter {
+      (old?.controlNodes.contains($0) ?? true) != (new?.controlNodes.contains($0) ?? true)
+        || old?.workerNodes[$0] != new?.workerNodes[$0]
+    }
+    recent.note(concerned.flatMap(workloadKeys(of:)))
+    changeCount &+= 1
+    return !concerned.isEmpty
   }
 
   /// All workloads in the order of their keys. Those of owners that are not live stay, marked unreachable.
@@ -140,11 +173,8 @@ public struct Registry: Hashable, Sendable {
     ownerNames.flatMap { name -> [PlacedWorkload] in
       guard let rows = owners[name] else { return [] }
       let port = Self.nodeRow(of: rows)?.meshPort ?? 15008
-      return rows.rows.values.compactMap { stored -> PlacedWorkload? in
-        guard case .workload(let row) = stored.row.content else { return nil }
-        return PlacedWorkload(
-          owner: name, row: row, version: stored.row.version, meshPort: port, isReachable: name == owner || live.contains(name))
-      }.sorted { ($0.row.namespace, $0.row.name) < ($1.row.namespace, $1.row.name) }
+      return rows.rows.values.compactMap { placed($0.row, meshPort: port, live: live) }
+        .sorted { ($0.row.namespace, $0.row.name) < ($1.row.namespace, $1.row.name) }
     }
   }
 

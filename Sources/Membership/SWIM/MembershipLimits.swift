@@ -33,6 +33,9 @@ public enum MembershipLimits {
   public static let probesMax = 64
   /// Indirect probes carried out for others at once; more are refused with a negative acknowledgement.
   public static let relaysMax = 128
+  /// Between two refutations, or two exchanges of tables, that worker nodes cause: a worker that waits for one still has it before its
+  /// shortest suspicion ends.
+  static let hintGap: Duration = .milliseconds(500)
   /// Accusers remembered for a suspicion: more change nothing.
   public static let accusersMax = 16
 }

@@ -11,6 +11,7 @@ extension SWIM {
   }
 
   mutating func apply(_ rumor: Rumor, from sender: NodeName, at now: Instant, into effects: inout [Effect]) {
+    guard isBelieved(sender) else { return takeHint(rumor, from: sender, at: now, into: &effects) }
     switch rumor {
     case .alive(let record): applyAlive(record, origin: .hearsay, at: now, into: &effects)
     case .suspect(let name, let incarnation, let accuser):
@@ -82,7 +83,7 @@ extension SWIM {
   }
 
   /// At most once a second for each member, so that a flood of claims is not a flood of links.
-  private mutating func askForIntroduction(
+  mutating func askForIntroduction(
     _ name: NodeName, at address: NodeAddress, now: Instant, into effects: inout [Effect]
   ) {
     if let asked = table[name]?.introductionAskedAt, now < asked + .seconds(1) { return }
@@ -136,7 +137,7 @@ extension SWIM {
     }
   }
 
-  private mutating func confirm(_ name: NodeName, incarnation: UInt64, accuser: NodeName) {
+  mutating func confirm(_ name: NodeName, incarnation: UInt64, accuser: NodeName) {
     var confirmed = false
     table.update(name) { confirmed = $0.suspicion?.confirm(by: accuser) ?? false }
     if confirmed { rumors.enqueue(.suspect(name, incarnation: incarnation, accuser: accuser)) }

@@ -39,7 +39,7 @@ extension SWIM {
   mutating func synchroniseWithSomebody(at now: Instant, into effects: inout [Effect]) {
     let interval = synchroniseInterval
     nextSynchroniseAt = now + generator.duration(in: (interval * 3 / 4)...(interval * 5 / 4))
-    guard let partner = table.pick(1, using: &generator, where: { $0.state == .alive }).first else { return }
+    guard let partner = pickWitnesses(1).first else { return }
     synchronise(with: partner.member.record, at: now, into: &effects)
   }
 
@@ -49,8 +49,10 @@ extension SWIM {
     for claim in claims {
       if claim.record.name == peer {
         introduced(claim, by: peer, at: now, into: &effects)
-      } else {
+      } else if isBelieved(peer) {
         merge(claim, from: peer, at: now, into: &effects)
+      } else {
+        takeHint(claim.rumor(toldBy: peer), from: peer, at: now, into: &effects)
       }
     }
     if wantsReply, let member = table[peer]?.member {
@@ -97,6 +99,7 @@ extension SWIM {
       effects.append(.claimRejected(.senderMismatch(claimed: record.name, peer: peer)))
       return
     }
+    guard mayClaimAddress(record, into: &effects) else { return }
     applyAlive(record, origin: .firstHand, at: now, into: &effects)
     table.heard(peer, at: now)
     guard let entry = table[peer] else { return }

@@ -113,9 +113,7 @@ extension SWIM {
   /// SWIM §3.1 and memberlist's fallback: k others by datagram, and the member itself on its link.
   private mutating func askOthers(to probe: Probe, into effects: inout [Effect]) -> [NodeName] {
     guard let target = table[probe.target]?.member else { return [] }
-    let helpers = table.pick(configuration.indirectProbes, using: &generator) {
-      $0.state == .alive && $0.member.name != probe.target
-    }
+    let helpers = pickWitnesses(configuration.indirectProbes, except: probe.target)
     for helper in helpers {
       sendDatagram(.pingRequest(sequence: probe.sequence, target: probe.target), to: helper.member, into: &effects)
     }

@@ -8,6 +8,7 @@ import Primitives
 /// - *No conviction on hearsay.* `suspect` and `dead` rumors only start or confirm a suspicion; it ends in `dead` only if a probe
 ///   of this node's own stayed without answer, and no word came from the member since.
 /// - *A stalled node accuses nobody.* A timer that fires late gives every suspicion and probe the time that was missed.
+/// - *Worker nodes only hint.* See `takeHint`.
 public struct SWIM: Hashable, Sendable {
   public enum Input: Hashable, Sendable {
     /// The armed timer fired. Other inputs also do what is due.
@@ -80,6 +81,9 @@ public struct SWIM: Hashable, Sendable {
   public internal(set) var isLeaving = false
   public internal(set) var awareness: Awareness
 
+  /// Nil while all members are control nodes. With classes, the driver has to prove the sender of every datagram.
+  public var classes: NodeClasses?
+
   var generator: SeededGenerator
   var table = MemberTable()
   var localState = MemberState.alive
@@ -100,6 +104,8 @@ public struct SWIM: Hashable, Sendable {
   var nextKnockAt: Instant = .distantFuture
   var nextPurgeAt: Instant
   var leaveDeadline: Instant?
+  var strangerHintAllowedAt: Instant = .zero
+  var refutationAllowedAt: Instant = .zero
   /// Knocks so far: every fourth also tries the link, for networks that drop UDP.
   var knocks: UInt64 = 0
 

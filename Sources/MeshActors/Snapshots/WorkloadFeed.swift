@@ -81,7 +81,7 @@ struct WorkloadFeed {
     var record = WorkloadRecord(
       placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
-    record.nodeAddresses = surroundings.hosts[placed.owner] ?? []
+    record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
     // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
     let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)
     if placed.owner == local, record.health == .unhealthy, surroundings.uncertified.contains(account) {

@@ -157,7 +157,7 @@ extension ClusterView {
     let hosts = Dictionary(members.map { ($0.name, $0.hosts.all) }) { first, _ in first }
     return registry.workloads(live: callableNodes).filter(\.row.isGateway).map { placed in
       var record = WorkloadRecord(placed, meshAddress: "", outboundPort: nil)
-      record.nodeAddresses = hosts[placed.owner] ?? [placed.row.address]
+      record.nodeAddresses = placed.provenHost.map { [$0] } ?? hosts[placed.owner] ?? [placed.row.address]
       return record
     }
   }

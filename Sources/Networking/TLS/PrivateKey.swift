@@ -87,6 +87,21 @@ public struct PrivateKey: Sendable {
     precondition(done == 1, "signing failed: \(OpenSSLErrors.words())")
     return Array(signature.prefix(count))
   }
+
+  /// The ECDH secret; nil unless both keys are of one curve.
+  public func sharedSecret(with peer: PublicKey) -> [UInt8]? {
+    guard let context = EVP_PKEY_CTX_new(handle.pointer, nil) else { return nil }
+    defer {
+      EVP_PKEY_CTX_free(context)
+      ERR_clear_error()
+    }
+    var count = 0
+    guard EVP_PKEY_derive_init(context) == 1, EVP_PKEY_derive_set_peer(context, peer.handle.pointer) == 1,
+      EVP_PKEY_derive(context, nil, &count) == 1
+    else { return nil }
+    var secret = [UInt8](repeating: 0, count: count)
+    return EVP_PKEY_derive(context, &secret, &count) == 1 ? Array(secret.prefix(count)) : nil
+  }
 }
 
 /// A public key, compared by its DER form (`SubjectPublicKeyInfo`).

@@ -1,0 +1,28 @@
+import Primitives
+
+/// The classes of nodes by the log, in a cluster that has worker nodes. A node of neither class is believed as little as a worker.
+public struct NodeClasses: Hashable, Sendable {
+  public struct WorkerNode: Hashable, Sendable {
+    /// The IP address at which a control node has seen its link.
+    public let host: String
+    /// `NAMESPACE` or `NAMESPACE/ACCOUNT`.
+    let grants: Set<String>
+
+    public init(host: String, grants: Set<String>) {
+      self.host = host
+      self.grants = grants
+    }
+
+    func mayHost(_ row: WorkloadRow) -> Bool {
+      grants.contains(row.namespace.string) || grants.contains("\(row.namespace)/\(row.serviceAccount)")
+    }
+  }
+
+  public let controlNodes: Set<NodeName>
+  public let workerNodes: [NodeName: WorkerNode]
+
+  public init(controlNodes: Set<NodeName>, workerNodes: [NodeName: WorkerNode]) {
+    self.controlNodes = controlNodes
+    self.workerNodes = workerNodes
+  }
+}
