@@ -52,7 +52,7 @@ final class ClusterCompiler: Sendable {
     if case .istioMutual(let name, let names) = cluster.tls {
       let accounts = blocks.tls?.subjectAltNames.isEmpty == true ? identities(writtenFor: entry) : []
       cluster.tls = .istioMutual(
-        serverName: name.isEmpty ? "outbound_.\(cluster.port)_.\(cluster.subset ?? "")_.\(cluster.host)" : name,
+        serverName: name.isEmpty ? Cluster.serverName(host: cluster.host, port: cluster.port, subset: cluster.subset) : name,
         subjectAltNames: names + accounts)
     }
     cluster.proxyProtocol = subset?.trafficPolicy?.proxyProtocol ?? input.rule?.trafficPolicy?.proxyProtocol

@@ -62,13 +62,8 @@ extension GatewayCompiler {
     switch tls.mode {
     case .passthrough: return .passthrough(serverNames(item, pool: &pool))
     case .autoPassthrough:
-      // It would lead every client to every service by name (CVE-2021-31921); nothing here is exported that way.
-      findings.append(
-        Finding(
-          severity: .error, code: Finding.Code.notEnforced, object: item.gateway.description, path: .spec / "servers",
-          reason: "AUTO_PASSTHROUGH is refused on port \(place.name): no service is exported to other networks",
-          hint: "use PASSTHROUGH with tls routes that name what may be reached"))
-      return nil
+      return .autoPassthrough(
+        exposedClusters(item.server.hosts.map { ServerHost($0, namespace: item.gateway.namespace) }, pool: &pool))
     case .simple, .mutual, .optionalMutual, .istioMutual:
       let settings = ServerTLSCompiler(
         tls, credentials: credentials(of: item.gateway), defaults: self.settings.snapshot.tlsDefaults
@@ -83,6 +78,26 @@ extension GatewayCompiler {
       if item.server.protocol == .https { return .https(settings) }
       return .tls(settings, tcpRoutes(item, pool: &pool))
     }
+  }
+
+  /// Every port and subset of the mesh's services that the gateway sees and these hosts cover.
+  func exposedClusters(_ hosts: [ServerHost], pool: inout ClusterPool) -> [String: ClusterIndex] {
+    var clusters: [String: ClusterIndex] = [:]
+    for index in catalog.visible(from: client.namespace) {
+      let service = catalog.entries[index].service
+      guard !service.isExternal, EndpointCompiler.discovery(of: catalog.entries[index]) != .originalDestination,
+        hosts.contains(where: { $0.admits(service.namespace) && HostName.covers($0.host, service.host) })
+      else { continue }
+      let subsets: [String?] = [nil] + (pool.rule(forService: index, client: client)?.subsets ?? []).map(\.name)
+      for port in service.ports {
+        for subset in subsets {
+          let query = DestinationQuery(host: service.host, subset: subset, port: port.number, listenerPort: port.number)
+          let name = Cluster.serverName(host: service.host, port: port.number, subset: subset).lowercased()
+          clusters[name] = pool.destination(query, client: client).cluster
+        }
+      }
+    }
+    return clusters
   }
 
   private var opaque: TCPRouteCompiler {

@@ -21,6 +21,7 @@ struct WorkloadStore {
         var mesh = Endpoint.MeshRoute(
           address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
           serverName: "\(port.port).\(record.name).\(record.namespace).workload.mesh", identity: identity)
+        mesh.isOfNode = own == nil
         mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
           key: EndpointCompiler.key("\(record.node)/\(record.namespace)/\(record.name):\(port.port)"), address: address,

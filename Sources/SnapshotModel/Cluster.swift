@@ -28,6 +28,11 @@ public struct Cluster: Sendable {
   /// With `originalDestination`: the client's authority or server name is resolved, whatever address it has called (DYNAMIC_DNS).
   public var resolvesRequestedName = false
 
+  /// The name that Istio's clients ask for in mutual TLS.
+  public static func serverName(host: String, port: UInt16, subset: String?) -> String {
+    "outbound_.\(port)_.\(subset ?? "")_.\(host)"
+  }
+
   public enum Discovery: Sendable, Hashable {
     /// Endpoints are the ones listed.
     case listed

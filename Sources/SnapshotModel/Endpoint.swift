@@ -92,6 +92,8 @@ public struct Endpoint: Sendable, Hashable {
     public var identity: SPIFFEID
     /// The workload has the label of `LegacyHTTP`.
     public var isLegacyHTTP = false
+    /// False where the workload's own Envoy or gRPC listens there.
+    public var isOfNode = true
     public init(address: String, port: UInt16, serverName: String, identity: SPIFFEID) {
       self.address = address
       self.port = port

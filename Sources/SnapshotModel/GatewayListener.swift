@@ -78,6 +78,8 @@ extension GatewayListener {
     case tls(ServerTLS, [TCPRoute])
     /// TLS is not looked into: by server name.
     case passthrough([ServerNameRoute])
+    /// The mesh's mutual TLS goes on to a workload: clusters by their server name, `outbound_.PORT_.SUBSET_.HOST`.
+    case autoPassthrough([String: ClusterIndex])
     case tcp([TCPRoute])
 
     public var isHTTPS: Bool { if case .https = self { true } else { false } }
@@ -85,7 +87,7 @@ extension GatewayListener {
     public var isTLS: Bool {
       switch self {
       case .http, .tcp: false
-      case .https, .tls, .passthrough: true
+      case .https, .tls, .passthrough, .autoPassthrough: true
       }
     }
   }

@@ -13,6 +13,16 @@ import Testing
 
   private func read(_ bytes: [UInt8]) -> ProxyProtocol.Outcome { ProxyProtocol.read(bytes.span) }
 
+  @Test func `a header that names a server is read back, and no other header names one`() {
+    let header = ProxyProtocol.header(naming: "a.b".utf8)
+    #expect(header == Self.binary(0x21, 0, [0x02, 0, 3] + Array("a.b".utf8)))
+    #expect(read(header) == .complete(.unknown, count: header.count))
+    #expect(ProxyProtocol.authority(namedBy: header[...]) == Array("a.b".utf8))
+    for other in [Self.binary(0x21, 0x11, Self.v4), Self.binary(0x20, 0, []), Array(header.dropLast())] {
+      #expect(ProxyProtocol.authority(namedBy: other[...]) == nil)
+    }
+  }
+
   private func ends(_ bytes: [UInt8]) -> String {
     guard case .complete(let header, _) = read(bytes) else { return "\(read(bytes))" }
     guard let (source, destination) = header.ends else { return "unknown" }

@@ -92,6 +92,7 @@ struct Rendering {
     case .tcp(let routes): ["  tcp" + text(routes, snapshot)]
     case .tls(let tls, let routes): ["  \(tls)" + text(routes, snapshot)]
     case .passthrough(let names): names.map { "  \($0.pattern.text)" + text([$0.route], snapshot) }
+    case .autoPassthrough(let clusters): clusters.map { "  \($0.key) \(snapshot.clusters[$0.value].name)" }.sorted()
     case .https(let tls): ["  \(tls)"]
     case .http: []
     }

@@ -195,17 +195,6 @@ import Testing
     #expect(routes.map { $0.destinations.map(\.clusterName) } == [["outbound|3306||mysqldb.default.svc.cluster.local"]])
   }
 
-  @Test func `AUTO_PASSTHROUGH is refused`() throws {
-    let servers = """
-      - port: {number: 15443, name: tls, protocol: TLS}
-        hosts: ["*.local"]
-        tls: {mode: AUTO_PASSTHROUGH}
-      """
-    let (snapshot, findings) = try gateway(servers, "hosts: [a]\ngateways: [edge]\nhttp: [{route: [{destination: {host: a}}]}]")
-    #expect(snapshot.gateways.isEmpty)
-    #expect(findings.contains { $0.reason.contains("AUTO_PASSTHROUGH is refused") })
-  }
-
   @Test func `a missing Secret leaves a server that refuses`() throws {
     let servers = """
       - port: {number: 443, name: https, protocol: HTTPS}

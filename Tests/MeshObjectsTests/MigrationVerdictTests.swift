@@ -72,7 +72,7 @@ import Testing
     (
       object(
         "Gateway", "{servers: [{port: {number: 443, name: t, protocol: TLS}, hosts: ['*'], tls: {mode: AUTO_PASSTHROUGH}}]}"),
-      [.withoutEffect]
+      [.inForce]
     ),
   ]
 

@@ -49,6 +49,9 @@ extension EnvoyListeners {
   private mutating func servers(_ server: GatewayListener, on port: String, neighbours: [ServerNamePattern]) -> [Server] {
     let name = server.role.isTLS ? "\(port)/\(server.server)" : port
     let names = server.serverNames.map(\.text)
+    if !server.settings.isEmpty {
+      translation.note("\(name) lacks the listener settings of EnvoyFilters and proxy.istio.io/config")
+    }
     switch server.role {
     case .http: return [(["*"], requests(at: server, named: name, neighbours: []))]
     case .tcp(let routes): return [(["*"], connections(at: server, routes))]
@@ -59,6 +62,9 @@ extension EnvoyListeners {
     case .passthrough(let routes):
       // Names of the server that no route has must not fall to another server.
       return routes.map { ([$0.pattern.text], connections(at: server, [$0.route])) } + [(names, V3.FilterChain())]
+    case .autoPassthrough:
+      translation.note("\(name) has mode AUTO_PASSTHROUGH, which only a node's own gateway serves: its connections are closed")
+      return [(names, V3.FilterChain())]
     }
   }
 

@@ -185,6 +185,22 @@ extension ProxyProtocol {
     }
   }
 
+  /// A version 2 header without addresses that says only which server is meant (PP2_TYPE_AUTHORITY).
+  public static func header(naming authority: some Collection<UInt8>) -> [UInt8] {
+    func length(_ count: Int) -> [UInt8] { [UInt8(truncatingIfNeeded: count >> 8), UInt8(truncatingIfNeeded: count)] }
+    var bytes = signature + [0x21, Family.unspecified.rawValue]
+    bytes += length(3 + authority.count)
+    bytes += [Addition.authority] + length(authority.count)
+    bytes += authority
+    return bytes
+  }
+
+  /// The server of a header that `header(naming:)` has written; nil for all others.
+  public static func authority(namedBy header: ArraySlice<UInt8>) -> [UInt8]? {
+    let authority = header.dropFirst(signature.count + 7)
+    return header.elementsEqual(Self.header(naming: authority)) ? Array(authority) : nil
+  }
+
   private func writeLine(into output: inout [UInt8]) {
     guard let (source, destination) = ends, source.address.count == destination.address.count else {
       output.append(contentsOf: "PROXY UNKNOWN\r\n".utf8)

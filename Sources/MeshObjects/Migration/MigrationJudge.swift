@@ -210,7 +210,6 @@ extension MeshObject {
     switch spec {
     case .envoyFilter(let filter):
       return filter.patches.indices.allSatisfy { patch in causes.contains { $0.path == (.spec / "configPatches")[patch] } }
-    case .gateway(let gateway): return gateway.servers.allSatisfy { $0.tls?.mode == .autoPassthrough }
     default: return false
     }
   }

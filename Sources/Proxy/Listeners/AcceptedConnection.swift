@@ -22,6 +22,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private var stream: ByteStream?
   private var registration: Registration?
   private var timer = TimerToken.none
+  /// At the mesh port: the server name of the endpoint that a gateway has chosen (`AutoPassthrough`).
+  private var chosenEndpoint: [UInt8]?
 
   init(
     _ socket: consuming Socket, from peer: SocketAddress, connectedTo local: SocketAddress, on port: ListeningPort,
@@ -47,7 +49,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     } catch {
       return close()
     }
-    if servers?.expectsProxyProtocol == true {
+    if servers?.expectsProxyProtocol == true || port.isMeshInbound && state.tls.inbound != nil {
       phase = .proxyHeader
       process()
     } else {
@@ -82,16 +84,21 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
       count = max(0, found)
     }
     guard found > 0 else {
-      if found != -Int(EAGAIN) { fail("the client ended before its PROXY header") }
-      return
+      if found == -Int(EAGAIN) { return }
+      return port.isMeshInbound ? afterProxyHeader() : fail("the client ended before its PROXY header")
     }
+    let isOptional = port.isMeshInbound || servers?.admitsWithoutProxyHeader == true
     switch ProxyProtocol.read(bytes.span) {
     case .needMore: return
-    case .malformed where servers?.admitsWithoutProxyHeader == true && !ProxyProtocol.hasSignature(bytes.span):
-      afterProxyHeader()
+    case .malformed where isOptional && !ProxyProtocol.hasSignature(bytes.span): afterProxyHeader()
     case .malformed: fail("no valid PROXY header")
     case .complete(let header, let count):
       guard take(count, from: descriptor) else { return fail("the PROXY header cannot be read") }
+      if port.isMeshInbound {
+        // Anybody can write the header, so it may choose no more than a server name can, and its addresses do not count.
+        chosenEndpoint = ProxyProtocol.authority(namedBy: bytes[..<count])
+        return beginTLS(chosenEndpoint.flatMap(state.tls.inbound(named:)), missing: "the PROXY header names no workload here")
+      }
       if let (source, destination) = header.ends, let from = SocketAddress(source), let to = SocketAddress(destination) {
         caller = DownstreamConnectionInfo(from, connectedTo: to, isTLS: false, on: port)
       }
@@ -160,20 +167,34 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     guard let descriptor = socket?.descriptor, let servers else { return }
     switch TLSInspector.read(descriptor) {
     case .needMore: return
-    case .complete(let hello): chooseServer(hello.serverName, servers)
+    case .complete(let hello):
+      guard let (index, cluster) = AutoPassthrough.route(hello, at: servers, in: state.snapshot) else {
+        return chooseServer(hello.serverName, servers)
+      }
+      enter(server: index)
+      serve(.forward(cluster, nil), serverName: hello.serverName, isAutoPassthrough: true)
     case .notTLS, .malformed, nil: fail("no valid ClientHello")
     }
   }
 
   private func chooseServer(_ name: [UInt8], _ servers: GatewayPort) {
     guard let index = servers.listener(for: name, in: state.snapshot) else { return fail("no server for the name asked for") }
-    guard case .passthrough(let routes) = state.snapshot.gateways[index].role else {
-      return beginTLS(servers.context, missing: "no server has a certificate")
+    switch state.snapshot.gateways[index].role {
+    case .passthrough(let routes):
+      enter(server: index)
+      let address = caller.localAddress.ip?.unmapped.bytes ?? []
+      serve(TCPRouter.route(routes, serverName: name, address: address, random: &worker.random), serverName: name)
+    case .autoPassthrough:
+      enter(server: index)
+      serve(.noRoute, serverName: name)
+    default: beginTLS(servers.context, missing: "no server has a certificate")
     }
+  }
+
+  /// A server at which TLS does not end.
+  private func enter(server index: Int) {
     caller = DownstreamConnectionInfo(
       caller.address, connectedTo: caller.localAddress, isTLS: false, on: port, server: state.snapshot.gateways[index].server)
-    let address = caller.localAddress.ip?.unmapped.bytes ?? []
-    serve(TCPRouter.route(routes, serverName: name, address: address, random: &worker.random), serverName: name)
   }
 
   private func beginTLS(_ context: TLSContext?, missing reason: String, unnamed: TLSContext? = nil) {
@@ -230,11 +251,14 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   }
 
   private func serveMesh() {
-    guard let peer = stream?.meshPeer else { return fail("the peer showed no workload's identity") }
+    guard var peer = stream?.meshPeer else { return fail("the peer showed no workload's identity") }
+    if let chosenEndpoint {
+      peer = MeshPeer(identity: peer.identity, serverName: chosenEndpoint, certificateHash: peer.certificateHash)
+    }
     caller = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
     caller.peer = peer
     caller.tls = stream?.tls
-    guard stream?.applicationProtocol == MeshProtocol.tcp else { return serveHTTP() }
+    guard chosenEndpoint != nil || stream?.applicationProtocol == MeshProtocol.tcp else { return serveHTTP() }
     guard let target = state.inboundTarget(serverName: peer.serverName) else { return close() }
     forward(
       TCPRouteInput(way: .inbound(target), request: TCPRequest(host: [], port: target.port), source: nil, sourceLocal: nil))
@@ -253,14 +277,14 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   }
 
   /// A gateway's connection, by the plan that its routes give.
-  private func serve(_ plan: TCPPlan, serverName: [UInt8]?) {
+  private func serve(_ plan: TCPPlan, serverName: [UInt8]?, isAutoPassthrough: Bool = false) {
     guard state.snapshot.localWorkloads.indices.contains(port.localWorkload) else { return close() }
     let local = port.localWorkload
     let number = caller.localAddress.port ?? 0
     forward(
       TCPRouteInput(
         way: .decided(plan), request: TCPRequest(host: [], port: number, serverName: serverName),
-        source: state.snapshot.localWorkloads[local].workload, sourceLocal: local))
+        source: state.snapshot.localWorkloads[local].workload, sourceLocal: local, isAutoPassthrough: isAutoPassthrough))
   }
 
   private func forward(_ routeInput: TCPRouteInput) {

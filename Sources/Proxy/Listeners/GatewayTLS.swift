@@ -223,7 +223,7 @@ extension GatewayPort {
   fileprivate mutating func add(_ index: Int, _ listener: GatewayListener) {
     listeners.append(index)
     if listener.role.isTLS { isTLS = true }
-    if case .passthrough = listener.role { hasPassthrough = true }
+    if listener.role.isTLS, listener.role.terminated == nil { hasPassthrough = true }
     if listener.expectsProxyProtocol { expectsProxyProtocol = true }
     for setting in listener.settings {
       if case .proxyProtocol(let isOptional) = setting { (expectsProxyProtocol, admitsWithoutProxyHeader) = (true, isOptional) }
@@ -238,7 +238,7 @@ extension GatewayListener.Role {
   fileprivate var terminated: ServerTLS? {
     switch self {
     case .https(let tls), .tls(let tls, _): tls
-    case .http, .passthrough, .tcp: nil
+    case .http, .passthrough, .autoPassthrough, .tcp: nil
     }
   }
 }

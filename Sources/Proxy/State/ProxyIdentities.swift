@@ -141,6 +141,9 @@ struct TLSMaterial: Sendable {
     (unnamed.first { $0.address == address?.unmapped } ?? unnamed.first)?.context
   }
 
+  /// The context of the workload that a server name of the mesh port leads to, whatever name its client asks for.
+  func inbound(named name: [UInt8]) -> TLSContext? { inboundServers.first { $0.key == name }?.value }
+
   /// The files that it was made of.
   var files: Set<FileStamp> { gatewayContexts.files.union(stamps.values.joined()) }
 

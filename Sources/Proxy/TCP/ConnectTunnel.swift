@@ -50,7 +50,10 @@ struct ConnectRequest {
     if exchange.caller.port.isMeshInbound {
       // Without a server name, the authority chooses the workload (HBONE as ztunnel speaks it).
       let named = exchange.peers.inbound.map { exchange.state.tunnelTarget($0, host: bare, port: port) }
-      guard let target = named ?? exchange.state.tunnelTarget(host: bare, port: port) else {
+      // A connection that was opened for one port, perhaps the only one that a gateway exposes, leads to no other.
+      guard let target = named ?? exchange.state.tunnelTarget(host: bare, port: port),
+        !exchange.caller.isInner || target.port == exchange.peers.inbound?.port
+      else {
         // Never to an address that is not this workload's (checklist F15).
         exchange.reply(
           ProxyReply(

@@ -23,8 +23,11 @@ extension TCPForwarding {
     relay.start(preamble: end is SocketEnd ? [] : proxyHeader, heard: heard, answered: answered)
   }
 
-  /// The PROXY header, for a server that asks for it (DestinationRule `proxyProtocol`).
-  var proxyHeader: [UInt8] { cluster?.proxyProtocol.map { caller.proxyHeader($0) } ?? [] }
+  /// The PROXY header, for a server that asks for it (DestinationRule `proxyProtocol`), or for a mesh port.
+  var proxyHeader: [UInt8] {
+    if routeInput.isAutoPassthrough, let mesh = endpoint?.mesh { return AutoPassthrough.header(for: mesh) }
+    return cluster?.proxyProtocol.map { caller.proxyHeader($0) } ?? []
+  }
 
   func relayMoved() {
     lastMoved = now

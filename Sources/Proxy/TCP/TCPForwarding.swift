@@ -193,6 +193,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     }
     guard let cluster, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
+    if routeInput.isAutoPassthrough, attempts == 1 { tried = AutoPassthrough.unreachableEndpoints(of: cluster) }
     let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
     guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
       caller.accepts(chosen, of: cluster),
@@ -204,6 +205,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     clusterState.balancer.started(chosen)
     isStarted = true
     tried.append(chosen.key)
+    if routeInput.isAutoPassthrough {
+      guard let mesh = found.mesh else { return connectFailed(.unreachable) }
+      return connect(EndpointAddress(mesh.address, mesh.port))
+    }
     if found.isLocal {
       guard let target = state.target(of: found, for: cluster.service, latest: worker.state) else {
         return connectFailed(.refused)
@@ -256,7 +261,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       // A connection to the proxy's own port, passed through, would come back for ever.
       guard !worker.leadsBack(to: address, from: caller.port) else { return connectFailed(.unreachable) }
     }
-    if cluster != nil, endpoint?.isLocal != true,
+    if cluster != nil, endpoint?.isLocal != true, !routeInput.isAutoPassthrough,
       let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)
     {
       return pass(into: application, by: target, to: address)

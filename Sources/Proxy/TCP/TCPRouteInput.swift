@@ -22,4 +22,6 @@ struct TCPRouteInput {
   var table: Int?
   /// The host it is for is the one that the client's server name names.
   var isForServerName = false
+  /// The client's mutual TLS has to end at the mesh port of the endpoint's node (`AutoPassthrough`).
+  var isAutoPassthrough = false
 }

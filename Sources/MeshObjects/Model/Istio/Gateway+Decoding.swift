@@ -173,9 +173,6 @@ extension Gateway.TLS: FieldDecodable {
         fields.error("caCrl", "not allowed with SIMPLE or credentialName")
       }
     case .passthrough, .autoPassthrough:
-      if mode == .autoPassthrough {
-        fields.report.notEnforced(fields.path / "mode", "this server is not opened; write PASSTHROUGH with tls routes")
-      }
       if sources > 0 || caCertificates != nil || revocations != nil {
         fields.report.warning(fields.path, "mode \(mode.rawValue) uses no certificates: they are ignored")
       }
