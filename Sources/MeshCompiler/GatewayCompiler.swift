@@ -86,11 +86,17 @@ struct GatewayCompiler {
     let owner = { (port: UInt16) in
       opened.contains(port) ? "a port of a Gateway of networking.istio.io" : settings.nodePorts?.owner(of: port)
     }
-    return gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
+    var listeners = gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
       let query = DestinationQuery(host: target.host, subset: nil, port: target.port, listenerPort: target.port)
       let answer = pool.destination(query, client: topology.scope(of: client, at: gateway))
       return (answer.cluster, answer.name)
     }
+    for (index, listener) in listeners.enumerated() {
+      guard case .autoPassthrough = listener.role else { continue }
+      let hosts = listener.serverNames.map { ServerHost($0.text, namespace: "") }
+      listeners[index].role = .autoPassthrough(exposedClusters(hosts, pool: &pool))
+    }
+    return listeners
   }
 
   /// The first class of protocol on a port keeps it; a later server of another class is left out.

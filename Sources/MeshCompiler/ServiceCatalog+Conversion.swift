@@ -7,8 +7,7 @@ extension ServiceCatalog {
     let namespace = stored.key.namespace
     switch stored.object.spec {
     case .service(let service):
-      let exported = stored.object.meta.annotations["networking.istio.io/exportTo"] ?? ""
-      let names = exported.split(separator: ",").map { String($0.filter { $0 != " " }) }
+      let names = exportedNamespaces(stored.object.meta.annotations)
       let ports = service.ports.filter { !$0.isUDP }
       var compiled = Service(
         host: "\(stored.key.name).\(namespace).svc.\(settings.domain)", name: stored.key.name, namespace: namespace,
@@ -26,12 +25,16 @@ extension ServiceCatalog {
           source: service.externalName.map { .alias(of: $0.lowercased()) } ?? .workloads(selector: service.selector),
           exportTo: Visibility.resolve(names, own: namespace, byDefault: settings.exportTo.services),
           definition: stored.key, created: stored.created, subjectAltNames: [],
-          distribution: TrafficDistribution(stored.object.meta, service.trafficDistribution),
+          distribution: TrafficDistribution(stored.object.meta.annotations, service.trafficDistribution),
           isSticky: service.isSticky, translatesGatewayPorts: stored.object.meta.labels[GatewaySite.untranslatedLabel] == nil)
       ]
     case .serviceEntry(let entry): return entry.hosts.map { Self.entry(host: $0.lowercased(), entry, stored, settings) }
     default: return []
     }
+  }
+
+  private static func exportedNamespaces(_ annotations: [String: String]) -> [String] {
+    (annotations["networking.istio.io/exportTo"] ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
   }
 
   private static func entry(
@@ -55,11 +58,14 @@ extension ServiceCatalog {
       service: service, targets: ports.map { port in port.targetPort.map { .int(Int($0)) } }, source: .entry(entry),
       exportTo: Visibility.resolve(entry.exportTo, own: stored.key.namespace, byDefault: settings.exportTo.services),
       definition: stored.key, created: stored.created,
-      subjectAltNames: entry.subjectAltNames, distribution: TrafficDistribution(stored.object.meta, nil))
+      subjectAltNames: entry.subjectAltNames, distribution: TrafficDistribution(stored.object.meta.annotations, nil))
   }
 
   /// The service that exists because workloads were registered under its name; its ports are the union of their rows'.
-  static func implied(_ name: WorkloadStore.ServiceName, by workloads: [WorkloadStore.Entry], _ settings: MeshSettings)
+  static func implied(
+    _ name: WorkloadStore.ServiceName, by workloads: [WorkloadStore.Entry], _ infrastructure: GatewayAPI.Infrastructure?,
+    _ settings: MeshSettings
+  )
     -> Entry?
   {
     guard !workloads.isEmpty else { return nil }
@@ -77,9 +83,12 @@ extension ServiceCatalog {
       host: "\(name.name).\(name.namespace).svc.\(settings.domain)", name: name.name, namespace: name.namespace,
       origin: .registration, ports: sorted)
     service.allocatesAddress = !sorted.isEmpty
+    let annotations = infrastructure?.serviceAnnotations ?? [:]
     return Entry(
       service: service, targets: sorted.map { _ in nil }, source: .workloads(selector: [:]),
-      exportTo: ["*"], definition: nil, created: .max, subjectAltNames: [])
+      exportTo: Visibility.resolve(exportedNamespaces(annotations), own: name.namespace, byDefault: ["*"]), definition: nil,
+      created: .max, subjectAltNames: [], distribution: TrafficDistribution(annotations, infrastructure?.trafficDistribution),
+      isSticky: infrastructure?.isSticky ?? false)
   }
 }
 

@@ -15,7 +15,7 @@ struct ServiceDefinitions {
   /// All definitions of each service.
   private var byID: [ServiceID: [Entry]] = [:]
   private var byObject: [ObjectKey: [ServiceID]] = [:]
-  private var implied: [WorkloadStore.ServiceName: Service] = [:]
+  private var implied: [WorkloadStore.ServiceName: Entry] = [:]
   private var written = ConfiguredEndpoints()
   /// Entries that several definitions were joined to.
   private var joined: [ServiceID: Entry] = [:]
@@ -33,9 +33,11 @@ struct ServiceDefinitions {
   /// Takes the workloads that are registered under a name.
   mutating func imply(_ name: WorkloadStore.ServiceName, as entry: Entry?) {
     let old = implied[name]
-    if entry?.service == old { return }
-    implied[name] = entry?.service
-    replace(old.map { [ServiceID(host: $0.host, namespace: $0.namespace)] } ?? [], of: nil, with: entry.map { [$0] } ?? [])
+    let isAlike =
+      entry?.exportTo == old?.exportTo && entry?.distribution == old?.distribution && entry?.isSticky == old?.isSticky
+    if isAlike, entry?.service == old?.service { return }
+    implied[name] = entry
+    replace(old.map { [$0.id] } ?? [], of: nil, with: entry.map { [$0] } ?? [])
   }
 
   /// Takes changed objects.

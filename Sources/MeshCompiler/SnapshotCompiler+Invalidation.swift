@@ -6,20 +6,28 @@ extension SnapshotCompiler {
   /// Services that registrations imply, where those have changed.
   mutating func updateImplied() {
     if changed.contains(.gateways) { changedServiceNames.insert(DefaultGatewayService.name) }
+    if changed.contains(.gatewayAPI) { changedServiceNames.formUnion(gatewayServiceNames) }
     for name in changedServiceNames {
       let workloads = pool.workloads.indices(named: name).map { pool.workloads.entries[$0] }
-      var entry = ServiceCatalog.implied(name, by: workloads, settings)
+      let served = workloads.map(\.record).filter { $0.isGateway && GatewayLabels.isNamed($0.labels) }
+        .compactMap { $0.labels[GatewayLabels.gatewayName] }.min()
+      if served == nil { gatewayServiceNames.remove(name) } else { gatewayServiceNames.insert(name) }
+      let written = served.flatMap {
+        infrastructure(of: ObjectKey(kind: .kubernetesGateway, namespace: name.namespace, name: $0))
+      }
+      var entry = ServiceCatalog.implied(name, by: workloads, written, settings)
       if entry == nil, name == DefaultGatewayService.name {
         entry = DefaultGatewayService.entry(&objects, pool.workloads, domain: settings.domain)
       }
       definitions.imply(name, as: entry)
-      dns.mark(
-        "\(name.name).\(name.namespace).svc.\(settings.domain)",
-        asOfGateway: workloads.contains {
-          $0.record.isGateway && GatewayLabels.isNamed($0.record.labels) && $0.record.labels[GatewayLabels.gatewayName] != nil
-        })
+      dns.mark("\(name.name).\(name.namespace).svc.\(settings.domain)", asOfGateway: served != nil)
     }
     changedServiceNames = []
+  }
+
+  private func infrastructure(of key: ObjectKey) -> GatewayAPI.Infrastructure? {
+    guard let object = objects[key]?.stored.object, case .kubernetesGateway(let gateway) = object.spec else { return nil }
+    return GatewayAPI.Placement(gateway, key, of: object) { objects[$0]?.stored.object }.infrastructure
   }
 
   /// Takes changed objects other than VirtualServices. Returns what is compiled from them.

@@ -45,6 +45,8 @@ public struct SnapshotCompiler: Sendable {
   /// Services whose endpoints have changed.
   var changedServices: Set<ServiceID> = []
   var changedServiceNames: Set<WorkloadStore.ServiceName> = []
+  /// The services of Gateways' own gateways, which depend on `infrastructure`.
+  var gatewayServiceNames: Set<WorkloadStore.ServiceName> = []
 
   var definitions = ServiceDefinitions()
   private(set) var virtualServices: VirtualServiceIndex
@@ -134,7 +136,8 @@ public struct SnapshotCompiler: Sendable {
     routePatches.apply(to: &own, gateways, objects, pool)
     filters.apply(to: &own, gateways, local, objects, &pool)
     let listenerPatches = ListenerPatchCompiler(index: patches)
-    let unshared = listenerPatches.apply(to: &own, &gateways, workloads)
+    var unshared = listenerPatches.apply(to: &own, &gateways, workloads)
+    unshared += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
     var shared = settings.snapshot
     shared.meshHop = listenerPatches.meshHop
     shared.metricReceivers = telemetry.metricReceivers

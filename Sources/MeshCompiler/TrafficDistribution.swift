@@ -1,5 +1,3 @@
-import MeshObjects
-
 /// Preference for near endpoints that a service asks for itself, without outlier detection (Istio, labels and annotations).
 enum TrafficDistribution: String {
   case close = "PreferClose"
@@ -9,8 +7,8 @@ enum TrafficDistribution: String {
   private static let annotation = "networking.istio.io/traffic-distribution"
 
   /// By the annotation, or else as Kubernetes' own field says.
-  init?(_ meta: ObjectMeta, _ field: String?) {
-    guard let written = meta.annotations[Self.annotation] ?? field else { return nil }
+  init?(_ annotations: [String: String], _ field: String?) {
+    guard let written = annotations[Self.annotation] ?? field else { return nil }
     self.init(rawValue: written)
   }
 }

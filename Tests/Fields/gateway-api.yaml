@@ -11,7 +11,10 @@ spec:
   gatewayClassName: own
   addresses: [{type: IPAddress, value: 127.0.0.1}]
   defaultScope: All
-  infrastructure: {labels: {a: b}, annotations: {a: b}, parametersRef: {group: "", kind: ConfigMap, name: ca}}
+  infrastructure:
+    labels: {a: b}
+    annotations: {proxy.istio.io/config: "gatewayTopology: {numTrustedProxies: 2}"}
+    parametersRef: {group: "", kind: ConfigMap, name: ca}
   allowedListeners: {namespaces: {from: Same}}
   tls:
     backend: {clientCertificateRef: {name: own}}

@@ -230,6 +230,110 @@ spec:
     eventually(lambda: shown() == second, "the renewed certificate is shown")
 
 
+def issue(site, name, identity=None, authority=None):
+    """Makes NAME.crt and NAME.key: a CA, or a workload's certificate from one."""
+    leaf = ["-CA", f"{authority}.crt", "-CAkey", f"{authority}.key", "-addext", "basicConstraints=critical,CA:FALSE",
+            "-addext", f"subjectAltName=URI:spiffe://cluster.local/ns/{identity}"]
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", f"/O={name}",
+         "-keyout", f"{name}.key", "-out", f"{name}.crt", *(leaf if authority else ["-addext", "keyUsage=critical,keyCertSign"])],
+        cwd=site.directory, check=True, capture_output=True,
+    )
+
+
+def as_sidecar(site, name, certificate, protocols=("istio-http/1.1", "istio", "http/1.1")):
+    """The response to a request that is sent to the east-west gateway as Istio's sidecars send it; empty without one."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.set_alpn_protocols(protocols)
+    if certificate:
+        context.load_cert_chain(f"{site.directory}/{certificate}.crt", f"{site.directory}/{certificate}.key")
+    try:
+        with socket.create_connection((site.addresses["n1"], 15443), 10) as plain, context.wrap_socket(plain, server_hostname=name) as tls:
+            tls.sendall(b"GET /head HTTP/1.1\r\nHost: stock\r\n\r\n")
+            response = http.client.HTTPResponse(tls)
+            response.begin()
+            return f"{response.status} {response.read().decode()}"
+    except (OSError, http.client.HTTPException):
+        return ""
+
+
+def test_auto_passthrough_leads_a_sidecar_to_the_workloads_policies(site):
+    for node, port in ("n1", 9011), ("n2", 9012):
+        site.run("stock", port, [sys.executable, ORIGINS, "echo", site.addresses[node], str(port)], node,
+                 ["--service-port", "9010", "--version", node, "--service-account", f"stock-{node}"])
+    issue(site, "trusted")
+    issue(site, "unknown")
+    for name, account, authority in ("buyer", "buyer", "trusted"), ("other", "other", "trusted"), ("untrusted", "buyer", "unknown"):
+        issue(site, name, f"far/sa/{account}", authority)
+    with open(f"{site.directory}/trusted.crt") as file:
+        settings = json.dumps({"caCertificates": [{"pem": file.read()}]})
+    site.apply(f"""
+apiVersion: v1
+kind: ConfigMap
+metadata: {{name: istio, namespace: istio-system}}
+data: {json.dumps({"mesh": settings})}
+---
+{ISTIO}
+kind: Gateway
+metadata: {{name: cross-network}}
+spec:
+  selector: {{istio: ingressgateway}}
+  servers: [{{port: {{number: 15443, name: tls, protocol: TLS}}, hosts: [stock.default.svc.cluster.local], tls: {{mode: AUTO_PASSTHROUGH}}}}]
+---
+{ISTIO}
+kind: DestinationRule
+metadata: {{name: stock}}
+spec: {{host: stock, subsets: [{{name: n1, labels: {{version: n1}}}}, {{name: n2, labels: {{version: n2}}}}]}}
+---
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata: {{name: stock}}
+spec:
+  selector: {{matchLabels: {{app: stock}}}}
+  rules: [{{from: [{{source: {{principals: [cluster.local/ns/far/sa/buyer]}}}}, {{source: {{namespaces: [istio-system]}}}}]}}]
+""")
+    for node in "n1", "n2":
+        name = f"outbound_.9010_.{node}_.stock.default.svc.cluster.local"
+        head = eventually(lambda name=name: (text := as_sidecar(site, name, "buyer")).startswith("200") and text, f"{name} answers")
+        assert f"By=spiffe://cluster.local/ns/default/sa/stock-{node}" in head and "URI=spiffe://cluster.local/ns/far/sa/buyer" in head
+        # The policy admits the gateway's own identity, which no client may get.
+        assert as_sidecar(site, name, "other").startswith("403")
+        assert as_sidecar(site, name, "untrusted") == as_sidecar(site, name, None) == ""
+        assert as_sidecar(site, name, "buyer", ["http/1.1"]) == ""
+    assert as_sidecar(site, "outbound_.9010_._.stock.default.svc.cluster.local", "buyer").startswith("200")
+    for name in "outbound_.9001_._.web.default.svc.cluster.local", "outbound_.9010_.n3_.stock.default.svc.cluster.local", "stock.default.svc.cluster.local":
+        assert as_sidecar(site, name, "buyer") == ""
+    assert get((site.addresses["n1"], 15443), "/head")[0] == 0
+    site.command("delete", "configmap", "istio", "-n", "istio-system")
+
+
+def test_a_gateway_has_the_proxy_settings_of_its_annotation(site):
+    site.apply(f"""
+{API}
+kind: Gateway
+metadata: {{name: balanced}}
+spec:
+  gatewayClassName: istio
+  infrastructure: {{annotations: {{proxy.istio.io/config: "gatewayTopology: {{proxyProtocol: {{}}}}"}}}}
+  listeners: [{{name: http, port: 8094, protocol: HTTP}}]
+---
+{API}
+kind: HTTPRoute
+metadata: {{name: balanced}}
+spec: {{parentRefs: [{{name: balanced}}], rules: [{{backendRefs: [{{name: web, port: 9001}}]}}]}}
+""")
+
+    def head():
+        with contextlib.suppress(OSError), socket.create_connection((site.addresses["n1"], 8094), 10) as connection:
+            connection.sendall(b"PROXY TCP4 192.0.2.7 192.0.2.1 1 80\r\nGET /head HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+            return connection.makefile().read()
+        return ""
+
+    eventually(lambda: "x-forwarded-for: 192.0.2.7" in head(), "the application sees the client of the PROXY header")
+    assert get((site.addresses["n1"], 8094), "/head")[0] == 0
+
+
 def test_the_gateway_for_a_gateway_has_its_name_account_and_labels(site):
     site.apply(f"""
 {API}

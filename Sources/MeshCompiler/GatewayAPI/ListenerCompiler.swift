@@ -175,8 +175,10 @@ extension GatewayAPI {
         if spec.protocol == "HTTPS" {
           one = listener(index, role: .https(serverTLS(index)))
           one.table = table([index], port: port, destination).0
-        } else if spec.tls?.isPassthrough ?? false {
-          one = listener(index, role: .passthrough(serverNames(index, destination)))
+        } else if let tls = spec.tls, tls.isPassthrough {
+          let isAuto =
+            tls.isAutoPassthrough || topology.placements[topology.listeners[index].gateway]?.autoPassthroughPort == spec.port
+          one = listener(index, role: isAuto ? .autoPassthrough([:]) : .passthrough(serverNames(index, destination)))
         } else {
           one = listener(index, role: .tls(serverTLS(index), connectionRoutes(of: [index], destination)))
         }

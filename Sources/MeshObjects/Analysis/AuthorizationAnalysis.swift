@@ -84,11 +84,7 @@ enum AuthorizationAnalysis {
   private static func selectsGateway(_ target: PolicyTarget, of namespace: String, _ input: AnalysisInput) -> Bool {
     if let name = target.selectedGateway, input.find(.kubernetesGateway, name, from: namespace) != nil { return true }
     for gateway in input.all(.kubernetesGateway) where gateway.namespace == namespace || namespace == input.rootNamespace {
-      let name = gateway.root["metadata"]["annotations"][GatewayAPI.Placement.nameAnnotation].text
-      let labels = GatewayAPI.Placement.podLabels(
-        of: gateway.name, named: name ?? "\(gateway.name)-\(gateway.spec["gatewayClassName"].text ?? "")",
-        written: gateway.spec["infrastructure"]["labels"].textMap, own: gateway.labels)
-      if target.singlesOut(labels) { return true }
+      if let placement = GatewayAPI.Placement(gateway, in: input), target.singlesOut(placement.podLabels) { return true }
     }
     return !input.isolatesTenants
       && input.pods.contains { pod in
@@ -102,5 +98,23 @@ enum AuthorizationAnalysis {
     let (name, pattern) = (namespace.lowercased(), pattern.lowercased())
     if pattern.hasPrefix("*") { return name.hasSuffix(pattern.dropFirst()) }
     return pattern.hasSuffix("*") ? name.hasPrefix(pattern.dropLast()) : name == pattern
+  }
+}
+
+extension GatewayAPI.Placement {
+  /// nil for a Gateway that cannot be decoded, and so is served nowhere.
+  fileprivate init?(_ resource: AnalyzedResource, in input: AnalysisInput) {
+    guard let object = resource.object, case .kubernetesGateway(let gateway) = object.spec else { return nil }
+    self.init(gateway, object.key, of: object) { key in
+      input.find(.named(key.kind.documentKind), key.name, from: key.namespace)?.object
+    }
+  }
+}
+
+extension AnalyzedResource {
+  fileprivate var object: MeshObject? {
+    var decoder = DocumentDecoder(source: source, defaultNamespace: namespace, isStored: true)
+    guard let node = root.node, case .object(let object) = decoder.decode(node) else { return nil }
+    return object
   }
 }

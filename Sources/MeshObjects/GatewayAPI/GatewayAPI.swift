@@ -49,7 +49,10 @@ public enum GatewayAPI {
     public var certificates: [ObjectReference]
     /// The gateway shows its identity of the mesh, and demands the client's.
     public var isIstioMutual = false
+    /// As Istio's mode AUTO_PASSTHROUGH.
+    public var isAutoPassthrough = false
     static let modeOption = "gateway.istio.io/tls-terminate-mode"
+    static let protocolOption = "gateway.istio.io/listener-protocol"
   }
 
   /// How clients' certificates are verified.

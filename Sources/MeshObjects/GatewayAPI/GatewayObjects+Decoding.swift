@@ -23,7 +23,7 @@ extension GatewayAPI.Gateway: FieldDecodable {
     addresses = fields.list("addresses")
     let allowed: Allowed? = fields.object("allowedListeners")
     allowedListeners = allowed?.namespaces ?? .none
-    let infrastructure: Infrastructure? = fields.object("infrastructure")
+    let infrastructure: InfrastructureFields? = fields.object("infrastructure")
     labels = infrastructure?.labels ?? [:]
     annotations = infrastructure?.annotations ?? [:]
     parameters = infrastructure?.parameters
@@ -49,7 +49,7 @@ extension GatewayAPI.Gateway: FieldDecodable {
     }
   }
 
-  private struct Infrastructure: FieldDecodable {
+  private struct InfrastructureFields: FieldDecodable {
     let labels: [String: String]
     let annotations: [String: String]
     let parameters: GatewayAPI.ObjectReference?
@@ -57,8 +57,6 @@ extension GatewayAPI.Gateway: FieldDecodable {
       labels = fields.stringMap("labels")
       annotations = fields.stringMap("annotations")
       parameters = fields.parameters("the Gateway")
-      fields.note("annotations", "nothing is deployed for a Gateway")
-      fields.note("parametersRef", "no parameter is read")
     }
   }
 
@@ -218,8 +216,10 @@ extension GatewayAPI.ListenerTLS: FieldDecodable {
     certificates = fields.references("certificateRefs", kind: "Secret")
     let options = fields.stringMap("options")
     isIstioMutual = !isPassthrough && options[Self.modeOption] == "ISTIO_MUTUAL"
-    if options.count > (isIstioMutual ? 1 : 0) {
-      fields.report.notEnforced(fields.path / "options", "only \(Self.modeOption): ISTIO_MUTUAL is known")
+    isAutoPassthrough = isPassthrough && options[Self.protocolOption] == "auto-passthrough"
+    if options.count > (isIstioMutual || isAutoPassthrough ? 1 : 0) {
+      fields.report.notEnforced(
+        fields.path / "options", "only \(Self.modeOption): ISTIO_MUTUAL and \(Self.protocolOption): auto-passthrough are known")
     }
     if !isPassthrough && certificates.isEmpty && !fields.has("options") && !fields.report.hasErrors {
       fields.error("certificateRefs", "certificateRefs or options must be specified when mode is Terminate")

@@ -15,21 +15,14 @@ extension GatewayAPI {
     private let labels: [String: String]
     /// The labels of the Pods that Istio would deploy. Policies select the Gateway by them, whichever gateway serves it.
     package let podLabels: [String: String]
+    package let infrastructure: Infrastructure
+    /// The parts of `infrastructure` that have no effect.
+    let findings: [Finding]
+    /// The port whose listener of mode Passthrough is an east-west gateway's, by the labels that Istio reads.
+    package let autoPassthroughPort: UInt16?
 
     static let nameAnnotation = "gateway.istio.io/name-override"
     static let accountAnnotation = "gateway.istio.io/service-account"
-
-    /// - Parameter written: `infrastructure.labels`; without any, Istio copies the Gateway's own labels.
-    static func podLabels(of gateway: String, named name: String, written: [String: String], own: [String: String]) -> [String:
-      String]
-    {
-      let fixed = [
-        GatewayLabels.gatewayName: gateway, "istio.io/gateway-name": gateway,
-        "gateway.istio.io/managed": "istio.io-gateway-controller",
-      ]
-      let usual = ["service.istio.io/canonical-name": name, "service.istio.io/canonical-revision": "latest"]
-      return usual.merging(written.isEmpty ? own : written) { $1 }.merging(fixed) { $1 }
-    }
 
     package init(_ gateway: Gateway, _ key: ObjectKey, of object: MeshObject?, among objects: (ObjectKey) -> MeshObject?) {
       let annotations = object?.meta.annotations ?? [:]
@@ -42,15 +35,32 @@ extension GatewayAPI {
         usual = "\(key.name)-\(gateway.className)"
       }
       name = annotations[Self.nameAnnotation] ?? usual
-      serviceAccount = annotations[Self.accountAnnotation] ?? usual
-      labels = gateway.labels.merging([GatewayLabels.gatewayName: key.name]) { $1 }
       addresses = gateway.askedAddresses
       services = gateway.addresses.compactMap { $0.service(from: key.namespace) }.map { service in
         if case .service(let spec)? = objects(service)?.spec { (service, spec) } else { (service, nil) }
       }
-      podLabels =
-        services.isEmpty
-        ? Self.podLabels(of: key.name, named: name, written: gateway.labels, own: object?.meta.labels ?? [:]) : [:]
+      var report = Report(source: "", document: YAMLNode(.null, at: SourcePosition(line: 1, column: 1)))
+      if services.isEmpty {
+        infrastructure = Infrastructure(gateway, object, among: objects, into: &report)
+      } else {
+        infrastructure = Infrastructure()
+        if !gateway.annotations.isEmpty || gateway.parameters != nil {
+          report.notEnforced(
+            .spec / "infrastructure", "it is not for the gateways of a Service that addresses name, as in Istio")
+        }
+      }
+      findings = report.findings
+      serviceAccount = infrastructure.serviceAccount ?? annotations[Self.accountAnnotation] ?? usual
+      let own = object?.meta.labels ?? [:]
+      autoPassthroughPort = own["topology.istio.io/network"].flatMap { _ in
+        UInt16(own["networking.istio.io/gatewayPort"] ?? "15443")
+      }
+      labels = gateway.labels.merging(infrastructure.podLabels) { $1 }.merging([GatewayLabels.gatewayName: key.name]) { $1 }
+      let canonical = ["service.istio.io/canonical-name": name, "service.istio.io/canonical-revision": "latest"]
+      let fixed = ["istio.io/gateway-name": key.name, "gateway.istio.io/managed": "istio.io-gateway-controller"]
+      // Without `infrastructure.labels`, Istio copies the Gateway's own.
+      let layers = [gateway.labels.isEmpty ? own : [:], labels, fixed]
+      podLabels = services.isEmpty ? layers.reduce(canonical) { $0.merging($1) { $1 } } : [:]
     }
 
     init(_ gateway: Gateway, _ key: ObjectKey, in index: ConfigurationIndex) {
@@ -117,7 +127,7 @@ extension GatewayDefinition {
       name: placement.name, namespace: key.namespace, serviceAccount: placement.serviceAccount,
       ports: Array(ports.prefix(GatewayLimits.portsMax)))
     // Without `app` and `istio`, which follow the name that the operator chooses in the end.
-    labels = gateway.labels
+    labels = gateway.labels.merging(placement.infrastructure.podLabels) { $1 }
   }
 }
 

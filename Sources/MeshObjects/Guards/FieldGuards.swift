@@ -5,9 +5,9 @@ enum FieldGuards {
   }
 
   /// Of a Service.
-  static func sourceRanges(in spec: DocumentTree) -> [UnenforcedGuard] {
+  static func sourceRanges(in spec: DocumentTree, at path: FieldPath = .spec) -> [UnenforcedGuard] {
     let name = "loadBalancerSourceRanges"
-    return admitsEverybody(spec[name].texts) ? [] : [UnenforcedGuard(name, at: .spec / name, use: .addresses)]
+    return admitsEverybody(spec[name].texts) ? [] : [UnenforcedGuard(name, at: path / name, use: .addresses)]
   }
 
   /// Of a Gateway or ListenerSet.
@@ -69,13 +69,15 @@ enum FieldGuards {
       }
     default: return
     }
-    for (annotations, path) in places {
-      for (key, value) in annotations.entries where AnnotationGuards.asksForPrivateAddress(key, value.text ?? "") {
-        report.warning(
-          path / key,
-          "a guard is dropped: there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
-          hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", code: Finding.Code.droppedGuard)
-      }
+    for (annotations, path) in places { notePrivateAddress(in: annotations, at: path, into: &report) }
+  }
+
+  static func notePrivateAddress(in annotations: DocumentTree, at path: FieldPath, into report: inout Report) {
+    for (key, value) in annotations.entries where AnnotationGuards.asksForPrivateAddress(key, value.text ?? "") {
+      report.warning(
+        path / key,
+        "a guard is dropped: there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
+        hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", code: Finding.Code.droppedGuard)
     }
   }
 }

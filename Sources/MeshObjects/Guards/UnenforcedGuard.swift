@@ -58,6 +58,7 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
     switch spec {
     case .envoyFilter(let filter): found += PatchGuards.guards(in: document["spec"], of: filter)
     case .service: found += FieldGuards.sourceRanges(in: document["spec"])
+    case .configMap(let map): found += GatewayAPI.Infrastructure.guards(in: map)
     case .kubernetesGateway, .listenerSet: found += FieldGuards.gatewayGuards(in: document["spec"])
     default: break
     }

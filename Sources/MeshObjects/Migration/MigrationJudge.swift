@@ -160,7 +160,11 @@ struct MigrationJudge {
         steps.note("run a gateway \(labels), which none of these files installs", definition, opening: ports)
       }
     case .kubernetesGateway(let gateway) where !object.isWaypoint:
-      let definition = GatewayAPI.Placement(gateway, key, in: index).definition(for: gateway.listeners)
+      let placement = GatewayAPI.Placement(gateway, key, in: index)
+      let definition = placement.definition(for: gateway.listeners)
+      for path in placement.infrastructure.mountPaths {
+        steps.note("put the files that the Gateway \(key.namespace)/\(key.name) mounts at \(path) on its hosts", command: nil)
+      }
       steps.note(
         "run a gateway for the Gateway \(key.namespace)/\(key.name)", definition, opening: gateway.listeners.map(\.port))
     case .envoyFilter(let filter): noteTargetPorts(of: filter, key)

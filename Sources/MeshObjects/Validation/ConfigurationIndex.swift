@@ -177,7 +177,7 @@ public struct ConfigurationIndex: Sendable {
     case .authorizationPolicy, .peerAuthentication, .requestAuthentication: return [.policies(key.namespace)]
     case .namespace where object.refusesSidecars: return [.withoutSidecars]
     case .envoyFilter(let filter): return filter.patches.flatMap(\.providedNames).map { .patched($0) }
-    case .configMap(let map): return RateLimitConfiguration.domains(in: map).map { .rateLimits($0.name) }
+    case .configMap(let map): return [.object(key)] + RateLimitConfiguration.domains(in: map).map { .rateLimits($0.name) }
     default: return []
     }
   }
@@ -206,6 +206,7 @@ public struct ConfigurationIndex: Sendable {
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .kubernetesGateway(let gateway):
       return [.object(ObjectKey(kind: .gatewayClass, namespace: "", name: gateway.className))]
+        + (gateway.parametersKey(in: key.namespace).map { [.object($0)] } ?? [])
     case .listenerSet(let set):
       return [
         .object(ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name))

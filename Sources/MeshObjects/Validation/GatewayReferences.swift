@@ -26,7 +26,11 @@ extension References {
 
   /// Of the Gateway API's.
   func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
-    unplaced(gateway, key, index)
+    let placement = GatewayAPI.Placement(gateway, key, in: index)
+    let unmet = placement.findings.map {
+      Problem(severity: $0.severity, code: $0.code, path: $0.path, reason: $0.reason, hint: $0.hint)
+    }
+    return unplaced(gateway, placement, index) + unmet
       + gateway.listeners.enumerated().flatMap { position, listener -> [Problem] in
         guard let tls = listener.tls, !tls.isPassthrough else { return [] }
         let path = (FieldPath.spec / "listeners")[position] / "tls" / "certificateRefs"
@@ -38,10 +42,11 @@ extension References {
       }
   }
 
-  private func unplaced(_ gateway: GatewayAPI.Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
+  private func unplaced(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ index: ConfigurationIndex)
+    -> [Problem]
+  {
     let isKnown = !settings.gatewaySites.isEmpty || settings.workloads != nil && settings.gateways.isEmpty
     guard isKnown, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
-    let placement = GatewayAPI.Placement(gateway, key, in: index)
     let isOwning = settings.gatewaySites.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
     let serving = settings.gatewaySites.filter { placement.isServed(by: $0, hasOwnGateways: isOwning) }
     if !serving.isEmpty { return unmetAnnotations(gateway, placement, serving, index) }
@@ -69,11 +74,12 @@ extension References {
         "the gateway \(other.name) serves the Gateway, so backends and their policies see the account \(other.namespace)/\(other.serviceAccount)"
       reasons.append((GatewayAPI.Placement.accountAnnotation, reason))
     }
-    return reasons.filter { index[placement.gateway]?.object.meta.annotations[$0.annotation] != nil }.map {
-      annotation, reason in
-      Problem(
+    return reasons.compactMap { annotation, reason in
+      let isPatched = annotation == GatewayAPI.Placement.accountAnnotation && placement.infrastructure.serviceAccount != nil
+      guard isPatched || index[placement.gateway]?.object.meta.annotations[annotation] != nil else { return nil }
+      return Problem(
         severity: .warning, code: Finding.Code.referenceNotFound,
-        path: FieldPath.root / "metadata" / "annotations" / annotation,
+        path: isPatched ? .spec / "infrastructure" / "parametersRef" : .annotations / annotation,
         reason: reason, hint: MissingGateway.advice(placement.definition(for: gateway.listeners)))
     }
   }

@@ -19,6 +19,7 @@ enum ObjectRules {
     case .configMap(let value):
       MeshConfiguration.check(value, meta: meta, into: &report)
       RateLimitConfiguration.check(value, into: &report)
+      GatewayAPI.Infrastructure.checkClassDefaults(meta, into: &report)
     case .sidecar(let value): SidecarRules.check(value, into: &report)
     case .workloadEntry(let value): ServiceEntryRules.check(value, into: &report)
     case .workloadGroup(let value):

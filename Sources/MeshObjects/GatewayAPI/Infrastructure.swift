@@ -1,0 +1,169 @@
+import SnapshotModel
+
+extension GatewayAPI {
+  /// The effect of a Gateway's `infrastructure` on plain hosts. Istio writes the annotations onto the Pods and the Service that it
+  /// deploys for the Gateway, and patches those objects with the ConfigMap of `parametersRef`.
+  package struct Infrastructure: Sendable {
+    private(set) var podLabels: [String: String] = [:]
+    private(set) var serviceAccount: String?
+    /// From `proxy.istio.io/config`.
+    package private(set) var listenerSettings: [ListenerSetting] = []
+    package private(set) var serviceAnnotations: [String: String] = [:]
+    package private(set) var trafficDistribution: String?
+    package private(set) var isSticky = false
+    /// Where the proxy's container would get files.
+    private(set) var mountPaths: [String] = []
+    /// Fields that shape only objects of Kubernetes or a cloud's load balancer.
+    private var skipped: [String] = []
+
+    private static let path = FieldPath.spec / "infrastructure"
+    private static let overlays = ["deployment", "service", "serviceAccount", "horizontalPodAutoscaler", "podDisruptionBudget"]
+    private static let serviceKeys = ["networking.istio.io/exportTo", "networking.istio.io/traffic-distribution"]
+    /// Beginnings of Istio's annotations for the Service's type, the container and its injection.
+    private static let deploymentKeys = [
+      "networking.istio.io/service-type", "sidecar.istio.io/proxy", "sidecar.istio.io/inject", "ambient.istio.io/",
+      "istio.io/rev",
+    ]
+
+    init() {}
+
+    init(_ gateway: Gateway, _ object: MeshObject?, among objects: (ObjectKey) -> MeshObject?, into report: inout Report) {
+      if gateway.annotations.isEmpty {
+        // Istio copies the Gateway's own then, most of which are meant for other readers.
+        let own = object?.meta.annotations.filter { $0.key == ProxyAnnotation.key || Self.serviceKeys.contains($0.key) }
+        read(own ?? [:], at: .annotations, into: &report)
+      } else {
+        read(gateway.annotations, at: Self.path / "annotations", into: &report)
+        nameSkipped(at: Self.path / "annotations", into: &report)
+      }
+      guard let key = object.flatMap({ gateway.parametersKey(in: $0.key.namespace) }),
+        case .configMap(let map)? = objects(key)?.spec
+      else { return }
+      let path = Self.path / "parametersRef"
+      for (name, text) in map.data.sorted(by: { $0.key < $1.key }) {
+        guard Self.overlays.contains(name) else {
+          report.notEnforced(path / name, "Istio knows only the keys \(Self.overlays.joined(separator: ", "))")
+          continue
+        }
+        guard let patch = DocumentTree(embedded: text, at: path / name, into: &report) else { continue }
+        read(patch, name, at: path / name, into: &report)
+      }
+      nameSkipped(at: path, into: &report)
+    }
+
+    private mutating func nameSkipped(at path: FieldPath, into report: inout Report) {
+      guard !skipped.isEmpty else { return }
+      let names = skipped.prefix(ConfigLimits.skippedNamesMax).map { $0.prefix(120) }.joined(separator: ", ")
+      let more = skipped.count > ConfigLimits.skippedNamesMax ? " and more" : ""
+      report.info(path, "skipped, as only Kubernetes or a cloud acts on them: \(names)\(more)", code: Finding.Code.skipped)
+      skipped = []
+    }
+
+    private mutating func read(
+      _ annotations: [String: String], at path: FieldPath, ofPods: Bool = true, ofService: Bool = true,
+      into report: inout Report
+    ) {
+      for (key, value) in annotations.sorted(by: { $0.key < $1.key }) {
+        if key == ProxyAnnotation.key, ofPods {
+          listenerSettings = ProxyAnnotation.settings(value, at: path / key, into: &report)
+        } else if Self.serviceKeys.contains(key), ofService {
+          serviceAnnotations[key] = value
+        } else if key.split(separator: "/").first?.hasSuffix("istio.io") == true,
+          !Self.deploymentKeys.contains(where: key.hasPrefix)
+        {
+          report.notEnforced(path / key, "this annotation is not read here")
+        } else {
+          skipped.append(key)
+        }
+      }
+    }
+
+    /// - Parameter name: of the patched field, from the ConfigMap's key on.
+    private mutating func read(_ value: DocumentTree, _ name: String, at path: FieldPath, into report: inout Report) {
+      let pod = "deployment.spec.template"
+      switch name {
+      case "deployment", "deployment.spec", pod, "\(pod).metadata", "\(pod).spec", "service", "service.metadata",
+        "service.spec":
+        for (key, inner) in value.entries { read(inner, "\(name).\(key)", at: path / key, into: &report) }
+      case "\(pod).metadata.labels": podLabels = value.textMap
+      case "\(pod).metadata.annotations": read(value.textMap, at: path, ofService: false, into: &report)
+      case "\(pod).spec.serviceAccountName": serviceAccount = value.text
+      case "\(pod).spec.containers":
+        for (index, container) in value.items.enumerated() { read(container: container, at: path[index], into: &report) }
+      case "\(pod).spec.initContainers": report.notEnforced(path, "no container is run")
+      case "\(pod).spec.hostAliases", "\(pod).spec.dnsConfig":
+        report.notEnforced(path, "names are resolved as on the node's host")
+      case "service.metadata.annotations":
+        read(value.textMap, at: path, ofPods: false, into: &report)
+        FieldGuards.notePrivateAddress(in: value, at: path, into: &report)
+      case "service.spec.trafficDistribution": trafficDistribution = value.text
+      case "service.spec.sessionAffinity": isSticky = value.text == "ClientIP"
+      case "service.spec.ports" where value.items.contains { $0["targetPort"].exists }:
+        report.notEnforced(path, "a gateway's target ports are those of gateway add --port PORT:TARGET")
+      case "service.spec.selector", "service.spec.clusterIP", "service.spec.clusterIPs":
+        report.notEnforced(path, "write a Service that selects the gateway instead")
+      default: skipped.append(name)
+      }
+    }
+
+    private mutating func read(container: DocumentTree, at path: FieldPath, into report: inout Report) {
+      guard container["name"].text == "istio-proxy" else { return report.notEnforced(path, "no container is run") }
+      for (key, value) in container.entries where key != "name" {
+        switch key {
+        case "env", "envFrom", "args", "command": report.notEnforced(path / key, "the gateway runs in its node's process")
+        case "volumeMounts":
+          let paths = value.items.compactMap { $0["mountPath"].text.map { String($0.prefix(200)) } }
+          mountPaths += paths
+          report.warning(
+            path / key, "no volume is mounted: the gateway reads the files of its host",
+            hint:
+              "put the files at \(paths.prefix(ConfigLimits.skippedNamesMax).joined(separator: ", ")) on each host that serves it",
+            code: Finding.Code.referenceNotFound)
+        default: skipped.append("istio-proxy.\(key)")
+        }
+      }
+    }
+
+    /// The restrictions of a ConfigMap that patches a Gateway's Service.
+    static func guards(in map: ConfigMap) -> [UnenforcedGuard] {
+      guard let text = map.data["service"], map.data.keys.allSatisfy(overlays.contains) else { return [] }
+      let (service, path) = (
+        DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first), FieldPath.root / "data" / "service"
+      )
+      return FieldGuards.sourceRanges(in: service["spec"], at: path / "spec")
+        + AnnotationGuards.guards(in: service["metadata"]["annotations"], at: path / "metadata" / "annotations")
+    }
+
+    static func checkClassDefaults(_ meta: ObjectMeta, into report: inout Report) {
+      let label = "gateway.istio.io/defaults-for-class"
+      guard meta.labels[label] != nil else { return }
+      report.notEnforced(
+        .root / "metadata" / "labels" / label, "a class has no defaults; name such a ConfigMap in infrastructure.parametersRef")
+    }
+  }
+}
+
+extension GatewayAPI.Gateway {
+  /// The ConfigMap of `infrastructure.parametersRef`.
+  func parametersKey(in namespace: String) -> ObjectKey? {
+    guard let parameters, parameters.group.isEmpty, parameters.kind == "ConfigMap" else { return nil }
+    return ObjectKey(kind: .configMap, namespace: namespace, name: parameters.name)
+  }
+}
+
+extension DocumentTree {
+  /// YAML in a text field; nil, and reported, when it cannot be read.
+  init?(embedded text: String, at path: FieldPath, into report: inout Report) {
+    let (documents, error) = YAMLParser.parse(Array(text.utf8))
+    if let error {
+      report.notEnforced(path, "line \(error.position.line): \(error.reason)")
+      return nil
+    }
+    self.init(documents.first)
+  }
+}
+
+extension ConfigLimits {
+  /// Names in one finding about skipped fields, which has to stay a line that people read.
+  static let skippedNamesMax = 12
+}
