@@ -133,7 +133,7 @@ public struct SnapshotCompiler: Sendable {
     var gateways = routes.gateways
     var leaving = access.apply(to: &own, &gateways, workloads, pool.catalog)
     telemetry.apply(to: &own, gateways, workloads, pool.catalog)
-    routePatches.apply(to: &own, gateways, objects, pool)
+    routePatches.apply(to: &own, &gateways, local, objects, &pool)
     filters.apply(to: &own, gateways, local, objects, &pool)
     let listenerPatches = ListenerPatchCompiler(index: patches)
     var unshared = listenerPatches.apply(to: &own, &gateways, workloads)

@@ -1,5 +1,5 @@
 /// One alternative; all of its conditions must hold (VirtualService `http[].match[]`).
-public struct RouteMatch: Sendable {
+public struct RouteMatch: Sendable, Hashable {
   /// On the path without query.
   public var path: PathMatch?
   public var ignorePathCase: Bool
@@ -29,7 +29,7 @@ public struct RouteMatch: Sendable {
   }
 }
 
-public enum PathMatch: Sendable {
+public enum PathMatch: Sendable, Hashable {
   case exact([UInt8])
   /// Plain string prefix (VirtualService).
   case prefix([UInt8])

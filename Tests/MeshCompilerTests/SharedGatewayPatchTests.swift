@@ -67,6 +67,22 @@ import Testing
     #expect(try asked("name: login, config_discovery: {}", settings) == (isTaken ? "asked" : nil))
   }
 
+  @Test func `a route is inserted into the hosts of its own Gateway, behind those of the root namespace`() throws {
+    let routes = ["a", "b"].map {
+      "{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: r, namespace: \($0)}, "
+        + "spec: {parentRefs: [{name: \($0)}], rules: [{}]}}\n---\n"
+    }
+    let patch = Self.patch("HTTP_ROUTE", "INSERT_FIRST", "match: {prefix: /}, direct_response: {status: 403}")
+    let text = routes.joined() + Self.object(in: "b", patch) + Self.object(in: Self.root, patch)
+    let listener = try #require(try Self.compile(text).snapshot.gateways.first { $0.port == 80 })
+    let hosts = Array(listener.table.ports[0].virtualHosts)
+    let origins = Dictionary(uniqueKeysWithValues: hosts.map { ($0.name, $0.routes.compactMap(\.origin?.namespace)) })
+    #expect(origins == ["a.test:80": [Self.root, "a"], "b.test:80": [Self.root, "b", "b"]])
+    for (host, owners) in zip(hosts, listener.owners) {
+      #expect(owners.map { listener.gateways[$0].prefix(1) } == host.routes.map { _ in host.name.prefix(1) })
+    }
+  }
+
   @Test func `an added cluster does not replace that of a service`() throws {
     let name = "outbound|80||login.test"
     let text = Self.object(

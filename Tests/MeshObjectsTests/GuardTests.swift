@@ -90,7 +90,13 @@ import Testing
     (patch("{require_tls: ALL}", to: "VIRTUAL_HOST", "MERGE"), "httpsRedirect"),
     (ingress("kubernetes.io/ingress.allow-http: 'false'"), "httpsRedirect"),
     (ingress("alb.ingress.kubernetes.io/security-groups: sg-1"), "ipBlocks"),
-    (patch("{direct_response: {status: 403}}", to: "HTTP_ROUTE"), "directResponse"),
+    (patch("{match: {prefix: /, grpc: {}}, direct_response: {status: 403}}", to: "HTTP_ROUTE"), "directResponse"),
+    (patch("{match: {prefix: /}, direct_response: {status: 403}}", to: "HTTP_ROUTE", "ADD"), "directResponse"),
+    (
+      patch("{match: {prefix: /}, direct_response: {status: 403}}", to: "HTTP_ROUTE").replacing(
+        "patch: ", with: "match: {proxy: {proxyVersion: '^1\\.8'}}, patch: "),
+      "without match.proxy"
+    ),
     (patch("{transport_socket: {typed_config: {require_client_certificate: true}}}", to: "FILTER_CHAIN", "MERGE"), "MUTUAL"),
     (
       patch("{filter_chain_match: {source_prefix_ranges: [{address_prefix: 10.0.0.0}]}}", to: "FILTER_CHAIN", "MERGE"),

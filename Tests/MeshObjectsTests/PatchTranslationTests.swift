@@ -112,6 +112,11 @@ import Testing
       try Self.effects(Self.module(digest: digest)).code.map(\.module) == [ModuleSource(url: "https://a.test/b", sha256: nil)])
   }
 
+  @Test func `a prefix within server_uri is named, and left out as by Istio`() {
+    let patch = Self.filter("ext_authz", "http_service: {server_uri: {uri: 'http://a', cluster: a, path_prefix: /check}}")
+    #expect(Fixture.changeSet(Self.object(patch)).findings.map(\.code) == [Finding.Code.schemaWarning])
+  }
+
   @Test func `the patches of an object have a limit`() {
     let patches = Array(
       repeating: Self.patch("HTTP_ROUTE", "MERGE", "route: {timeout: 1s}"), count: ConfigLimits.patchesMax + 1)

@@ -61,6 +61,7 @@ struct PolicyFilters {
       if filter.effects[RateLimitPolicy.self] != nil { return "a global rate limit" }
       if filter.effects[InsertedAuthorizer.self] != nil || filter.effects[DiscoveredFilter.self] != nil { return filter.id }
     }
+    if let refusing = patched.flatMap(\.responses).first(where: { $0.status >= 400 }) { return refusing.patch }
     if let name = requiredExtension(isNetwork: false) { return name }
     if enforcer == .gateway, let name = requiredExtension(isNetwork: true) { return name }
     guard enforcer == .grpcServer else { return nil }

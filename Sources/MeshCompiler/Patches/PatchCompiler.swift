@@ -38,11 +38,21 @@ struct PatchCompiler {
     }
   }
 
-  func apply(to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ objects: ConfigStore, _ pool: ClusterPool) {
+  func apply(
+    to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ clients: [LocalClient], _ objects: ConfigStore,
+    _ pool: inout ClusterPool
+  ) {
     if index.entries.isEmpty { return }
     for local in workloads.indices {
       let record = pool.workloads.entries[workloads[local].workload].record
       workloads[local].patches = patches(of: record, gateways.filter { $0.localWorkload == local }, objects, pool.catalog)
+      guard record.isGateway, let patches = workloads[local].patches, !patches.insertedRoutes.isEmpty,
+        let client = clients.first(where: { $0.key == record.key })?.scope
+      else { continue }
+      let inserter = RouteInserter(patches, index, client: client, &pool)
+      for listener in gateways.indices where gateways[listener].localWorkload == local {
+        inserter.insert(into: &gateways[listener])
+      }
     }
   }
 

@@ -31,6 +31,7 @@ enum PatchGuards {
         }
       }
       if patch.addsFilter, !patch.effects.isEmpty, patch.applyTo == .extensionConfig || patch.hasPlace { return nil }
+      if patch.refusesEverywhere { return nil }
       let translated = patch.effects.all.compactMap { ($0 as? FilterOverride)?.filter }
       return restriction(in: written["value"].without(overridesOf: translated), isClassed: patch.isClassed).map {
         UnenforcedGuard($0.subject, at: path / "value", use: $0.replacement)
@@ -42,6 +43,7 @@ enum PatchGuards {
   private static func translatedGuards(in spec: DocumentTree, of filter: EnvoyFilter) -> [String?] {
     let own = zip(spec["configPatches"].items, filter.patches).map { written, patch -> String? in
       if patch.effects[InsertedAuthorizer.self] != nil { return "the filter ext_authz" }
+      if patch.refusesEverywhere { return setting(in: written["patch"]["value"])?.subject }
       return patch.effects.code.isEmpty ? nil : restriction(in: written["patch"]["value"], isClassed: patch.isClassed)?.subject
     }
     return zip(filter.patches, own).map { patch, subject -> String? in
@@ -143,6 +145,11 @@ extension EnvoyFilter.Patch {
   fileprivate func isVariant(of other: Self) -> Bool {
     applyTo == other.applyTo && name == other.name && match.includes(other.match) && (!isDisabled || other.isDisabled)
       && proxy?.includesWorkloads(of: other.proxy) != false
+  }
+  /// Whether it inserts a route that refuses requests, and all proxies that it is for get that route.
+  fileprivate var refusesEverywhere: Bool {
+    guard let route = effects[InsertedRoute.self], case .respond(400..., _) = route.action else { return false }
+    return match.context == .gateway || route.isForWorkloads && match.context != .waypoint
   }
   fileprivate var hasPlace: Bool { placement != nil && match.listener.isHTTP != false && match.context != .waypoint }
 }

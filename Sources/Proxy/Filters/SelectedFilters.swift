@@ -12,6 +12,7 @@ final class SelectedFilter: Sendable {
     case globalLimit(RateLimitPolicy)
     case headers([HeaderChange])
     case refusal(Admission.Refusal)
+    case responses([InsertedResponse])
   }
 
   /// The same on every route.
@@ -27,6 +28,7 @@ final class SelectedFilter: Sendable {
   var isGuard: Bool {
     switch action {
     case .code, .authorizer, .refusal: true
+    case .responses(let all): all.contains { $0.status >= 400 }
     case .localLimit, .globalLimit, .headers: false
     }
   }

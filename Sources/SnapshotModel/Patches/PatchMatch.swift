@@ -31,6 +31,8 @@ public struct PatchMatch: Hashable, Sendable {
     public var route: String?
     public var action = RouteNames.Action.any
     public init() {}
+
+    public var namesRoute: Bool { route != nil || action != .any }
   }
 
   public struct Cluster: Hashable, Sendable {

@@ -66,6 +66,8 @@ public struct RouteNames: Hashable, Sendable {
   let action: Action
   /// Tells routes of one name apart, and stays the same while other objects change.
   public let identity: String
+  /// The `RoutePatch.id` of an inserted route.
+  private(set) var patch: String?
 
   public init(inbound port: UInt16) { self.init(virtualHost: "inbound|http|\(port)", route: "default") }
 
@@ -86,6 +88,9 @@ public struct RouteNames: Hashable, Sendable {
       case .redirect: .redirect
       case .directResponse: .directResponse
       }
+    if let origin = route.origin, origin.kind == InsertedRoute.kind {
+      patch = "\(origin.kind) \(origin.namespace)/\(origin.name)[\(origin.rule)]"
+    }
   }
 
   /// Istio names a virtual host after the port of the Service, and this proxy after the port that is open.

@@ -46,6 +46,8 @@ public struct PatchedRoute: Sendable {
   /// Of route, virtual host and route configuration.
   public private(set) var headers = HeaderChanges()
   public private(set) var timeout: Duration?
+  /// At a workload: the first that matches takes the place of this route.
+  public private(set) var responses: [InsertedResponse] = []
   private var routeRetries: [RetryPatch] = []
   private var hostRetries: [RetryPatch] = []
   private var routeDescriptors: [RouteDescriptors] = []
@@ -72,6 +74,12 @@ public struct PatchedRoute: Sendable {
     }
     timeout = (settings(0) as [RouteTimeout]).last?.duration
     merge(headers: levels.indices.map { settings($0) })
+    if site.context != .gateway, let names = place.names {
+      let inserted = patches.insertedRoutes.filter {
+        $0.scope.covers(place) && $0.scope.match.holds(for: names, at: place.site)
+      }
+      responses = inserted.reversed().compactMap(InsertedResponse.init)
+    }
     var list = FilterList(plugins)
     for patch in patches.filters where patch.scope.covers(place) && patch.scope.match.holds(at: place.site) {
       list.apply(patch)
@@ -180,6 +188,8 @@ public struct PatchedRoute: Sendable {
 extension RoutePatch {
   fileprivate func holds(at place: PatchedRoute.Place) -> Bool {
     guard let names = place.names, scope.covers(place) else { return false }
+    // Istio merges before it inserts.
+    if level == .route, names.patch != nil || effects[InsertedRoute.self] != nil { return names.patch == id }
     return switch level {
     case .route: scope.match.holds(for: names, at: place.site)
     case .virtualHost: scope.match.holds(forVirtualHostOf: names, at: place.site)

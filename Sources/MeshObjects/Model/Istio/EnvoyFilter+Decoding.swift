@@ -72,7 +72,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
     if addsFilter { isDisabled = value.envoyBool("disabled") ?? false }
     effects = PatchTranslation.effects(of: self, &value)
     if !effects.isEmpty { value.reportUntranslated() }
-    if !effects.isEmpty, operation == .mergeAndReplaceList, mergesIntoRoutes {
+    if !effects.isEmpty, operation == .mergeAndReplaceList, setsUpRoutes {
       value.report.notEnforced(path.enclosing / "operation", "the lists of routes are added to, as with MERGE")
     }
     // An earlier release has accepted what it did not read.

@@ -62,11 +62,14 @@ public struct EnvoyFilter: Hashable, Sendable {
     var words: [String] = []
 
     var addsFilter: Bool { [.httpFilter, .extensionConfig].contains(applyTo) && operation != .remove && !operation.merges }
-    var mergesIntoRoutes: Bool { level != nil }
+    var setsUpRoutes: Bool { level != nil }
 
-    /// Of a patch that merges settings into routes.
+    var insertsRoute: Bool { applyTo == .httpRoute && [.add, .insertFirst, .insertBefore, .insertAfter].contains(operation) }
+
+    /// Of a patch that merges settings into routes, or inserts a route with its settings.
     public var level: RoutePatch.Level? {
-      operation.merges ? [.httpRoute: .route, .virtualHost: .virtualHost, .routeConfiguration: .configuration][applyTo] : nil
+      guard operation.merges || insertsRoute else { return nil }
+      return [.httpRoute: .route, .virtualHost: .virtualHost, .routeConfiguration: .configuration][applyTo]
     }
 
     /// Of a patch that changes the list of HTTP filters. Istio would put the last filter behind the router, where none can stand.

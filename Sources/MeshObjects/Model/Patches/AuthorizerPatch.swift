@@ -66,6 +66,10 @@ extension Fields {
     }
     return message("server_uri") { server in
       let (uri, cluster) = (server.string("uri") ?? "", server.requiredString("cluster"))
+      if case let prefix = server.spelling("path_prefix"), server.has(prefix) {
+        server.report.warning(
+          server.path / prefix, "Envoy has no such field here, and Istio drops it", hint: "write it beside server_uri")
+      }
       let service = CalledService(cluster: cluster) ?? CalledService(target: uri) ?? CalledService(host: cluster, port: 0)
       var authorizer = ExternalAuthorizer(service: service, form: .http(form))
       authorizer.timeout = server.envoyDuration("timeout") ?? Self.timeout

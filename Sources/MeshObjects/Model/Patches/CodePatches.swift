@@ -11,7 +11,7 @@ extension PatchTranslation {
 
   static let scriptMetadata = PatchTranslation(
     .value(of: [.httpRoute, .virtualHost]) { patch, value in
-      patch.mergesIntoRoutes ? value.message("metadata") { $0.message("filter_metadata") { $0.scriptMetadata() } } : nil
+      patch.setsUpRoutes ? value.message("metadata") { $0.message("filter_metadata") { $0.scriptMetadata() } } : nil
     },
     rows: Row(
       purpose: "values for Lua scripts", patch: "`HTTP_ROUTE`, `VIRTUAL_HOST`", translated: "`metadata.filter_metadata`"))

@@ -10,7 +10,7 @@ struct PatchTranslation: Sendable {
   /// In the order of the manual's table.
   static let all: [PatchTranslation] = [
     .lua, .scriptMetadata, .wasm, .processor, .authorizer, .localLimit, .globalLimit, .routeHeaders, .headerMutation,
-    .routeAction, .grpcWeb,
+    .routeAction, .insertedRoute, .grpcWeb,
     .connectionManager, .listener, .compressor, .gzip, .buffer, .clusterMerge, .router, .serverTLS,
     .addedCluster,
   ]
@@ -51,7 +51,10 @@ struct PatchTranslation: Sendable {
         effects.append(read(patch, &value))
       }
     }
-    if patch.mergesIntoRoutes { for override in overrides(&value) { effects.append(override) } }
+    if patch.setsUpRoutes { for override in overrides(&value) { effects.append(override) } }
+    guard patch.insertsRoute else { return effects }
+    guard let route = effects[InsertedRoute.self] else { return PatchEffects() }
+    if patch.match.context != .gateway, let gap = route.gapAtWorkloads(effects) { value.report.notEnforced(value.path, gap) }
     return effects
   }
 

@@ -3,7 +3,7 @@ import SnapshotModel
 extension PatchTranslation {
   static let routeHeaders = PatchTranslation(
     .value(of: [.httpRoute, .virtualHost, .routeConfiguration]) { patch, value in
-      guard patch.mergesIntoRoutes else { return nil }
+      guard patch.setsUpRoutes else { return nil }
       var headers = HeaderChanges()
       (headers.request, headers.response) = (value.routeMutations("request"), value.routeMutations("response"))
       if patch.applyTo == .routeConfiguration {
@@ -26,7 +26,7 @@ extension PatchTranslation {
 
   static let routeAction = PatchTranslation(
     .value(of: [.httpRoute, .virtualHost]) { patch, value in
-      guard patch.mergesIntoRoutes else { return nil }
+      guard patch.operation.merges else { return nil }
       let isInbound = patch.match.context == .inbound
       if patch.applyTo == .virtualHost { return value.action(ofRoute: false, isInbound: isInbound) }
       return value.message("route") { $0.action(ofRoute: true, isInbound: isInbound) }
@@ -75,7 +75,7 @@ extension Fields {
   }
 
   /// A workload's own routes lead to its application, where the caller's timeout and retries hold.
-  fileprivate mutating func action(ofRoute isRoute: Bool, isInbound: Bool) -> PatchEffects? {
+  mutating func action(ofRoute isRoute: Bool, isInbound: Bool) -> PatchEffects? {
     var effects = PatchEffects()
     var descriptors = RouteDescriptors(descriptorRules())
     if isRoute { descriptors.includesVirtualHost = envoyBool("include_vh_rate_limits") ?? false }

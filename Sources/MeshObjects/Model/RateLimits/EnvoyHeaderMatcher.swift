@@ -16,7 +16,7 @@ struct EnvoyHeaderMatcher: FieldDecodable {
       if let value = fields.string(fields.spelling("\(form.rawValue)_match")) { older = form.match(value, ignoringCase: false) }
     }
     for name in ["range_match", "treat_missing_header_as_empty"] where fields.has(fields.spelling(name)) {
-      fields.report.notEnforced(fields.path / name, "requests are not counted by this match")
+      fields.report.notEnforced(fields.path / name, "no request meets this condition")
       fields.ignoreUnread()
       return
     }

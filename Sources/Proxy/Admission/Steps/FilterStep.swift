@@ -21,6 +21,7 @@ enum FilterStep {
     case .localLimit(let limiter, let rules): return RateLimitStep.count(request, by: limiter, rules, pipeline)
     case .globalLimit(let policy): return RateLimitStep.count(request, by: policy, pipeline)
     case .refusal(let refusal): return .refused(refusal)
+    case .responses(let inserted): return StepResult(inserted.response(to: request.head))
     case .headers(let mutations):
       guard let exchange = request.routedRequest else {
         request.head.headers.apply(mutations, ExchangeValues?.none)

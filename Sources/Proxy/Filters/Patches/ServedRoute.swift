@@ -22,6 +22,10 @@ final class ServedRoute: Sendable {
     var filters = enabled.compactMap { filter in
       Self.action(of: filter, on: route, code, workload, table.limiters).map { SelectedFilter(filter.id, filter.phase, $0) }
     }
+    if !route.responses.isEmpty {
+      filters.append(
+        SelectedFilter(route.responses.map(\.patch).joined(separator: " "), .admitted, .responses(route.responses)))
+    }
     // A caller's route changes the request when it is sent. A workload's has no later moment than this.
     if place.site.context == .inbound, !route.headers.request.isEmpty {
       filters.append(SelectedFilter("", .admitted, .headers(route.headers.request)))

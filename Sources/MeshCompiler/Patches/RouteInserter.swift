@@ -1,0 +1,108 @@
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Puts the routes that patches insert into the tables of one gateway.
+struct RouteInserter {
+  fileprivate struct Insertion: Sendable {
+    let route: Route
+    let place: InsertedRoute.Place
+    let scope: PatchScope
+  }
+
+  /// Envoy's default, which Istio switches off only in its own routes.
+  private static let timeout = Duration.seconds(15)
+
+  private var insertions: [Insertion] = []
+  private let servicePorts: [UInt16: [UInt16]]
+
+  init(_ patches: WorkloadPatches, _ index: PatchIndex, client: ClientScope, _ pool: inout ClusterPool) {
+    servicePorts = patches.servicePorts
+    let entries = Dictionary(index.entries.map { ($0.name, (key: $0.key, position: $0.position)) }) { first, _ in first }
+    for patch in patches.insertedRoutes {
+      guard let written = patch.effects[InsertedRoute.self], let (key, position) = entries[patch.id] else { continue }
+      let origin = RouteOrigin(
+        kind: InsertedRoute.kind, namespace: key.namespace, name: key.name, rule: position, list: "configPatches")
+      func route(_ action: RouteAction) -> Route {
+        Route(name: written.name, origin: origin, matches: [written.match], action: action)
+      }
+      var inserted: Route
+      switch written.action {
+      case .respond(let status, let body): inserted = route(.directResponse(status: status, body: body))
+      case .redirect(let redirect): inserted = route(.redirect(redirect))
+      case .forward(let name, let prefix, let authority):
+        inserted = route(.forward([WeightedDestination(cluster: pool.cluster(name, client), clusterName: name, weight: 1)]))
+        inserted.timeout = Self.timeout
+        if (prefix ?? authority) != nil {
+          inserted.rewrite = RewritePolicy(uri: prefix.map { .replace($0) }, authority: authority)
+        }
+      }
+      insertions.append(Insertion(route: inserted, place: written.place, scope: patch.scope))
+    }
+  }
+
+  func insert(into listener: inout GatewayListener) {
+    var site = PatchSite(listener)
+    site.servicePorts = servicePorts[site.port] ?? []
+    let gateways = listener.gateways
+    for port in listener.table.ports.indices {
+      for (index, host) in listener.table.ports[port].virtualHosts.enumerated() {
+        let due = insertions.filter {
+          $0.scope.gateways?.isDisjoint(with: gateways) != true
+            && $0.scope.match.holds(forVirtualHostOf: RouteNames($0.route, match: nil, in: host), at: site)
+        }
+        if due.isEmpty { continue }
+        var patched = host
+        if listener.owners.indices.contains(index) {
+          let result = Self.insert(due, into: host, at: site, owners: listener.owners[index], among: gateways)
+          (patched.content, listener.owners[index]) = (Lazy(HostRoutes(result.routes)), result.owners)
+        } else {
+          patched.content = Lazy { [site] in HostRoutes(Self.insert(due, into: host, at: site, owners: nil, among: []).routes) }
+        }
+        listener.table.ports[port].virtualHosts.replace(at: index, with: patched)
+      }
+    }
+  }
+
+  /// - Parameter owners: of the routes, where Gateways share the listener. A new route belongs to the first Gateway that its patch is
+  ///   for and that has a route on the host, and passes that Gateway's policies.
+  private static func insert(
+    _ due: [Insertion], into host: VirtualHost, at site: PatchSite, owners: [Int]?, among gateways: [String]
+  ) -> (routes: [Route], owners: [Int]) {
+    var (routes, owners) = (host.routes, owners)
+    for insertion in due {
+      let owner = owners?.first { insertion.scope.gateways?.contains(gateways[$0]) ?? true }
+      guard owners == nil || owner != nil, let position = insertion.position(among: routes, of: host, at: site) else {
+        continue
+      }
+      routes.insert(insertion.route, at: position)
+      if let owner { owners?.insert(owner, at: position) }
+    }
+    return (routes, owners ?? [])
+  }
+}
+
+extension RouteInserter.Insertion {
+  /// Nil where the patch names a route that the host does not have.
+  fileprivate func position(among routes: [Route], of host: VirtualHost, at site: PatchSite) -> Int? {
+    if place == .last { return routes.count }
+    guard scope.match.routes.namesRoute else { return 0 }
+    let named = routes.firstIndex { route in
+      (route.matches.isEmpty ? [nil] : route.matches.indices.map(Int?.some)).contains {
+        scope.match.holds(for: RouteNames(route, match: $0, in: host), at: site)
+      }
+    }
+    return named.map { place == .first ? 0 : place == .before ? $0 : $0 + 1 }
+  }
+}
+
+extension ClusterPool {
+  /// - Parameter name: `outbound|port|subset|host`.
+  fileprivate mutating func cluster(_ name: String, _ client: ClientScope) -> ClusterIndex? {
+    let parts = name.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
+    guard parts.count == 4, let service = catalog.index(ofHost: parts[3], seenFrom: client.namespace),
+      let port = catalog.entries[service].service.ports.firstIndex(where: { $0.number == UInt16(parts[1]) })
+    else { return nil }
+    return cluster(service: service, port: port, subset: parts[2].isEmpty ? nil : parts[2], client: client)
+  }
+}
