@@ -12,4 +12,9 @@ public enum AdminLimits {
   public static let clientAuthoritiesShownMax = 20
   /// Bytes of the kernel's list of listening sockets that are read: some 100,000 of them, with 150 bytes each.
   static let socketListBytesMax = 16 << 20
+  /// How long `forget` waits for the renewal of certificates that a dead node has signed: enough for a busy host with a thousand
+  /// accounts, and well within the command's 90 s.
+  static let renewalBeforeForgetting: Duration = .seconds(30)
+  /// The same for a node that still runs, and may be hostile: its CA has to go, even if some calls fail meanwhile.
+  static let renewalBeforeEviction: Duration = .seconds(1)
 }

@@ -14,8 +14,8 @@ final class ClusterCore: TurnHandler {
   let clock: WallClock
   let denied: DeniedAct.Report
   private let publication: ClusterPublication
-  private let verifier: RowVerifier
-  private let signing: RowSigning
+  let verifier: RowVerifier
+  let signing: RowSigning
   let raft: RaftDriver
   let roles: RoleDriver
   private let observer: ObserverDriver
@@ -31,7 +31,7 @@ final class ClusterCore: TurnHandler {
   private var failure: String?
   private var pending: ClusterChange = []
   private var isPublishing = false
-  private var isReporting = false
+  var isReporting = false
   private var leaveWaiters: [CheckedContinuation<Void, Never>] = []
   /// The term in which the roles were last told that this node leads; nil while it does not.
   private var ledTerm: Term?
@@ -281,43 +281,6 @@ final class ClusterCore: TurnHandler {
     guard let known = registry.registry.row(claimed.key), known.version > claimed.version else { return workload }
     guard case .workload(let current) = known.content, current.serviceAccount == workload.serviceAccount else { return nil }
     return current
-  }
-
-  func report(revisionServed: UInt64) {
-    guard nodeRow.revisionServed != revisionServed else { return }
-    nodeRow.revisionServed = revisionServed
-    guard !isReporting else { return }
-    isReporting = true
-    // For people who look: a signed row for each of many changes would cost every node more than the changes themselves.
-    loop.schedule(after: .milliseconds(Int.random(in: ClusterLimits.reportDelay))) { [weak self] in
-      guard let self, !isStopped else { return }
-      isReporting = false
-      try? registry.publish(node: nodeRow)
-    }
-  }
-
-  func renewed(_ identity: NodeIdentity) throws {
-    signing.key = identity.key
-    nodeRow.certificates = identity.chain.map(\.der)
-    try registry.publish(node: nodeRow)
-  }
-
-  func report(authorities: AuthorityUse) {
-    guard nodeRow.authorities != authorities else { return }
-    nodeRow.authorities = authorities
-    try? registry.publish(node: nodeRow)
-  }
-
-  func report(unreachableFrom nodes: [NodeName]) {
-    guard nodeRow.unreachableFrom != nodes else { return }
-    nodeRow.unreachableFrom = nodes
-    try? registry.publish(node: nodeRow)
-  }
-
-  func trustChanged(_ trust: TrustBundle) {
-    verifier.update(trust)
-    nodeRow.trustBundleVersion = trust.version
-    try? registry.publish(node: nodeRow)
   }
 
   // MARK: Consensus and roles

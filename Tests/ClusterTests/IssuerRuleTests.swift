@@ -27,6 +27,23 @@ struct IssuerRuleTests {
     #expect(found.map(\.string).sorted() == issuers)
   }
 
+  @Test func `a node depends on the CA of a workload's certificate, also when another CA has signed its own`() throws {
+    let signers = try ["n1", "n2", "n3"].map {
+      try CertificateSigner.selfSigned(trustDomain: "cluster.local", node: try NodeName($0), now: 1_700_000_000, lifetime: 100)
+    }
+    let id = try SPIFFEID.node(trustDomain: "cluster.local", name: try NodeName("n4"))
+    let leaves = try signers.prefix(2).map {
+      try $0.issue(to: PrivateKey.generate().publicKey, identity: id, now: 1_700_000_000, lifetime: 10)
+    }
+    var row = NodeRow(certificates: [leaves[0].der])
+    row.authorities = AuthorityUse()
+    row.authorities?.issuers = IssuerRule.issuers(of: leaves)
+    var registry = Registry(owner: try NodeName("n4"), incarnation: 1, seed: 1, at: .zero)
+    var effects: [Registry.Effect] = []
+    try registry.publish(node: row, sign: { _ in [1] }, at: .zero, into: &effects)
+    #expect(signers.map { IssuerRule.dependsOn([$0.certificate.subject], row) } == [true, true, false])
+  }
+
   @Test func `only a node's row that comes, goes or has another trust bundle makes the issuers be decided again`() {
     func row(revision: UInt64, bundle: UInt64) -> Row.Content {
       .node(NodeRow(certificates: [], revisionServed: revision, trustBundleVersion: bundle))

@@ -142,9 +142,11 @@ import Testing
   @Test func `a client of another authority is refused, and nothing reaches the application`() async throws {
     let (ours, theirs) = (try Authority("n1"), try Authority("n9"))
     let origin = Origin.text("never")
-    let (responses, _, far) = try await serve(
+    let (responses, near, far) = try await serve(
       origin, server: ours.identity("reviews", bundle: Self.bundle(ours)),
       client: theirs.identity("client", bundle: Self.bundle(ours, theirs)))
+    // TLS 1.3 tells the client after its request has left. That is a failed connection all the same, and tried again.
+    #expect(label("response_flags", near) == ["UF,URX"])
     #expect(responses.first??.status == 503)
     #expect(origin.connections == 0)
     #expect(far.counters.handshakeFailures > 0)

@@ -74,10 +74,15 @@ struct NodeMembership {
       try? await log.commit(.setPosture(name, .active))
       throw error
     }
-    await renewal()
+    let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
     try await log.commit(.forgetNode(name))
-    let forgotten =
+    var forgotten =
       "\(name) is forgotten; it may come back as a new node with a token, or with the join secret if all cluster files list it"
+    if !late.isEmpty {
+      forgotten +=
+        "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
+        + "new connections with them fail until they are renewed: mesh-node certificates"
+    }
     guard request.force == true else {
       try await GossipKeys(node: node).rotateAll()
       return ["message": forgotten]
@@ -98,7 +103,7 @@ struct NodeMembership {
     }
     // Before it loses its name, so that it takes no other; and again afterwards, for those that it makes meanwhile.
     let tokens = try await JoinTokens(node: node).revokeAllTokens()
-    await renewal()
+    _ = await renewal(within: AdminLimits.renewalBeforeEviction)
     // Forgetting it frees its name, and it may be quick to take that again before it is denied.
     repeat {
       try await log.commit(.forgetNode(name))
@@ -131,10 +136,13 @@ struct NodeMembership {
     return lines.joined(separator: "\n")
   }
 
-  /// Waits, not for long, until certificates are replaced that were signed by a node which is about to be forgotten.
-  private func renewal() async {
-    let deadline = ContinuousClock.now + .seconds(1)
-    while ContinuousClock.now < deadline, !cluster.view.nodesToRenew.isEmpty { try? await Task.sleep(for: .milliseconds(25)) }
+  /// Waits until certificates are replaced that were signed by a node which is about to be forgotten. Returns the nodes that lag.
+  private func renewal(within limit: Duration) async -> [NodeName] {
+    let deadline = ContinuousClock.now + limit
+    while ContinuousClock.now < deadline, !Task.isCancelled, !cluster.view.nodesToRenew.isEmpty {
+      try? await Task.sleep(for: .milliseconds(25))
+    }
+    return cluster.view.nodesToRenew
   }
 
   func transferRole(_ request: TransferRequest) async throws -> [String: String] {

@@ -5,7 +5,7 @@ import Primitives
 
 /// Who may hold the certificate-authority role: a new authority signs nothing before every live node has said that it
 /// trusts it, or some would refuse what it signs.
-enum IssuerRule {
+public enum IssuerRule {
   /// - Parameter bundleVersions: of the trust bundle of every live member; 0 where it is not known yet.
   static func issuers(anchors: [TrustAnchor], bundleVersions: [UInt64]) -> Set<NodeName> {
     guard let oldest = bundleVersions.min() else { return [] }
@@ -35,6 +35,19 @@ enum IssuerRule {
   }
 
   private static func certificate(_ anchor: TrustAnchor) -> Certificate? { try? Certificate(der: anchor.certificate) }
+
+  /// For `AuthorityUse.issuers`.
+  public static func issuers(of leaves: [Certificate]) -> [UInt64] {
+    Array(Set(leaves.map { FNV1a.hash(Array($0.issuer.utf8)) }).sorted().prefix(RegistryLimits.issuersMax))
+  }
+
+  /// Whether one of these CAs has signed a certificate of the node or of its workloads.
+  static func dependsOn(_ subjects: Set<String>, _ row: NodeRow) -> Bool {
+    if let issuers = row.authorities?.issuers, subjects.contains(where: { issuers.contains(FNV1a.hash(Array($0.utf8))) }) {
+      return true
+    }
+    return row.certificates.first.flatMap { try? Certificate(der: $0) }.map { subjects.contains($0.issuer) } ?? false
+  }
 }
 
 extension ClusterView {
@@ -52,8 +65,7 @@ extension ClusterView {
     let live = Set(members.filter(\.state.isLive).map(\.name))
     return registry.nodes.filter { node in
       guard live.contains(node.owner), control.posture(of: node.owner) != .gone else { return false }
-      let leaf = node.row.certificates.first.flatMap { try? Certificate(der: $0) }
-      return leaf.map { leaving.contains($0.issuer) } ?? false
+      return IssuerRule.dependsOn(leaving, node.row)
     }.map(\.owner)
   }
 

@@ -22,6 +22,8 @@ public enum RegistryLimits {
   public static let weightMax: UInt32 = 1_000_000
   /// Certificates in a node row: leaf, node CA, an operator's root chain.
   public static let certificatesMax = 6
+  /// CAs that a node names as the issuers of its certificates: the role would have to move that often within one lifetime.
+  public static let issuersMax = 32
   /// Bytes of one certificate in DER.
   public static let certificateBytesMax = 4096
   /// Rows one owner may have, tombstones included: one host runs hundreds of workloads, not thousands.

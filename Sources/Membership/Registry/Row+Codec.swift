@@ -98,9 +98,12 @@ extension NodeRow {
     guard let authorities else { return }
     writer.uint64(authorities.trusted)
     writer.uint64(authorities.certified)
-    guard !unreachableFrom.isEmpty else { return }
+    guard !unreachableFrom.isEmpty || !authorities.issuers.isEmpty else { return }
     writer.count(unreachableFrom.count)
     for node in unreachableFrom { writer.string(node.string) }
+    guard !authorities.issuers.isEmpty else { return }
+    writer.count(authorities.issuers.count)
+    for issuer in authorities.issuers { writer.uint64(issuer) }
   }
 
   /// What a newer version appends is ignored: every version must be able to verify rows.
@@ -124,6 +127,8 @@ extension NodeRow {
     authorities = AuthorityUse(trusted: try reader.uint64(), certified: try reader.uint64())
     guard !reader.isAtEnd else { return }
     for _ in 0..<(try reader.count(max: MembershipLimits.witnessesMax)) { unreachableFrom.append(try reader.nodeName()) }
+    guard !reader.isAtEnd else { return }
+    for _ in 0..<(try reader.count(max: RegistryLimits.issuersMax)) { authorities?.issuers.append(try reader.uint64()) }
   }
 }
 

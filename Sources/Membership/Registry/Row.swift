@@ -127,6 +127,8 @@ public struct AuthorityUse: Hashable, Sendable {
   public var trusted: UInt64
   /// The one that has signed all its certificates.
   public var certified: UInt64
+  /// The FNV-1a hashes of the names of all CAs that have signed one of its certificates, sorted; none from earlier versions.
+  public var issuers: [UInt64] = []
 
   public init(trusted: UInt64 = 0, certified: UInt64 = 0) {
     self.trusted = trusted

@@ -280,7 +280,9 @@ public actor CertificateManager {
         // Some by this, some by that: then none stands alone.
         leaves.contains { isOfOperator($0) } ? .max : 0
       }
-    return AuthorityUse(trusted: trustedOperator, certified: certified)
+    var use = AuthorityUse(trusted: trustedOperator, certified: certified)
+    use.issuers = IssuerRule.issuers(of: leaves)
+    return use
   }
 
   private func isOfOperator(_ leaf: Certificate) -> Bool {
@@ -351,7 +353,7 @@ public actor CertificateManager {
     for key in wanted.keys.sorted() where isDue("\(key)", workloads[key]?.chain ?? [], at: now) {
       await once("\(key)") { await self.renewWorkload(key) }
     }
-    // Last: the others see it in the node's row, and take it for a sign that all are renewed.
+    // Last: nodes of earlier versions see it in the node's row, and take it for a sign that all are renewed.
     if isDue(Self.nodeName, node.chain, at: now) { await once(Self.nodeName) { await self.renewNode() } }
   }
 

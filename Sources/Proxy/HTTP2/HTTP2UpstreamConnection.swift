@@ -407,7 +407,7 @@ extension HTTP2UpstreamConnection: HTTP2CarrierOwner {
     switch reason {
     case .finished, .closed: failed(.closed)
     case .reset: failed(.reset)
-    case .refused(let why): failed(lastReceived == openedAt ? .connect(.tls(why)) : .reset)
+    case .refused(let why): failed(hasSettings ? .reset : .connect(.tls(why)))
     }
   }
 
