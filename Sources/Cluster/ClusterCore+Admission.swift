@@ -12,6 +12,10 @@ struct Newcomers {
   var laterMembers: [NodeName: UInt64] = [:]
   /// They have proved the join secret.
   var introduced: Set<NodeName> = []
+  /// The log's control key as the links have it.
+  var controlKey: [UInt8] = []
+  /// The check of the join secret whose control key the log is known to have.
+  var announcedSecret: [UInt8] = []
 
   mutating func forget(_ node: NodeName) {
     joins[node] = nil
@@ -28,14 +32,32 @@ extension ClusterCore {
       name: node, address: address.ip.map { "\($0)" } ?? "\(address)", locality: "", canIssue: true)
     let join = TokenJoin(token: JoinTokenID(token), node: admitted, certificate: authority, at: clock.milliseconds())
     newcomers.joins[node] = join
-    vouch(join)
+    settleJoins()
+    if newcomers.joins[node] != nil { vouch(join) }
+  }
+
+  /// Lets the frames of newcomers pass that the log has admitted, and ends the links of those whose name went to another node.
+  func settleJoins() {
+    for (node, join) in newcomers.joins {
+      let anchors = raft.state.trust.anchors.filter { $0.node == node }
+      guard !anchors.isEmpty else { continue }
+      newcomers.joins[node] = nil
+      guard anchors.contains(where: { $0.certificate == join.certificate }) else {
+        links.disconnect(node, reason: Outcome.Reason.nameInUse.words)
+        continue
+      }
+      // Whoever gets its first frame has to see its class.
+      publish(.members)
+      publishPending()
+      links.release(node, authority: join.certificate)
+    }
   }
 
   /// Repeats what may have met an election, and ends the links of nodes that turn out to be no members.
   func lookAfterAdmissions() {
     let trust = raft.state.trust
     let known = Set(trust.anchors.map(\.node))
-    newcomers.joins = newcomers.joins.filter { !known.contains($0.key) }
+    settleJoins()
     for join in newcomers.joins.values { vouch(join) }
     for (node, version) in newcomers.laterMembers where version <= trust.version.number {
       newcomers.laterMembers[node] = nil
@@ -43,6 +65,7 @@ extension ClusterCore {
     }
     guard leader != nil, known.contains(local.name), posture != .gone else { return }
     links.retireToken()
+    announceControlKey()
     // A leader that came with a token has no cluster file that lists them.
     newcomers.introduced = newcomers.introduced.filter { !known.contains($0) && raft.state.nodes[$0] == nil }
     for seed in local.listed where newcomers.introduced.contains(seed.name) && raft.state.posture(of: seed.name) != .gone {
@@ -69,6 +92,23 @@ extension ClusterCore {
 
   /// Gives the links the keys by which a peer with another trust bundle knows this node for a member.
   func proveMembership() {
-    if let authorityKey { links.prove(MemberKeys(authority: authorityKey, shared: secrets.seal.memberKeys)) }
+    guard let authorityKey else { return }
+    let (rights, seal) = (raft.state.rights, secrets.seal)
+    let key = rights.admissions.controlKey
+    newcomers.controlKey = key
+    guard !rights.isWorker(local.name) else {
+      return links.prove(MemberKeys(authority: authorityKey, shared: [], controlKey: try? PublicKey(der: key)))
+    }
+    links.prove(MemberKeys(authority: authorityKey, shared: seal.memberKeys, control: key.isEmpty ? [] : seal.controlKeys))
+  }
+
+  /// On the node that leads: after the join secret has changed, its former holders are no control nodes to worker nodes either.
+  private func announceControlKey() {
+    let (known, seal) = (raft.state.rights.admissions.controlKey, secrets.seal)
+    guard raft.isLeader, !known.isEmpty, newcomers.announcedSecret != seal.check,
+      let key = seal.controlKeys.first?.publicKey.der
+    else { return }
+    guard key != known else { return newcomers.announcedSecret = seal.check }
+    proposeQuietly(.changeRights(.expectWorkers(controlKey: key, listed: [])))
   }
 }

@@ -7,7 +7,8 @@ import Primitives
 extension ClusterCore {
   /// The leader assigns roles by these candidates.
   func candidatesChanged() {
-    let members = membership.members
+    // Worker nodes hold no role, and their clocks and rows do not decide who does.
+    let members = membership.members.filter { !raft.state.rights.isWorker($0.name) }
     let issuers = IssuerRule.issuers(anchors: raft.state.trust.anchors, bundleVersions: bundleVersions(of: members))
     let absent = raft.status.absentMembers(at: EventLoop.monotonicNow())
     let skewed = ClockSkew.skewed(leads: clockLeads, among: members.filter(\.state.isLive).map(\.name))

@@ -69,13 +69,15 @@ enum IdentityRule {
 extension ClusterView {
   /// Nodes that are not known to apply commands of a version.
   public func nodes(belowCommandVersion version: UInt16) -> [NodeName] {
-    let all = Set(control.trust.anchors.map(\.node)).union(control.configuration.members).union(aliveNodes)
+    var all = Set(control.trust.anchors.map(\.node)).union(control.configuration.members).union(aliveNodes)
+    // A worker node has joined with that version, whatever its row says.
+    if version <= Rights.commandVersion { all.subtract(control.rights.workers.keys) }
     return all.subtracting(registry.nodes.filter { $0.row.commandVersion >= version }.map(\.owner)).sorted()
   }
 
   /// Live nodes that say they have another join secret than the one with that check.
   public func nodesWithAnotherSecret(than check: [UInt8]) -> [NodeName] {
-    let live = Set(members.filter(\.state.isLive).map(\.name))
+    let live = Set(members.filter(\.state.isLive).map(\.name)).subtracting(control.rights.workers.keys)
     return registry.nodes.filter { live.contains($0.owner) && !$0.row.secretCheck.isEmpty && $0.row.secretCheck != check }
       .map(\.owner)
   }

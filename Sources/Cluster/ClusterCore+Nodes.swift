@@ -39,6 +39,9 @@ extension ClusterCore {
     membership.take(raft.state.gossipKeys)
     classesChanged()
     identityChanged()
+    settleJoins()
+    if newcomers.controlKey != raft.state.rights.admissions.controlKey { newcomers.announcedSecret = [] }
+    if raft.state.rights.demandsSignatures { proveMembership() }
     partFromTheRemoved()
     partFromTheShutOut()
     forgetTheRemoved()

@@ -84,24 +84,17 @@ public actor ClusterRuntime {
   /// Whether the node may put its own authority into the trust bundle: the cluster file names it, or it was admitted before.
   public nonisolated func mayAnnounceAuthority(_ node: NodeName) -> Bool {
     let control = view.control
-    guard control.posture(of: node) != .gone else { return false }
+    guard control.posture(of: node) != .gone, !control.needsToken(node) else { return false }
     return local.listed.contains { $0.name == node } || control.nodes[node] != nil
       || control.trust.anchors.contains { $0.node == node }
   }
 
-  /// This node's response to the join token of an unknown node.
-  public nonisolated func answer(
-    to token: UInt64, of node: NodeName, offering authorities: [[UInt8]], at milliseconds: UInt64
-  ) -> LinkTokenAnswer {
-    let control = view.control
-    guard let known = control.token(JoinTokenID(token)) else { return .refused(Outcome.Reason.tokenUnknown.words) }
-    let anchors = control.trust.anchors.filter { $0.node == node }
-    // The node was admitted before, and may not know that yet.
-    if anchors.contains(where: { authorities.contains($0.certificate) }) { return .key(known.verifier) }
-    guard anchors.isEmpty else { return .refused(Outcome.Reason.nameInUse.words) }
-    if let reason = known.refusal(at: milliseconds) { return .refused(reason.words) }
-    return .key(known.verifier)
+  public nonisolated var tokenJudge: TokenJudge {
+    TokenJudge(local: local.name, listed: local.listed.map(\.name), control: view.control, seal: secrets)
   }
+
+  /// Whether the log says that this node is a worker node.
+  public nonisolated var isWorker: Bool { view.control.rights.isWorker(local.name) }
 
   // MARK: Acting
 
@@ -181,7 +174,7 @@ public actor ClusterRuntime {
       let votes = view.raft.configuration.voters
       // A sole voter that went before its successor has the vote would take the cluster with it.
       let hasSuccessor = view.aliveNodes.contains {
-        $0 != local.name && view.isTrusted($0) && view.control.posture(of: $0) == .active
+        $0 != local.name && view.isControlNode($0) && view.control.posture(of: $0) == .active
       }
       if !votes.contains(local.name) || (votes == [local.name] && !hasSuccessor),
         view.control.roles.roles(heldBy: local.name).isEmpty

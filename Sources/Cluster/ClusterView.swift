@@ -37,6 +37,8 @@ public struct ClusterView: Sendable {
   public func isTrusted(_ node: NodeName) -> Bool {
     control.posture(of: node) != .gone && control.trust.anchors.contains { $0.node == node }
   }
+  /// A member that may vote, hold roles and know the join secret.
+  public func isControlNode(_ node: NodeName) -> Bool { isTrusted(node) && !control.rights.isWorker(node) }
   public var aliveNodes: [NodeName] { members.filter { $0.state == .alive }.map(\.name) }
   /// Nodes whose workloads this node can call.
   public var callableNodes: Set<NodeName> { Set(aliveNodes).subtracting(unreachableNodes) }

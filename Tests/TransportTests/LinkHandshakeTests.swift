@@ -234,7 +234,8 @@ private func refusal(_ effects: [LinkHandshake.Effect]) -> LinkHandshake.Refusal
     #expect(try judged(.init(isTrusted: true)) == "joinSecret")
     #expect(try judged(.init(secret: wrong, isTrusted: true)) == "declined")
     #expect(try judged(.init(secret: nil, isTrusted: true)) == "declined")
-    #expect(try judged(.init(secret: wrong, isTrusted: true, token: token), .key(token.key)) == "token(7)")
+    #expect(
+      try judged(.init(secret: wrong, isTrusted: true, token: token), .key([UInt8](repeating: 5, count: 32))) == "token(7)")
     #expect(try judged(.init(secret: wrong, isTrusted: true, token: token), .refused("used up")) == "tokenRefused")
   }
 

@@ -63,6 +63,8 @@ public enum AdminAPI {
 
   public static let tokens = Route<NoBody, [TokenInfo]>("GET", "/v1/tokens", .read)
   public static let createToken = Route<TokenRequest, TokenReply>("POST", "/v1/token/create", .administer)
+  public static let createWorkerToken = Route<TokenRequest, TokenReply>("POST", "/v1/token/create-worker", .administer)
+  public static let grant = Route<GrantRequest, Reply>("POST", "/v1/grant", .administer)
   public static let revokeToken = Route<NameRequest, Reply>("POST", "/v1/token/revoke", .administer)
   public static let drain = Route<NameRequest, Reply>("POST", "/v1/drain", .administer)
   public static let undrain = Route<NameRequest, Reply>("POST", "/v1/undrain", .administer)

@@ -38,7 +38,7 @@ struct JoinSecretRotation {
     ]
     if count > 0 { lines.append("\(count) Secrets were sealed anew") }
     if let problem { lines.append(problem) }
-    let away = cluster.view.members.filter { !$0.state.isLive && cluster.view.isTrusted($0.name) }.map(\.name.string)
+    let away = cluster.view.members.filter { !$0.state.isLive && cluster.view.isControlNode($0.name) }.map(\.name.string)
     if !away.isEmpty {
       lines.append("\(away.joined(separator: ", ")): not running, learns it from the others when it comes back")
     }
@@ -76,7 +76,7 @@ struct JoinSecretRotation {
     let sealed = present.map { SecretSeal.pack(next, for: $0, cluster: cluster.local.cluster) }
     let (system, view) = (node.system, cluster.view)
     try await withThrowingTaskGroup(of: Void.self) { group in
-      for peer in view.aliveNodes where peer != node.name && view.isTrusted(peer) {
+      for peer in view.aliveNodes where peer != node.name && view.isControlNode(peer) {
         group.addTask {
           _ = try await RemoteCall.with(timeout: .seconds(5)) {
             let actor = try JoinSecretActor.on(peer, using: system)

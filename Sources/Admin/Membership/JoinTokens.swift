@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import Networking
 import Primitives
 
 /// Creates, lists and revokes join tokens.
@@ -10,39 +11,60 @@ struct JoinTokens {
   private var cluster: ClusterRuntime { node.cluster }
   private var log: ControlLog { ControlLog(node: node) }
 
+  func createWorkerToken(_ request: TokenRequest) async throws -> TokenReply {
+    var request = request
+    request.allow = request.allow ?? []
+    return try await createToken(request)
+  }
+
   func createToken(_ request: TokenRequest) async throws -> TokenReply {
     let range = 1...UInt64(30 * 24 * 3600)
     guard range.contains(request.ttlSeconds), (1...ControlLimits.tokenUsesMax).contains(request.uses) else {
       throw AdminFailure(
         code: .invalid, message: "a token lives 1 second to 30 days and lets in 1 to \(ControlLimits.tokenUsesMax) nodes")
     }
+    let workers = WorkerNodes(node: node)
+    let grant = try request.allow.map(WorkerNodes.grant)
+    let name = try request.node.map { try workers.freeName($0, uses: request.uses, hasGrant: grant != nil) }
+    let revoked = grant == nil ? [] : try await workers.prepare()
     let view = cluster.view
-    let live = view.members.filter(\.state.isLive)
+    var token = node.control.newToken(contacts: contacts(view), decided: view.control.settings)
+    var terms: TokenTerms?
+    if view.control.rights.demandsSignatures {
+      try await log.eventually("the key of the Secrets") { _ in cluster.secrets.isShared }
+      terms = token.sign(sealingWith: cluster.secrets, grant: grant, node: name)
+    }
+    // A node that joins with a token has no join secret, from which the first gossip key is derived.
+    if view.control.gossipKeys.isEmpty { try await GossipKeys(node: node).rotate() }
+    let now = node.clock.milliseconds()
+    let kept = JoinToken(
+      id: token.id, verifier: terms == nil ? token.key : secureRandom(count: JoinToken.verifierBytes), createdAt: now,
+      expiresAt: now + request.ttlSeconds * 1000, uses: request.uses, author: node.name.string)
+    try await log.commit(terms.map { .changeRights(.createToken(kept, $0)) } ?? .createToken(kept))
+    return TokenReply(
+      id: "\(token.id)", token: token.text, expires: AdminTime.text(milliseconds: kept.expiresAt),
+      revoked: revoked.isEmpty ? nil : revoked.map { "\($0)" })
+  }
+
+  private func contacts(_ view: ClusterView) -> [Seed] {
+    let live = view.members.filter { $0.state.isLive && !view.control.rights.isWorker($0.name) }
     // This node first: the others may come and go.
     let local = live.filter { $0.name == node.name }
     // Then nodes with one address family: a node that lacks that family is refused before it joins.
     let others = live.filter { $0.name != node.name }.sorted { $0.hosts.all.count < $1.hosts.all.count }
-    let contacts = (local + others).map { Seed(name: $0.name, address: $0.address, secondHost: $0.hosts.second) }
-    let token = node.control.newToken(contacts: contacts, decided: view.control.settings)
-    // A node that joins with a token has no join secret, from which the first gossip key is derived.
-    if view.control.gossipKeys.isEmpty { try await GossipKeys(node: node).rotate() }
-    let now = node.clock.milliseconds()
-    try await log.commit(
-      .createToken(
-        JoinToken(
-          id: token.id, verifier: token.key, createdAt: now, expiresAt: now + request.ttlSeconds * 1000, uses: request.uses,
-          author: node.name.string)))
-    return TokenReply(
-      id: "\(token.id)", token: token.text, expires: AdminTime.text(milliseconds: now + request.ttlSeconds * 1000))
+    return (local + others).map { Seed(name: $0.name, address: $0.address, secondHost: $0.hosts.second) }
   }
 
   func tokens() -> [TokenInfo] {
     let now = node.clock.milliseconds()
-    return cluster.view.control.tokens.map { token in
-      TokenInfo(
+    let control = cluster.view.control
+    return control.tokens.map { token in
+      let terms = control.rights.admissions.terms[token.id]
+      return TokenInfo(
         id: "\(token.id)", state: token.refusal(at: now).map { $0 == .tokenExpired ? "expired" : "used" } ?? "valid",
         usesLeft: Int(token.usesLeft), expires: AdminTime.text(milliseconds: token.expiresAt), author: token.author,
-        joined: token.joined.map(\.string))
+        joined: token.joined.map(\.string), nodeClass: terms?.grant == nil ? "control" : "worker",
+        allow: terms?.grant?.entries.map(\.description), node: terms?.node?.string)
     }
   }
 
@@ -54,9 +76,10 @@ struct JoinTokens {
     return ["message": "token \(id) lets nobody in any more; nodes that it let in stay"]
   }
 
-  /// Used ones, too: their keys still prove the nodes that they let in.
-  func revokeAllTokens() async throws -> [JoinToken] {
-    let tokens = cluster.view.control.tokens
+  /// Used ones, too: their keys still prove the nodes that they let in. A worker node knows only those that it joined with.
+  func revokeTokens(knownTo name: NodeName) async throws -> [JoinToken] {
+    let control = cluster.view.control
+    let tokens = control.tokens.filter { !control.rights.isWorker(name) || $0.joined.contains(name) }
     for token in tokens { try await log.commit(.revokeToken(token.id)) }
     return tokens
   }

@@ -22,7 +22,13 @@ public struct AuthorityRequest: Codable, Sendable {
 public struct TokenRequest: Codable, Sendable {
   public var ttlSeconds: UInt64
   public var uses: UInt32
-  public init(ttlSeconds: UInt64, uses: UInt32) {
+  /// Makes it a worker node's token, with these `NAMESPACE[/ACCOUNT]`.
+  public var allow: [String]?
+  /// The only name under which a worker node may join.
+  public var node: String?
+  public init(ttlSeconds: UInt64, uses: UInt32, allow: [String]? = nil, node: String? = nil) {
+    self.allow = allow
+    self.node = node
     self.ttlSeconds = ttlSeconds
     self.uses = uses
   }
@@ -33,6 +39,8 @@ public struct TokenReply: Codable, Sendable {
   public var id: String
   public var token: String
   public var expires: String
+  /// The ids of tokens that had to be revoked for this one.
+  public var revoked: [String]?
 }
 
 /// One row of `mesh-node token list`.
@@ -44,6 +52,23 @@ public struct TokenInfo: Codable, Sendable, Hashable {
   public var expires: String
   public var author: String
   public var joined: [String]
+  /// control or worker; absent in earlier versions.
+  public var nodeClass: String?
+  /// The grant of the worker nodes that it lets in.
+  public var allow: [String]?
+  /// The only name that it lets in.
+  public var node: String?
+}
+
+/// Replaces the grant of a worker node.
+public struct GrantRequest: Codable, Sendable {
+  public var name: String
+  /// `NAMESPACE[/ACCOUNT]`.
+  public var allow: [String]
+  public init(name: String, allow: [String]) {
+    self.name = name
+    self.allow = allow
+  }
 }
 
 /// The node, or the token's id, that a request is about.

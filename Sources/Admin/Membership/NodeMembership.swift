@@ -76,8 +76,10 @@ struct NodeMembership {
     }
     let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
     try await log.commit(.forgetNode(name))
+    let rights = cluster.view.control.rights
     var forgotten =
-      "\(name) is forgotten; it may come back as a new node with a token, or with the join secret if all cluster files list it"
+      "\(name) is forgotten; it may come back as a new node with a \(rights.isWorker(name) ? "worker " : "")token"
+      + (rights.isWorker(name) || rights.isHardened ? "" : ", or with the join secret if all cluster files list it")
     if !late.isEmpty {
       forgotten +=
         "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
@@ -102,7 +104,7 @@ struct NodeMembership {
       throw error
     }
     // Before it loses its name, so that it takes no other; and again afterwards, for those that it makes meanwhile.
-    let tokens = try await JoinTokens(node: node).revokeAllTokens()
+    let tokens = try await JoinTokens(node: node).revokeTokens(knownTo: name)
     _ = await renewal(within: AdminLimits.renewalBeforeEviction)
     // Forgetting it frees its name, and it may be quick to take that again before it is denied.
     repeat {
@@ -116,11 +118,16 @@ struct NodeMembership {
     ]
   }
 
-  /// A member knows the keys of all tokens, of gossip and of the Secrets, and the join secret. Returns what to tell the operator.
+  /// A control node knows the keys of all tokens, of gossip and of the Secrets, and the join secret. Returns what to tell the operator.
   ///
   /// - Parameter earlier: tokens that were revoked already.
   private func revokeKnowledge(of name: NodeName, tokens earlier: [JoinToken] = []) async throws -> String {
-    let tokens = try await earlier + JoinTokens(node: node).revokeAllTokens()
+    let tokens = try await earlier + JoinTokens(node: node).revokeTokens(knownTo: name)
+    if cluster.view.control.rights.isWorker(name) {
+      try await GossipKeys(node: node).rotateAll()
+      return (tokens.isEmpty ? "" : "the token that it joined with is revoked\n")
+        + "it could read the Secrets that its workloads use: replace their values if it is in the wrong hands"
+    }
     var lines: [String] = []
     do { lines.append(try await JoinSecretRotation(node: node).rotate()["message"] ?? "") } catch {
       try await GossipKeys(node: node).rotateAll()
@@ -152,6 +159,9 @@ struct NodeMembership {
         message: "there is no role '\(request.role)'; it is one of \(Role.allCases.map(\.description).joined(separator: ", "))")
     }
     let name = try member(request.node)
+    guard !cluster.view.control.rights.isWorker(name) else {
+      throw AdminFailure(code: .invalid, message: "\(name): \(Outcome.Reason.workerHoldsNoRole.words)")
+    }
     guard cluster.view.member(name)?.state == .alive, cluster.view.control.posture(of: name) == .active else {
       throw AdminFailure(code: .conflict, message: "\(name) cannot take a role: it is not alive, or it drains")
     }

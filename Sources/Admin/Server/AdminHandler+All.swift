@@ -64,6 +64,9 @@ extension AdminHandler {
   private static let membership: [AdminHandler] = [
     AdminHandler(AdminAPI.tokens) { JoinTokens(node: $0.node).tokens() },
     AdminHandler(AdminAPI.createToken) { try await JoinTokens(node: $0.node).createToken($1) }.audited(as: "create-token"),
+    AdminHandler(AdminAPI.createWorkerToken) { try await JoinTokens(node: $0.node).createWorkerToken($1) }
+      .audited(as: "create-token"),
+    AdminHandler(AdminAPI.grant) { try await WorkerNodes(node: $0.node).changeGrant($1) }.audited(as: "grant"),
     AdminHandler(AdminAPI.revokeToken) { try await JoinTokens(node: $0.node).revokeToken($1) }.audited(as: "revoke-token"),
     AdminHandler(AdminAPI.drain) { try await NodeMembership(node: $0.node).drain($1, isDraining: true) }.audited(as: "drain"),
     AdminHandler(AdminAPI.undrain) { try await NodeMembership(node: $0.node).drain($1, isDraining: false) }

@@ -6,7 +6,8 @@ import Transport
 
 /// A join token as people carry it: the secret, and what a node needs to know to reach the cluster.
 ///
-/// The secret stands nowhere else. The log keeps what is derived from it, which is what both sides prove to each other.
+/// The secret stands nowhere else. The log keeps what is derived from it, which is what both sides prove to each other; of a
+/// signed token it keeps the public key.
 public struct JoinTokenText: Hashable, Sendable {
   public let id: JoinTokenID
   let secret: [UInt8]
@@ -20,6 +21,8 @@ public struct JoinTokenText: Hashable, Sendable {
   public private(set) var contacts: [Seed]
   /// What else all nodes have to have in common.
   public let common: Common
+  /// In a signed token: checks the answer of a control node.
+  private var clusterKey: PublicKey?
 
   public struct Common: Hashable, Sendable {
     /// What names of services end in.
@@ -54,7 +57,19 @@ public struct JoinTokenText: Hashable, Sendable {
   public var key: [UInt8] {
     HKDF.derive(material: secret, salt: Array(cluster.string.utf8), info: Array("mesh-node join token".utf8), count: 32)
   }
-  public var linkToken: LinkToken { LinkToken(id: id.number, key: key) }
+  public var linkToken: LinkToken {
+    clusterKey.map { LinkToken(id: id.number, own: PrivateKey(seed: secret), cluster: $0) }
+      ?? LinkToken(id: id.number, key: key)
+  }
+
+  /// Makes it a token that is proved by signatures, and returns what the log keeps of it. The answer has a key of its own, so that one
+  /// holder of the token cannot pose as the cluster to another.
+  public mutating func sign(sealingWith seal: SecretSeal, grant: WorkerGrant?, node: NodeName?) -> TokenTerms {
+    let answerSeed = secureRandom(count: Self.secretBytes)
+    clusterKey = PrivateKey(seed: answerSeed).publicKey
+    return TokenTerms(
+      publicKey: PrivateKey(seed: secret).publicKey.der, sealedAnswerSeed: seal.seal(answerSeed), grant: grant, node: node)
+  }
 
   /// Asks the contact at that address first; false when there is none.
   public mutating func prefer(contactAt address: String) -> Bool {
@@ -86,12 +101,14 @@ public struct JoinTokenText: Hashable, Sendable {
     }
     let isDualStack = contacts.contains { $0.hosts.second != nil }
     // Left out where it is as everywhere, so that versions before this can read the token.
-    if common != Common() || isDualStack {
+    let hasLifetimes = !common.lifetimes.isEmpty || clusterKey != nil
+    if common != Common() || isDualStack || hasLifetimes {
       writer.string(common.domain)
       writer.bool(common.isolatesTenants)
     }
-    for contact in contacts where isDualStack || !common.lifetimes.isEmpty { writer.string(contact.hosts.second ?? "") }
-    if !common.lifetimes.isEmpty { common.lifetimes.encode(to: &writer) }
+    for contact in contacts where isDualStack || hasLifetimes { writer.string(contact.hosts.second ?? "") }
+    if hasLifetimes { common.lifetimes.encode(to: &writer) }
+    if let clusterKey { writer.lengthPrefixed(clusterKey.der) }
     let check = SHA256.hash(writer.bytes).prefix(4)
     return Self.prefix + hexString(writer.bytes + check)
   }
@@ -165,6 +182,7 @@ public struct JoinTokenText: Hashable, Sendable {
       }
     if !reader.isAtEnd { common.lifetimes = try ClusterSettings(from: &reader) }
     self.common = common
+    if !reader.isAtEnd { clusterKey = try PublicKey(der: Array(reader.lengthPrefixed(max: TokenTerms.keyBytesMax))) }
     try reader.finish()
   }
 }

@@ -41,6 +41,9 @@ public struct SecretSeal: Sendable {
   /// The key and those before it, newest first: what a member knows, and a node that was away knew.
   var memberKeys: [[UInt8]] { isShared ? [key] + former.map(\.key) : [] }
 
+  /// One for each of `memberKeys`: worker nodes know the public half, and by it the control nodes.
+  public var controlKeys: [PrivateKey] { memberKeys.map { PrivateKey(seed: Array("mesh-node control 1".utf8) + $0) } }
+
   /// Tells this key from others and gives nothing of it away.
   public var check: [UInt8] { Self.check(of: key) }
 

@@ -16,7 +16,7 @@ extension ControlState {
       outcome = release(role, epoch)
       touched = .roles
     case .addTrustAnchor(let node, let certificate):
-      outcome = addAnchor(node, certificate, at: position.index)
+      outcome = needsToken(node) ? .invalid(.unknownNode) : addAnchor(node, certificate, at: position.index)
       touched = .trust
     case .removeTrustAnchor(let fingerprint, let epoch):
       outcome = removeAnchor(fingerprint, epoch, at: position.index)
@@ -28,13 +28,13 @@ extension ControlState {
       outcome = free(hosts, epoch)
       touched = .addresses
     case .admitNode(let node):
-      outcome = admit(node)
+      outcome = needsToken(node.name) ? .invalid(.unknownNode) : admit(node)
       touched = .nodes
     case .forgetNode(let name):
       outcome = forget(name, at: position.index)
       touched = [.nodes, .trust, .roles]
     case .createToken(let token):
-      outcome = createToken(token)
+      outcome = rights.demandsSignatures ? .invalid(.unsignedToken) : createToken(token)
       touched = .nodes
     case .revokeToken(let id):
       outcome = revokeToken(id)
@@ -134,6 +134,7 @@ extension ControlState {
   private mutating func assign(_ grant: RoleGrant) -> Outcome {
     let current = roles[grant.role].epoch
     guard grant.epoch == current.next, grant.epoch > current else { return .staleEpoch(current: current) }
+    guard !rights.isWorker(grant.holder) else { return .invalid(.workerHoldsNoRole) }
     roles[grant.role] = RoleState(holder: grant.holder, epoch: grant.epoch, assignedAt: grant.at, reason: grant.reason)
     return .applied(revision: revision)
   }

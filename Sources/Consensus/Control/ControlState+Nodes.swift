@@ -14,7 +14,7 @@ extension ControlState {
     else { return .invalid(.malformedToken) }
     if let known = self.token(token.id) { return known == token ? .unchanged(revision: revision) : .invalid(.duplicateKey) }
     // What has expired is of no use to anybody; the newcomer's time is the log's word for now.
-    tokens.removeAll { $0.expiresAt <= token.createdAt }
+    for old in tokens where old.expiresAt <= token.createdAt { _ = revokeToken(old.id) }
     guard tokens.count < ControlLimits.tokensMax else { return .limit(.tokens) }
     tokens.append(token)
     tokens.sort { $0.id < $1.id }
@@ -24,10 +24,11 @@ extension ControlState {
   mutating func revokeToken(_ id: JoinTokenID) -> Outcome {
     guard let index = tokens.firstIndex(where: { $0.id == id }) else { return .unchanged(revision: revision) }
     tokens.remove(at: index)
+    rights.admissions.terms[id] = nil
     return .applied(revision: revision)
   }
 
-  /// Admits a node and trusts its authority, once for each use of the token.
+  /// Admits a node and trusts its authority, with its class, once for each use of the token.
   mutating func join(_ join: TokenJoin, at index: LogIndex) -> Outcome {
     let name = join.node.name
     let anchors = trust.anchors.filter { $0.node == name }
@@ -36,12 +37,14 @@ extension ControlState {
     }
     guard anchors.isEmpty else { return .invalid(.nameInUse) }
     guard let slot = tokens.firstIndex(where: { $0.id == join.token }) else { return .invalid(.tokenUnknown) }
-    if let reason = tokens[slot].refusal(at: join.at) { return .invalid(reason) }
+    if let reason = tokens[slot].refusal(at: join.at) ?? refusal(of: name, joiningBy: join.token) { return .invalid(reason) }
     guard nodes[name] != nil || nodes.count < ControlLimits.nodesMax else { return .limit(.nodes) }
     let outcome = addAnchor(name, join.certificate, at: index)
     guard case .applied = outcome else { return outcome }
     nodes[name] = join.node
     postures[name] = nil
+    rights.workers[name] = rights.admissions.terms[join.token]?.grant
+    rights.admissions.forgotten.removeAll { $0 == name }
     tokens[slot].usesLeft -= 1
     tokens[slot].joined.append(name)
     return outcome
@@ -53,8 +56,8 @@ extension ControlState {
     guard nodes[name] != nil || hasAnchors || postures[name] != nil else { return .unchanged(revision: revision) }
     nodes[name] = nil
     postures[name] = nil
-    rights.workers[name] = nil
     rights.kubeconfigs.removeAll { $0.node == name }
+    rememberForgotten(name)
     if hasAnchors {
       trust.anchors.removeAll { $0.node == name }
       trust.version = index
@@ -76,6 +79,7 @@ extension ControlState {
 
   /// Asks for a role to be moved; the leader moves it once the present lease is surely over.
   mutating func prefer(_ holder: NodeName, for role: Role) -> Outcome {
+    guard !rights.isWorker(holder) else { return .invalid(.workerHoldsNoRole) }
     guard roles[role].holder != holder else {
       roles[role].preferred = nil
       return .unchanged(revision: revision)

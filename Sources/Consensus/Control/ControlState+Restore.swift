@@ -5,6 +5,7 @@ extension ControlState {
   public var withoutKeys: ControlState {
     var state = self
     state.tokens = []
+    state.rights.admissions.terms = [:]
     state.gossipKeys = []
     return state
   }

@@ -32,7 +32,8 @@ public struct JoinToken: Hashable, Sendable {
   public static let verifierBytes = 32
 
   public let id: JoinTokenID
-  /// What a proof of the token is checked with, derived one way from its secret; the secret is kept nowhere.
+  /// What a proof of the token is checked with, derived one way from its secret; the secret is kept nowhere. Random, and
+  /// without use, in a token that has `TokenTerms`.
   public let verifier: [UInt8]
   /// Wall-clock milliseconds since 1970.
   public let createdAt: UInt64

@@ -32,6 +32,11 @@ public enum Outcome: Hashable, Sendable {
     case nameInUse
     case unknownNode
     case malformedKey
+    case unsignedToken
+    case tokenForAnotherName
+    case nameOfWorker
+    case nameOfControlNode
+    case workerHoldsNoRole
 
     /// In words for whoever asked.
     public var words: String {
@@ -48,6 +53,12 @@ public enum Outcome: Hashable, Sendable {
       case .nameInUse: "another node has this name; choose another, or let the cluster forget that one: mesh-node forget NAME"
       case .unknownNode: "the cluster knows no such node"
       case .malformedKey: "the key has a wrong length"
+      case .unsignedToken: "the cluster takes only tokens that are proved by a signature by now; try again"
+      case .tokenForAnotherName: "the join token is for a node of another name; see: mesh-node token list"
+      case .nameOfWorker: "a worker node has or had this name, and never becomes a control node; choose another with --node"
+      case .nameOfControlNode:
+        "a control node has or had this name, or cluster.json lists it; choose another for the worker node with --node"
+      case .workerHoldsNoRole: "a worker node holds no role; choose a control node, see: mesh-node members"
       }
     }
   }

@@ -7,12 +7,13 @@ public struct Rights: Hashable, Sendable {
 
   /// Set by `mesh-node harden`: nodes refuse what earlier releases allowed to every local user and object.
   public internal(set) var isHardened = false
-  /// All other members are control nodes.
+  /// All other members are control nodes. A forgotten worker node stays here with an empty grant.
   public internal(set) var workers: [NodeName: WorkerGrant] = [:]
   /// Oldest first.
   public internal(set) var kubeconfigs: [KubeconfigRecord] = []
   /// Namespaces that were given to teams. The mark outlasts their kubeconfigs, as their objects do.
   public internal(set) var teams: Set<DNSLabel> = []
+  public internal(set) var admissions = Admissions()
 
   public init() {}
 
@@ -33,15 +34,17 @@ public struct Rights: Hashable, Sendable {
       writer.string(node.string)
       grant.encode(to: &writer)
     }
+    admissions.encode(to: &writer)
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
     isHardened = try reader.bool()
     kubeconfigs = try reader.list(max: KubeconfigRecord.recordsMax) { r throws(ByteError) in try KubeconfigRecord(from: &r) }
     teams = Set(try reader.labels(max: KubeconfigRecord.teamsMax))
-    for _ in 0..<(try reader.count(max: ControlLimits.nodesMax)) {
+    for _ in 0..<(try reader.count(max: ControlLimits.nodesMax + Admissions.namesMax)) {
       let node = try reader.nodeName()
       workers[node] = try WorkerGrant(from: &reader)
     }
+    admissions = try Admissions(from: &reader)
   }
 }

@@ -10,6 +10,9 @@ public enum RightsChange: Hashable, Sendable {
   case revokeKubeconfig(String)
   /// Takes a namespace back from its team, and revokes the kubeconfigs that name it.
   case releaseNamespace(DNSLabel)
+  case createToken(JoinToken, TokenTerms)
+  /// Before a worker token is made, and when the key of the Secrets has changed. Revokes all tokens whose key stands in the log.
+  case expectWorkers(controlKey: [UInt8], listed: [NodeName])
 
   func encode(to writer: inout ByteWriter) {
     switch self {
@@ -30,6 +33,14 @@ public enum RightsChange: Hashable, Sendable {
       writer.uint8(2)
       writer.string(node.string)
       grant.encode(to: &writer)
+    case .createToken(let token, let terms):
+      writer.uint8(3)
+      token.encode(to: &writer)
+      terms.encode(to: &writer)
+    case .expectWorkers(let controlKey, let listed):
+      writer.uint8(4)
+      writer.lengthPrefixed(controlKey)
+      writer.names(listed)
     }
   }
 
@@ -40,6 +51,10 @@ public enum RightsChange: Hashable, Sendable {
     case 10: self = .recordKubeconfig(try KubeconfigRecord(from: &reader), confining: try reader.bool())
     case 11: self = .revokeKubeconfig(try reader.string(max: ControlLimits.noteBytesMax))
     case 12: self = .releaseNamespace(try reader.label())
+    case 3: self = .createToken(try JoinToken(from: &reader), try TokenTerms(from: &reader))
+    case 4:
+      self = .expectWorkers(
+        controlKey: Array(try reader.lengthPrefixed(max: TokenTerms.keyBytesMax)), listed: try reader.names())
     default: throw .malformed
     }
   }
@@ -57,9 +72,12 @@ extension ControlState {
       rights.teams.remove(namespace)
       rights.revokeKubeconfigs { $0.namespaces.contains(namespace) }
     case .grant(let node, let grant):
-      guard rights.isWorker(node) else { return .invalid(.unknownNode) }
+      guard rights.isWorker(node), !needsToken(node) else { return .invalid(.unknownNode) }
       rights.workers[node] = grant
+    case .createToken(let token, let terms): return createToken(token, terms)
+    case .expectWorkers(let controlKey, let listed): expectWorkers(controlKey: controlKey, listed: listed)
     }
+    revokeUnsignedTokens()
     return rights == before ? .unchanged(revision: revision) : .applied(revision: revision)
   }
 }

@@ -16,6 +16,13 @@ public struct WorkerGrant: Hashable, Sendable, CustomStringConvertible {
       self.account = account
     }
 
+    /// Reads what `description` writes.
+    public init?(parsing text: String) {
+      let parts = text.split(separator: "/", omittingEmptySubsequences: false).map { try? DNSLabel(String($0)) }
+      guard let namespace = parts[0], parts.count <= 2, !parts.contains(nil) else { return nil }
+      self.init(namespace: namespace, account: parts.count == 2 ? parts[1] : nil)
+    }
+
     public var description: String { account.map { "\(namespace)/\($0)" } ?? namespace.string }
   }
 

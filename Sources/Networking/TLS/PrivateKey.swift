@@ -32,6 +32,20 @@ public struct PrivateKey: Sendable {
     return PrivateKey(handle: KeyHandle(owning: key))
   }
 
+  /// The P-256 key that follows from random bytes: whoever has them has the key.
+  public init(seed: [UInt8]) {
+    var scalar = HKDF.derive(material: seed, salt: [], info: Array("mesh-node key of a seed".utf8), count: 32)
+    // Above zero and below the order of the curve.
+    scalar[0] = scalar[0] & 0x3F | 0x40
+    // An ECPrivateKey (RFC 5915) without its public key, which OpenSSL computes.
+    let head: [UInt8] = [0x30, 0x31, 0x02, 0x01, 0x01, 0x04, 0x20]
+    let curve: [UInt8] = [0xA0, 0x0A, 0x06, 0x08, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 0x03, 0x01, 0x07]
+    guard let key = parseDER(head + scalar + curve, { d2i_PrivateKey(EVP_PKEY_EC, nil, $0, $1) }) else {
+      preconditionFailure("P-256 is not available in this OpenSSL")
+    }
+    handle = KeyHandle(owning: key.value)
+  }
+
   init(handle: KeyHandle) { self.handle = handle }
 
   /// Reads an unencrypted PEM key.

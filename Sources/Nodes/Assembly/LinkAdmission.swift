@@ -17,7 +17,9 @@ struct LinkAdmission {
   var hasLeader = true
 
   /// Why the node is not let in for that reason, as both sides will read it; nil when it is.
-  func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]]) -> String? {
+  ///
+  /// - Parameter ownsFirst: the node has proved that it has the key of the first authority.
+  func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]], ownsFirst: Bool = false) -> String? {
     let known = control.trust.anchors.filter { $0.node == node }
     if control.posture(of: node) == .gone {
       guard known.isEmpty else { return "\(node) is being forgotten by the cluster; start it again when that is done" }
@@ -32,6 +34,8 @@ struct LinkAdmission {
     case .ownToken: return nil
     // The CAs that this node knew may all have been replaced. With a leader, it learns the new ones from the log.
     case .laterMember: return hasLeader ? "\(node) is not known as a member yet" : nil
+    case .bundle where control.needsToken(node), .joinSecret where control.needsToken(node):
+      return "\(node) was forgotten by the cluster, and comes back with a new token only: mesh-node token create"
     case .bundle:
       guard !known.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
     case .joinSecret:
@@ -40,7 +44,9 @@ struct LinkAdmission {
     case .token: break
     }
     // A certificate of an earlier life is still good when the cluster has forgotten that node, and another has its name.
-    guard !known.isEmpty, !Self.isAnyKnown(authorities, known) else { return nil }
+    // Anybody can offer another node's authority: where not all are trusted alike, only its key counts.
+    let own = control.rights.demandsSignatures ? Array(authorities.prefix(ownsFirst ? 1 : 0)) : authorities
+    guard !known.isEmpty, !Self.isAnyKnown(own, known) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \
       start it under a new name, or, when the other is gone for good: mesh-node forget \(node)

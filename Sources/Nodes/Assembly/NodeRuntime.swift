@@ -179,13 +179,13 @@ actor NodeRuntime {
   private func judgeAdmissions() {
     let listed = Set(cluster.local.listed.map(\.name))
     let clock = parts.clock
-    links.onAdmission { [cluster] node, _, trust, authorities in
+    links.onAdmission { [cluster] node, trust, authorities, ownsFirst in
       let view = cluster.view
       return LinkAdmission(listed: listed, control: view.control, hasLeader: view.raft.leader != nil)
-        .refusal(of: node, trust: trust, authorities: authorities)
+        .refusal(of: node, trust: trust, authorities: authorities, ownsFirst: ownsFirst)
     }
     links.onToken { [cluster] token, node, authorities in
-      cluster.answer(to: token, of: node, offering: authorities, at: clock.milliseconds())
+      cluster.tokenJudge.answer(to: JoinTokenID(token), of: node, offering: authorities, at: clock.milliseconds())
     }
   }
 

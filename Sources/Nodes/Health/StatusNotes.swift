@@ -50,7 +50,7 @@ struct StatusNotes {
     if let warning = OpenFiles.warning { notes.append(warning) }
     if let trouble = node.parts.audit?.trouble { notes.append(trouble) }
     notes += await node.certificateNotes(at: node.parts.clock.seconds)
-    if !node.cluster.secrets.isShared {
+    if !node.cluster.secrets.isShared, !node.cluster.isWorker {
       notes.append("no member has given this node the key of the Secrets yet: what needs a Secret is not served")
     }
     notes += node.upkeepNotes

@@ -24,9 +24,19 @@ struct JoinSecretSynchronizer: Sendable {
   private static let askedAtOnce = 4
 
   func run() async {
+    // A node that joins learns its class from the log.
+    for await _ in cluster.changes(of: .trust) where !cluster.local.hasJoined || cluster.view.isTrusted(cluster.local.name) {
+      break
+    }
+    guard !cluster.isWorker else { return }
     async let acquiring: Void = acquire()
     await follow()
     await acquiring
+  }
+
+  private var controlNodes: [NodeName] {
+    let view = cluster.view
+    return view.aliveNodes.filter { $0 != cluster.local.name && !view.control.rights.isWorker($0) }
   }
 
   private func acquire() async {
@@ -43,7 +53,7 @@ struct JoinSecretSynchronizer: Sendable {
   }
 
   private func fetchSecret() async -> Bool {
-    for node in cluster.view.aliveNodes.filter({ $0 != cluster.local.name }).shuffled().prefix(Self.askedAtOnce) {
+    for node in controlNodes.shuffled().prefix(Self.askedAtOnce) {
       let bytes = try? await RemoteCall.with(timeout: .seconds(2)) { try await JoinSecretActor.on(node, using: system).share() }
       if let secret = bytes.flatMap({ JoinSecret(bytes: $0) }), cluster.joinSecrets.take(secret) { return true }
     }
@@ -78,7 +88,7 @@ struct JoinSecretSynchronizer: Sendable {
 
   private func learnSecret(after former: JoinSecret) async -> Bool {
     let check = cluster.secrets.check
-    for node in cluster.view.aliveNodes where node != cluster.local.name {
+    for node in controlNodes {
       do {
         let sealed = try await RemoteCall.with(timeout: .seconds(2)) {
           try await JoinSecretActor.on(node, using: system).present(knowing: check)

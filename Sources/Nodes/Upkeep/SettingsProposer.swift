@@ -24,7 +24,7 @@ struct SettingsProposer {
     let view = cluster.view
     guard view.raft.leader != nil, view.isTrusted(cluster.local.name) else { return false }
     let change = view.control.settings.change(toward: file.settings, last: last)
-    if change.isEmpty { return true }
+    if change.isEmpty || cluster.isWorker { return true }
     guard isNeeded(view), view.nodes(belowCommandVersion: ClusterSettings.commandVersion).isEmpty else { return false }
     switch try? await cluster.propose(.changeSettings(change)) {
     case .applied?: log.info("the cluster goes by these settings of \(file.path) now: \(change.words)")

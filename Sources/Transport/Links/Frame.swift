@@ -55,7 +55,7 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
   public var bodyBytesMax: Int {
     switch self {
     case .hello: LinkLimits.helloBytesMax
-    case .welcome: 64
+    case .welcome: 128
     case .reject, .goodbye: 1_024
     case .ping, .pong: 8
     case .raft: 4 << 20

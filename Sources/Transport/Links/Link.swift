@@ -60,6 +60,8 @@ final class Link: EventHandler, TurnHandler {
   private(set) var framesReceived: UInt64 = 0
   var outbox: Outbox?
   var roundTrip: Duration?
+  /// The frames of a peer that the log has not admitted yet; nil once it has.
+  var held: [Frame]?
   /// This side, and the peer, have said that another link took over.
   var isRetired = false
   var isRetiredByPeer = false

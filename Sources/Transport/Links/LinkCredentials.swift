@@ -27,29 +27,6 @@ public struct LinkCredentials: Sendable {
   }
 }
 
-/// A join token as links prove it.
-public struct LinkToken: Hashable, Sendable {
-  public let id: UInt64
-  /// 32 bytes derived from its secret.
-  public let key: [UInt8]
-
-  public init(id: UInt64, key: [UInt8]) {
-    self.id = id
-    self.key = key
-  }
-}
-
-/// A node's answer to the join token of an unknown peer.
-public enum LinkTokenAnswer: Hashable, Sendable {
-  /// The key to check the stranger's proof with.
-  case key([UInt8])
-  /// Why it lets nobody in, for the stranger to read.
-  case refused(String)
-}
-
-/// Judges a token by its id, for a node that offers these authorities.
-public typealias LinkTokenJudge = @Sendable (_ token: UInt64, _ node: NodeName, _ authorities: [[UInt8]]) -> LinkTokenAnswer
-
 /// Credentials compiled for connections: they outlive a change that comes while a connection is being made.
 struct LinkSecurity {
   let credentials: LinkCredentials

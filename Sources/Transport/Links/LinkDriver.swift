@@ -135,7 +135,7 @@ final class LinkDriver: LinkOwner {
         code: .overloaded, node: peer.node, here: "\(LinkLimits.peersMax) peers are known", there: "it knows too many peers")
     }
     guard let judge = shared.handlers.withLock({ $0.admission }),
-      let words = judge(peer.node, peer.incarnation, peer.trust, peer.authorities)
+      let words = judge(peer.node, peer.trust, peer.authorities, peer.ownsAuthority)
     else { return nil }
     return LinkHandshake.Refusal(code: .declined, node: peer.node, here: words, there: words)
   }
@@ -143,6 +143,7 @@ final class LinkDriver: LinkOwner {
   func established(_ link: Link, _ peer: LinkHandshake.Peer) {
     let node = peer.node
     handshaking[ObjectIdentifier(link)] = nil
+    if peer.awaitsAdmission { link.held = [] }
     if peers[node]?.dial === link { with(node) { $0.dial = nil } }
     with(node) { peerLinks in
       loop.cancel(peerLinks.redial)
@@ -247,10 +248,22 @@ final class LinkDriver: LinkOwner {
     case .hello, .welcome, .reject:
       link.finish(.failed("\(node) sent \(frame.kind) on an established link"))
     default:
+      if let count = link.held?.count {
+        if count < LinkLimits.heldFramesMax, frame.body.count <= LinkLimits.fragmentBytesMax { link.held?.append(frame) }
+        return
+      }
       guard let handler = shared.handlers.withLock({ $0.frames[frame.kind] }) else { return }
       handler(LinkPeer(node: node, link: outbox.id), frame)
     }
     endIfDone(link)
+  }
+
+  func release(_ node: NodeName, authority: [UInt8]) {
+    for link in (peers[node]?.retired ?? []) + [peers[node]?.link].compactMap({ $0 }) {
+      guard let frames = link.held, link.peer?.authorities.first == authority else { continue }
+      link.held = nil
+      for frame in frames where link.isEstablished { received(frame, on: link) }
+    }
   }
 
   private func receivedGoodbye(_ frame: Frame, on link: Link, _ node: NodeName) {

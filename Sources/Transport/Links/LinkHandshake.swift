@@ -51,6 +51,10 @@ struct LinkHandshake {
     var clockLead: Int64?
     /// The id of the peer's cluster, as far as the peer knew it.
     var clusterID: ClusterID?
+    /// The peer has the key of the first authority that it offers.
+    var ownsAuthority = false
+    /// The peer is believed for a signed token alone: nothing that it sends counts before the log says which class it has.
+    var awaitsAdmission = false
   }
 
   /// A refusal, in words for both sides.
@@ -95,12 +99,17 @@ struct LinkHandshake {
   var hello: Frame {
     let node = local.node
     let secretProof = local.joinSecret.map { proof(of: $0) }
-    let token = local.token.map { LinkHello.TokenProof(id: $0.id, proof: proof(of: $0.key)) }
+    let tokenProof = local.token?.keys.proof { proof(of: $0) } ?? []
+    let isSigned = local.token?.keys.isSigned == true
+    let token = local.token.map {
+      LinkHello.TokenProof(id: $0.id, proof: isSigned ? [UInt8](repeating: 0, count: LinkHello.proofBytes) : tokenProof)
+    }
     var hello = LinkHello(
       versions: local.versions, cluster: node.cluster, node: node.name, incarnation: node.incarnation,
       isReplacement: local.isReplacement, authorities: local.authorities, proof: secretProof ?? [], token: token,
       wallSeconds: local.wallSeconds(), clusterID: local.clusterID)
     hello.member = local.membership.map { MemberProof($0.keys, trustVersion: $0.bundle.version) { proof(of: $0) } }
+    if isSigned { hello.member?.tokenSignature = tokenProof }
     return Frame(kind: .hello, lane: .urgent, body: hello.body)
   }
 
@@ -140,11 +149,16 @@ struct LinkHandshake {
   private mutating func completion() -> [Effect] {
     guard let peer, isWelcome else { return [] }
     if peer.trust == .ownToken, let token = local.token {
-      let expected = proof(of: token.key, by: channel.role.other, node: peer.node, authorities: peer.authorities)
-      guard constantTimeEqual(expected, welcomeProof) else {
+      let isProved = token.keys.accepts(welcomeProof) {
+        proof(of: $0, by: channel.role.other, node: peer.node, authorities: peer.authorities)
+      }
+      guard isProved else {
+        // A worker node cannot answer a token; this node believes it as soon as it has the log.
+        let isEarly = token.keys.isSigned && welcomeProof.isEmpty
         return reject(
           Refusal(
-            code: .tokenRefused, node: peer.node, here: "it did not prove that it knows this node's join token",
+            code: isEarly ? .untrustedCertificate : .tokenRefused, node: peer.node,
+            here: "it did not prove that it knows this node's join token",
             there: "it did not prove that it knows the join token of this node"))
       }
     }
@@ -192,8 +206,10 @@ struct LinkHandshake {
       throw Refusal(code: .malformedHello, here: "it is not a mesh-node of this kind", there: "the greeting cannot be read")
     }
     let version = try checkPlace(hello)
-    let tokenKey = judgeToken(hello)
-    let (identity, reasons) = try believe(hello, tokenKey)
+    let ownsAuthority = ownsAuthority(hello)
+    let tokenKey = judgeToken(hello, ownsAuthority: ownsAuthority)
+    let isSigned = (try? tokenKey?.get())?.isSigned == true
+    let (identity, reasons) = try believe(hello, tokenKey, ownsAuthority: ownsAuthority)
     guard identity.node == hello.node else {
       throw Refusal(
         code: .identityMismatch, node: hello.node, here: "its certificate names \(identity), not this node",
@@ -203,11 +219,12 @@ struct LinkHandshake {
     let peers = reasons.map { trust in
       Peer(
         node: hello.node, incarnation: hello.incarnation, trust: trust, authorities: hello.authorities,
-        isReplacement: hello.isReplacement, version: version, clockLead: clockLead(hello), clusterID: hello.clusterID)
+        isReplacement: hello.isReplacement, version: version, clockLead: clockLead(hello), clusterID: hello.clusterID,
+        ownsAuthority: ownsAuthority, awaitsAdmission: isSigned && hello.token.map { trust == .token($0.id) } == true)
     }
     switch tokenKey {
     // A peer that came with a token does not know this side's authority yet: the token proves both to each other.
-    case .success(let key)?: return Judged(peers: peers, answer: proof(of: key))
+    case .success(let keys)?: return Judged(peers: peers, answer: keys.proof { proof(of: $0) })
     case .failure(let refusal)?: return Judged(peers: peers, answer: [], tokenRefusal: refusal)
     case nil: return Judged(peers: peers, answer: [])
     }
@@ -227,22 +244,31 @@ struct LinkHandshake {
     return Int64(clamping: theirs).subtractingReportingOverflow(Int64(clamping: ours)).partialValue
   }
 
-  /// The key of the token that the peer proved, or why it is not accepted; nil when it came with none.
-  private func judgeToken(_ hello: LinkHello) -> Result<[UInt8], Refusal>? {
+  /// The keys of the token that the peer proved, or why it is not accepted; nil when it came with none.
+  private func judgeToken(_ hello: LinkHello, ownsAuthority: Bool) -> Result<TokenKeys, Refusal>? {
     guard let token = hello.token else { return nil }
     let refused: (String) -> Refusal = { words in
       Refusal(
         code: .tokenRefused, node: hello.node, here: "its join token \(hexString(token.idBytes)) is not accepted: \(words)",
         there: words)
     }
+    let keys: TokenKeys
     switch local.judgeToken(token.id, hello.node, hello.authorities) {
     case .refused(let words): return .failure(refused(words))
-    case .key(let key):
-      guard constantTimeEqual(proof(of: key, in: hello), token.proof) else {
-        return .failure(refused("the secret of the join token is not right; copy the whole token"))
-      }
-      return .success(key)
+    case .undecided(let words):
+      var refusal = refused(words)
+      refusal.code = .untrustedCertificate
+      return .failure(refusal)
+    case .key(let key): keys = .shared(key)
+    case .signed(let newcomer, let answer):
+      guard ownsAuthority else { return .failure(refused("the node did not prove the key of the authority that it offers")) }
+      keys = .pair(own: answer, peer: newcomer)
     }
+    let shown = keys.isSigned ? hello.member?.tokenSignature ?? [] : token.proof
+    guard keys.accepts(shown, { proof(of: $0, in: hello) }) else {
+      return .failure(refused("the secret of the join token is not right; copy the whole token"))
+    }
+    return .success(keys)
   }
 
   /// Version, cluster and name, before anything is computed for the peer.
@@ -280,10 +306,14 @@ struct LinkHandshake {
 
   /// The node that the peer's certificate names, and every reason to believe it, the plainest first.
   private func believe(
-    _ hello: LinkHello, _ tokenKey: Result<[UInt8], Refusal>?
+    _ hello: LinkHello, _ tokenKey: Result<TokenKeys, Refusal>?, ownsAuthority: Bool
   ) throws(Refusal) -> (SPIFFEID, [LinkTrust]) {
     var reasons: [LinkTrust] = []
-    if case .success = channel.identity { reasons.append(.bundle) } else if provesAuthority(hello) { reasons.append(.bundle) }
+    if case .success = channel.identity {
+      reasons.append(.bundle)
+    } else if ownsAuthority, isInBundle(hello) {
+      reasons.append(.bundle)
+    }
     let provesSecret = provesSecret(hello)
     if provesSecret { reasons.append(.joinSecret) }
     if let token = hello.token, case .success? = tokenKey { reasons.append(.token(token.id)) }
@@ -300,11 +330,14 @@ struct LinkHandshake {
     }
   }
 
-  private func provesAuthority(_ hello: LinkHello) -> Bool {
-    guard let bundle = local.membership?.bundle, let member = hello.member, let own = hello.authorities.first else {
-      return false
-    }
-    return member.isSigned(by: own, of: bundle) { proof(of: $0, in: hello) }
+  private func ownsAuthority(_ hello: LinkHello) -> Bool {
+    guard let member = hello.member, let own = hello.authorities.first else { return false }
+    return member.isSigned(by: own) { proof(of: $0, in: hello) }
+  }
+
+  private func isInBundle(_ hello: LinkHello) -> Bool {
+    guard let bundle = local.membership?.bundle, let own = hello.authorities.first else { return false }
+    return MemberProof.isKnown(own, to: bundle)
   }
 
   private func laterTrustVersion(_ hello: LinkHello) -> UInt64? {
@@ -359,37 +392,6 @@ struct LinkHandshake {
 
 extension PeerRole {
   fileprivate var other: PeerRole { self == .server ? .client : .server }
-}
-
-/// Chooses the link that carries new frames when there are two to the same peer. Both ends decide alike.
-enum LinkPreference {
-  struct Candidate: Hashable {
-    var dialler: NodeName
-    var incarnation: UInt64
-    var isReplacement: Bool
-    var establishedAt: Instant
-  }
-
-  enum Choice: Hashable {
-    /// The new link takes over; the old one ends when its calls are answered.
-    case replace
-    /// The peer has restarted: the old link leads nowhere.
-    case drop
-    /// The new link ends when its calls are answered.
-    case keep
-  }
-
-  /// Within this time two links are taken to have been dialled by both ends at once.
-  static let simultaneous: Duration = .seconds(10)
-
-  static func choose(existing: Candidate, new: Candidate, local: NodeName, peer: NodeName) -> Choice {
-    if new.incarnation > existing.incarnation { return .drop }
-    if existing.dialler == new.dialler { return .replace }
-    if new.isReplacement, !existing.isReplacement { return .replace }
-    if existing.isReplacement, !new.isReplacement { return .keep }
-    if new.isReplacement, new.establishedAt - existing.establishedAt > simultaneous { return .replace }
-    return new.dialler == min(local, peer) ? .replace : .keep
-  }
 }
 
 /// Failed proofs by source address: a guesser is shut out before TLS costs anything.

@@ -17,6 +17,8 @@ public enum LinkLimits {
   static let signatureBytesMax = 1_024
   /// Shared keys that one Hello proves: the present one and the 16 before it that the log keeps.
   static let memberProofsMax = 17
+  /// Frames that are kept of a newcomer until the log has admitted it; it sends a handful, and repeats those that are lost.
+  static let heldFramesMax = 64
   /// Bytes of human text in Reject and Goodbye.
   public static let textBytesMax = 512
   /// Bytes of a cluster name (a DNS label).

@@ -33,7 +33,7 @@ public final class LinkNetwork: FrameCarrier {
 
   /// Asked, on the loop, about each peer that is otherwise accepted: a sentence refuses it. Set before `listen`.
   public func onAdmission(
-    _ judge: @escaping @Sendable (NodeName, _ incarnation: UInt64, LinkTrust, _ authorities: [[UInt8]]) -> String?
+    _ judge: @escaping @Sendable (NodeName, LinkTrust, _ authorities: [[UInt8]], _ ownsFirst: Bool) -> String?
   ) {
     shared.handlers.withLock { $0.admission = judge }
   }
@@ -75,6 +75,11 @@ public final class LinkNetwork: FrameCarrier {
 
   /// Has new connections prove these keys beside the credentials.
   public func prove(_ keys: MemberKeys) { loop.post { [driver] in driver.value.memberKeys = keys } }
+
+  /// The log has admitted the node that came with a signed token and that authority: its frames count from now on.
+  public func release(_ node: NodeName, authority: [UInt8]) {
+    loop.post { [driver] in driver.value.release(node, authority: authority) }
+  }
 
   /// Leaves the join token of the credentials out of new connections, for good.
   public func retireToken() { loop.post { [driver] in driver.value.isTokenRetired = true } }
@@ -145,7 +150,7 @@ final class SharedLinks: Sendable {
     var frames: [FrameKind: @Sendable (LinkPeer, Frame) -> Void] = [:]
     var closed: [@Sendable (LinkPeer, String) -> Void] = []
     var token: LinkTokenJudge?
-    var admission: (@Sendable (NodeName, UInt64, LinkTrust, [[UInt8]]) -> String?)?
+    var admission: (@Sendable (NodeName, LinkTrust, [[UInt8]], Bool) -> String?)?
   }
   private struct State {
     var addresses: [NodeName: SocketAddress] = [:]

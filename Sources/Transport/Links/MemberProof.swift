@@ -7,10 +7,16 @@ import Primitives
 public struct MemberKeys: Sendable {
   /// The key of the node's own CA, which the cluster knows for as long as the node is a member.
   var authority: PrivateKey
-  /// Known to all members: the present one, then those before it.
+  /// Known to all control nodes: the present one, then those before it.
   var shared: [[UInt8]]
+  /// On a control node of a cluster with worker nodes: one for each shared key.
+  var control: [PrivateKey]
+  /// On a worker node, which has no shared key: checks the signatures of control nodes.
+  var controlKey: PublicKey?
 
-  public init(authority: PrivateKey, shared: [[UInt8]]) {
+  public init(authority: PrivateKey, shared: [[UInt8]], control: [PrivateKey] = [], controlKey: PublicKey? = nil) {
+    self.control = Array(control.prefix(LinkLimits.memberProofsMax))
+    self.controlKey = controlKey
     self.authority = authority
     self.shared = Array(shared.prefix(LinkLimits.memberProofsMax))
   }
@@ -23,27 +29,37 @@ struct MemberProof: Hashable, Sendable {
   var signature: [UInt8]
   /// One for each shared key: the receiver may have missed the latest.
   var proofs: [[UInt8]]
+  /// Of the sender's join token, if that is proved by a signature.
+  var tokenSignature: [UInt8] = []
+  /// As `proofs`, for worker nodes.
+  var controlSignatures: [[UInt8]] = []
 
   /// - Parameter prove: makes the `JoinProof` of a key for the sender.
   init(_ keys: MemberKeys, trustVersion: UInt64, prove: ([UInt8]) -> [UInt8]) {
     self.trustVersion = trustVersion
     signature = keys.authority.sign(Self.signed(prove))
     proofs = keys.shared.map { prove(Self.label + $0) }
+    controlSignatures = keys.control.map { $0.sign(Self.signed(prove)) }
   }
 
   private static let label = Array("mesh-node member 1".utf8)
   private static func signed(_ prove: ([UInt8]) -> [UInt8]) -> [UInt8] { label + prove(label) }
 
-  /// Whether the sender has the key of `authority`, and the bundle has that key. A renewed authority keeps its key.
-  func isSigned(by authority: [UInt8], of bundle: TrustBundle, prove: ([UInt8]) -> [UInt8]) -> Bool {
+  /// Whether the sender has the key of `authority`.
+  func isSigned(by authority: [UInt8], prove: ([UInt8]) -> [UInt8]) -> Bool {
+    (try? Certificate(der: authority).publicKey)?.isValid(signature, for: Self.signed(prove)) == true
+  }
+
+  /// Whether the bundle has the key of `authority`. A renewed authority keeps its key.
+  static func isKnown(_ authority: [UInt8], to bundle: TrustBundle) -> Bool {
     guard let offered = try? Certificate(der: authority), let key = try? offered.publicKey else { return false }
     let subject = offered.subject
     return bundle.authorities.contains { $0.subject == subject && (try? $0.publicKey) == key }
-      && key.isValid(signature, for: Self.signed(prove))
   }
 
   /// Whether the sender knows the receiver's present shared key.
   func proves(_ keys: MemberKeys, prove: ([UInt8]) -> [UInt8]) -> Bool {
+    if let key = keys.controlKey { return controlSignatures.contains { key.isValid($0, for: Self.signed(prove)) } }
     guard let expected = keys.shared.first.map({ prove(Self.label + $0) }) else { return false }
     return proofs.contains { constantTimeEqual($0, expected) }
   }
@@ -53,6 +69,10 @@ struct MemberProof: Hashable, Sendable {
     writer.lengthPrefixed(signature)
     writer.count(proofs.count)
     for proof in proofs { writer.raw(proof) }
+    guard !tokenSignature.isEmpty || !controlSignatures.isEmpty else { return }
+    writer.lengthPrefixed(tokenSignature)
+    writer.count(controlSignatures.count)
+    for signature in controlSignatures { writer.lengthPrefixed(signature) }
   }
 
   init(from reader: inout ByteReader) throws(ByteError) {
@@ -61,6 +81,11 @@ struct MemberProof: Hashable, Sendable {
     proofs = []
     for _ in 0..<(try reader.count(max: LinkLimits.memberProofsMax)) {
       proofs.append(Array(try reader.bytes(count: LinkHello.proofBytes)))
+    }
+    guard !reader.isAtEnd else { return }
+    tokenSignature = Array(try reader.lengthPrefixed(max: LinkLimits.signatureBytesMax))
+    for _ in 0..<(try reader.count(max: LinkLimits.memberProofsMax)) {
+      controlSignatures.append(Array(try reader.lengthPrefixed(max: LinkLimits.signatureBytesMax)))
     }
   }
 }

@@ -4,7 +4,7 @@ import Primitives
 struct Arguments: Sendable {
   let command: String
   private var flags: Set<String> = []
-  private var values: [String: [String]] = [:]
+  var values: [String: [String]] = [:]
   private(set) var operands: [String] = []
   /// Everything after `--`; nil when there was none.
   private(set) var trailing: [String]?

@@ -14,25 +14,43 @@ extension Command {
                mesh-node join @FILE, or without the package: mesh-node start --token @FILE --node NAME --address ADDRESS
       list     shows the tokens that are known, how many nodes each may still let in, and whom it has let in
       revoke   lets nobody in with that token any more; nodes that are in stay
+      A node joins as a control node, which administers the whole cluster, unless the token is made with --worker. A worker node runs
+      workloads of its grant only, and never votes, holds a role or changes the cluster. With --worker, --node NAME makes the token
+      good for that name alone, unless cluster.json lists NAME.
       The token is shown once. The cluster keeps only what is derived from it.
       """,
     options: [
       .value("ttl", "TIME", "how long the token lets nodes in (default: 1h, at most 720h)"),
       .value("uses", "N", "how many nodes it lets in (default: 1)"),
+      .flag("worker", "it lets in worker nodes"),
+      .value("allow", "NAMESPACE[/ACCOUNT]", "with --worker: the workloads that they may run; can be repeated"),
     ]
   ) { arguments in
+    var arguments = arguments
+    let bound = arguments.flag("worker") ? try arguments.takeNameOfWorker() : nil
     let client = try AdminClient(arguments)
     switch (arguments.operands.first, arguments.operands.count) {
     case ("create", 1):
+      let allow = arguments.allValues("allow")
+      guard arguments.flag("worker") != allow.isEmpty else {
+        throw UsageError("--worker and --allow go together: token create --worker --allow NAMESPACE[/ACCOUNT]")
+      }
       let request = TokenRequest(
         ttlSeconds: UInt64(max(0, try arguments.duration("ttl", default: .seconds(3600)).inSeconds)),
-        uses: UInt32(try arguments.number("uses", default: 1, in: 1...1000)))
-      let reply = try client.call(AdminAPI.createToken, request, timeout: .seconds(30))
+        uses: UInt32(try arguments.number("uses", default: 1, in: 1...1000)), allow: allow.isEmpty ? nil : allow, node: bound)
+      // A route of its own: a node of an earlier version would ignore the grant, and make a control node's token.
+      let route = allow.isEmpty ? AdminAPI.createToken : AdminAPI.createWorkerToken
+      let reply = try client.call(route, request, timeout: .seconds(30))
+      if let revoked = reply.revoked {
+        Terminal.errorLine(
+          "warning: a worker node could read the keys of earlier tokens, so these are revoked; make them anew: "
+            + revoked.joined(separator: ", "))
+      }
       try show(reply, as: arguments.format) { reply in
         [
           reply.token, "", "Token \(reply.id), good until \(reply.expires). On the new host, with the token in a file:",
-          "  sudo mesh-node join @FILE", "or, without the package:",
-          "  mesh-node start --token @FILE --node NAME --address ADDRESS",
+          "  sudo mesh-node join @FILE" + (bound.map { " --node \($0)" } ?? ""), "or, without the package:",
+          "  mesh-node start --token @FILE --node \(bound ?? "NAME") --address ADDRESS",
         ]
       }
     case ("list", 1):
@@ -43,6 +61,21 @@ extension Command {
       Terminal.line(answer["message"] ?? "revoked")
     default: throw UsageError("say what to do: token create, token list, or token revoke ID")
     }
+    return .done
+  }
+
+  static let grant = Command(
+    "grant", .operate, mainOptions: "--allow NAMESPACE[/ACCOUNT]", operands: "NODE",
+    summary: "replace the namespaces and accounts whose workloads a worker node may run",
+    discussion: "mesh-node members shows the present grants.",
+    options: [.value("allow", "NAMESPACE[/ACCOUNT]", "the workloads that it may run from now on; can be repeated")]
+  ) { arguments in
+    guard arguments.operands.count == 1, arguments.value("allow") != nil else {
+      throw UsageError("name the worker node and its whole grant: grant NODE --allow NAMESPACE[/ACCOUNT]")
+    }
+    let request = GrantRequest(name: arguments.operands[0], allow: arguments.allValues("allow"))
+    let answer = try AdminClient(arguments).call(AdminAPI.grant, request, timeout: .seconds(30))
+    Terminal.line(answer["message"] ?? "done")
     return .done
   }
 
@@ -127,10 +160,23 @@ extension Command {
   }
 }
 
+extension Arguments {
+  /// Removes the `--node` that names a future worker node. A node of the cluster file is the one to talk to, as in every command.
+  fileprivate mutating func takeNameOfWorker() throws -> String? {
+    let listed = try ClusterFile.load(self).nodes.map(\.name.string)
+    let names = allValues("node")
+    values["node"] = names.filter(listed.contains)
+    return names.last { !listed.contains($0) }
+  }
+}
+
 func tokenLines(_ tokens: [TokenInfo]) -> [String] {
-  var table = Table("TOKEN", "STATE", "USES LEFT", "EXPIRES", "MADE AT", "LET IN", states: [1])
+  var table = Table("TOKEN", "STATE", "USES LEFT", "EXPIRES", "MADE AT", "CLASS", "ALLOW", "LET IN", states: [1])
   for token in tokens {
-    table.row(token.id, token.state, "\(token.usesLeft)", token.expires, token.author, token.joined.joined(separator: ","))
+    table.row(
+      token.id, token.state, "\(token.usesLeft)", token.expires, token.author,
+      (token.nodeClass ?? "control") + (token.node.map { " \($0)" } ?? ""), token.allow?.joined(separator: ",") ?? "all",
+      token.joined.joined(separator: ","))
   }
   return table.isEmpty ? ["No tokens. Make one with: mesh-node token create"] : table.lines
 }

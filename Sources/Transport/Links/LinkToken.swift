@@ -1,0 +1,60 @@
+import Networking
+import Primitives
+
+/// A join token as links prove it.
+public struct LinkToken: Sendable {
+  public let id: UInt64
+  let keys: TokenKeys
+
+  /// - Parameter key: 32 bytes derived from its secret, which the cluster has, too.
+  public init(id: UInt64, key: [UInt8]) {
+    self.id = id
+    keys = .shared(key)
+  }
+
+  /// - Parameter cluster: checks the answer of a control node.
+  public init(id: UInt64, own: PrivateKey, cluster: PublicKey) {
+    self.id = id
+    keys = .pair(own: own, peer: cluster)
+  }
+}
+
+/// The keys with which one side proves a token and checks the other's proof.
+enum TokenKeys: Sendable {
+  case shared([UInt8])
+  case pair(own: PrivateKey, peer: PublicKey)
+
+  private static let label = Array("mesh-node token 1".utf8)
+
+  var isSigned: Bool { if case .pair = self { true } else { false } }
+
+  /// - Parameter prove: makes the `JoinProof` of a key for the sender.
+  func proof(_ prove: ([UInt8]) -> [UInt8]) -> [UInt8] {
+    switch self {
+    case .shared(let key): prove(key)
+    case .pair(let own, _): own.sign(Self.label + prove(Self.label))
+    }
+  }
+
+  func accepts(_ proof: [UInt8], _ prove: ([UInt8]) -> [UInt8]) -> Bool {
+    switch self {
+    case .shared(let key): constantTimeEqual(prove(key), proof)
+    case .pair(_, let peer): peer.isValid(proof, for: Self.label + prove(Self.label))
+    }
+  }
+}
+
+/// A node's answer to the join token of an unknown peer.
+public enum LinkTokenAnswer: Sendable {
+  /// The key to check the stranger's proof with.
+  case key([UInt8])
+  /// The keys of a token that is proved by signatures.
+  case signed(newcomer: PublicKey, answer: PrivateKey)
+  /// Why it lets nobody in, for the stranger to read.
+  case refused(String)
+  /// Why this node cannot judge it. The stranger may be a member by its next attempt.
+  case undecided(String)
+}
+
+/// Judges a token by its id, for a node that offers these authorities.
+public typealias LinkTokenJudge = @Sendable (_ token: UInt64, _ node: NodeName, _ authorities: [[UInt8]]) -> LinkTokenAnswer
