@@ -173,13 +173,11 @@ final class ManagedRequest: TimerHandler {
     let exchange = exchange
     guard exchange.managed === self else { return }
     let isWhole = exchange.body.hasEnded || exchange.head.wantsUpgrade || exchange.client?.requestIsComplete == true
-    if token != requestTimer { exchange.takeBackHeldResponse() }
-    let isAnswered = exchange.phase == .responding || exchange.phase == .tunnel
     if token == requestTimer {
-      if isWhole || isAnswered { return }
+      if isWhole { return }
       exchange.reply(
         ProxyReply(LocalReply(status: 408, body: "request timeout", flags: [], details: "request_overall_timeout")))
-    } else if isAnswered {
+    } else if !exchange.makeWayForReply() {
       exchange.info.flags.insert(.durationTimeout)
       exchange.info.details = "max_duration_timeout"
       exchange.dropUpstream()

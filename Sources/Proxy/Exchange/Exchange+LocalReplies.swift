@@ -8,9 +8,11 @@ import Traffic
 extension Exchange {
   func reply(_ error: ProxyError) { reply(ProxyReply(error)) }
 
-  /// While a filter holds a response's head the client has seen nothing, and can still get a reply instead of a closed connection.
-  func takeBackHeldResponse() {
+  /// Whether the client can still get a reply instead of a closed connection. It has seen nothing of a response whose head a filter
+  /// holds, and that response is given up.
+  func makeWayForReply() -> Bool {
     if phase == .responding, filters?.holdsResponse == true { phase = .deciding }
+    return phase != .responding && phase != .tunnel
   }
 
   /// Answers once, whatever was under way.

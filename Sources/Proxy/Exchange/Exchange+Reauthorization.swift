@@ -12,8 +12,7 @@ extension Exchange: OpenStream {
     else {
       return
     }
-    takeBackHeldResponse()
-    guard phase == .responding || phase == .tunnel else { return reply(ProxyReply(refusal)) }
+    if makeWayForReply() { return reply(ProxyReply(refusal)) }
     dropUpstream()
     info.flags.formUnion(refusal.answer.flags)
     info.details = refusal.answer.details

@@ -198,13 +198,9 @@ extension Exchange {
   /// A malformed body ends the request as an error, never as a shorter body (RFC 9112).
   private func requestBodyFailed(_ answer: ProxyReply) {
     dropUpstream()
-    takeBackHeldResponse()
-    if phase == .responding {
-      info.flags.insert(.downstreamProtocolError)
-      finish()
-      client?.abort()
-    } else {
-      reply(answer)
-    }
+    if makeWayForReply() { return reply(answer) }
+    info.flags.insert(.downstreamProtocolError)
+    finish()
+    client?.abort()
   }
 }

@@ -185,10 +185,8 @@ extension Exchange: UpstreamObserver {
     case .sending:
       if mayReconnect(failure) { return reconnect() }
       attemptFailed(failure)
-    case .responding where filters?.holdsResponse == true:
-      takeBackHeldResponse()
-      reply(failure.error)
     case .responding:
+      if makeWayForReply() { return reply(failure.error) }
       // Part of the answer is out: it must be seen as cut.
       if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
       let isReset = failure.reason == .reset
@@ -372,8 +370,7 @@ extension Exchange: UpstreamObserver {
 
   func timedOut(_ error: ProxyError) {
     let wasAnswered = phase == .responding
-    takeBackHeldResponse()
-    guard phase != .responding else { return responseTimedOut() }
+    guard makeWayForReply() else { return responseTimedOut() }
     dropUpstream()
     if !wasAnswered { settleAttempt(status: 0) }
     var answer = LocalReply(error)
@@ -391,8 +388,7 @@ extension Exchange: UpstreamObserver {
 
   /// Nothing moved for too long.
   func streamIdle() {
-    takeBackHeldResponse()
-    if phase == .responding || phase == .tunnel {
+    if !makeWayForReply() {
       info.flags.insert(.streamIdleTimeout)
       dropUpstream()
       finish()
