@@ -45,6 +45,17 @@ extension ClusterCore {
     try await propose(command, at: nil, deadline: deadline).outcome()
   }
 
+  /// Waits until no entry is on its way, since such an entry could end the condition.
+  nonisolated(nonsending) func proposeHere(
+    _ command: ControlCommand, deadline: ContinuousClock.Instant, if condition: (ControlState) -> Bool
+  ) async throws -> Outcome {
+    while raft.isLeader, raft.nextPlace != raft.state.applied.index.next, ContinuousClock.now < deadline {
+      try await Task.sleep(for: ClusterLimits.leaderPoll)
+    }
+    guard condition(raft.state) else { throw MeshError(.conflict, "the cluster changed meanwhile", retryable: true) }
+    return try await propose(command, at: raft.state.applied.index.next, deadline: deadline).outcome()
+  }
+
   /// Proposes on this node, which leads and holds the configuration role, and says where the change comes to stand.
   func place(_ change: ObjectTransaction, deadline: ContinuousClock.Instant) throws -> PlacedProposal {
     guard raft.isLeader, epoch(of: .configuration) == change.epoch else {

@@ -18,7 +18,7 @@ final class ClusterCore: TurnHandler {
   let signing: RowSigning
   let raft: RaftDriver
   let roles: RoleDriver
-  private let observer: ObserverDriver
+  let observer: ObserverDriver
   private let voters: VoterDriver
   let membership: MembershipDriver
   let registry: RegistryDriver
@@ -123,7 +123,7 @@ final class ClusterCore: TurnHandler {
     self.forward = forward
     let bound = LoopBound(self, on: loop)
     links.onFrame([.raft, .membership, .registry, .lease, .catchUp]) { peer, frame in
-      bound.value.received(frame, from: peer.node)
+      bound.value.received(frame, from: peer)
     }
     partFromTheRemoved()
     try membership.start()
@@ -149,20 +149,6 @@ final class ClusterCore: TurnHandler {
   }
 
   // MARK: Links
-
-  private func received(_ frame: Frame, from node: NodeName) {
-    membership.feed(.evidenceOfLife(node, at: EventLoop.monotonicNow()))
-    switch frame.kind {
-    case .raft: raft.receive(frame.body, from: node)
-    case .membership where !membership.admits(bytes: frame.body.count, from: node): break
-    case .registry where !membership.admits(bytes: frame.body.count, from: node): break
-    case .membership: membership.receive(frame.body, from: node)
-    case .registry: registry.receive(frame.body, from: node)
-    case .lease: roles.receive(frame.body, from: node)
-    case .catchUp: observer.receive(frame.body, from: node)
-    default: break
-    }
-  }
 
   func send(_ kind: FrameKind, _ lane: Lane, _ body: [UInt8], to node: NodeName) {
     guard let link = links.link(to: node) else { return }

@@ -114,6 +114,13 @@ public actor ClusterRuntime {
     try await core.proposeHere(command, deadline: .now + limit)
   }
 
+  /// As `proposeHere`, on a condition that holds for the very state to which the command is applied.
+  public func proposeHere(
+    _ command: ControlCommand, within limit: Duration = .seconds(10), if condition: @Sendable (ControlState) -> Bool
+  ) async throws -> Outcome {
+    try await core.proposeHere(command, deadline: .now + limit, if: condition)
+  }
+
   /// Puts a change into the log of this node, which has to lead Raft and hold the configuration role under the change's epoch. Returns
   /// where it stands, before it is decided.
   public func place(_ change: ObjectTransaction, within limit: Duration = .seconds(10)) throws -> PlacedProposal {

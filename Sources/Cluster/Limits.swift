@@ -41,6 +41,11 @@ public enum ClusterLimits {
   static let headInterval: Duration = .seconds(3)
   /// Without a word for this long a follower knows no leader, should membership not have called that one dead before.
   static let leaderSilence: Duration = .seconds(10)
+  /// Bytes of a request to catch up: a head and two numbers.
+  static let catchUpRequestBytesMax = 128
+  /// After each response to a worker node's pull, and for its size: 25 MB a second take a small part of the control loop.
+  static let pullPause: Duration = .milliseconds(2)
+  static let pulledBytesPerMicrosecond = 25
   /// Between two looks whether the voters are the right ones.
   static let voterInterval: Duration = .milliseconds(500)
   /// Entries that a learner may lack when it becomes a voter.

@@ -14,6 +14,10 @@ enum ActorTargets {
     MeshTarget("$s10MeshActors11ConfigActorC7proposeyAA13ProposalReplyVSays5UInt8VGYaKFTE", order: .concurrent) {
       (actor: ConfigActor, command: [UInt8]) in try await actor.propose(command)
     },
+    // propose(_:for:)
+    MeshTarget("$s10MeshActors11ConfigActorC7propose_3forAA13ProposalReplyVSays5UInt8VG_SStYaKFTE", order: .concurrent) {
+      (actor: ConfigActor, command: [UInt8], person: String) in try await actor.propose(command, for: person)
+    },
     // decidedRevision(); waits for a majority.
     MeshTarget("$s10MeshActors11ConfigActorC15decidedRevisions6UInt64VyYaKFTE", order: .concurrent) {
       (actor: ConfigActor) in try await actor.decidedRevision()

@@ -11,37 +11,38 @@ public distributed actor JoinSecretActor: MeshActor {
   public static let name = "join-secret"
   public static let targets = ActorTargets.joinSecret
 
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
-
   private let cluster: ClusterRuntime
   private let files: JoinSecretFiles
+  private let decided: RemoteDecision.Report
 
-  public init(cluster: ClusterRuntime, files: JoinSecretFiles, actorSystem: SocketActorSystem) {
+  public init(
+    cluster: ClusterRuntime, files: JoinSecretFiles, decided: @escaping RemoteDecision.Report, actorSystem: SocketActorSystem
+  ) {
+    self.decided = decided
     self.cluster = cluster
     self.files = files
     self.actorSystem = actorSystem
   }
 
   /// The present join secret, for a member that has none, or one that `present` does not help.
-  public distributed func share() async throws -> [UInt8] { try secretForCaller().bytes }
+  public distributed func share() async throws -> [UInt8] {
+    let secret = try presentSecret()
+    if let caller = RemoteCall.caller {
+      decided(RemoteDecision(subject: .command(AuditedCommand("share-join-secret")), node: caller, person: ""))
+    }
+    return secret.bytes
+  }
 
-  private func secretForCaller() throws(MeshError) -> JoinSecret {
-    try checkCaller()
+  private func presentSecret() throws(MeshError) -> JoinSecret {
     guard cluster.secrets.isShared, let secret = cluster.joinSecrets.joinSecret else {
       throw MeshError(.unavailable, "\(cluster.local.name) does not have the present join secret itself")
     }
     return secret
   }
 
-  private func checkCaller() throws(MeshError) {
-    if let caller = RemoteCall.caller, !cluster.view.isTrusted(caller) {
-      throw MeshError(.unauthorized, "\(caller) is no member of the cluster")
-    }
-  }
-
   /// The present join secret, sealed for a member that still has the one with that check.
   public distributed func present(knowing check: [UInt8]) async throws -> [UInt8] {
-    let (secret, secrets) = (try secretForCaller(), cluster.joinSecrets)
+    let (secret, secrets) = (try presentSecret(), cluster.joinSecrets)
     guard check != secrets.seal.check else {
       throw MeshError(.unavailable, "\(cluster.local.name) knows no later join secret than that")
     }
@@ -64,7 +65,6 @@ public distributed actor JoinSecretActor: MeshActor {
 
   /// As `prepare`, where the present secret is lost and nothing can be sealed with it.
   public distributed func keep(_ secret: [UInt8]) async throws -> Bool {
-    try checkCaller()
     guard secret.count <= ClusterLimits.secretFileBytesMax, let next = JoinSecret(bytes: secret) else { return false }
     try store(next)
     return true

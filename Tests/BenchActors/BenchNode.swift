@@ -17,7 +17,6 @@ distributed actor Echo: MeshActor {
     },
     MeshTarget("$s12bench_actors4EchoC5countSiyYaKFTE") { (echo: Echo) in try await echo.count() },
   ]
-  static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private var calls = 0
 

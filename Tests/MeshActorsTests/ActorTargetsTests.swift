@@ -13,6 +13,7 @@ import Transport
     let recorded = try await ConfigActor.recordTargets { actor in
       _ = try? await actor.submit(ConfigChange(.rollBack(to: 1), author: "test"))
       _ = try? await actor.propose([])
+      _ = try? await actor.propose([], for: "")
       _ = try? await actor.decidedRevision()
       _ = try? await actor.decidedStoreRevision()
       _ = try? await actor.secretsKey()

@@ -42,10 +42,6 @@ distributed actor Library: MeshActor {
     MeshTarget("$s14TransportTests7LibraryC4sizeSiyYaKFTE", arguments: 0),
   ]
 
-  static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool {
-    !target.signature.identifier.contains("secret")
-  }
-
   struct Unlisted: Error {}
 
   private var notes: [Int] = []
@@ -94,7 +90,6 @@ distributed actor Vault: MeshActor {
 
   static let name = "vault"
   static let targets: [MeshTarget] = []
-  static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private var contents = [1, 2, 3]
 

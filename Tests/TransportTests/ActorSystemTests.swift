@@ -16,7 +16,10 @@ private struct Neighbours {
 
   init() throws {
     (near, far) = try PairedCarrier.pair()
-    (a, b) = (SocketActorSystem(carrier: near), SocketActorSystem(carrier: far))
+    a = SocketActorSystem(carrier: near)
+    b = SocketActorSystem(carrier: far) { target, _ in
+      target.name == "Library.secret()" ? .refused(MeshError(.unauthorized, "no")) : .inSharedMailbox
+    }
     library = Library(actorSystem: b, started: started, gate: gate)
     proxy = try Library.on(b.node, using: a)
   }

@@ -49,7 +49,7 @@ extension AdminFailure {
   private var status: Int {
     switch code {
     case .invalid, Code(.badArguments): 400
-    case .forbidden: 403
+    case .forbidden, Code(.unauthorized): 403
     case .notFound: 404
     case .conflict: 409
     case .tooLarge: 413

@@ -48,6 +48,7 @@ public struct NodeInspection: Sendable {
   }
 
   private func ask<Answer: Codable>(_ other: NodeName, _ subject: Subject, _ question: [UInt8]) async throws -> Answer {
+    if let refusal = node.cluster.refusalToAsk(other) { throw AdminFailure(code: .forbidden, message: refusal.message) }
     let bytes: [UInt8]
     do {
       bytes = try await RemoteCall.with(timeout: Self.timeout) {

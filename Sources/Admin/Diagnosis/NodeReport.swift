@@ -69,6 +69,7 @@ public struct NodeReport {
     guard let other = try? NodeName(name), node.cluster.view.member(other) != nil else {
       throw AdminFailure(code: .notFound, message: "there is no node '\(name)'; see: mesh-node members")
     }
+    if let refusal = node.cluster.refusalToAsk(other) { throw refusal }
     do {
       let answer = try await RemoteCall.with(timeout: DiagnosisLimits.partTimeout) {
         try await DiagnosisActor.on(other, using: node.system).part(part)

@@ -1,5 +1,6 @@
 import HTTPCodec
 import HTTPServer
+import MeshActors
 import Primitives
 import Telemetry
 
@@ -18,7 +19,8 @@ public struct AdminServer: Sendable {
       let handler = try Self.handler(for: request, permissions)
       let call = AdminCall(node: node, request: request, exchange: exchange)
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
-      guard var response = try await handler.run(call) else { return }
+      let answered = try await RemoteDecision.$asker.withValue({ call.client?.person }) { try await handler.run(call) }
+      guard var response = answered else { return }
       if let action = handler.auditedAction { audit(action, call, response) }
       if let warning { response.headers.append(HTTPField("warning", "299 - \"\(warning)\"")) }
       exchange.respond(response)

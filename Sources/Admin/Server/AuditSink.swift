@@ -13,7 +13,10 @@ extension AuditSink {
   /// Nothing is written where nothing has changed.
   ///
   /// - Parameter tellClient: adds who asked for it.
-  public func note(_ change: ConfigChange, _ reply: ConfigReply, _ tellClient: @escaping @Sendable (inout AuditLine) -> Void) {
+  public func note(
+    _ change: ConfigChange, _ reply: ConfigReply, as event: String = "configuration",
+    _ tellClient: @escaping @Sendable (inout AuditLine) -> Void
+  ) {
     let changed = reply.changes.filter { !["unchanged", "skipped"].contains($0.action) }
     guard reply.isAccepted, !changed.isEmpty else { return }
     let action =
@@ -22,7 +25,7 @@ extension AuditSink {
       case .delete: "delete"
       case .rollBack: "rollback"
       }
-    note("configuration") { line in
+    note(event) { line in
       line.add("action", action)
       line.add("revision", reply.revision)
       line.add(
@@ -34,6 +37,24 @@ extension AuditSink {
         line.add("more_objects", changed.count - AdminLimits.auditedObjectsMax)
       }
       tellClient(&line)
+    }
+  }
+
+  /// The asking node writes its own line, but only this one is out of that node's reach.
+  public func note(_ decision: RemoteDecision) {
+    let tellAsker: @Sendable (inout AuditLine) -> Void = { line in
+      line.add(.node(decision.node))
+      line.add("reported_user", decision.person)
+    }
+    switch decision.subject {
+    case .change(let change, let reply): note(change, reply, as: "decided", tellAsker)
+    case .command(let command):
+      note("decided") { line in
+        line.add("action", command.action)
+        line.add("name", command.name)
+        line.add("role", command.role)
+        tellAsker(&line)
+      }
     }
   }
 }

@@ -21,6 +21,9 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   private let outputs: Outputs
   private var observer: Observer
   private var states = StateServer()
+  private var pacer = PullPacer()
+  /// The worker nodes that the observer's peers were last chosen without.
+  private var workerCount = 0
   private var timer: TimerToken?
   private var nextAnnouncement = Instant.zero
   private var isAnnouncing = false
@@ -55,7 +58,9 @@ final class ObserverDriver: TimerHandler, TurnHandler {
   func peersChanged() {
     let peers = outputs.peers()
     if let leader = heard?.leader, !peers.contains(leader) { heard = nil }
-    feed(.peers(peers))
+    // Nothing that a worker node says about the log is believed, so none is asked.
+    workerCount = raft.state.rights.workers.count
+    feed(.peers(peers.filter { !raft.state.rights.isWorker($0) }))
     announce()
   }
 
@@ -90,15 +95,19 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     return Set(status.configuration.members).subtracting(status.absentMembers(at: EventLoop.monotonicNow()))
   }
 
-  func receive(_ bytes: [UInt8], from peer: NodeName) {
+  /// - Parameter isPaced: the peer is no control node.
+  func receive(_ bytes: [UInt8], from peer: NodeName, isPaced: Bool) {
     guard let message = try? CatchUpMessage(decoding: bytes) else { return }
+    if workerCount != raft.state.rights.workers.count { peersChanged() }
     let now = EventLoop.monotonicNow()
     switch message {
-    case .pull(let after, let through):
-      send(raft.recent.answer(after: after, through: through), to: peer)
-    case .pullState(let index, let offset):
-      send(states.answer(at: index, offset: offset, state: raft.state, now: now), to: peer)
-    case .askHead: send(.reached(raft.state.head), to: peer)
+    case .pull, .pullState:
+      if !isPaced || pacer.admits(message, from: peer, at: now) {
+        respond(to: message, of: peer, isPaced: isPaced)
+      } else {
+        arm()
+      }
+    case .askHead: respond(to: message, of: peer, isPaced: false)
     case .head:
       let isSuccessor = !raft.isLeader && observer.believesUnknownLeader(voters: voters)
       if isSuccessor || believesAnyone || voters.contains(peer) {
@@ -109,6 +118,22 @@ final class ObserverDriver: TimerHandler, TurnHandler {
       feed(.received(message, from: peer), believingSender: isSuccessor)
     case .entries, .unavailable, .state, .reached: feed(.received(message, from: peer))
     }
+  }
+
+  private func respond(to request: CatchUpMessage, of peer: NodeName, isPaced: Bool) {
+    // The asker's log lags, and would not believe this node once it knows it.
+    guard !raft.state.rights.isWorker(local) else { return }
+    let now = EventLoop.monotonicNow()
+    let response: CatchUpMessage =
+      switch request {
+      case .pull(let after, let through): raft.recent.answer(after: after, through: through)
+      case .pullState(let index, let offset):
+        states.answer(at: index, offset: offset, state: raft.state, now: now, keepsBytes: isPaced)
+      default: .reached(raft.state.head)
+      }
+    let bytes = response.encoded()
+    if isPaced { pacer.responded(to: peer, bytes: bytes.count, at: now) }
+    outputs.send(bytes, peer, response.isBulk)
   }
 
   private var voters: [NodeName] {
@@ -139,13 +164,15 @@ final class ObserverDriver: TimerHandler, TurnHandler {
 
   private func arm() {
     if let timer { loop.cancel(timer) }
-    timer = loop.schedule(at: min(observer.nextDeadline, EventLoop.monotonicNow() + ClusterLimits.headInterval), self)
+    timer = loop.schedule(
+      at: min(observer.nextDeadline, pacer.nextDeadline, EventLoop.monotonicNow() + ClusterLimits.headInterval), self)
   }
 
   func timerFired(_ token: TimerToken) {
     timer = nil
     let now = EventLoop.monotonicNow()
     states.expire(at: now)
+    for (peer, pull) in pacer.takeDue(at: now) { respond(to: pull, of: peer, isPaced: true) }
     if heard != nil, leader == nil {
       heard = nil
       outputs.leaderHeard()

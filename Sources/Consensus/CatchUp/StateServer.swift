@@ -9,9 +9,12 @@ public struct StateServer: Sendable, Equatable {
 
   public init() {}
 
-  public mutating func answer(at asked: LogIndex?, offset: Int, state: ControlState, now: Instant) -> CatchUpMessage {
+  /// - Parameter keepsBytes: the asker takes a state that is a few seconds old, and so cannot restart the transfers of others.
+  public mutating func answer(
+    at asked: LogIndex?, offset: Int, state: ControlState, now: Instant, keepsBytes: Bool = false
+  ) -> CatchUpMessage {
     if asked == nil || asked != index || index == nil {
-      if index != state.applied.index || now - madeAt > Self.life {
+      if index == nil || (index != state.applied.index && !keepsBytes) || now - madeAt > Self.life {
         bytes = state.snapshot()
         index = state.applied.index
         madeAt = now

@@ -14,9 +14,6 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   public static let name = "certificate-authority"
   public static let targets = ActorTargets.certificateAuthority
 
-  /// Any node may ask; what it gets is decided by its identity.
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
-
   private let cluster: ClusterRuntime
   private let authority: NodeAuthority
   private let lifetimes: IssuedLifetimes

@@ -14,9 +14,6 @@ public distributed actor ConfigActor: MeshActor {
   public static let name = "config"
   public static let targets = ActorTargets.config
 
-  /// Writes come from any node: people use the node they are at.
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
-
   private let cluster: ClusterRuntime
   /// The suffix of service names.
   private let domain: String
@@ -26,6 +23,8 @@ public distributed actor ConfigActor: MeshActor {
   private let wallSeconds: @Sendable () -> Int64
   /// The publisher has decoded the same objects: sharing them saves the time and the memory.
   private let snapshots: SnapshotPublisher?
+  private let proposals: RemoteProposals
+  private let decided: RemoteDecision.Report
   private var decoded = DecodedObjects()
   /// The index of `decoded` that validation uses.
   private var configuration: ConfigurationIndex
@@ -36,8 +35,11 @@ public distributed actor ConfigActor: MeshActor {
   /// - Parameter nodePorts: ports that no Gateway may open.
   public init(
     cluster: ClusterRuntime, domain: String, isolatesTenants: Bool = false, nodePorts: NodePorts? = nil,
-    snapshots: SnapshotPublisher? = nil, wallSeconds: @escaping @Sendable () -> Int64, actorSystem: SocketActorSystem
+    snapshots: SnapshotPublisher? = nil, wallSeconds: @escaping @Sendable () -> Int64, decided: @escaping RemoteDecision.Report,
+    actorSystem: SocketActorSystem
   ) {
+    self.decided = decided
+    proposals = RemoteProposals(cluster: cluster, decided: decided)
     self.wallSeconds = wallSeconds
     self.isolatesTenants = isolatesTenants
     self.nodePorts = nodePorts
@@ -52,6 +54,12 @@ public distributed actor ConfigActor: MeshActor {
   ///
   /// Throws `notHolder` when this node may not act under the configuration role at this moment.
   public distributed func submit(_ change: ConfigChange) async throws -> ConfigReply {
+    let reply = try await carryOut(change)
+    if let caller = RemoteCall.caller, !change.isDryRun { decided(RemoteDecision(change, reply, from: caller)) }
+    return reply
+  }
+
+  private func carryOut(_ change: ConfigChange) async throws -> ConfigReply {
     // The state may come out other than it was foreseen; the entry then says so, and everything is decided again.
     for attempt in 0..<ConfigurationLimits.submissionAttemptsMax {
       switch try await handOver(change, attempt) {
@@ -164,11 +172,12 @@ public distributed actor ConfigActor: MeshActor {
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.
   public distributed func propose(_ command: [UInt8]) async throws -> ProposalReply {
-    guard let decoded = try? ControlCommand(decoding: command) else {
-      throw MeshError(.badArguments, "the command cannot be read; the nodes may run different versions")
-    }
-    try authorize(decoded, by: RemoteCall.caller)
-    return ProposalReply(try await cluster.proposeHere(decoded))
+    ProposalReply(try await proposals.take(command, for: ""))
+  }
+
+  /// The same for a person, whom the audit log names.
+  public distributed func propose(_ command: [UInt8], for person: String) async throws -> ProposalReply {
+    ProposalReply(try await proposals.take(command, for: person))
   }
 
   /// The revision that holds all that was decided before this call; this node has to lead Raft.
@@ -179,11 +188,11 @@ public distributed actor ConfigActor: MeshActor {
 
   /// The key that opens the configuration's Secrets, for a member that joined with a token.
   public distributed func secretsKey() async throws -> [UInt8] {
-    if let caller = RemoteCall.caller, !isMember(caller) {
-      throw MeshError(.unauthorized, "\(caller) is no member of the cluster")
-    }
     guard let key = cluster.secrets.sharedKey else {
       throw MeshError(.unavailable, "\(cluster.local.name) has not been given the key of the Secrets itself")
+    }
+    if let caller = RemoteCall.caller {
+      decided(RemoteDecision(subject: .command(AuditedCommand("share-secrets-key")), node: caller, person: ""))
     }
     return key
   }
@@ -238,45 +247,6 @@ public distributed actor ConfigActor: MeshActor {
   private func notHolder() -> MeshError {
     let holder = cluster.view.control.roles[.configuration].holder
     return MeshError(.notHolder, holder.map { "\($0) holds the configuration role" } ?? "nobody holds the configuration role")
-  }
-
-  /// A certificate that nobody could use would only fill the bundle.
-  private func isAuthority(_ der: [UInt8]) -> Bool { (try? Certificate(der: der))?.isAuthority == true }
-
-  private func isMember(_ node: NodeName) -> Bool { cluster.view.isTrusted(node) }
-
-  /// The name in a node's certificate decides which commands it may put into the log.
-  private func authorize(_ command: ControlCommand, by caller: NodeName?) throws(MeshError) {
-    guard let caller else { return }
-    let isAllowed =
-      switch command {
-      case .configuration: try isHolder(caller, of: .configuration)
-      case .releaseRole(let role, _): try isHolder(caller, of: role)
-      case .addTrustAnchor(let node, let certificate):
-        node == caller && cluster.mayAnnounceAuthority(node) && isAuthority(certificate)
-      // A member vouches that the node proved the token to it, and that this is the authority it offered.
-      case .joinByToken(let join): isMember(caller) && isAuthority(join.certificate)
-      case .removeTrustAnchor: try isHolder(caller, of: .certificateAuthority)
-      case .allocateAddresses: try isHolder(caller, of: .discovery)
-      // Or a member vouches for a node of its cluster file, which has proved the join secret to it.
-      case .admitNode(let node): isMember(caller) && cluster.view.control.posture(of: node.name) != .gone
-      case .changeSettings, .changeRights: isMember(caller)
-      // Operators issue these commands from any node.
-      case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses:
-        isMember(caller)
-      case .assignRole, .identify: false
-      case .noop: true
-      }
-    guard isAllowed else { throw MeshError(.unauthorized, "\(caller) may not propose this command") }
-  }
-
-  /// A member that acts under a role it has lost does nothing forbidden: it, or this node, has not heard the latest.
-  private func isHolder(_ caller: NodeName, of role: Role) throws(MeshError) -> Bool {
-    let holder = cluster.view.control.roles[role].holder
-    if holder == caller { return true }
-    guard isMember(caller) else { return false }
-    let words = holder.map { "\($0) holds the role \(role), not \(caller)" } ?? "nobody holds the role \(role)"
-    throw MeshError(.staleEpoch, words)
   }
 }
 

@@ -15,7 +15,7 @@ public struct DecodedObjects: Sendable {
   private var decoded: [RecordKey: (version: LogIndex, object: StoredObject)] = [:]
   /// Why objects of the state have no effect: this version cannot read them, or does not act on their kind.
   private var reasons: [RecordKey: String] = [:]
-  private var revision: LogIndex?
+  private(set) var revision: LogIndex?
   /// Whether Secrets could be opened when they were decoded.
   private var hadKey = false
 
@@ -38,6 +38,9 @@ public struct DecodedObjects: Sendable {
   private static let guardKinds = [ObjectKind.authorizationPolicy, .requestAuthentication, .peerAuthentication].map(\.rawValue)
 
   public init() {}
+
+  /// In no order.
+  var all: [StoredObject] { decoded.values.map(\.object) }
 
   /// The state's objects in the order of their keys.
   ///

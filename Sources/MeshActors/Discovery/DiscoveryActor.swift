@@ -8,7 +8,6 @@ import Transport
 public distributed actor DiscoveryActor: MeshActor {
   public static let name = "discovery"
   public static let targets = ActorTargets.discovery
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let cluster: ClusterRuntime
 

@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import Distributed
 import Membership
 import Primitives
@@ -9,36 +10,58 @@ import Transport
 public distributed actor RateLimitActor: MeshActor {
   public static let name = "rate-limits"
   public static let targets = ActorTargets.rateLimits
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let cluster: ClusterRuntime
   private let wallMilliseconds: @Sendable () -> UInt64
   private let givenBack: @Sendable ([UInt8]) -> Int
+  private let snapshots: SnapshotPublisher
   private var ledgers: RateLimitLedgers<NodeName>
+  private var domains: (revision: LogIndex?, known: RateLimitDomains)?
 
   /// - Parameter givenBack: takes from this node's proxy what it has borrowed of a budget and not used.
   public init(
-    cluster: ClusterRuntime, wallMilliseconds: @escaping @Sendable () -> UInt64, actorSystem: SocketActorSystem,
+    cluster: ClusterRuntime, snapshots: SnapshotPublisher, wallMilliseconds: @escaping @Sendable () -> UInt64,
+    actorSystem: SocketActorSystem,
     givenBack: @escaping @Sendable ([UInt8]) -> Int
   ) {
     self.cluster = cluster
     self.wallMilliseconds = wallMilliseconds
     self.givenBack = givenBack
+    self.snapshots = snapshots
     ledgers = RateLimitLedgers(of: cluster.local.name)
     self.actorSystem = actorSystem
   }
 
   /// Lends from a budget, or lets its owner do so: nodes may see the cluster differently for a while.
   public distributed func lend(_ ask: RateLimitAsk) async throws -> RateLimitLoan {
+    let ask = try await permitted(ask)
     let nodes = cluster.nodesInReach
     let node = ask.borrower.flatMap { try? NodeName($0) } ?? RemoteCall.caller ?? cluster.local.name
-    if !ask.isLastTry, let owner = RateLimitOwners.of(ask.budget, among: nodes)?.owner, owner != cluster.local.name {
+    if !ask.isLastTry, let owner = cluster.owner(ofRateLimit: ask.budget), owner != cluster.local.name {
       var passedOn = ask
       passedOn.isLastTry = true
       passedOn.borrower = node.string
       if let loan = try? await RateLimitActor.on(owner, using: actorSystem).lend(passedOn) { return loan }
     }
     return await lendHere(ask, to: node, among: nodes)
+  }
+
+  /// A worker node borrows for itself, from the limits of its own workloads, and its word on the loans of others does not count.
+  private func permitted(_ ask: RateLimitAsk) async throws -> RateLimitAsk {
+    guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return ask }
+    if domains == nil || domains?.revision != cluster.view.control.revision {
+      let decoded = await snapshots.decoded
+      if domains == nil || domains?.revision != decoded.revision { domains = (decoded.revision, RateLimitDomains(decoded.all)) }
+    }
+    guard let grant = cluster.view.control.rights.workers[caller.node], domains?.known.allow(ask, under: grant) == true else {
+      throw cluster.refusal(
+        DeniedAct(
+          .node(caller.node), mayNot: "borrow from this rate limit", needs: "a grant for a namespace that the limit applies to")
+      )
+    }
+    var own = ask
+    (own.borrower, own.lent) = (nil, 0)
+    return own
   }
 
   private func lendHere(_ ask: RateLimitAsk, to node: NodeName, among nodes: [NodeName]) async -> RateLimitLoan {
@@ -53,7 +76,7 @@ public distributed actor RateLimitActor: MeshActor {
     let answer =
       if case .recall = first { ledgers.lend(again, to: node, among: nodes.count, mayRecall: false, at: now) } else { first }
     guard case .loan(let loan) = answer else { preconditionFailure("loans are called back once for an ask") }
-    if loan.count > 0 { tellNext(RateLimitNote(ask, loan), among: nodes) }
+    if loan.count > 0 { tellNext(RateLimitNote(ask, loan)) }
     return loan
   }
 
@@ -68,8 +91,8 @@ public distributed actor RateLimitActor: MeshActor {
   }
 
   /// The node that keeps the budget when this one is gone knows how much of it is lent.
-  private func tellNext(_ note: RateLimitNote, among nodes: [NodeName]) {
-    guard let next = RateLimitOwners.of(note.budget, among: nodes)?.next, next != cluster.local.name
+  private func tellNext(_ note: RateLimitNote) {
+    guard let next = cluster.owners(ofRateLimit: note.budget)?.next, next != cluster.local.name
     else { return }
     Task { [actorSystem] in try? await RateLimitActor.on(next, using: actorSystem).note(note) }
   }
@@ -86,7 +109,14 @@ public distributed actor RateLimitActor: MeshActor {
 extension ClusterRuntime {
   /// The node that lends from a budget now.
   public nonisolated func owner(ofRateLimit budget: [UInt8]) -> NodeName? {
-    RateLimitOwners.of(budget, among: nodesInReach)?.owner
+    owners(ofRateLimit: budget)?.owner
+  }
+
+  /// Only control nodes keep budgets for others. A worker node that reaches none keeps its own.
+  nonisolated func owners(ofRateLimit budget: [UInt8]) -> (owner: NodeName, next: NodeName?)? {
+    let rights = view.control.rights
+    let keepers = nodesInReach.filter { !rights.isWorker($0) }
+    return RateLimitOwners.of(budget, among: keepers.isEmpty ? [local.name] : keepers)
   }
 
   /// This node and those that it has a link to: one that dies is out of reach before gossip knows it.

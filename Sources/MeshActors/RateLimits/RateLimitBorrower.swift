@@ -22,7 +22,7 @@ public struct RateLimitBorrower: RateLimitLender {
 
   /// Asks the budget's owner, and the node that follows it when that does not answer.
   private func loan(for ask: RateLimitAsk) async -> RateLimitLoan? {
-    guard let owners = RateLimitOwners.of(ask.budget, among: cluster.nodesInReach) else { return nil }
+    guard let owners = cluster.owners(ofRateLimit: ask.budget) else { return nil }
     var ask = ask
     for owner in [owners.owner, owners.next].compactMap({ $0 }) {
       let loan = try? await RemoteCall.with(timeout: RateLimitLimits.answerTime) {

@@ -20,6 +20,7 @@ public struct DryRunFanOut: Sendable {
   ) async -> [NodeName: DryRunCount?] {
     let members = cluster.view.members.filter(\.state.isLive).map(\.name)
     let replies = await askAll(members) { node -> DryRunCount? in
+      guard cluster.refusalToAsk(node) == nil else { return nil }
       let counts = try? await RemoteCall.with(timeout: timeout) { try await ProxyActor.on(node, using: system).dryRunCounts() }
       guard let counts else { return nil }
       return counts.first { ($0.namespace, $0.name, $0.action) == (namespace, name, action) }

@@ -10,7 +10,6 @@ import Transport
 public distributed actor ProxyActor: MeshActor {
   public static let name = "proxy"
   public static let targets = ActorTargets.proxy
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let publisher: SnapshotPublisher
   private let traffic: TrafficRecorder

@@ -47,6 +47,7 @@ public struct ProxyFanOut: Sendable {
   private func answer<Answer: Sendable>(
     of node: NodeName, within timeout: Duration, _ question: @escaping @Sendable (ProxyActor) async throws -> Answer
   ) async -> Result<Answer, MeshError> {
+    if let refusal = cluster.refusalToAsk(node) { return .failure(refusal) }
     do {
       return .success(
         try await RemoteCall.with(timeout: timeout) { try await question(ProxyActor.on(node, using: system)) })

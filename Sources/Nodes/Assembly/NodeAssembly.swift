@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import Consensus
 import FoundationEssentials
@@ -26,8 +27,8 @@ extension NodeParts {
       events: events)
   }
 
-  func actorSystem(over links: LinkNetwork) -> SocketActorSystem {
-    let system = SocketActorSystem(carrier: links)
+  func actorSystem(of cluster: ClusterRuntime) -> SocketActorSystem {
+    let system = SocketActorSystem(carrier: cluster.links, gate: CallRights.gate(of: cluster))
     // Served calls are logged by their effects (`ClusterEventLog`).
     system.onTracedCall { [log] call in
       guard call.failed else { return }
@@ -111,20 +112,21 @@ extension NodeParts {
     borrowingFor proxy: ProxyRuntime
   ) -> [any MeshActor] {
     let wallSeconds: @Sendable () -> Int64 = { [clock] in clock.seconds }
+    let decided: RemoteDecision.Report = { [audit] in audit?.note($0) }
     return [
       ProxyActor(publisher: snapshots, traffic: traffic, actorSystem: system),
       ConfigActor(
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,
-        snapshots: snapshots, wallSeconds: wallSeconds, actorSystem: system),
+        snapshots: snapshots, wallSeconds: wallSeconds, decided: decided, actorSystem: system),
       CertificateAuthorityActor(
         cluster: cluster, authority: authority,
         lifetimes: IssuedLifetimes(node: file.certificates.node, workload: file.certificates.workload),
         wallSeconds: wallSeconds,
         actorSystem: system),
       DiscoveryActor(cluster: cluster, actorSystem: system),
-      JoinSecretActor(cluster: cluster, files: secretFiles, actorSystem: system),
+      JoinSecretActor(cluster: cluster, files: secretFiles, decided: decided, actorSystem: system),
       RateLimitActor(
-        cluster: cluster, wallMilliseconds: clock.milliseconds, actorSystem: system,
+        cluster: cluster, snapshots: snapshots, wallMilliseconds: clock.milliseconds, actorSystem: system,
         givenBack: { [budgets = proxy.budgets] in budgets.giveBack($0) }),
     ]
   }

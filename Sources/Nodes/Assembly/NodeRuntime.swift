@@ -78,8 +78,8 @@ actor NodeRuntime {
       loop = try EventLoop(name: "control")
       try loop.start()
       links = try parts.links(on: loop) { linkEventSink.yield($0) }
-      system = parts.actorSystem(over: links)
       cluster = try parts.cluster(over: links, seed: seeds.next())
+      system = parts.actorSystem(of: cluster)
       let layout = try parts.proxyLayout()
       proxy = try parts.proxy(layout, seed: seeds.next())
       snapshots = parts.snapshots(layout, for: proxy, cluster)
@@ -141,12 +141,7 @@ actor NodeRuntime {
       judgeAdmissions()
       await cluster.prepare(authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [])
       try links.listen()
-      try await cluster.start { [system] command, leader, deadline in
-        let reply = try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-          try await ConfigActor.on(leader, using: system).propose(command.encoded())
-        }
-        return reply.outcome
-      }
+      try await cluster.start(forward: RemoteProposals.forward(using: system))
       try startServers()
     } catch let error as SystemError {
       throw StartFailure(error, of: node)

@@ -5,6 +5,9 @@ public struct RateLimitMatch: Sendable, Hashable {
   public var limit: RateLimit
   /// Differs from that of every other budget of the mesh.
   public var budget: [UInt8]
+
+  /// The bytes with which all budgets of a domain begin.
+  public static func budgetPrefix(ofDomain name: String) -> [UInt8] { RateLimitDomain.Budget(name).prefix }
 }
 
 extension RateLimitDomain {
@@ -45,8 +48,9 @@ extension RateLimitDomain {
   }
 
   /// Each part stands behind its length, so that none can be taken for two.
-  private struct Budget {
+  fileprivate struct Budget {
     private var bytes: [UInt8] = []
+    var prefix: [UInt8] { bytes }
     init(_ domain: String) { append(Array(domain.utf8)) }
     mutating func append(_ part: [UInt8]) {
       let part = part.prefix(RateLimitLimits.countedBytesMax)

@@ -35,6 +35,10 @@ public enum CallLimits {
   /// Bytes of requests waiting in one actor's mailbox, and of one caller's there. One request is taken whatever its size.
   public static let mailboxBytesMax = 64 << 20
   public static let mailboxBytesPerCallerMax = 16 << 20
+  /// The same of a mailbox for a caller with few rights, and the bytes of one of its calls: some registry rows.
+  public static let smallMailboxMax = 2_048
+  public static let smallMailboxBytesMax = 4 << 20
+  public static let smallCallBytesMax = 64 << 10
   /// Places of a mailbox that are kept while nothing waits.
   public static let mailboxCallsKept = 256
   /// Calls of concurrent targets running in one actor.

@@ -70,6 +70,12 @@ final class InboundCall: Sendable {
 /// the runner, takes serial calls one after the other for as long as there are any, so a burst wakes one thread once.
 final class Mailbox: Sendable {
   private let state = Mutex(State())
+  private let callsMax: Int
+  private let bytesMax: Int
+
+  init(callsMax: Int = CallLimits.mailboxMax, bytesMax: Int = CallLimits.mailboxBytesMax) {
+    (self.callsMax, self.bytesMax) = (callsMax, bytesMax)
+  }
 
   private struct State {
     var waiting: [InboundCall?] = []
@@ -128,8 +134,8 @@ final class Mailbox: Sendable {
   func push(_ call: InboundCall) -> Bool {
     let accepted = state.withLock { state in
       let own = state.perCaller[call.caller] ?? Share()
-      guard state.count < CallLimits.mailboxMax, own.calls < CallLimits.mailboxPerCallerMax,
-        state.bytes + call.bytes <= CallLimits.mailboxBytesMax || state.count == 0,
+      guard state.count < callsMax, own.calls < CallLimits.mailboxPerCallerMax,
+        state.bytes + call.bytes <= bytesMax || state.count == 0,
         own.bytes + call.bytes <= CallLimits.mailboxBytesPerCallerMax || own.calls == 0
       else { return false }
       state.append(call)

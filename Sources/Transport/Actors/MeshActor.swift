@@ -24,6 +24,8 @@ public struct MeshTarget: Sendable {
   typealias Run = @Sendable (any MeshActor, inout MeshInvocationDecoder) async throws -> [UInt8]
 
   public let signature: Signature
+  /// Actor and function as people write them: `ConfigActor.submit(_:)`.
+  public let name: String
   public let order: Order
   /// Nil where the runtime has to find the code by the identifier.
   let run: Run?
@@ -31,6 +33,7 @@ public struct MeshTarget: Sendable {
   /// A target that the runtime finds by its identifier: slower by some microseconds a call.
   public init(_ identifier: String, arguments: Int, order: Order = .serial) {
     signature = Signature(identifier: identifier, arguments: arguments)
+    name = Self.name(of: identifier)
     self.order = order
     run = nil
   }
@@ -61,8 +64,13 @@ public struct MeshTarget: Sendable {
 
   private init(_ identifier: String, arguments: Int, order: Order, run: @escaping Run) {
     signature = Signature(identifier: identifier, arguments: arguments)
+    name = Self.name(of: identifier)
     self.order = order
     self.run = run
+  }
+
+  private static func name(of identifier: String) -> String {
+    String(RemoteCallTarget(identifier).description.drop { $0 != "." }.dropFirst())
   }
 
   private static func cast<Act: MeshActor>(_ actor: any MeshActor, to type: Act.Type) throws(MeshError) -> Act {
@@ -86,8 +94,6 @@ public protocol MeshActor: DistributedActor where ActorSystem == SocketActorSyst
   /// The well-known name under which the actor is found on its node; one of each type lives on a node.
   static var name: String { get }
   static var targets: [MeshTarget] { get }
-  /// Whether a node, as its certificate names it, may call the target. Asked before any argument is decoded.
-  static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool
 }
 
 extension MeshActor {

@@ -1,13 +1,15 @@
 import Distributed
 import Primitives
+import Synchronization
 
 /// A local actor as remote calls see it: its mailbox, the targets of its type, and how to run one of them.
 final class Recipient: Sendable {
   let mailbox = Mailbox()
+  /// By caller; the strangers' is under nil.
+  private let smallMailboxes = Mutex<[NodeName?: Mailbox]>([:])
   /// Tells this actor from others that had its name before or in another process; never zero.
   let life: UInt64
   private let targets: [String: MeshTarget]
-  private let mayCall: @Sendable (MeshTarget, NodeName) -> Bool
   private let run: @Sendable (MeshTarget, inout MeshInvocationDecoder, MeshResultHandler) async throws -> Void
   private let find: @Sendable () -> (any MeshActor)?
 
@@ -16,7 +18,6 @@ final class Recipient: Sendable {
     Act.checkTargets()
     self.life = life
     targets = Dictionary(Act.targets.map { ($0.signature.identifier, $0) }, uniquingKeysWith: { first, _ in first })
-    mayCall = { Act.authorize($0, caller: $1) }
     find = { [weak actor] in actor }
     run = { [weak actor, unowned system] target, decoder, handler in
       guard let actor else { throw MeshError(.unknownActor, "\(Act.name) has ended") }
@@ -27,15 +28,32 @@ final class Recipient: Sendable {
 
   var actor: (any MeshActor)? { find() }
 
-  /// The target of that name if it is one of the recipient's own type and the caller may call it.
-  func target(_ identifier: String, actor: String, caller: NodeName) throws(MeshError) -> MeshTarget {
+  /// The target of that name if it is one of the recipient's own type.
+  func target(_ identifier: String, actor: String) throws(MeshError) -> MeshTarget {
     guard let target = targets[identifier] else {
       throw MeshError(.unknownTarget, "\(actor) has no target '\(identifier)'; the nodes may run different versions")
     }
-    guard mayCall(target, caller) else {
-      throw MeshError(.unauthorized, "\(caller) may not call '\(identifier)' of \(actor)")
-    }
     return target
+  }
+
+  func mailbox(for admission: CallAdmission, of caller: NodeName, bytes: Int) throws(MeshError) -> Mailbox {
+    let key: NodeName?
+    switch admission {
+    case .refused(let error): throw error
+    case .inSharedMailbox: return mailbox
+    case .inOwnMailbox: key = caller
+    case .inStrangersMailbox: key = nil
+    }
+    guard bytes <= CallLimits.smallCallBytesMax else {
+      throw MeshError(.tooLarge, "a call of \(caller) has at most \(CallLimits.smallCallBytesMax) bytes")
+    }
+    return smallMailboxes.withLock { mailboxes in
+      if let known = mailboxes[key] { return known }
+      if mailboxes.count > LinkLimits.peersMax { mailboxes = mailboxes.filter { $0.value.count > 0 } }
+      let new = Mailbox(callsMax: CallLimits.smallMailboxMax, bytesMax: CallLimits.smallMailboxBytesMax)
+      mailboxes[key] = new
+      return new
+    }
   }
 
   /// Runs the target and returns the body of its reply; whatever happens there is one.

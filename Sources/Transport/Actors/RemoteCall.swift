@@ -45,12 +45,15 @@ public enum RemoteCall {
   @TaskLocal public static var trace: CallTrace?
 
   struct InboundCall: Sendable {
-    var caller: NodeName
+    var peer: LinkPeer
     var deadline: ContinuousClock.Instant
   }
 
   /// The node whose call is being served, as its certificate proves it; nil for calls from this process.
-  public static var caller: NodeName? { inbound?.caller }
+  public static var caller: NodeName? { inbound?.peer.node }
+
+  /// The same with its link.
+  public static var peer: LinkPeer? { inbound?.peer }
 
   /// When the caller stops waiting for the call being served; nil for calls from this process.
   public static var deadline: ContinuousClock.Instant? { inbound?.deadline }

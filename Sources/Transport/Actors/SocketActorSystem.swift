@@ -16,6 +16,7 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   public let node: NodeName
   private let carrier: any FrameCarrier
+  private let gate: CallGate?
   private let recorder: TargetRecorder?
   private let deadlines = DeadlineQueue()
   private let counters = CallCounters()
@@ -31,14 +32,19 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   /// Attaches to the carrier, which must not have started.
-  public convenience init(carrier: any FrameCarrier) { self.init(carrier: carrier, recorder: nil) }
+  ///
+  /// - Parameter gate: without one, every peer may call every target.
+  public convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
+    self.init(carrier: carrier, gate: gate, recorder: nil)
+  }
 
   init(
-    carrier: any FrameCarrier, recorder: TargetRecorder?,
+    carrier: any FrameCarrier, gate: CallGate? = nil, recorder: TargetRecorder?,
     pause: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
   ) {
     node = carrier.localNode
     self.carrier = carrier
+    self.gate = gate
     self.recorder = recorder
     watches = WatchTable(carrier: carrier, life: { [actors] in actors.life(of: $0) }, pause: pause)
     carrier.onFrame([.request, .reply, .cancel, .route]) { [weak self] peer, frame in self?.receive(frame, from: peer) }
@@ -246,7 +252,7 @@ public final class SocketActorSystem: DistributedActorSystem {
       return
     }
     switch frame.kind {
-    case .request: receive(request: frame, on: session)
+    case .request: receive(request: frame, from: peer, on: session)
     case .reply: session.reply(frame.id, body: frame.body)
     case .cancel: session.cancelInbound(frame.id)
     case .route:
@@ -257,9 +263,9 @@ public final class SocketActorSystem: DistributedActorSystem {
     }
   }
 
-  private func receive(request frame: Frame, on session: CallSession) {
+  private func receive(request frame: Frame, from peer: LinkPeer, on session: CallSession) {
     do throws(MeshError) {
-      try serve(frame, on: session)
+      try serve(frame, from: peer, on: session)
       counters.callsServed.add(1, ordering: .relaxed)
     } catch {
       counters.callsRefused.add(1, ordering: .relaxed)
@@ -272,7 +278,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   /// Checks everything that can be checked without decoding arguments, then puts the call into its actor's mailbox.
-  private func serve(_ frame: Frame, on session: CallSession) throws(MeshError) {
+  private func serve(_ frame: Frame, from peer: LinkPeer, on session: CallSession) throws(MeshError) {
     let head: CallHead
     do {
       head = try CallHead(parsing: frame.body)
@@ -286,8 +292,9 @@ public final class SocketActorSystem: DistributedActorSystem {
     guard let recipient = actors.recipient(route.actor), recipient.actor != nil else {
       throw MeshError(.unknownActor, "no actor '\(route.actor)' lives on \(node)")
     }
-    let caller = session.peer.node
-    let target = try recipient.target(route.target, actor: route.actor, caller: caller)
+    let caller = peer.node
+    let target = try recipient.target(route.target, actor: route.actor)
+    let mailbox = try recipient.mailbox(for: gate?(target, peer) ?? .inSharedMailbox, of: caller, bytes: frame.body.count)
     guard head.arguments == target.signature.arguments else {
       throw MeshError(
         .badArguments,
@@ -298,12 +305,12 @@ public final class SocketActorSystem: DistributedActorSystem {
     let deadline = arrived.advanced(by: remaining)
     let body = frame.body
     let call = InboundCall(caller: caller, id: frame.id, order: target.order, bytes: body.count) { [weak self] call in
-      let reply = await Self.run(call, target, on: recipient, body: body, head: head, deadline: deadline)
+      let reply = await Self.run(call, of: peer, target, on: recipient, body: body, head: head, deadline: deadline)
       session.finish(call.id, body: reply)
       if let trace = head.trace, let self { self.note(trace, call, of: route.actor, since: arrived, reply) }
     }
     guard session.accept(call) else { throw MeshError(.invalid, "call \(frame.id) is already being served on this link") }
-    guard recipient.mailbox.push(call) else {
+    guard mailbox.push(call) else {
       session.abandon(call.id)
       throw MeshError(.overloaded, "the mailbox of '\(route.actor)' on \(node) is full")
     }
@@ -320,14 +327,14 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   private static func run(
-    _ call: InboundCall, _ target: MeshTarget, on recipient: Recipient, body: [UInt8], head: CallHead,
+    _ call: InboundCall, of peer: LinkPeer, _ target: MeshTarget, on recipient: Recipient, body: [UInt8], head: CallHead,
     deadline: ContinuousClock.Instant
   ) async -> [UInt8] {
     guard !call.isCancelled else { return MeshError(.cancelled, "the caller cancelled the call before it ran").replyBody }
     guard ContinuousClock.now < deadline else {
       return MeshError(.timeout, "the deadline passed while the call waited; it did not run").replyBody
     }
-    let inbound = RemoteCall.InboundCall(caller: call.caller, deadline: deadline)
+    let inbound = RemoteCall.InboundCall(peer: peer, deadline: deadline)
     return await RemoteCall.$inbound.withValue(inbound) {
       guard let trace = head.trace else { return await recipient.execute(target, body: body, head: head) }
       return await RemoteCall.$trace.withValue(trace) { await recipient.execute(target, body: body, head: head) }

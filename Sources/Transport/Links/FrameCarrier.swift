@@ -10,11 +10,18 @@ public struct LinkID: Hashable, Sendable {
 public struct LinkPeer: Hashable, Sendable {
   public let node: NodeName
   public let link: LinkID
+  /// The reason for which the link was accepted; known where a frame has arrived on it.
+  public let trust: LinkTrust?
 
-  public init(node: NodeName, link: LinkID) {
+  public init(node: NodeName, link: LinkID, trust: LinkTrust? = nil) {
     self.node = node
     self.link = link
+    self.trust = trust
   }
+
+  public static func == (a: LinkPeer, b: LinkPeer) -> Bool { a.node == b.node && a.link == b.link }
+
+  public func hash(into hasher: inout Hasher) { hasher.combine(link) }
 }
 
 /// Carries frames between nodes: `LinkNetwork`, or a pair in memory.

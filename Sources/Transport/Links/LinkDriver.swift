@@ -253,7 +253,7 @@ final class LinkDriver: LinkOwner {
         return
       }
       guard let handler = shared.handlers.withLock({ $0.frames[frame.kind] }) else { return }
-      handler(LinkPeer(node: node, link: outbox.id), frame)
+      handler(LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust), frame)
     }
     endIfDone(link)
   }

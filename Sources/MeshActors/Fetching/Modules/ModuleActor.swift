@@ -6,7 +6,6 @@ import Transport
 public distributed actor ModuleActor: MeshActor {
   public static let name = "modules"
   public static let targets = ActorTargets.modules
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let loader: WasmModuleLoader
 

@@ -12,7 +12,7 @@ import WebAssembly
 /// Gets the modules of the mesh's plug-ins, compiles them, and gives them to the workers.
 ///
 /// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to the
-/// origin; when it fails, the next one does.
+/// origin; when it fails, the next one does. Worker nodes neither give nor get copies.
 public actor WasmModuleLoader {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -127,9 +127,12 @@ public actor WasmModuleLoader {
   /// nil when it is this node's turn to go to the origin.
   private func fromPeers(_ key: String) async throws -> [UInt8]? {
     let (own, deadline) = (cluster.local.name, ContinuousClock.now + ModuleLimits.peerWait)
+    guard !cluster.isWorker else { return nil }
     waiting: while ContinuousClock.now < deadline {
       for node in cluster.view.members.filter(\.state.isLive).map(\.name).sorted() where node != own {
-        guard let whole = try? await download(key, from: node) else { continue }
+        guard cluster.view.isControlNode(node),
+          let whole = try? await download(key, from: node)
+        else { continue }
         if whole.digest != nil { return whole.bytes }
         if node < own, !whole.hasFailed {
           try await Task.sleep(for: ModuleLimits.peerPause)

@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import Membership
 import Primitives
 import Telemetry
@@ -16,14 +17,23 @@ public struct CallCollection: Sendable {
     public var calls: [RecordedCall] { RecordedCall.merged(reports.values.flatMap(\.calls)) }
   }
 
+  private let cluster: ClusterRuntime
   private let fanOut: ProxyFanOut
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem) { fanOut = ProxyFanOut(cluster: cluster, system: system) }
+  public init(cluster: ClusterRuntime, system: SocketActorSystem) {
+    self.cluster = cluster
+    fanOut = ProxyFanOut(cluster: cluster, system: system)
+  }
 
   public func collect(within timeout: Duration) async -> Outcome {
     let outcome = await fanOut.ask(within: timeout, unless: "its version keeps no record of calls") {
       try await $0.recordedCalls()
     }
-    return Outcome(reports: outcome.answers, missing: outcome.missing)
+    var reports = outcome.answers
+    // Policies are suggested from these calls, so a worker node tells only of calls into its own namespaces.
+    for (node, grant) in cluster.view.control.rights.workers {
+      reports[node]?.calls.removeAll { call in !grant.entries.contains { $0.namespace.string == call.namespace } }
+    }
+    return Outcome(reports: reports, missing: outcome.missing)
   }
 }

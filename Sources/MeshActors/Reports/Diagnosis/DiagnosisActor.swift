@@ -6,7 +6,6 @@ import Transport
 public distributed actor DiagnosisActor: MeshActor {
   public static let name = "diagnosis"
   public static let targets = ActorTargets.diagnosis
-  public static func authorize(_ target: MeshTarget, caller: NodeName) -> Bool { true }
 
   private let files: @Sendable (String) async throws -> [DiagnosisPart.File]
   private let inspection: @Sendable (String, [UInt8]) async throws -> [UInt8]

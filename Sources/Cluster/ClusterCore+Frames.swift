@@ -1,0 +1,25 @@
+import Consensus
+import Membership
+import Networking
+import Primitives
+import Transport
+
+extension ClusterCore {
+  /// Hands a frame to its driver, if the peer may send it.
+  func received(_ frame: Frame, from peer: LinkPeer) {
+    let node = peer.node
+    membership.feed(.evidenceOfLife(node, at: EventLoop.monotonicNow()))
+    let peerClass = PeerClass(of: peer, in: raft.state, on: local.name)
+    if !peerClass.speaksForTheLog, let act = FrameRights.reservedAct(of: frame) {
+      return denied(peerClass.denial(of: act, to: node))
+    }
+    switch frame.kind {
+    case .raft: raft.receive(frame.body, from: node)
+    case .membership: membership.receive(frame.body, from: node)
+    case .registry: registry.receive(frame.body, from: node)
+    case .lease: roles.receive(frame.body, from: node)
+    case .catchUp: observer.receive(frame.body, from: node, isPaced: !peerClass.speaksForTheLog)
+    default: break
+    }
+  }
+}

@@ -1,0 +1,58 @@
+import Consensus
+import Primitives
+import Transport
+
+/// The class of the node at the other end of a link, as far as this node can know it.
+public enum PeerClass: Hashable, Sendable, CaseIterable {
+  case control
+  /// The log does not have it yet, and its link has proved a key that only control nodes get.
+  case joiningControl
+  /// A control node that is being forgotten. It may still lead or vote, and asks for nothing.
+  case departingControl
+  case worker
+  /// A worker node on its way in or out, or a node that was just forgotten.
+  case unknown
+
+  /// - Parameter local: this node.
+  public init(of peer: LinkPeer, in control: ControlState, on local: NodeName) {
+    let isGone = control.posture(of: peer.node) == .gone
+    let isAdmitted = control.trust.anchors.contains { $0.node == peer.node }
+    if control.rights.isWorker(peer.node) {
+      self = isAdmitted && !isGone ? .worker : .unknown
+    } else if isAdmitted {
+      self = isGone ? .departingControl : .control
+    } else {
+      self = !isGone && Self.provesControl(peer.trust, control, local) ? .joiningControl : .unknown
+    }
+  }
+
+  private static func provesControl(_ trust: LinkTrust?, _ control: ControlState, _ local: NodeName) -> Bool {
+    switch trust {
+    case .joinSecret, .laterMember: true
+    case .token(let id): control.token(JoinTokenID(id)) != nil && control.rights.admissions.terms[JoinTokenID(id)]?.grant == nil
+    // Once this node has the log, the log names the control nodes.
+    case .ownToken: !control.trust.anchors.contains { $0.node == local }
+    case .bundle, nil: false
+    }
+  }
+
+  /// Whether this node believes its Raft messages, leases and copies of the log.
+  public var speaksForTheLog: Bool { self != .worker && self != .unknown }
+
+  /// The refusal of an act that is reserved for control nodes.
+  public func denial(of act: String, to node: NodeName) -> DeniedAct {
+    self == .worker
+      ? DeniedAct(.node(node), mayNot: act, needs: "the rights of a control node", remedy: Self.workersRemedy(node))
+      : DeniedAct(
+        .node(node), mayNot: act, needs: "membership of the cluster",
+        remedy: "the log has not admitted \(node) yet, or is forgetting it; see: mesh-node members")
+  }
+
+  public static func workersRemedy(_ node: NodeName) -> String {
+    "\(node) is a worker node, so run the command on a control node"
+  }
+}
+
+extension ClusterRuntime {
+  public nonisolated func peerClass(of peer: LinkPeer) -> PeerClass { PeerClass(of: peer, in: view.control, on: local.name) }
+}

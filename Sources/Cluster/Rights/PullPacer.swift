@@ -1,0 +1,31 @@
+import Consensus
+import Primitives
+
+/// Spaces the responses to the pulls of peers that are no control nodes, so that none of them occupies the control loop.
+///
+/// An early pull waits instead of being dropped: a lost one would restart the transfer of a whole state. A correct node has one
+/// pull under way, so only the latest is kept.
+struct PullPacer {
+  private var busyUntil: [NodeName: Instant] = [:]
+  private var waiting: [NodeName: CatchUpMessage] = [:]
+
+  /// Whether to respond now; otherwise the pull is kept for `takeDue`.
+  mutating func admits(_ pull: CatchUpMessage, from peer: NodeName, at now: Instant) -> Bool {
+    let isEarly = now < busyUntil[peer] ?? .zero
+    waiting[peer] = isEarly ? pull : nil
+    return !isEarly
+  }
+
+  mutating func responded(to peer: NodeName, bytes: Int, at now: Instant) {
+    busyUntil[peer] = now + ClusterLimits.pullPause + .microseconds(bytes / ClusterLimits.pulledBytesPerMicrosecond)
+  }
+
+  var nextDeadline: Instant { waiting.keys.compactMap { busyUntil[$0] }.min() ?? .distantFuture }
+
+  mutating func takeDue(at now: Instant) -> [NodeName: CatchUpMessage] {
+    busyUntil = busyUntil.filter { now < $0.value }
+    let due = waiting.filter { busyUntil[$0.key] == nil }
+    for peer in due.keys { waiting[peer] = nil }
+    return due
+  }
+}

@@ -1,0 +1,37 @@
+import Consensus
+import MeshObjects
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// The namespaces whose filters count in each domain of global rate limits. A worker node borrows from those domains only that
+/// can apply to its workloads.
+struct RateLimitDomains {
+  /// Bytes of a budget's name: a few values of the largest size. The owner keeps the name for a whole window.
+  private static let budgetBytesMax = 4_096
+
+  private var namespaces: [[UInt8]: Set<String>] = [:]
+  private var rootNamespace = "istio-system"
+
+  init(_ objects: [StoredObject]) {
+    for stored in objects {
+      if let root = MeshConfiguration.of(stored.object)?.rootNamespace { rootNamespace = root }
+      guard case .envoyFilter(let filter) = stored.object.spec else { continue }
+      for domain in filter.patches.compactMap({ $0.effects[RateLimitPolicy.self]?.filter.domain }) {
+        namespaces[RateLimitMatch.budgetPrefix(ofDomain: domain), default: []].insert(stored.key.namespace)
+      }
+    }
+  }
+
+  func allow(_ ask: RateLimitAsk, under grant: WorkerGrant) -> Bool {
+    // Another length of the window would restart the count.
+    let hasItsWindow = RateLimit.Unit.allCases.contains {
+      $0.seconds == ask.seconds && ask.budget.suffix($0.rawValue.utf8.count).elementsEqual($0.rawValue.utf8)
+    }
+    return hasItsWindow && ask.budget.count <= Self.budgetBytesMax
+      && namespaces.contains { prefix, users in
+        ask.budget.starts(with: prefix)
+          && (users.contains(rootNamespace) || grant.entries.contains { users.contains($0.namespace.string) })
+      }
+  }
+}

@@ -1,0 +1,90 @@
+import Cluster
+import Primitives
+import Transport
+
+/// The table of who may make which remote call. A call that is not in it is refused to everybody.
+///
+/// Every node applies it, a worker node too, before a call's arguments are decoded.
+public enum CallRights {
+  struct Rule {
+    let callers: Set<PeerClass>
+    /// Completes "may not …".
+    let act: String
+    init(_ callers: Set<PeerClass>, _ act: String) { (self.callers, self.act) = (callers, act) }
+  }
+
+  /// Calls that hand out or take the cluster's keys wait until the log has admitted the caller.
+  private static let admittedControl: Set<PeerClass> = [.control]
+  private static let control: Set<PeerClass> = [.control, .joiningControl]
+  private static let members: Set<PeerClass> = [.control, .joiningControl, .worker]
+  /// `CommandRights` judges the command.
+  private static let anyPeer = Set(PeerClass.allCases)
+
+  static let table: [String: Rule] = [
+    "ConfigActor.submit(_:)": Rule(control, "change the configuration"),
+    "ConfigActor.propose(_:)": Rule(anyPeer, "propose a command"),
+    "ConfigActor.propose(_:for:)": Rule(anyPeer, "propose a command"),
+    "ConfigActor.decidedRevision()": Rule(members, "ask for the latest revision"),
+    "ConfigActor.decidedStoreRevision()": Rule(members, "ask for the latest revision"),
+    "ConfigActor.secretsKey()": Rule(admittedControl, "get the key of the Secrets"),
+    "CertificateAuthorityActor.issueNodeCertificate(request:)": Rule(members, "get a node's certificate"),
+    "CertificateAuthorityActor.issueWorkloadCertificate(request:row:)": Rule(members, "get a workload's certificate"),
+    "DiscoveryActor.registryDigest()": Rule(control, "compare registries"),
+    "ProxyActor.awaitServing(revision:)": Rule(control, "wait for another node's revision"),
+    "ProxyActor.awaitRouting(row:)": Rule(members, "wait until a workload is routed to"),
+    "ProxyActor.servedRevision()": Rule(control, "read another node's revision"),
+    "ProxyActor.unopenedPorts()": Rule(control, "read another node's ports"),
+    "ProxyActor.recordedCalls()": Rule(control, "read another node's recorded calls"),
+    "ProxyActor.dryRunCounts()": Rule(control, "read another node's dry-run counts"),
+    "ProxyActor.traffic(_:)": Rule(control, "read another node's traffic"),
+    "ProxyActor.pastRequests(_:)": Rule(control, "read another node's requests"),
+    "ProxyActor.tap(_:)": Rule(control, "tap another node's requests"),
+    "DiagnosisActor.part(_:)": Rule(control, "read another node's log and diagnosis"),
+    "DiagnosisActor.inspect(_:_:)": Rule(control, "inspect another node's routes and ports"),
+    "ModuleActor.part(_:_:)": Rule(control, "copy another node's modules"),
+    "RateLimitActor.lend(_:)": Rule(members, "borrow from a rate limit"),
+    "RateLimitActor.giveBack(_:)": Rule(control, "recall a loan of a rate limit"),
+    "RateLimitActor.note(_:)": Rule(control, "report on a rate limit as its owner"),
+    "ReachabilityActor.connectBack()": Rule(members, "ask for a probe of its mesh port"),
+    "JoinSecretActor.share()": Rule(admittedControl, "get the join secret"),
+    "JoinSecretActor.present(knowing:)": Rule(admittedControl, "get the join secret"),
+    "JoinSecretActor.prepare(_:)": Rule(control, "replace the join secret"),
+    "JoinSecretActor.keep(_:)": Rule(admittedControl, "replace the join secret"),
+    "JoinSecretActor.sealAnew()": Rule(control, "seal the Secrets anew"),
+  ]
+
+  /// Nil where the call is allowed.
+  static func denial(of call: String, by node: NodeName, _ peer: PeerClass) -> DeniedAct? {
+    guard let rule = table[call] else {
+      return DeniedAct(.node(node), mayNot: "call \(call)", needs: "a right that no node has")
+    }
+    return rule.callers.contains(peer) ? nil : peer.denial(of: rule.act, to: node)
+  }
+
+  /// Enforces the table for a node's actor system, and audits each refusal.
+  public static func gate(of cluster: ClusterRuntime) -> CallGate {
+    { target, peer in
+      let peerClass = cluster.peerClass(of: peer)
+      if let denied = denial(of: target.name, by: peer.node, peerClass) {
+        // A control node that asks a moment before its admission has done nothing wrong, and asks again.
+        guard peerClass != .joiningControl else { return .refused(MeshError(.unavailable, denied.description)) }
+        return .refused(cluster.refusal(denied))
+      }
+      return peerClass.speaksForTheLog ? .inSharedMailbox : peerClass == .worker ? .inOwnMailbox : .inStrangersMailbox
+    }
+  }
+}
+
+extension ClusterRuntime {
+  /// On a worker node, the error in place of another node's report: asking for it would only fill that node's audit log.
+  public nonisolated func refusalToAsk(_ node: NodeName) -> MeshError? {
+    guard node != local.name, isWorker else { return nil }
+    return MeshError(.unauthorized, "only control nodes read the reports of others; \(PeerClass.workersRemedy(local.name))")
+  }
+
+  /// Audits the refusal of another node's call, and returns the error for that node.
+  nonisolated func refusal(_ act: DeniedAct) -> MeshError {
+    denied(act)
+    return MeshError(.unauthorized, act.description)
+  }
+}

@@ -1,0 +1,86 @@
+import Cluster
+import Consensus
+import Networking
+import Primitives
+
+/// The table of who may put which command into the log. The leader applies it to the commands of all other nodes.
+struct CommandRights {
+  enum Verdict: Equatable {
+    /// Of a worker node's command, only the part that it may decide.
+    case propose(ControlCommand)
+    /// The command counts as done, and changes nothing.
+    case skip
+    /// A member that acts under a role which it has lost does nothing forbidden: it, or this node, has not heard the latest.
+    case notHolder(Role)
+    case denied
+  }
+
+  let caller: NodeName
+  let peerClass: PeerClass
+  let control: ControlState
+  /// `ClusterRuntime.mayAnnounceAuthority` of the caller.
+  let mayAnnounceAuthority: Bool
+
+  func judge(_ command: ControlCommand) -> Verdict {
+    let isControl = peerClass == .control
+    func allowed(if condition: Bool) -> Verdict { condition ? .propose(command) : .denied }
+    func held(_ role: Role) -> Verdict {
+      if peerClass.speaksForTheLog, control.roles[role].holder == caller { return .propose(command) }
+      return isControl ? .notHolder(role) : .denied
+    }
+    switch command {
+    case .configuration: return held(.configuration)
+    case .releaseRole(let role, _): return held(role)
+    case .removeTrustAnchor: return held(.certificateAuthority)
+    case .allocateAddresses: return held(.discovery)
+    case .addTrustAnchor(let node, let certificate):
+      guard node == caller, let key = Self.keyOfAuthority(certificate) else { return .denied }
+      // A worker node only renews the authority that its token brought in.
+      let isRenewal = control.trust.anchors.contains { $0.node == caller && Self.keyOfAuthority($0.certificate) == key }
+      return allowed(if: peerClass == .worker ? isRenewal : peerClass.speaksForTheLog && mayAnnounceAuthority)
+    // A control node vouches that the node proved the token to it, and that this is the authority it offered.
+    case .joinByToken(let join): return allowed(if: isControl && Self.keyOfAuthority(join.certificate) != nil)
+    case .admitNode(let node) where peerClass == .worker: return move(to: node)
+    // Or it vouches for a node of its cluster file, which has proved the join secret to it.
+    case .admitNode(let node): return allowed(if: isControl && control.posture(of: node.name) != .gone)
+    case .setPosture(caller, let posture) where peerClass == .worker: return take(posture)
+    // Operators issue these commands from any control node.
+    case .createToken, .revokeToken, .setPosture, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses,
+      .changeSettings, .changeRights:
+      return allowed(if: isControl)
+    case .noop: return allowed(if: peerClass.speaksForTheLog)
+    // Only the leader itself proposes these.
+    case .assignRole, .identify: return .denied
+    }
+  }
+
+  private func move(to wanted: AdmittedNode) -> Verdict {
+    guard wanted.name == caller, let known = control.nodes[caller], SocketAddress(endpoint: wanted.address, port: 1) != nil
+    else { return .denied }
+    return .propose(
+      .admitNode(AdmittedNode(name: caller, address: wanted.address, locality: known.locality, canIssue: known.canIssue)))
+  }
+
+  /// The log does not say who has drained a node, so only a control node ends a drain.
+  private func take(_ posture: NodePosture) -> Verdict {
+    switch (control.posture(of: caller), posture) {
+    case (_, .gone), (.draining, .active): .denied
+    // The next start of a node that has left makes it active.
+    case (.draining, .leaving): .skip
+    default: .propose(.setPosture(caller, posture))
+    }
+  }
+
+  /// A certificate that nobody could use would only fill the bundle.
+  private static func keyOfAuthority(_ der: [UInt8]) -> PublicKey? {
+    guard let certificate = try? Certificate(der: der), certificate.isAuthority else { return nil }
+    return try? certificate.publicKey
+  }
+
+  func denial(of command: ControlCommand) -> DeniedAct {
+    let audited = AuditedCommand(command)
+    let act = "propose " + [audited.action, audited.name].filter { !$0.isEmpty }.joined(separator: " ")
+    guard peerClass == .control else { return peerClass.denial(of: act, to: caller) }
+    return DeniedAct(.node(caller), mayNot: act, needs: "the leadership of the voters, or a valid subject")
+  }
+}

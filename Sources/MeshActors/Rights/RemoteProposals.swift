@@ -1,0 +1,80 @@
+import Cluster
+import Consensus
+import Networking
+import Primitives
+import Synchronization
+import Telemetry
+import Transport
+
+/// Both ends of a command's way from the node that proposes it to the leader.
+public final class RemoteProposals: Sendable {
+  /// Commands of one worker node that enter the log at once, and then each second. A correct one has a few in its life.
+  private static let workerBurst = 10
+  private static let workerRate = 1
+
+  private let cluster: ClusterRuntime
+  private let decided: RemoteDecision.Report
+  private let budgets = Mutex<[NodeName: AuditBudget]>([:])
+
+  init(cluster: ClusterRuntime, decided: @escaping RemoteDecision.Report) { (self.cluster, self.decided) = (cluster, decided) }
+
+  public static func forward(using system: SocketActorSystem) -> ClusterRuntime.Forward {
+    { command, leader, deadline in
+      try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
+        let actor = try ConfigActor.on(leader, using: system)
+        if let person = RemoteDecision.asker?() {
+          do { return try await actor.propose(command.encoded(), for: person).outcome } catch let error as MeshError
+            where error.code == .unknownTarget
+          {
+            // The leader is of an earlier version, and takes no person.
+          }
+        }
+        return try await actor.propose(command.encoded()).outcome
+      }
+    }
+  }
+
+  /// On the leader: judges the command, commits it, and audits either.
+  func take(_ bytes: [UInt8], for person: String) async throws -> Outcome {
+    guard let command = try? ControlCommand(decoding: bytes) else {
+      throw MeshError(.badArguments, "the command cannot be read; the nodes may run different versions")
+    }
+    guard let peer = RemoteCall.peer else { return try await cluster.proposeHere(command) }
+    let control = cluster.view.control
+    let rights = CommandRights(
+      caller: peer.node, peerClass: PeerClass(of: peer, in: control, on: cluster.local.name), control: control,
+      mayAnnounceAuthority: cluster.mayAnnounceAuthority(peer.node))
+    switch rights.judge(command) {
+    case .denied: throw cluster.refusal(rights.denial(of: command))
+    case .skip: return .unchanged(revision: control.revision)
+    case .notHolder(let role):
+      let holder = control.roles[role].holder
+      throw MeshError(
+        .staleEpoch, holder.map { "\($0) holds the role \(role), not \(peer.node)" } ?? "nobody holds the role \(role)")
+    case .propose(let allowed):
+      let outcome =
+        rights.peerClass == .worker
+        ? try await commit(allowed, ofWorker: peer.node, judgedOn: control) : try await cluster.proposeHere(allowed)
+      let audited = AuditedCommand(allowed)
+      if case .applied = outcome, !audited.isRoutine {
+        decided(RemoteDecision(subject: .command(audited), node: peer.node, person: person))
+      }
+      return outcome
+    }
+  }
+
+  /// No drain or removal of the node may come between the verdict and the command, which would undo it.
+  private func commit(_ command: ControlCommand, ofWorker node: NodeName, judgedOn control: ControlState) async throws
+    -> Outcome
+  {
+    let isAdmitted = budgets.withLock { budgets in
+      if budgets.count > control.rights.workers.count { budgets = budgets.filter { control.rights.isWorker($0.key) } }
+      return budgets[node, default: AuditBudget(burst: Self.workerBurst)]
+        .admits(at: EventLoop.monotonicNow(), perSecond: Self.workerRate)
+    }
+    guard isAdmitted else { throw MeshError(.unavailable, "the worker node \(node) has proposed too many commands; try again") }
+    return try await cluster.proposeHere(command) { now in
+      now.rights.isWorker(node) && now.posture(of: node) == control.posture(of: node)
+    }
+  }
+}
