@@ -15,6 +15,8 @@ extension ClusterCore {
     }
     switch frame.kind {
     case .raft: raft.receive(frame.body, from: node)
+    case .membership where !membership.admits(bytes: frame.body.count, from: node): break
+    case .registry where !membership.admits(bytes: frame.body.count, from: node): break
     case .membership: membership.receive(frame.body, from: node)
     case .registry: registry.receive(frame.body, from: node)
     case .lease: roles.receive(frame.body, from: node)

@@ -55,7 +55,8 @@ struct CommandRights {
   }
 
   private func move(to wanted: AdmittedNode) -> Verdict {
-    guard wanted.name == caller, let known = control.nodes[caller], SocketAddress(endpoint: wanted.address, port: 1) != nil
+    guard wanted.name == caller, let known = control.nodes[caller], let address = IPAddress(wanted.address),
+      !control.nodes.values.contains(where: { $0.name != caller && IPAddress($0.address) == address })
     else { return .denied }
     return .propose(
       .admitNode(AdmittedNode(name: caller, address: wanted.address, locality: known.locality, canIssue: known.canIssue)))
