@@ -112,11 +112,45 @@ class Origin(Handler):
         self.answer(200 if asked == [["refresh_token"], ["a+b&c"], ["r"], ["repository:hosted:pull"]] else 401, b'{"access_token": "t"}')
 
 
+def process_in_duplex(first, requests, context):
+    """Reads a request to its end before it answers, and tells its length in a header. Responses pass piece by piece."""
+    def piece(step, body, ends):
+        response = messages.ProcessingResponse()
+        streamed = getattr(response, step).response.body_mutation.streamed_response
+        streamed.body, streamed.end_of_stream = body, ends
+        streamed.SetInParent()
+        return response
+
+    body, ends = b"", first.request_headers.end_of_stream
+    while not ends:
+        part = next(requests).request_body
+        body, ends = body + part.body, part.end_of_stream
+    if body == b"fail":
+        context.abort(grpc.StatusCode.INTERNAL, "as asked")
+    if body == b"leave":
+        return
+    response = messages.ProcessingResponse()
+    response.request_headers.response.header_mutation.set_headers.add(header={"key": "x-processed", "raw_value": b"%d" % len(body)})
+    yield response
+    for start in range(0, len(body), 60_000):
+        yield piece("request_body", body[start:start + 60_000].upper(), start + 60_000 >= len(body))
+    for request in requests:
+        step, response = request.WhichOneof("request"), messages.ProcessingResponse()
+        getattr(response, step).SetInParent()
+        part = request.response_body
+        yield piece(step, part.body + b"!" * part.end_of_stream, part.end_of_stream) if step == "response_body" else response
+
+
 def process(requests, context):
     """Marks headers and upper-cases bodies; `x-processor` asks for something else."""
+    echoes = False
     for request in requests:
         step, response = request.WhichOneof("request"), messages.ProcessingResponse()
         wish = {field.key: field.raw_value for field in request.request_headers.headers.headers}.get("x-processor")
+        echoes = echoes or wish == b"duplex-echo"
+        if wish == b"duplex":
+            yield from process_in_duplex(request, requests, context)
+            return
         if wish == b"fail":
             context.abort(grpc.StatusCode.INTERNAL, "as asked")
         if wish == b"leave":
@@ -127,6 +161,9 @@ def process(requests, context):
         if step.endswith("body"):
             body = getattr(request, step)
             answer.body_mutation.body = body.body.upper() + b"!" * body.end_of_stream
+            if echoes:
+                answer.body_mutation.streamed_response.body = body.body
+                answer.body_mutation.streamed_response.end_of_stream = body.end_of_stream
         else:
             for name in ["x-processed", "x-envoy-forbidden"]:
                 answer.header_mutation.set_headers.add(header={"key": name, "raw_value": step.encode()})

@@ -56,11 +56,11 @@ def processor(site, on, **settings):
     return envoy_filter(on, "ext_proc.v3.ExternalProcessor", grpc_service=service, **{"message_timeout": "20s", **settings})
 
 
-def grpc_echo(site):
+def grpc_echo(site, *metadata):
     """Returns the trailers."""
     with grpc.insecure_channel(f"{site.front}:{HTTP_PORT}", options=[("grpc.enable_http_proxy", 0)]) as channel:
         sent = [b"A", b"B" * 300_000]
-        call = channel.stream_stream("/test.Echo/Say")(iter(sent), timeout=30)
+        call = channel.stream_stream("/test.Echo/Say")(iter(sent), timeout=30, metadata=metadata)
         same(list(call), sent)
         return dict(call.trailing_metadata())
 
@@ -376,6 +376,20 @@ def test_an_external_processor_changes_messages(site):
                 same(site.ask(path, b"a", x_processor=wish)[:2], expected)
     with site.applied(processor(site, GATEWAY, processing_mode={"response_trailer_mode": "SEND"})):
         same(grpc_echo(site)["x-processed"], "response_trailers")
+
+
+def test_an_external_processor_has_bodies_in_full_duplex(site):
+    modes = {f"{side}_{part}_mode": mode for side in ["request", "response"]
+             for part, mode in [("body", "FULL_DUPLEX_STREAMED"), ("trailer", "SEND")]}
+    for on, path in PLACES:
+        with site.applied(processor(site, on, processing_mode=modes, failure_mode_allow=True)):
+            for length in [1, 3_000_000]:
+                answer = site.ask(path, b"a" * length, x_processor="duplex")
+                same((answer.seen["x-processed"], answer.body), (str(length), b"A" * length + b"!"))
+            same(site.ask(path, x_processor="duplex").seen["x-processed"], "0")
+            same([site.ask(path, body, x_processor="duplex").status for body in [b"fail", b"leave"]], [500, 500])
+            if on == GATEWAY:
+                same(grpc_echo(site, ("x-processor", "duplex-echo"))["x-processed"], "response_trailers")
 
 
 def test_a_silent_processor_times_out(site):

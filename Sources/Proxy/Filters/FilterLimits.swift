@@ -57,6 +57,8 @@ enum FilterLimits {
   /// For calls that name no time limit.
   static let callTime: Duration = .seconds(300)
   static let streamTime: Duration = .seconds(365 * 86_400)
+  /// A full-duplex body waits this long before it looks again whether its processor has caught up.
+  static let backlogPause: Duration = .milliseconds(2)
   /// How long a replaced plug-in may finish its work, and an external processor its stream (Envoy, `deferred_close_timeout`).
   static let closeWait: Duration = .seconds(5)
 

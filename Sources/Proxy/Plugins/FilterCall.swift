@@ -104,6 +104,9 @@ final class FilterCall: ClusterCallObserver {
 
   var hasEnded: Bool { call == nil }
 
+  /// Bytes that the service has not taken yet.
+  var backlog: Int { unsent.count + (call?.pendingOutput ?? 0) }
+
   /// False when the stream is closed, or the service does not take its messages.
   func send(_ message: [UInt8]) -> Bool {
     guard let call, !isHalfClosed, instance.callBytes + message.count <= FilterLimits.callBytes else { return false }

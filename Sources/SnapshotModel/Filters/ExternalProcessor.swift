@@ -6,6 +6,7 @@ public struct ExternalProcessor: Sendable, Hashable {
     case streamed = "STREAMED"
     case buffered = "BUFFERED"
     case bufferedPartial = "BUFFERED_PARTIAL"
+    case fullDuplex = "FULL_DUPLEX_STREAMED"
   }
 
   /// The parts of a request or response that are sent to the service.

@@ -47,6 +47,8 @@ struct ProcessingResponse {
   private(set) var headers = HeaderMutation()
   /// nil: unchanged.
   private(set) var body: [UInt8]?
+  /// The next part of a full-duplex body.
+  private(set) var streamed: MessageParts?
   /// `CONTINUE_AND_REPLACE`: the service wants no more of this message.
   private(set) var isFinal = false
   private(set) var immediate: Admission.Refusal?
@@ -67,6 +69,9 @@ struct ProcessingResponse {
     isFinal = inner.unsigned(Field.Common.status) != 0
     let mutation = try inner.message(Field.Common.body)
     body = mutation.flatMap { $0.unsigned(Field.BodyMutation.clear) != 0 ? [] : $0.bytes(Field.BodyMutation.body) }
+    streamed = try mutation?.message(Field.BodyMutation.streamed).map {
+      MessageParts(body: $0.bytes(Field.Body.bytes) ?? [], hasEnd: $0.unsigned(Field.Body.endOfStream) != 0)
+    }
   }
 
   private static func refusal(_ fields: MessageFields) throws -> Admission.Refusal {
@@ -80,7 +85,8 @@ struct ProcessingResponse {
 
   /// Applies `mode_override`, whose fields are numbered like the steps.
   func overrideModes(of processor: inout ExternalProcessor) {
-    guard let modes else { return }
+    // As in Envoy, full duplex is settled before a stream begins.
+    guard let modes, processor.request.body != .fullDuplex, processor.response.body != .fullDuplex else { return }
     let (unchanged, send): (UInt64, UInt64) = (0, 1)
     let bodyModes = ExternalProcessor.BodyMode.allCases
     for step in ProcessingStep.allCases {
@@ -89,7 +95,7 @@ struct ProcessingResponse {
         if value != unchanged { processor[step.direction].sendsHeaders = value == send }
       } else if step.isTrailers {
         if value != unchanged { processor[step.direction].sendsTrailers = value == send }
-      } else if value < bodyModes.count {
+      } else if value < bodyModes.count, bodyModes[Int(value)] != .fullDuplex {
         processor[step.direction].body = bodyModes[Int(value)]
       }
     }
@@ -149,7 +155,7 @@ private enum Field {
   enum Body { static let (bytes, endOfStream) = (1, 2) }
   enum Response { static let (immediate, modeOverride, timeout) = (7, 9, 10) }
   enum Common { static let (status, headers, body) = (1, 2, 3) }
-  enum BodyMutation { static let (body, clear) = (1, 2) }
+  enum BodyMutation { static let (body, clear, streamed) = (1, 2, 3) }
   enum Mutation { static let (set, remove) = (1, 2) }
   enum Option { static let (header, append, action) = (1, 2, 3) }
   enum Immediate { static let (status, headers, body, grpcStatus, details) = (1, 2, 3, 4, 5) }

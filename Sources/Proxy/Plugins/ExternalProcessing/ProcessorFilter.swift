@@ -2,7 +2,8 @@ import Networking
 import SnapshotModel
 import Traffic
 
-/// Shows one request and its response to an external processor, on one gRPC stream. Each direction has one message under way.
+/// Shows one request and its response to an external processor, on one gRPC stream. Each direction has one message under way,
+/// except in full duplex: there the service gets a body as it comes, and sends another at its own pace.
 final class ProcessorFilter: StreamFilter {
   private static let method = "/envoy.service.ext_proc.v3.ExternalProcessor/Process"
 
@@ -19,6 +20,14 @@ final class ProcessorFilter: StreamFilter {
   /// Directions whose trailers wait for the answer about their body.
   private var heldTrailers: Set<FilterDirection> = []
   private var resized: Set<FilterDirection> = []
+  /// The full-duplex bodies that the service has got a part of, and has not ended.
+  private var duplex: [FilterDirection: DuplexBody] = [:]
+
+  private struct DuplexBody {
+    /// Bytes that the service may still send. Nothing slows it down, so it gets a limit on how much it adds.
+    var credit = FilterLimits.bodyBytes
+    var hasEnded = false
+  }
 
   init(_ processor: ExternalProcessor, _ failStrategy: ExtensionFilter.FailStrategy, _ instance: FilterInstance) {
     self.processor = processor
@@ -33,7 +42,9 @@ final class ProcessorFilter: StreamFilter {
   override func onHeaders(_ direction: FilterDirection, ends: Bool) {
     guard processor[direction].sendsHeaders else { return continueAfterHeaders(direction) }
     let step: ProcessingStep = direction == .request ? .requestHeaders : .responseHeaders
-    send(step.request(chain?[direction].headers, ends: ends), step)
+    let streams = processor[direction].body == .fullDuplex && !ends
+    send(step.request(chain?[direction].headers, ends: ends), step, isTimed: !streams)
+    if streams { askForMore(direction) }
   }
 
   override func onBody(_ direction: FilterDirection, ends: Bool) {
@@ -46,10 +57,12 @@ final class ProcessorFilter: StreamFilter {
     case .buffered where !ends: buffer(direction)
     case .bufferedPartial where !ends && self[direction].held.body.count < FilterLimits.partialBodyBytes: buffer(direction)
     case .streamed, .buffered, .bufferedPartial: sendBody(direction, ends: ends)
+    case .fullDuplex: stream(direction, isTrailers: false)
     }
   }
 
   override func onTrailers(_ direction: FilterDirection) {
+    if processor[direction].body == .fullDuplex { return stream(direction, isTrailers: true) }
     guard buffersBody(direction) else { return sendTrailers(direction) }
     heldTrailers.insert(direction)
     sendBody(direction, ends: false)
@@ -82,15 +95,68 @@ final class ProcessorFilter: StreamFilter {
     send(step.request(chain?[direction].trailers), step)
   }
 
+  // MARK: Full duplex
+
+  /// Hands the service all that has arrived but the head. The end passes on when the service sends it.
+  private func stream(_ direction: FilterDirection, isTrailers: Bool) {
+    let (body, ends) = (exchange(&self[direction].held.body, with: []), exchange(&self[direction].held.hasEnd, with: false))
+    duplex[direction, default: DuplexBody()].credit += body.count
+    duplex[direction]?.hasEnded = ends
+    if isTrailers {
+      let step: ProcessingStep = direction == .request ? .requestTrailers : .responseTrailers
+      send(step.request(chain?[direction].trailers), step, isTimed: false)
+    } else {
+      let step: ProcessingStep = direction == .request ? .requestBody : .responseBody
+      send(step.request(body: body, ends: ends), step, isTimed: false)
+    }
+    askForMore(direction)
+  }
+
+  private func askForMore(_ direction: FilterDirection) {
+    guard !isBypassed else { return }
+    guard call?.backlog ?? 0 < ProxyLimits.outputHighWater else {
+      instance.worker.loop.schedule(after: FilterLimits.backlogPause) { [self] in askForMore(direction) }
+      return
+    }
+    if awaitsHeaders(direction) { buffer(direction) } else { resume(direction) }
+  }
+
+  private func awaitsHeaders(_ direction: FilterDirection) -> Bool {
+    awaited[direction == .request ? .requestHeaders : .responseHeaders] != nil
+  }
+
+  private func follow(_ response: ProcessingResponse, inDuplex step: ProcessingStep) {
+    let direction = step.direction
+    let parts = step.isTrailers ? MessageParts(hasEnd: true) : response.streamed
+    let fitsTrailers = !step.isTrailers || awaited[step] != nil
+    guard let parts, var body = duplex[direction], fitsTrailers, !awaitsHeaders(direction), body.hasEnded || !parts.hasEnd
+    else {
+      return fail("the answer does not fit a full-duplex body")
+    }
+    body.credit -= parts.body.count
+    guard body.credit >= 0 else { return fail("the service adds more than \(FilterLimits.bodyBytes >> 20) MiB to a body") }
+    if step.isTrailers, let map = chain?[direction].trailers, !response.headers.apply(to: map, by: processor) {
+      return fail("the answer has an invalid header")
+    }
+    duplex[direction] = parts.hasEnd ? nil : body
+    if step.isTrailers, let timer = awaited.removeValue(forKey: step) { instance.worker.loop.cancel(timer) }
+    self[direction].held.append(parts)
+    resume(direction)
+  }
+
   // MARK: The stream
 
-  private func send(_ message: [UInt8], _ step: ProcessingStep) {
+  private func send(_ message: [UInt8], _ step: ProcessingStep, isTimed: Bool = true) {
     if call == nil { call = FilterCall(processor.cluster, grpc: Self.method, of: instance, in: nil) { [self] in handle($0) } }
     guard let call else { return fail("the cluster \(processor.cluster) does not exist or has too many calls") }
     // The end of a stream is told in a moment, and says whether it is a failure.
     guard call.send(message) || call.hasEnded else { return fail("the service does not take its messages") }
     extended.remove(step)
-    expect(step, within: processor.messageTimeout)
+    if isTimed {
+      expect(step, within: processor.messageTimeout)
+    } else if step.isHeaders || step.isTrailers {
+      awaited[step] = TimerToken.none
+    }
   }
 
   private func expect(_ step: ProcessingStep, within limit: Duration) {
@@ -114,6 +180,7 @@ final class ProcessorFilter: StreamFilter {
 
   /// The service wants to see no more.
   private func withdraw() {
+    guard duplex.isEmpty else { return fail("the stream has ended within a full-duplex body") }
     for direction in [FilterDirection.request, .response] { skipRest(of: direction) }
     let directions = awaited.keys.map(\.direction)
     endStream()
@@ -132,6 +199,8 @@ final class ProcessorFilter: StreamFilter {
     } else if let refusal = response.immediate {
       fail(.close, with: refusal)
       endStream()
+    } else if let step = response.step, !step.isHeaders, duplex[step.direction] != nil {
+      follow(response, inDuplex: step)
     } else if let step = response.step, let timer = awaited.removeValue(forKey: step) {
       instance.worker.loop.cancel(timer)
       apply(response, step)
@@ -145,6 +214,7 @@ final class ProcessorFilter: StreamFilter {
     let map = step.isTrailers ? chain?[direction].trailers : self[direction].held.hasHead ? chain?[direction].headers : nil
     if let map, !response.headers.apply(to: map, by: processor) { return fail("the answer has an invalid header") }
     if step.isHeaders, processor.allowsModeOverride { response.overrideModes(of: &processor) }
+    if response.isFinal, duplex[direction] != nil { return fail("the answer does not fit a full-duplex body") }
     if response.isFinal { skipRest(of: direction) }
     if let body = response.body, response.isFinal || !step.isHeaders {
       self[direction].held.body = body
@@ -158,7 +228,8 @@ final class ProcessorFilter: StreamFilter {
   private func fail(_ reason: String, status: UInt64 = 500) {
     guard !isBypassed else { return }
     instance.report(failure: reason)
-    fail(failStrategy, with: Admission.Refusal(status: status, details: "ext_proc_error"))
+    // A body that the service has taken cannot pass without it.
+    fail(duplex.isEmpty ? failStrategy : .close, with: Admission.Refusal(status: status, details: "ext_proc_error"))
     call.take()?.cancel()
     endStream()
   }
