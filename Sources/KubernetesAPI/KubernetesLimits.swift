@@ -7,7 +7,7 @@ public enum KubernetesLimits {
   public static let bodyBytesMax = 3 << 20
   /// Bytes that a watcher may leave unread before it is closed: more than the initial events of the largest configuration.
   public static let watchBacklogBytesMax = 64 << 20
-  /// Client certificates cannot be revoked one by one, so they end.
+  /// A lost kubeconfig that nobody revokes ends then.
   public static let credentialLifetimeMax = Duration.seconds(366 * 24 * 3600)
   /// Bytes of a user's or a field manager's name (Kubernetes' bound for the latter).
   static let nameBytesMax = 128
@@ -36,6 +36,11 @@ public enum KubernetesLimits {
   static let cellBytesMax = 1_024
   /// Watches of one node; the rest of its 1,024 connections stays free for requests.
   static let watchesMax = 900
+  /// Of those, for one kubeconfig of a team: several controllers' worth.
+  static let teamWatchesMax = 100
+  /// How often a node with such watches asks the leader, and how long it waits: a revocation holds after both at the latest.
+  static let confirmationInterval = Duration.milliseconds(400)
+  static let confirmationTimeout = Duration.milliseconds(1_500)
   /// A watch without `timeoutSeconds` ends then (Kubernetes: after 30 to 60 minutes).
   static let watchSecondsMax: Int64 = 1_800
   /// Short enough for a quiet watcher's version to stay within the history of a busy cluster.
@@ -54,6 +59,7 @@ public enum KubernetesLimits {
   static let writeAttemptsMax = 32
   /// Events in the cluster, and their age; a new Event deletes those beyond either.
   static let eventsMax = 2_000
+  static let teamEventsMax = 200
   static let eventSecondsMax: Int64 = 3_600
   /// Warning headers of one response, and characters of each: clients limit the size of a head.
   static let warningsMax = 20

@@ -51,30 +51,41 @@ public struct KubernetesServer: Sendable {
 
   private let node: Node
   private let store: ObjectStore
+  private let unrecordedUsers: UnrecordedUsers
 
-  public init(node: Node) {
+  public init(node: Node, unrecordedUsers: UnrecordedUsers) {
     self.node = node
+    self.unrecordedUsers = unrecordedUsers
     store = ObjectStore(node: node)
   }
 
   /// - Parameter client: a certificate that was verified against the nodes' authorities.
   public func answer(_ http: HTTPRequest, client: Certificate?, on channel: any ResponseChannel) async {
     do {
-      guard let client, let user = client.clientURN.flatMap(APIUser.init(urn:)) else {
+      guard let client, let credential = client.clientURN.flatMap(APICredential.init(urn:)) else {
         throw StatusError(.unauthorized, "a user's valid client certificate is required; get one with: mesh-node kubeconfig")
       }
       guard !http.headers.contains(where: { $0.name.hasPrefix("impersonate-") }) else {
         throw StatusError(.forbidden, "impersonation is not supported; use a kubeconfig from: mesh-node kubeconfig --role ROLE")
       }
+      // It may have been made at another node a moment ago.
+      if case .recorded(let id) = credential, node.cluster.view.control.rights.kubeconfig(id) == nil {
+        try await node.catchUp()
+      }
+      let known = try self.user(of: credential)
       if let response = Self.constant(at: http) { return channel.respond(response) }
-      let warnings = try await catchUp(for: http)
+      let warnings = try await catchUp(for: http, needsQuorum: known.needsQuorum(node.cluster.view.control.rights))
+      var user = try self.user(of: credential)
+      let control = node.cluster.view.control
+      if user.isTeam || user.role == .canary && control.rights.isHardened { user.meshNamespaces = control.meshNamespaces }
       let catalog = await store.catalog()
       guard let request = try ResourceRequest(http, in: catalog) else {
         return channel.respond(try Self.document(at: http, catalog))
       }
-      try user.authorize(request.verb, on: request.resource)
+      try user.authorize(request.verb, on: request.resource, request.objectName, denied: node.cluster.denied)
       if request.verb == .watch {
-        return try await store.start(Watcher(request, channel: channel, secondsMax: client.notAfter - node.clock.seconds))
+        let secondsMax = client.notAfter - node.clock.seconds
+        return try await store.start(Watcher(request, of: user, credential, channel: channel, secondsMax: secondsMax))
       }
       channel.respond(try await response(to: request, user, catalog).warning(warnings))
     } catch {
@@ -83,8 +94,29 @@ public struct KubernetesServer: Sendable {
     }
   }
 
+  private func user(of credential: APICredential) throws -> APIUser {
+    let (rights, name) = (node.cluster.view.control.rights, node.cluster.local.name)
+    guard !rights.isWorker(name) else {
+      throw StatusError(.unavailable, "\(name) is a worker node, which serves no Kubernetes API; use a control node")
+    }
+    do {
+      let user = try credential.user(in: rights)
+      if case .unrecorded = credential { unrecordedUsers.note(user.name) }
+      return user
+    } catch {
+      node.cluster.denied(error)
+      throw StatusError(.unauthorized, error.description)
+    }
+  }
+
   /// Requests are linearizable, unless they name a version that this node has. Without a quorum, reads go on with a warning.
-  private func catchUp(for http: HTTPRequest) async throws -> [String] {
+  ///
+  /// - Parameter needsQuorum: neither exception holds.
+  private func catchUp(for http: HTTPRequest, needsQuorum: Bool) async throws -> [String] {
+    if needsQuorum {
+      do { try await node.catchUp() } catch { throw StatusError.unconfirmed(at: node.cluster.local.name) }
+      return []
+    }
     let isRead = http.method == "GET" || http.path.hasSuffix("reviews") && http.path.contains(".k8s.io/v1/selfsubject")
     let version = isRead ? try ResourceRequest.Query(http.query)["resourceVersion"].map(ResourceVersion.init(parsing:)) : nil
     let known = node.cluster.view.control.storeRevision
@@ -130,7 +162,7 @@ public struct KubernetesServer: Sendable {
     let (resource, representation) = (request.resource, try Representation(request))
     func response(_ object: APIObject, status: Int = 200) -> HTTPResponse {
       // The response to a write would otherwise be a way to read a Secret.
-      let mayRead = user.denial(of: .get, on: resource) == nil
+      let mayRead = user.denial(of: .get, on: resource, request.objectName) == nil
       let shown = mayRead ? object : APIObject(object.json.removing("data"), version: object.version, written: object.written)
       return HTTPResponse(json: representation.single(shown, at: node.clock.seconds), status: status)
     }

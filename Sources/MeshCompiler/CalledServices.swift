@@ -50,8 +50,9 @@ extension ClusterPool {
   /// For the mesh's own calls it does not matter what a service is exported to, nor what a Sidecar shows.
   private mutating func cluster(of service: CalledService, client: ClientScope, _ domain: String) -> ClusterIndex? {
     // Istio's own default address of Zipkin leaves out the domain: `zipkin.istio-system:9411`.
-    let host = catalog.byHost[service.host] == nil ? "\(service.host).svc.\(domain)" : service.host
-    let candidates = (catalog.byHost[host] ?? []).filter { index in
+    let shared = [service.host, "\(service.host).svc.\(domain)"].first { !catalog.services(named: $0).isEmpty }
+    let host = shared ?? service.host
+    let candidates = catalog.services(named: host, for: shared == nil ? client.namespace : nil).filter { index in
       service.namespace.map { $0 == catalog.entries[index].service.namespace } ?? true
     }
     let own = candidates.count == 1 ? candidates[0] : catalog.index(ofHost: host, seenFrom: client.namespace)

@@ -80,7 +80,7 @@ struct ClusterPool {
   }
 
   init(workloads: WorkloadStore, settings: MeshSettings) {
-    catalog = ServiceCatalog()
+    catalog = ServiceCatalog(teams: settings.teams)
     destinationRules = DestinationRuleIndex(settings: settings)
     self.workloads = workloads
     compiler = ClusterCompiler(settings: settings)
@@ -145,7 +145,10 @@ struct ClusterPool {
   private func endpointAddresses(of entry: ServiceCatalog.Entry) -> EndpointAddresses {
     var found = EndpointAddresses()
     for name in entry.resolvedNames { found.names[name] = names[name] }
-    for address in entry.memberAddresses { found.members[address] = workloads.entries(at: address) }
+    for address in entry.memberAddresses {
+      let (all, namespace) = (workloads.entries(at: address), entry.service.namespace)
+      found.members[address] = catalog.teams.contains(namespace) ? all.filter { $0.record.namespace == namespace } : all
+    }
     guard case .entry = entry.source else { return found }
     for name in entry.resolvedNames {
       guard let named = catalog.byHost[name]?.lazy.map({ catalog.entries[$0] }).first(where: \.selectsWorkloads) else {

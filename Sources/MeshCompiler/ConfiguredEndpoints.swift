@@ -34,6 +34,7 @@ struct ConfiguredEndpoints {
     let endpoints: [ConfiguredEndpoint]
   }
 
+  var teams: Set<String> = []
   private var sources: [ObjectKey: Source] = [:]
   private var members: [Group: Set<ObjectKey>] = [:]
 
@@ -98,6 +99,8 @@ struct ConfiguredEndpoints {
   func adding(to entry: ServiceCatalog.Entry) -> ServiceCatalog.Entry {
     if sources.isEmpty { return entry }
     let service = entry.service
+    // A team chooses no address for the callers of other namespaces.
+    if teams.contains(service.namespace), !entry.exportTo.isSubset(of: [service.namespace]) { return entry }
     let selector = entry.selector
     let candidates = Self.groups(selector, in: service.namespace).map { members[$0] ?? [] }.min { $0.count < $1.count }
     var found = oldestFirst(candidates).filter { Labels.match(selector, $0.labels) }.flatMap(\.endpoints)

@@ -20,13 +20,14 @@ enum DefaultGatewayService {
   }
 
   /// nil while no default gateway runs, or no Gateway opens one of the two ports.
-  static func entry(_ objects: inout ConfigStore, _ workloads: WorkloadStore, domain: String) -> ServiceCatalog.Entry? {
+  static func entry(_ objects: inout ConfigStore, _ workloads: WorkloadStore, _ settings: MeshSettings) -> ServiceCatalog.Entry?
+  {
     let records = workloads.indices(in: name.namespace, selector: gateway.labels).lazy.map { workloads.entries[$0].record }
     guard let record = records.first(where: isBackend) else { return nil }
     let scope = GatewayScope(objects[GatewayScope.key]?.stored.object)
     var opened: Set<UInt16> = []
     for stored in objects.oldestFirst(.gateway).map(\.stored) {
-      guard case .gateway(let spec) = stored.object.spec,
+      guard case .gateway(let spec) = stored.object.spec, settings.mayConfigure(record, from: stored.key.namespace),
         scope.selects(spec, stored.key, namespace: record.namespace, labels: record.labels)
       else { continue }
       opened.formUnion(spec.servers.filter { $0.bind == nil || NodePorts.isEveryAddress($0.bind) }.map(\.port))
@@ -37,7 +38,8 @@ enum DefaultGatewayService {
     let ports = usual.filter { opened.contains($0.number) }
     if ports.isEmpty { return nil }
     var service = Service(
-      host: "\(name.name).\(name.namespace).svc.\(domain)", name: name.name, namespace: name.namespace, origin: .registration,
+      host: "\(name.name).\(name.namespace).svc.\(settings.domain)", name: name.name, namespace: name.namespace,
+      origin: .registration,
       ports: ports)
     service.allocatesAddress = true
     return ServiceCatalog.Entry(

@@ -75,10 +75,11 @@ struct DestinationRuleIndex: Sendable {
     var findings: [Finding] = []
     for (held, rule) in ordered {
       let key = held.stored.key
+      let isPrivate = rule.workloadSelector != nil || settings.teams.contains(key.namespace) && rule.namesCredentials
       let draft = Draft(
         name: "\(key.namespace)/\(key.name)", host: host,
         exportTo: Visibility.resolve(
-          rule.workloadSelector == nil ? rule.exportTo : ["."], own: key.namespace,
+          isPrivate ? ["."] : rule.exportTo, own: key.namespace,
           byDefault: settings.exportTo.destinationRules),
         workloadSelector: rule.workloadSelector, trafficPolicy: rule.trafficPolicy, subsets: rule.subsets)
       findings += Self.add(draft, key, to: &drafts)

@@ -44,7 +44,7 @@ struct GatewayCompiler {
     var listeners: [GatewayPlace: Listener] = [:]
     let scope = GatewayScope(among: objects)
     for stored in objects {
-      guard case .gateway(let gateway) = stored.object.spec,
+      guard case .gateway(let gateway) = stored.object.spec, settings.mayConfigure(workload, from: stored.key.namespace),
         scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels)
       else { continue }
       for (index, server) in gateway.servers.enumerated() { add(server, index, of: stored.key, to: &listeners, &findings) }
@@ -244,13 +244,18 @@ struct GatewayCompiler {
   }
 
   private func isBound(_ entry: VirtualServiceIndex.Entry, to server: ServerHosts) -> Bool {
-    entry.gateways.contains(server.gateway)
+    entry.gateways.contains(server.gateway) && (entry.leadsOnlyHome || !isGuest(entry, at: server))
       && (Visibility.allows(entry.exportTo, workload.namespace) || Visibility.allows(entry.exportTo, server.namespace))
+  }
+
+  /// Whether the rules are a team's, and the server or its gateway another's.
+  private func isGuest(_ entry: VirtualServiceIndex.Entry, at server: ServerHosts) -> Bool {
+    entry.isOfTeam && (server.namespace != entry.key.namespace || workload.namespace != entry.key.namespace)
   }
 
   private func hosts(of entry: VirtualServiceIndex.Entry, _ server: ServerHosts) -> [String] {
     server.hosts.flatMap { host -> [String] in
-      guard host.admits(entry.key.namespace) else { return [] }
+      guard host.admits(entry.key.namespace, byName: isGuest(entry, at: server)) else { return [] }
       return entry.hosts.compactMap { HostName.narrower($0, host.host) }
     }
   }
@@ -289,7 +294,9 @@ struct ServerHost {
     namespace = parts.count == 2 && parts[0] != "*" ? (parts[0] == "." ? own : parts[0]) : nil
   }
 
-  func admits(_ ruleNamespace: String) -> Bool { namespace == nil || namespace == ruleNamespace }
+  func admits(_ ruleNamespace: String, byName: Bool = false) -> Bool {
+    namespace == nil && !byName || namespace == ruleNamespace
+  }
 }
 
 extension RouteMatch {

@@ -22,12 +22,16 @@ struct GatewayPorts {
   }
 
   private let hosts: [String]
+  private let teams: Set<String>
   private var claims: [(place: GatewayPlace, claim: Claim)] = []
   private(set) var listeners: [GatewayListener] = []
   private(set) var displaced: [DisplacedPort] = []
   private(set) var findings: [Finding] = []
 
-  init(_ settings: MeshSettings) { hosts = [settings.localAddress, settings.secondAddress].compactMap(\.self) }
+  init(_ settings: MeshSettings) {
+    hosts = [settings.localAddress, settings.secondAddress].compactMap(\.self)
+    teams = settings.teams
+  }
 
   /// - Parameter created: when a Gateway was made.
   mutating func add(_ found: [GatewayListener], of workload: WorkloadRecord, created: (ObjectKey) -> UInt64?) {
@@ -36,6 +40,14 @@ struct GatewayPorts {
     let own = GatewayLabels.addresses(workload.labels)
     var byPlace: [GatewayPlace: Claim] = [:]
     for var listener in found {
+      if let key = listener.keys.first(where: { teams.contains($0.namespace) }), !listener.isGiven(to: workload, at: own) {
+        findings.append(
+          Finding(
+            severity: .error, code: Finding.Code.beyondTeam, object: key.description, path: .spec,
+            reason: "\(listener.place.name) is not opened: a team's gateway has only the addresses or ports that it was given",
+            hint: "see: mesh-node gateway list"))
+        continue
+      }
       let age = listener.keys.compactMap(created).min() ?? .max
       let binds: [String?] = listener.bind == nil && !own.isEmpty ? own : [listener.bind]
       for bind in binds {
@@ -85,6 +97,11 @@ struct GatewayPorts {
 }
 
 extension GatewayListener {
+  fileprivate func isGiven(to gateway: WorkloadRecord, at addresses: [String]) -> Bool {
+    if !addresses.isEmpty { return bind.map(addresses.contains) ?? true }
+    return (bind == nil || NodePorts.isEveryAddress(bind)) && gateway.ports.contains { $0.port == port }
+  }
+
   /// Of its Gateways.
   fileprivate var keys: [ObjectKey] {
     gateways.map { name in

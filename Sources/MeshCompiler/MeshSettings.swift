@@ -20,6 +20,8 @@ public struct MeshSettings: Sendable, Hashable {
   public var nodePorts: NodePorts?
   /// Whether only the root namespace and its own can put policies on the node's gateway by a selector.
   public var isolatesTenants = false
+  /// Namespaces whose objects reach no further than `TeamReach` lets them.
+  public var teams: Set<String> = []
   public var outboundPolicy = OutboundPolicy.allowAny
   /// Whether endpoints of the mesh are called by mTLS where nothing says how.
   public var usesAutoMTLS = true
@@ -62,6 +64,7 @@ extension MeshSettings {
     var settings = self
     settings.snapshot = snapshot.applying(written)
     settings.rootNamespace = written.rootNamespace ?? rootNamespace
+    settings.teams.remove(settings.rootNamespace)
     settings.usesAutoMTLS = written.usesAutoMTLS ?? usesAutoMTLS
     settings.outboundPolicy = written.outboundPolicy.map { $0 == .allowAny ? .allowAny : .registryOnly } ?? outboundPolicy
     settings.keepAlive = written.keepAlive ?? keepAlive
@@ -89,6 +92,14 @@ extension MeshSettings {
         reason: "trustDomain \(domain) is ignored: identities are issued under \(trustDomain)",
         hint: "set trustDomain in cluster.json")
     ]
+  }
+
+  /// Nil for a namespace that is no team's.
+  func reach(of namespace: String) -> TeamReach? { TeamReach(namespace, among: teams, domain: domain) }
+
+  /// Whether the objects of a namespace may configure a gateway workload.
+  func mayConfigure(_ gateway: WorkloadRecord, from namespace: String) -> Bool {
+    namespace == gateway.namespace || !teams.contains(namespace)
   }
 
   /// Where an application of this node is called.

@@ -5,6 +5,7 @@ import SnapshotModel
 extension ServiceCatalog {
   static func entries(of stored: StoredObject, _ settings: MeshSettings) -> [Entry] {
     let namespace = stored.key.namespace
+    let reach = settings.reach(of: namespace)
     switch stored.object.spec {
     case .service(let service):
       let names = exportedNamespaces(stored.object.meta.annotations)
@@ -15,20 +16,26 @@ extension ServiceCatalog {
         ports: ports.map {
           let spoken = ProtocolSelection.select(appProtocol: $0.appProtocol, name: $0.name, number: $0.port)
           return Service.Port(number: $0.port, name: $0.name, protocol: spoken)
-        }, addresses: service.clusterIPs)
+        }, addresses: reach == nil ? service.clusterIPs : [])
       compiled.isHeadless = service.isHeadless
       compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil
+      let isPrivate = service.externalName.flatMap { reach?.ownsAlias($0) } == false
       return [
         Entry(
           service: compiled, targets: ports.map(\.targetPort),
           source: service.externalName.map { .alias(of: $0.lowercased()) } ?? .workloads(selector: service.selector),
-          exportTo: Visibility.resolve(names, own: namespace, byDefault: settings.exportTo.services),
+          exportTo: Visibility.resolve(isPrivate ? ["."] : names, own: namespace, byDefault: settings.exportTo.services),
           definition: stored.key, created: stored.created, subjectAltNames: [],
           distribution: TrafficDistribution(stored.object.meta.annotations, service.trafficDistribution),
           isSticky: service.isSticky, translatesGatewayPorts: stored.object.meta.labels[GatewaySite.untranslatedLabel] == nil)
       ]
-    case .serviceEntry(let entry): return entry.hosts.map { Self.entry(host: $0.lowercased(), entry, stored, settings) }
+    case .serviceEntry(var entry):
+      if let reach {
+        entry.hosts.removeAll(where: reach.trespasses)
+        if entry.exportTo != ["~"] { entry.exportTo = ["."] }
+      }
+      return entry.hosts.map { Self.entry(host: $0.lowercased(), entry, stored, settings) }
     default: return []
     }
   }

@@ -33,8 +33,9 @@ struct ServiceCatalog {
   /// Services that are headless or have no address.
   private(set) var addressless: Set<Int> = []
   var shared = SharedWorkloads()
+  let teams: Set<String>
 
-  init() {}
+  init(teams: Set<String> = []) { self.teams = teams }
 
   /// Puts an entry in the place of the one of its id, or after all others. Returns its index.
   mutating func put(_ entry: Entry) -> Int {
@@ -101,7 +102,15 @@ struct ServiceCatalog {
   /// Whether an entry is only another name for a service of the mesh.
   func isAlias(_ index: Int) -> Bool {
     guard case .alias(let host) = entries[index].source else { return false }
-    return byHost[host] != nil
+    return !services(named: host, for: entries[index].service.namespace).isEmpty
+  }
+
+  /// The services of a host whatever they are exported to, but without the ServiceEntries of teams other than `namespace`.
+  func services(named host: String, for namespace: String? = nil) -> [Int] {
+    (byHost[host] ?? []).filter { index in
+      let service = entries[index].service
+      return service.origin != .serviceEntry || service.namespace == namespace || !teams.contains(service.namespace)
+    }
   }
 
   /// Other names for the service of a host that a client in `namespace` may use.

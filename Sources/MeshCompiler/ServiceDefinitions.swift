@@ -42,6 +42,7 @@ struct ServiceDefinitions {
 
   /// Takes changed objects.
   mutating func update(_ keys: Set<ObjectKey>, _ objects: ConfigStore, _ catalog: ServiceCatalog, _ settings: MeshSettings) {
+    written.teams = settings.teams
     var groups: Set<ConfiguredEndpoints.Group> = []
     for key in keys {
       groups.formUnion(written.update(key, to: objects[key]))

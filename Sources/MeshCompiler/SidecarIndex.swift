@@ -71,11 +71,13 @@ struct SidecarIndex: Sendable {
   private let rootNamespace: String
 
   /// - Parameter objects: oldest first.
-  init(_ objects: [VersionedObject], rootNamespace: String) {
+  init(_ objects: [VersionedObject], rootNamespace: String, teams: Set<String> = []) {
     self.rootNamespace = rootNamespace
     items = objects.compactMap { held in
       guard case .sidecar(let sidecar) = held.stored.object.spec else { return nil }
-      return Item(namespace: held.stored.key.namespace, sidecar: sidecar, version: held.version)
+      let namespace = held.stored.key.namespace
+      return Item(
+        namespace: namespace, sidecar: teams.contains(namespace) ? sidecar.withoutHostPorts : sidecar, version: held.version)
     }
   }
 

@@ -30,6 +30,12 @@ extension SnapshotCompiler {
     adoptConfiguration()
   }
 
+  public mutating func use(teams: Set<String>) {
+    guard base.teams != teams else { return }
+    base.teams = teams
+    adoptConfiguration()
+  }
+
   private mutating func take(_ object: StoredObject) {
     guard objects.put(object) else { return }
     markChanged(object.key)
@@ -84,7 +90,7 @@ extension SnapshotCompiler {
     var fresh = SnapshotCompiler(base, under: configuration, id: id)
     fresh.objects = objects
     fresh.madeOfIngresses = madeOfIngresses
-    fresh.ingressesAreStale = !madeOfIngresses.isEmpty
+    fresh.ingressesAreStale = !madeOfIngresses.isEmpty || objects.kinds.contains(.ingress)
     fresh.changedVirtualServices = Set(objects.keys.filter { $0.kind == .virtualService })
     fresh.changedDestinationRules = Set(objects.keys.filter { $0.kind == .destinationRule })
     fresh.changedDefinitions = Set(objects.keys.filter { ServiceDefinitions.kinds.contains($0.kind) })
@@ -120,8 +126,9 @@ extension SnapshotCompiler {
 
   mutating func updateIngresses() {
     ingressesAreStale = false
+    let written = objects.oldestFirst([.ingress, .ingressClass, .service]).map(\.stored)
     let made = IngressRules(
-      objects.oldestFirst([.ingress, .ingressClass, .service]).map(\.stored), domain: settings.domain,
+      written.filter { !settings.teams.contains($0.key.namespace) }, domain: settings.domain,
       rootNamespace: settings.rootNamespace, adopted: AdoptedClasses(objects[AdoptedClasses.key]?.stored.object)
     ).objects
     let keys = Set(made.map(\.key))

@@ -17,7 +17,7 @@ extension SnapshotCompiler {
       }
       var entry = ServiceCatalog.implied(name, by: workloads, written, settings)
       if entry == nil, name == DefaultGatewayService.name {
-        entry = DefaultGatewayService.entry(&objects, pool.workloads, domain: settings.domain)
+        entry = DefaultGatewayService.entry(&objects, pool.workloads, settings)
       }
       definitions.imply(name, as: entry)
       dns.mark("\(name.name).\(name.namespace).svc.\(settings.domain)", asOfGateway: served != nil)
@@ -85,7 +85,7 @@ extension SnapshotCompiler {
 
   /// A Sidecar concerns the workloads that it is for, and of their hosts those that it shows or hides.
   private mutating func updateSidecars(_ invalidation: inout Invalidation) {
-    let other = SidecarIndex(objects.oldestFirst(.sidecar), rootNamespace: settings.rootNamespace)
+    let other = SidecarIndex(objects.oldestFirst(.sidecar), rootNamespace: settings.rootNamespace, teams: settings.teams)
     for client in routes.clients where !other.agrees(with: sidecars, on: client) {
       let (before, now) = (sidecars.scope(of: client), other.scope(of: client))
       let shown = pool.catalog.entries.lazy.map(\.service).filter { service in
@@ -108,7 +108,10 @@ extension SnapshotCompiler {
     let isUsed = objects.kinds.contains { $0.group == GatewayAPI.group }
     if !isUsed && gatewayAPI == nil { return false }
     let relevant = objects.oldestFirst(objects.kinds.subtracting([.virtualService, .destinationRule])).map(\.stored)
-    gatewayAPI = isUsed ? GatewayAPI.Topology(objects: relevant, services: pool.catalog.services, domain: settings.domain) : nil
+    gatewayAPI =
+      isUsed
+      ? GatewayAPI.Topology(objects: relevant, services: pool.catalog.services, domain: settings.domain, teams: settings.teams)
+      : nil
     pool.use(
       backendTLS: GatewayAPI.BackendTLSTable(
         gatewayAPI?.policies ?? [], gatewayAPI?.backendCertificates ?? [:], domain: settings.domain))

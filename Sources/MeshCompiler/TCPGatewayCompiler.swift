@@ -85,6 +85,7 @@ extension GatewayCompiler {
     var clusters: [String: ClusterIndex] = [:]
     for index in catalog.visible(from: client.namespace) {
       let service = catalog.entries[index].service
+      if settings.teams.contains(workload.namespace), service.namespace != workload.namespace { continue }
       guard !service.isExternal, EndpointCompiler.discovery(of: catalog.entries[index]) != .originalDestination,
         hosts.contains(where: { $0.admits(service.namespace) && HostName.covers($0.host, service.host) })
       else { continue }

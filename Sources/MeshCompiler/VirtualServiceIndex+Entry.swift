@@ -11,6 +11,11 @@ extension VirtualServiceIndex {
     /// `mesh` or `namespace/name`.
     let gateways: [String]
     let exportTo: Set<String>
+    let isOfTeam: Bool
+    /// False for a team's rules with a destination outside its namespace.
+    let leadsOnlyHome: Bool
+    /// False for a team's rules that hold, in the mesh, only for its own workloads.
+    let isForOtherClients: Bool
     let http: [Rule]
     let tls: [VirtualService.TLSRoute]
     let tcp: [VirtualService.TCPRoute]
@@ -37,6 +42,11 @@ extension VirtualServiceIndex {
       gateways = GatewayName.resolve(service.gateways, namespace: stored.key.namespace)
       exportTo = Visibility.resolve(
         service.exportTo, own: stored.key.namespace, byDefault: settings.exportTo.virtualServices)
+      let reach = settings.reach(of: stored.key.namespace)
+      isOfTeam = reach != nil
+      leadsOnlyHome =
+        reach?.foreignDestination(of: service) == nil && http.allSatisfy { reach?.foreignDestination(of: $0.route) == nil }
+      isForOtherClients = leadsOnlyHome && reach?.takesOnlyOwnCalls(service) != false
       tls = service.tls
       tcp = service.tcp
       self.http = http
@@ -132,7 +142,8 @@ extension VirtualServiceIndex {
             reason: "the delegate \(name.namespace)/\(name.name) is not found, so this route is left out"))
         continue
       }
-      rules += Self.merge(route, target, name)
+      let reach = name.namespace == key.namespace ? nil : settings.reach(of: name.namespace)
+      rules += Self.merge(route, target, name).filter { reach?.foreignDestination(of: $0.route) == nil }
     }
     return Entry(stored, service, http: rules, findings: findings, delegates: delegates, settings: settings)
   }

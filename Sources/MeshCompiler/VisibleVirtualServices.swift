@@ -28,6 +28,7 @@ final class VisibleVirtualServices {
   /// Whether the client sees what an entry says of a host.
   func admits(_ entry: VirtualServiceIndex.Entry, for host: String) -> Bool {
     entry.isForMesh && Visibility.allows(entry.exportTo, client.namespace)
+      && (entry.isForOtherClients || entry.key.namespace == client.namespace)
       && scope?.importsRoutes(for: host, namespace: entry.key.namespace) ?? true
   }
 

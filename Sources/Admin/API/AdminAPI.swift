@@ -85,5 +85,8 @@ public enum AdminAPI {
   public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .administer)
   public static let kubernetesAccess = Route<KubernetesAccessRequest, KubernetesAccess>(
     "POST", "/v1/kubernetes/access", .administer)
+  public static let kubeconfigs = Route<NoBody, KubeconfigList>("GET", "/v1/kubeconfigs", .read)
+  public static let revokeKubeconfig = Route<NameRequest, Reply>("POST", "/v1/kubeconfig/revoke", .administer)
+  public static let releaseNamespace = Route<NameRequest, Reply>("POST", "/v1/kubeconfig/release", .administer)
   public static let closeKubernetes = Route<NoBody, Reply>("POST", "/v1/kubernetes/close", .administer)
 }

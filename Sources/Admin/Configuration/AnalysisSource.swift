@@ -20,7 +20,8 @@ struct AnalysisSource {
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
       credentialProblems: credentialProblems(),
-      reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing)
+      reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing,
+      teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames))
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.

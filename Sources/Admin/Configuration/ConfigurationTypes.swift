@@ -64,6 +64,8 @@ public struct LiveConfiguration: Codable, Sendable {
   public var sharedAccounts: [SharedAccount]?
   /// Nodes whose ports are missing.
   public var missing: [MissingNode]?
+  /// Of objects that reach beyond a team's namespace; nil from nodes that know no teams.
+  public var teamFindings: [Finding]?
 }
 
 /// `mesh-node describe`.

@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import Glibc
 import KubernetesAPI
 import Networking
@@ -10,11 +11,18 @@ struct KubernetesCredentials {
   let node: NodeServices
   let client: AuditedClient?
 
+  private var rights: Rights { node.cluster.view.control.rights }
+
   func grant(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
     guard let client else {
       throw AdminFailure(code: .invalid, message: "certificates are issued through the admin socket only")
     }
-    let user = try Self.user(for: request, of: client)
+    guard !rights.isWorker(node.name) else {
+      throw denial(
+        "make a kubeconfig on the worker node \(node.name)", needs: "a control node", "run the command there", client)
+    }
+    let renewed = try request.id.map { try renewable($0, client) }
+    let user = try user(for: request, renewing: renewed, of: client)
     let secondsMax = Int64(KubernetesLimits.credentialLifetimeMax.inSeconds)
     guard (1...secondsMax).contains(request.lifetimeSeconds) else {
       throw AdminFailure(code: .invalid, message: "a certificate lasts from 1s to \(secondsMax / 3600)h")
@@ -22,25 +30,32 @@ struct KubernetesCredentials {
     guard let key = Base64.decode(request.publicKey).flatMap({ try? PublicKey(der: $0) }) else {
       throw AdminFailure(code: .invalid, message: "publicKey is no public key in DER and base64")
     }
+    let namespaces = try TeamNamespaces(node: node).admit(request, asWriter: user.role != .viewer)
     guard let address = try await node.control.kubernetesAddress(opening: request.opensPort) else {
       throw AdminFailure(
         code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node kubeconfig")
     }
+    var (record, warning) = (renewed, String?.none)
+    if renewed == nil { (record, warning) = try await self.record(user, in: namespaces, request, client) }
+    let credential = record.map { APICredential.recorded(id: $0.id) } ?? .unrecorded(user)
     let chain = try node.authority.issue(
-      to: key, subject: .client(urn: user.urn), now: node.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
+      to: key, subject: .client(urn: credential.urn), now: node.clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
     let expires = AdminTime.text(milliseconds: UInt64(chain[0].notAfter) * 1000)
+    let (id, names) = (record?.id, record?.namespaces.map(\.string) ?? [])
     node.audit?.note("membership") { line in
       line.add("action", "issue-user-certificate")
       line.add("name", user.name)
       line.add("role", user.role.rawValue + (user.readsSecrets ? ",secrets" : ""))
+      if let id { line.add("kubeconfig", id) }
+      if !names.isEmpty { line.add("namespaces", names.joined(separator: ",")) }
       line.add("expires", expires)
       client.add(to: &line)
     }
     func pem(_ certificates: [Certificate]) -> String { String(decoding: certificates.flatMap(\.pem), as: UTF8.self) }
     return KubernetesAccess(
       cluster: node.settings.cluster.string, server: "https://\(address)", serverName: KubernetesAccess.tlsServerName,
-      user: user.name,
-      authorities: pem(node.control.nodeAuthorities), certificate: pem(chain), expires: expires)
+      user: user.name, authorities: pem(node.control.nodeAuthorities), certificate: pem(chain), expires: expires, id: id,
+      namespaces: names, warning: warning)
   }
 
   func closeAPI() async throws -> [String: String] {
@@ -48,17 +63,70 @@ struct KubernetesCredentials {
     return ["node": node.name.string]
   }
 
+  /// Earlier releases made kubeconfigs without a quorum and for older nodes, so those stay possible until the cluster is hardened.
+  private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
+    async throws -> (KubeconfigRecord?, warning: String?)
+  {
+    let isRequired = rights.isHardened || !namespaces.isEmpty
+    guard let isEmbedded = request.isEmbedded else {
+      guard isRequired else { return (nil, nil) }
+      throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node kubeconfig", client)
+    }
+    let now = node.clock.milliseconds()
+    var id = ByteWriter(reserving: 8)
+    id.uint64(.random(in: .min ... .max))
+    let record = KubeconfigRecord(
+      id: hexString(id.bytes), user: user.name, role: user.role.rawValue, readsSecrets: user.readsSecrets,
+      namespaces: namespaces, node: node.name, createdAt: now,
+      expiresAt: isEmbedded ? now + UInt64(request.lifetimeSeconds) * 1000 : nil)
+    // Such records never expire, so equal ones must not pile up.
+    if !isEmbedded, let known = rights.kubeconfigs.first(where: record.isAlike) { return (known, nil) }
+    do {
+      try await Kubeconfigs(node: node).commit(.recordKubeconfig(record, confining: user.role != .viewer)) {
+        $0.kubeconfig(record.id) != nil
+      }
+      return (record, nil)
+    } catch  where !isRequired {
+      return (nil, "this kubeconfig is not recorded, so it cannot be revoked and ends with hardening: \(AdminFailure(error))")
+    }
+  }
+
+  private func renewable(_ id: String, _ client: AuditedClient) throws -> KubeconfigRecord {
+    if let record = rights.kubeconfig(id), !record.isRevoked, record.expiresAt == nil { return record }
+    throw denial("renew a kubeconfig that is revoked or unknown", needs: "a valid one", "run: mesh-node kubeconfig", client)
+  }
+
   /// Members of `adminGroup` get no more than the admin socket gives them.
-  private static func user(for request: KubernetesAccessRequest, of client: AuditedClient) throws -> APIUser {
-    guard let role = APIUser.Role(rawValue: request.role) else {
+  private func user(for request: KubernetesAccessRequest, renewing record: KubeconfigRecord?, of client: AuditedClient) throws
+    -> APIUser
+  {
+    guard let role = APIUser.Role(rawValue: record?.role ?? request.role) else {
       throw AdminFailure(code: .invalid, message: "the role is one of \(KubernetesAccessRequest.roles.joined(separator: ", "))")
     }
-    guard let user = APIUser(name: request.user ?? client.user, role: role, readsSecrets: request.readsSecrets) else {
+    let isOwner = [0, getuid()].contains(client.credentials.user)
+    // Helm keeps its releases in Secrets.
+    let runsTeam = isOwner && role == .admin && request.namespaces?.isEmpty == false
+    let readsSecrets = record?.readsSecrets ?? (request.readsSecrets || runsTeam)
+    guard let user = APIUser(name: record?.user ?? request.user ?? client.user, role: role, readsSecrets: readsSecrets) else {
       throw AdminFailure(code: .invalid, message: APIUser.nameRule)
     }
-    guard [0, getuid()].contains(client.credentials.user) || user.name == client.user && !user.readsSecrets else {
+    guard isOwner || user.name == client.user && !user.readsSecrets else {
       throw AdminFailure(code: .invalid, message: "only root and the node's own user may use --user and --secrets")
     }
     return user
+  }
+
+  private func denial(_ act: String, needs right: String, _ remedy: String, _ client: AuditedClient) -> AdminFailure {
+    let denied = DeniedAct(
+      .user(uid: client.credentials.user), mayNot: act, needs: right, remedy: remedy, process: client.credentials.process)
+    node.cluster.denied(denied)
+    return AdminFailure(code: .forbidden, message: denied.description)
+  }
+}
+
+extension KubeconfigRecord {
+  fileprivate func isAlike(_ other: KubeconfigRecord) -> Bool {
+    (user, role, readsSecrets, namespaces, node, expiresAt)
+      == (other.user, other.role, other.readsSecrets, other.namespaces, other.node, other.expiresAt) && !other.isRevoked
   }
 }

@@ -13,6 +13,14 @@ public struct KubernetesAccessRequest: Codable, Sendable {
   public var lifetimeSeconds: Int64
   /// False for a renewal, which does not undo `kubeconfig --off`.
   public var opensPort: Bool
+  /// Whether the certificate goes into the file; nil asks for one without a record, as earlier releases do.
+  public var isEmbedded: Bool?
+  /// The recorded kubeconfig to renew, whose user and rights count.
+  public var id: String?
+  /// Those of a team; nil: the whole cluster.
+  public var namespaces: [String]?
+  /// Confines the namespaces even if their objects then do less.
+  public var force: Bool?
 
   public init(publicKey: String, user: String?, role: String, readsSecrets: Bool, lifetimeSeconds: Int64, opensPort: Bool) {
     self.publicKey = publicKey
@@ -38,4 +46,30 @@ public struct KubernetesAccess: Codable, Sendable {
   public var certificate: String
   /// RFC 3339.
   public var expires: String
+  /// Nil when the cluster has no record of it.
+  public var id: String?
+  /// Nil from versions that know no teams, and ignore the request's.
+  public var namespaces: [String]?
+  public var warning: String?
+}
+
+public struct KubeconfigInfo: Codable, Sendable {
+  public var id: String
+  /// `valid`, `revoked` or `expired`.
+  public var state: String
+  public var user: String
+  public var role: String
+  public var readsSecrets: Bool
+  /// Empty: the whole cluster.
+  public var namespaces: [String]
+  public var node: String
+  /// RFC 3339.
+  public var created: String
+  /// Nil for a file that gets its certificates from the node.
+  public var expires: String?
+}
+
+public struct KubeconfigList: Codable, Sendable {
+  public var kubeconfigs: [KubeconfigInfo]
+  public var teamNamespaces: [String]
 }

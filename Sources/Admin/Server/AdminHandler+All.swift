@@ -92,6 +92,11 @@ extension AdminHandler {
     },
     AdminHandler(AdminAPI.openDashboard) { try DashboardServer(node: $0.node).access(for: $0.client) },
     AdminHandler(AdminAPI.kubernetesAccess) { try await KubernetesCredentials(node: $0.node, client: $0.client).grant($1) },
+    AdminHandler(AdminAPI.kubeconfigs) { Kubeconfigs(node: $0.node).list() }.afterCatchUp(),
+    AdminHandler(AdminAPI.revokeKubeconfig) { try await Kubeconfigs(node: $0.node).revoke($1) }.audited(
+      as: "revoke-kubeconfig"),
+    AdminHandler(AdminAPI.releaseNamespace) { try await Kubeconfigs(node: $0.node).release($1) }.audited(
+      as: "release-namespace"),
     AdminHandler(AdminAPI.closeKubernetes) { try await KubernetesCredentials(node: $0.node, client: nil).closeAPI() },
   ]
 }

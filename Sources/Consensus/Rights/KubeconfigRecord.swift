@@ -57,6 +57,9 @@ public struct KubeconfigRecord: Hashable, Sendable {
 }
 
 extension Rights {
+  /// `teams`, as objects name their namespaces.
+  public var teamNames: Set<String> { Set(teams.map(\.string)) }
+
   public func kubeconfig(_ id: String) -> KubeconfigRecord? { kubeconfigs.first { $0.id == id } }
 
   /// Expired records go with each new one, and revoked ones when there is no room. False at a limit.

@@ -12,8 +12,9 @@ enum Review: String {
       guard let reason = Self.denial(of: spec, user, catalog) else { return ["allowed": true] }
       return ["allowed": false, "reason": .string(reason)]
     case .rules:
+      let place = ObjectName(namespace: spec.string(at: "namespace"), name: "")
       let rules = catalog.resources.compactMap { resource -> JSONValue? in
-        let verbs = resource.verbs.filter { user.denial(of: $0, on: resource) == nil }.map(\.rawValue)
+        let verbs = resource.verbs.filter { user.denial(of: $0, on: resource, place) == nil }.map(\.rawValue)
         if verbs.isEmpty { return nil }
         return ["verbs": .strings(verbs), "apiGroups": [.string(resource.group)], "resources": [.string(resource.plural)]]
       }
@@ -35,13 +36,14 @@ enum Review: String {
     let resources = catalog.resources.filter { matches("group", $0.group) && matches("resource", $0.plural) }
     let verbs = Verb.allCases.filter { matches("verb", $0.rawValue) }
     if resources.isEmpty || verbs.isEmpty { return "mesh-node has no such resource or verb" }
+    let object = ObjectName(namespace: asked.string(at: "namespace"), name: asked.string(at: "name"))
     let subresource = asked.string(at: "subresource")
     for resource in resources {
       let isStatus = subresource == "status" && resource.hasStatusSubresource
       let served = subresource.isEmpty ? resource.verbs : isStatus ? Resource.statusVerbs : []
       for verb in verbs {
         guard served.contains(verb) else { return "mesh-node does not offer this for \(resource.qualifiedName)" }
-        if let reason = user.denial(of: verb, on: resource) { return reason }
+        if let denial = user.denial(of: verb, on: resource, object) { return denial.reason }
       }
     }
     return nil

@@ -1,7 +1,8 @@
+import Consensus
 import MeshObjects
 import Primitives
 
-/// A person or a controller, as a client certificate names them.
+/// A person or a controller, as a kubeconfig names them.
 public struct APIUser: Hashable, Sendable {
   public enum Role: String, CaseIterable, Sendable {
     case admin, viewer, canary
@@ -11,6 +12,10 @@ public struct APIUser: Hashable, Sendable {
   public let role: Role
   /// Without this grant, Secrets can at most be written.
   public let readsSecrets: Bool
+  /// Of a team; empty: the whole cluster.
+  private(set) var namespaces: [String] = []
+  /// Namespaces that configure the whole mesh, where they are closed to this user: to a team wholly, to others for writing.
+  var meshNamespaces: Set<String> = []
 
   private static let urnPrefix = ["mesh-node", "user"]
   private static let secretsGrant = "secrets"
@@ -25,8 +30,14 @@ public struct APIUser: Hashable, Sendable {
     self.readsSecrets = readsSecrets
   }
 
+  init?(_ record: KubeconfigRecord) {
+    guard let role = Role(rawValue: record.role) else { return nil }
+    self.init(name: record.user, role: role, readsSecrets: record.readsSecrets)
+    namespaces = record.namespaces.map(\.string)
+  }
+
   /// `urn:mesh-node:user:NAME:ROLE[:secrets]`. It is no SPIFFE id, so a user is no workload, and no workload is a user.
-  public var urn: [String] { Self.urnPrefix + [name, role.rawValue] + (readsSecrets ? [Self.secretsGrant] : []) }
+  var urn: [String] { Self.urnPrefix + [name, role.rawValue] + (readsSecrets ? [Self.secretsGrant] : []) }
 
   init?(urn: [String]) {
     let rest = Array(urn.dropFirst(Self.urnPrefix.count))
@@ -35,30 +46,71 @@ public struct APIUser: Hashable, Sendable {
     guard self.urn == urn else { return nil }
   }
 
+  var isTeam: Bool { !namespaces.isEmpty }
+
+  /// Whether the user's writes, and the deletions that follow from them, may reach a namespace.
+  func mayChange(_ namespace: String) -> Bool {
+    !meshNamespaces.contains(namespace) && (!isTeam || namespaces.contains(namespace))
+  }
+
+  struct Denial: Equatable {
+    /// The missing one, for the audit log.
+    let right: String
+    let reason: String
+  }
+
   private static let canaryKinds: Set<ObjectKind> = [
     .service, .virtualService, .destinationRule, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute,
   ]
 
   /// Why the user may not do this; nil when they may. Decides requests and access reviews alike.
-  func denial(of verb: Verb, on resource: Resource) -> String? {
+  ///
+  /// - Parameter object: its namespace is empty for all namespaces, its name for all objects.
+  func denial(of verb: Verb, on resource: Resource, _ object: ObjectName = ObjectName(name: "")) -> Denial? {
+    if resource.storage == .review { return nil }
+    if let denial = denialByNamespace(of: verb, on: resource, object) { return denial }
     if Verb.reading.contains(verb) {
       guard resource.isSecret, !readsSecrets else { return nil }
-      return "reading Secrets needs a kubeconfig from 'mesh-node kubeconfig --secrets'; "
-        + "'kubectl create', 'kubectl apply --server-side' and Helm with HELM_DRIVER=configmap do not read them"
+      return Denial(
+        right: "a kubeconfig with --secrets",
+        reason: "reading Secrets needs a kubeconfig from 'mesh-node kubeconfig --secrets'; "
+          + "'kubectl create', 'kubectl apply --server-side' and Helm with HELM_DRIVER=configmap do not read them")
     }
-    if resource.storage == .review { return nil }
     switch role {
     case .admin: return nil
-    case .viewer: return "the role viewer only reads"
+    case .viewer: return Self.needsAdmin("the role viewer only reads")
     case .canary:
       let isAllowed =
         resource.configurationKind.map(Self.canaryKinds.contains) ?? (!resource.isDefinition && resource.inertKind == nil)
-      return isAllowed ? nil : "the role canary writes Services, routes, DestinationRules, custom resources, Events and Leases"
+      if isAllowed { return nil }
+      return Self.needsAdmin("the role canary writes Services, routes, DestinationRules, custom resources, Events and Leases")
     }
   }
 
-  func authorize(_ verb: Verb, on resource: Resource) throws {
-    guard let reason = denial(of: verb, on: resource) else { return }
-    throw StatusError(.forbidden, "user \"\(name)\" cannot \(verb.rawValue) \(resource.qualifiedName): \(reason)")
+  private func denialByNamespace(of verb: Verb, on resource: Resource, _ object: ObjectName) -> Denial? {
+    let namespace = resource.isNamespaced ? object.namespace : ""
+    guard isTeam else {
+      guard !Verb.reading.contains(verb), !mayChange(namespace) else { return nil }
+      return Self.needsAdmin("in a hardened cluster the role canary writes nothing in \(namespace)")
+    }
+    let isOwnNamespace = resource.configurationKind == .namespace && verb == .get && mayChange(object.name)
+    if isOwnNamespace || mayChange(namespace) { return nil }
+    let isClusterWide = namespace.isEmpty || meshNamespaces.contains(namespace)
+    let right = isClusterWide ? "a kubeconfig for the whole cluster" : "a kubeconfig for the namespace \(namespace)"
+    let remedy = resource.isNamespaced ? "use -n with one of these, or ask an administrator" : "ask an administrator"
+    return Denial(
+      right: right, reason: "that needs \(right), and this one is for \(namespaces.joined(separator: ", ")); \(remedy)")
+  }
+
+  private static func needsAdmin(_ reason: String) -> Denial {
+    Denial(right: "the role admin", reason: "\(reason); this needs the role admin")
+  }
+
+  func authorize(_ verb: Verb, on resource: Resource, _ object: ObjectName, denied: DeniedAct.Report) throws {
+    guard let denial = denial(of: verb, on: resource, object) else { return }
+    let place = object.namespace.isEmpty ? "" : " in \(object.namespace.prefix(DNSLabel.bytesMax))"
+    let act = "\(verb.rawValue) \(resource.qualifiedName)\(place)"
+    denied(DeniedAct(.kubernetesUser(name), mayNot: act, needs: String(denial.right.prefix(KubernetesLimits.nameBytesMax))))
+    throw StatusError(.forbidden, "user \"\(name)\" cannot \(act): \(denial.reason)")
   }
 }

@@ -78,6 +78,11 @@ struct StatusError: Error {
     StatusError(.conflict, resource, name, "has been modified; apply your changes to the latest version and try again")
   }
 
+  static func unconfirmed(at node: NodeName) -> StatusError {
+    StatusError(
+      .unavailable, "node \(node) reaches no quorum, and so cannot tell whether this kubeconfig was revoked; use another node")
+  }
+
   static let unknownPath = StatusError(.notFound, "the server could not find the requested resource")
 
   var json: JSONValue {

@@ -16,6 +16,8 @@ actor ObjectStore {
   private var timers: [Int: Task<Void, Never>] = [:]
   private var nextWatcher = 0
   private var followers: [Task<Void, Never>] = []
+  /// The rights by which all watches were admitted.
+  private var admitting = Rights()
   private var eviction: Task<Void, Never>?
 
   /// The objects of a resource, and the state that they show.
@@ -78,6 +80,7 @@ actor ObjectStore {
 
   private func refresh() {
     mesh = MeshState(of: node, snapshot: mesh.snapshot)
+    endRevokedWatches()
     let known = caches[Catalog.definitions.qualifiedName]?.version
     for cache in watchers.keys.compactMap({ caches[$0] }) { _ = advancedCache(of: cache.resource) }
     let definitions = advancedCache(of: Catalog.definitions)
@@ -129,7 +132,7 @@ actor ObjectStore {
   }
 
   private func followLog() async {
-    for await _ in node.cluster.changes(of: [.objects, .auxiliary]) { refresh() }
+    for await _ in node.cluster.changes(of: [.objects, .auxiliary, .trust]) { refresh() }
   }
 
   /// Apart from `followLog`, so that stored changes do not wait for the compiler.
@@ -154,6 +157,12 @@ actor ObjectStore {
     guard timers.count < KubernetesLimits.watchesMax else {
       throw StatusError(.tooManyRequests, "a node serves at most \(KubernetesLimits.watchesMax) watches; use another node")
     }
+    if let refusal = refusal(of: watcher) { throw refusal }
+    let own = watcher.user.isTeam ? watchers.values.lazy.flatMap(\.values).count { $0.credential == new.credential } : 0
+    guard own < KubernetesLimits.teamWatchesMax else {
+      throw StatusError(
+        .tooManyRequests, "a team's kubeconfig has at most \(KubernetesLimits.teamWatchesMax) watches at a node")
+    }
     let backlog = try watcher.backlog(in: cache, mesh)
     nextWatcher += 1
     let (id, name) = (nextWatcher, watcher.resource.qualifiedName)
@@ -162,8 +171,46 @@ actor ObjectStore {
     if watcher.wantsInitialBookmark { watcher.sendBookmark(cache.version, endsInitialEvents: true) }
     watchers[name, default: [:]][id] = watcher
     timers[id] = Task { await time(new, id: id) }
-    if followers.isEmpty { followers = [Task { await followLog() }, Task { await followViews() }] }
+    if followers.isEmpty {
+      followers = [Task { await followLog() }, Task { await followViews() }, Task { await confirmWatches() }]
+    }
     if cache.resource.view != nil { await settleViews() }
+  }
+
+  private func refusal(of watcher: Watcher) -> StatusError? {
+    do { _ = try watcher.credential.user(in: mesh.control.rights) } catch {
+      return StatusError(.unauthorized, error.description)
+    }
+    return nil
+  }
+
+  private func endRevokedWatches() {
+    guard mesh.control.rights != admitting else { return }
+    admitting = mesh.control.rights
+    endWatches(by: refusal)
+  }
+
+  /// A node that is cut off would hear of no revocation.
+  private func confirmWatches() async {
+    while (try? await Task.sleep(for: KubernetesLimits.confirmationInterval)) != nil {
+      let rights = mesh.control.rights
+      guard watchers.values.lazy.flatMap(\.values).contains(where: { $0.user.needsQuorum(rights) }) else { continue }
+      do { try await node.catchUp(within: KubernetesLimits.confirmationTimeout) } catch {
+        if Task.isCancelled { return }
+        let refusal = StatusError.unconfirmed(at: mesh.local.name)
+        endWatches { $0.user.needsQuorum(rights) ? refusal : nil }
+      }
+    }
+  }
+
+  private func endWatches(by refusal: (Watcher) -> StatusError?) {
+    for (name, all) in watchers {
+      for (id, watcher) in all {
+        guard let error = refusal(watcher) else { continue }
+        watcher.send(error)
+        endWatch(id, of: name)
+      }
+    }
   }
 
   /// Sends bookmarks, the last one when the watch's time is over.

@@ -16,6 +16,8 @@ struct Watcher: Sendable {
     let object: APIObject
   }
 
+  let user: APIUser
+  let credential: APICredential
   let resource: Resource
   let selector: ObjectSelector
   let channel: any ResponseChannel
@@ -29,7 +31,10 @@ struct Watcher: Sendable {
   private var hasSentColumns = false
 
   /// - Parameter secondsMax: until the client's certificate ends.
-  init(_ request: ResourceRequest, channel: any ResponseChannel, secondsMax: Int64) throws {
+  init(
+    _ request: ResourceRequest, of user: APIUser, _ credential: APICredential, channel: any ResponseChannel, secondsMax: Int64
+  ) throws {
+    (self.user, self.credential) = (user, credential)
     let query = request.query
     resource = request.resource
     selector = try ObjectSelector(request)

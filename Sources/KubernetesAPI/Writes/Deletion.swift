@@ -14,11 +14,12 @@ struct Deletion {
   /// Keys by the uid of an owner.
   private var dependents: [String: [RecordKey]] = [:]
 
-  init(in mesh: MeshState, catalog: Catalog) {
+  init(in mesh: MeshState, catalog: Catalog, by user: APIUser) {
     self.mesh = mesh
     self.catalog = catalog
     // Most records have no owner, and are not parsed.
-    for (key, record) in mesh.control.auxiliary.records where Self.mentionsOwners(record.bytes) {
+    for (key, record) in mesh.control.auxiliary.records where user.mayChange(key.namespace) && Self.mentionsOwners(record.bytes)
+    {
       for owner in record.json?.owners ?? [] { dependents[owner.string(at: "uid"), default: []].append(key) }
     }
   }

@@ -26,7 +26,9 @@ struct ObjectWriter {
     let isDeletion = request.verb == .delete || request.verb == .deleteCollection
     let body = isDeletion && !request.hasBody ? [:] : try request.body()
     // `copy` and `test` read.
-    if request.contentType == PatchType.json.rawValue { try user.authorize(.get, on: resource) }
+    if request.contentType == PatchType.json.rawValue {
+      try user.authorize(.get, on: resource, request.objectName, denied: node.cluster.denied)
+    }
     for _ in 0..<KubernetesLimits.writeAttemptsMax {
       warnings = []
       if let outcome = try await isDeletion ? delete(options: body.withoutNulls) : write(body) { return outcome }
@@ -109,7 +111,7 @@ struct ObjectWriter {
   private func plan(_ shown: JSONValue, _ reading: ObjectStore.Reading) async throws -> Transaction {
     let (mesh, name) = (reading.mesh, shown.objectName)
     if shown.isTerminating, shown.finalizers.isEmpty {
-      var deletion = Deletion(in: mesh, catalog: catalog)
+      var deletion = Deletion(in: mesh, catalog: catalog, by: user)
       try deletion.delete(resource.key(name), isFinalized: true)
       return deletion.transaction
     }
@@ -152,8 +154,9 @@ struct ObjectWriter {
 
   private func expireEvents(in transaction: inout Transaction) async throws {
     let reading = try await store.list(resource, nil)
-    let surplus = reading.objects.count + 1 - KubernetesLimits.eventsMax
-    for (rank, event) in reading.objects.sorted(by: { $0.written < $1.written }).enumerated() {
+    let events = reading.objects.filter { !user.isTeam || $0.name.namespace == request.namespace }
+    let surplus = events.count + 1 - (user.isTeam ? KubernetesLimits.teamEventsMax : KubernetesLimits.eventsMax)
+    for (rank, event) in events.sorted(by: { $0.written < $1.written }).enumerated() {
       let times = event.json.items(at: "metadata", "managedFields").compactMap { Timestamp.seconds($0["time"]) }
       guard rank < surplus || reading.mesh.now - (times.max() ?? 0) > KubernetesLimits.eventSecondsMax else { return }
       transaction.discardAuxiliary(resource.key(event.name))
@@ -172,7 +175,7 @@ struct ObjectWriter {
       throw reading.objects.allSatisfy(request.hides)
         ? StatusError(.notFound, resource, name.name, "not found") : readOnly(name)
     }
-    var deletion = Deletion(in: reading.mesh, catalog: catalog)
+    var deletion = Deletion(in: reading.mesh, catalog: catalog, by: user)
     for target in targets {
       try target.check(preconditions: options["preconditions"] ?? [:], as: resource)
       try deletion.delete(resource.key(target.name), orphans: try orphans(options))
@@ -219,6 +222,10 @@ struct ObjectWriter {
     let reply = try await node.configuration.submit(change, deadline: .now + KubernetesLimits.writeTimeout)
     guard reply.isAccepted || reply.findings.contains(where: { $0.code == Finding.Code.conflict }) else {
       let errors = reply.findings.filter { $0.severity == .error }
+      if let first = errors.first(where: { $0.code == Finding.Code.beyondTeam }) {
+        node.cluster.denied(
+          DeniedAct(.kubernetesUser(user.name), mayNot: "write \(first.object)", needs: "a namespace that is no team's"))
+      }
       throw StatusError.invalid(
         resource, name.name, errors.map { .init(field: $0.path.description, message: "\($0.text) [\($0.code)]") })
     }

@@ -167,7 +167,10 @@ public distributed actor ConfigActor: MeshActor {
       for key in gone { configuration.remove(key) }
       for object in put { configuration.put(object) }
     }
-    return .decide(change, state, &configuration, references(), cluster.secrets, now: wallSeconds())
+    var settings = references()
+    settings.teams = state.rights.teamNames
+    return ConfigurationDecision.decide(change, state, &configuration, settings, cluster.secrets, now: wallSeconds())
+      .withinQuotas(change, state, configuration)
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.

@@ -396,6 +396,7 @@ public actor SnapshotPublisher {
   /// Gives the compiler the objects that have changed.
   private func feed(_ control: ControlState) {
     compiler.use(isolatesTenants: control.settings.isolatesTenants ?? layout.settings.isolatesTenants)
+    compiler.use(teams: control.rights.teamNames)
     if control.addresses != allocated {
       let changes = control.addresses.changes(since: allocated)
       allocated = control.addresses

@@ -213,7 +213,7 @@ struct AccessCompiler: Sendable {
 
   /// Whether a policy of another namespace selects a node's gateway.
   private func isGuest(_ policy: SecurityPolicy, at place: Place) -> Bool {
-    guard let workload = place.workload, workload.isShared else { return false }
+    guard let workload = place.workload, workload.isShared, !selection.isolates(policy.namespace) else { return false }
     return policy.target.singlesOut(workload.labels) && !applies(policy, to: place)
   }
 

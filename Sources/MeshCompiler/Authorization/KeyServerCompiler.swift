@@ -65,7 +65,7 @@ struct KeyServerCompiler: Sendable {
     let domain = settings.domain
     let own = namespace.map { [".\($0).svc.\(domain)"] } ?? []
     let endings = ["", ".\(settings.rootNamespace).svc.\(domain)", ".svc.\(domain)", ".\(domain)"] + own
-    return endings.lazy.map { url.host + $0 }.first { catalog.byHost[$0] != nil }
+    return endings.lazy.map { url.host + $0 }.first { !catalog.services(named: $0).isEmpty }
   }
 
   /// Nil where the node asks the host directly, like any outside the mesh.
@@ -102,7 +102,7 @@ struct KeyServerCompiler: Sendable {
   /// All workloads of a node share a key set, so it does not matter who sees the service. Among isolated tenants, a ServiceEntry
   /// must not redirect the issuer of another tenant.
   private static func service(of host: String, _ settings: MeshSettings, _ catalog: ServiceCatalog) -> Int? {
-    let candidates = (catalog.byHost[host] ?? []).filter { index in
+    let candidates = catalog.services(named: host).filter { index in
       let service = catalog.entries[index].service
       return !settings.isolatesTenants || service.origin != .serviceEntry || service.namespace == settings.rootNamespace
     }

@@ -9,6 +9,10 @@ struct PolicySelection {
   /// Policies of this namespace are for workloads of all.
   let rootNamespace: String
   var isolatesTenants = false
+  var teams: Set<String> = []
+
+  /// Whether the objects of a namespace stay away from shared gateways and from the filters of the root namespace.
+  func isolates(_ namespace: String) -> Bool { isolatesTenants || teams.contains(namespace) }
 
   /// A Gateway of the Gateway API; references mean no other kind.
   struct PassedGateway: Equatable {
@@ -29,7 +33,7 @@ struct PolicySelection {
       }
     }
     // A guest of the default gateway stays one when a Gateway repeats that gateway's labels: it must not widen the gateway's ALLOW.
-    var isGuest: Bool { !isolatesTenants && GatewayLabels.isDefault(labels) && target.selects(labels) }
+    var isGuest: Bool { !isolates(namespace) && GatewayLabels.isDefault(labels) && target.selects(labels) }
     if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace,
       target.selectedGateway == gateway.key.name || target.singlesOut(gateway.podLabels) && !isGuest
     {
@@ -47,7 +51,7 @@ struct PolicySelection {
   /// Whether a policy of `namespace` applies to a workload by a selector, or to all of a namespace.
   func selects(_ target: PolicyTarget, of namespace: String, _ record: WorkloadRecord) -> Bool {
     applies(target, of: namespace, to: record.labels, in: record.namespace)
-      || isShared(record) && target.singlesOut(record.labels)
+      || isShared(record) && !isolates(namespace) && target.singlesOut(record.labels)
   }
 
   /// Whether a policy applies to calls to a service.
@@ -68,7 +72,9 @@ struct PolicySelection {
 }
 
 extension PolicySelection {
-  init(_ settings: MeshSettings) { self.init(rootNamespace: settings.rootNamespace, isolatesTenants: settings.isolatesTenants) }
+  init(_ settings: MeshSettings) {
+    self.init(rootNamespace: settings.rootNamespace, isolatesTenants: settings.isolatesTenants, teams: settings.teams)
+  }
 }
 
 extension GatewayListener {

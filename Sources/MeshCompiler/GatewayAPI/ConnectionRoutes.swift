@@ -37,7 +37,9 @@ extension GatewayAPI.Topology {
     guard let attached = meshAttachments[host] else { return [] }
     let here = attached.filter { $0.port == nil || $0.port == port }.map { routes[$0.route] }.filter(isMeant)
     let consumers = here.filter { $0.key.namespace == client && $0.key.namespace != namespace }
-    return consumers.isEmpty ? here.filter { $0.key.namespace == namespace } : consumers
+    let isOfOtherTeam = client != namespace && teams.contains(namespace)
+    return consumers.isEmpty
+      ? here.filter { $0.key.namespace == namespace && (!isOfOtherTeam || $0.callsOnlyOwnServices) } : consumers
   }
 }
 

@@ -8,8 +8,9 @@ struct ListenerPatchCompiler {
   /// Of all patches of the mesh, since a request may have come in on any node.
   var meshHop: MeshHopSettings {
     var hop = MeshHopSettings()
-    for entry in index.entries { for setting in Self.settings(of: entry.patch) { hop.include(setting) } }
-    hop.gatewaySkipsForwardedFor = index.entries.contains {
+    let entries = index.entries.filter { !index.selection.teams.contains($0.namespace) }
+    for entry in entries { for setting in Self.settings(of: entry.patch) { hop.include(setting) } }
+    hop.gatewaySkipsForwardedFor = entries.contains {
       $0.patch.match.holds(in: .gateway) && Self.settings(of: $0.patch).contains(.skipsForwardedFor)
     }
     return hop

@@ -6,6 +6,8 @@ struct PatchCompiler {
   let index: PatchIndex
   /// The limits that ConfigMaps have, by the name of the domain.
   private var domains: [String: RateLimitDomain] = [:]
+  /// The same for each team's namespace and the root namespace.
+  private var ownDomains: [String: [String: RateLimitDomain]] = [:]
   private(set) var findings: [Finding] = []
 
   init() { index = PatchIndex() }
@@ -13,10 +15,25 @@ struct PatchCompiler {
   /// - Parameter objects: EnvoyFilters and ConfigMaps, oldest first.
   init(_ objects: [StoredObject], selection: PolicySelection) {
     index = PatchIndex(objects, selection: selection)
-    for case .configMap(let map) in objects.lazy.map(\.object.spec) {
-      for domain in RateLimitConfiguration.domains(in: map) where domains[domain.name] == nil { domains[domain.name] = domain }
+    for stored in objects {
+      guard case .configMap(let map) = stored.object.spec else { continue }
+      let (namespace, isOfTeam) = (stored.key.namespace, selection.teams.contains(stored.key.namespace))
+      for domain in RateLimitConfiguration.domains(in: map) {
+        if !isOfTeam, domains[domain.name] == nil { domains[domain.name] = domain }
+        if isOfTeam || namespace == selection.rootNamespace, ownDomains[namespace]?[domain.name] == nil {
+          ownDomains[namespace, default: [:]][domain.name] = domain
+        }
+      }
     }
-    if selection.isolatesTenants { findings = changesOfRootFilters() }
+    findings = changesOfRootFilters()
+  }
+
+  private func limits(of name: String, for namespace: String) -> RateLimitDomain? {
+    guard index.selection.teams.contains(namespace) else { return domains[name] }
+    var found = ownDomains[namespace]?[name] ?? ownDomains[index.selection.rootNamespace]?[name]
+    // Budgets are kept by the domain's name, and a team must not use up those of others.
+    found?.name = "\(namespace)/\(name)"
+    return found
   }
 
   /// `PatchedRoute` leaves these changes out.
@@ -25,14 +42,14 @@ struct PatchCompiler {
     let inserting = index.entries.filter { $0.namespace == root && $0.patch.placement != nil }.map(\.patch)
     let names = Set(inserting.map(\.name))
     let running = Set(inserting.filter { !$0.isDisabled && $0.effects[UnconfiguredFilter.self] == nil }.map(\.name))
-    return index.entries.filter { $0.namespace != root }.compactMap { entry in
+    return index.entries.filter { $0.namespace != root && index.selection.isolates($0.namespace) }.compactMap { entry in
       var changed = entry.patch.effects.all.compactMap { ($0 as? FilterOverride)?.filter }.first(where: running.contains)
       if [.remove, .replace].contains(entry.patch.operation), let name = entry.patch.subFilter, names.contains(name) {
         changed = name
       }
       return changed.map {
         entry.notEnforced(
-          "for the filter '\($0.prefix(120))' of \(root): with tenantIsolation, other namespaces do not change it",
+          "for the filter '\($0.prefix(120))' of \(root): teams, and all other namespaces with tenantIsolation, do not change it",
           hint: "write the patch in \(root)")
       }
     }
@@ -66,7 +83,7 @@ struct PatchCompiler {
       else { return nil }
       var scope = PatchScope(entry.patch.match)
       (scope.gateways, scope.exemptServices) = found
-      if index.selection.isolatesTenants, entry.namespace != root { scope.sparedNamespace = root }
+      if index.selection.isolates(entry.namespace), entry.namespace != root { scope.sparedNamespace = root }
       return (entry, scope)
     }
     let gateways = record.isGateway ? Set(listeners.flatMap(\.gateways)) : nil
@@ -92,7 +109,7 @@ struct PatchCompiler {
   private func effects(of entry: PatchIndex.Entry, in scope: PatchScope, _ definitions: PatchDefinitions) -> PatchEffects {
     let effects = definitions.effects(of: entry.placed(in: scope))
     if var policy = effects[RateLimitPolicy.self] {
-      policy.limits = domains[policy.filter.domain]
+      policy.limits = limits(of: policy.filter.domain, for: entry.namespace)
       return PatchEffects([policy])
     }
     return effects

@@ -21,6 +21,9 @@ extension GatewayAPI {
     /// The port whose listener of mode Passthrough is an east-west gateway's, by the labels that Istio reads.
     package let autoPassthroughPort: UInt16?
 
+    /// A team's Gateway is served only by gateways of its own namespace.
+    var isOfTeam = false
+
     static let nameAnnotation = "gateway.istio.io/name-override"
     static let accountAnnotation = "gateway.istio.io/service-account"
 
@@ -81,6 +84,7 @@ extension GatewayAPI {
     /// - Parameter hasOwnGateways: then no other gateway stands in, whatever its addresses name.
     package func isServed(by site: GatewaySite, hasOwnGateways: Bool) -> Bool {
       guard addresses.isEmpty || site.addresses.contains(where: addresses.contains) else { return false }
+      if isOfTeam, site.namespace != gateway.namespace { return false }
       if let name = site.labels[GatewayLabels.gatewayName] {
         return name == gateway.name && site.namespace == gateway.namespace
       }

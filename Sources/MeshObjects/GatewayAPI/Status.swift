@@ -21,12 +21,12 @@ extension GatewayAPI {
     ///   - seconds: now, since 1970.
     public init(
       objects: [StoredObject], services: ChunkedArray<Service>, domain: String, address: String, secondAddress: String? = nil,
-      fleet: Fleet? = nil,
+      fleet: Fleet? = nil, teams: Set<String> = [],
       after times: ConditionTimes = ConditionTimes(), at seconds: Int64 = 0
     ) {
       let ordered = objects.sorted(by: StoredObject.isOlder)
       let own = [address, secondAddress].compactMap(\.self)
-      let topology = Topology(objects: ordered, services: services, domain: domain)
+      let topology = Topology(objects: ordered, services: services, domain: domain, teams: teams)
       var writer = StatusWriter(
         topology: topology, ownAddresses: own, usable: Set(fleet?.nodes.joined().flatMap(\.addresses) ?? own),
         occupancy: fleet.map { Occupancy(topology, $0, objects: ordered, domain: domain) },

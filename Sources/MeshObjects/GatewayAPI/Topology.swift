@@ -61,9 +61,16 @@ extension GatewayAPI {
       package let rules: [HTTPRule]
       /// TLSRoute and TCPRoute.
       package let connectionRules: [ConnectionRule]
+
+      /// Its backends, and the services that its filters call.
+      var references: [ObjectReference] {
+        let backends = rules.flatMap(\.backends) + connectionRules.flatMap(\.backends)
+        return backends.map(\.reference) + (rules.flatMap(\.filters) + backends.flatMap(\.filters)).compactMap(\.backend)
+      }
     }
 
     package let references: ReferenceTable
+    package let teams: Set<String>
     /// Served Gateways, oldest first.
     package private(set) var gateways: [(key: ObjectKey, gateway: Gateway)] = []
     package private(set) var placements: [ObjectKey: Placement] = [:]
@@ -97,7 +104,8 @@ extension GatewayAPI {
     }
 
     /// - Parameter objects: oldest first.
-    package init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String) {
+    package init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String, teams: Set<String> = []) {
+      self.teams = teams
       references = ReferenceTable(objects: objects, services: services, domain: domain)
       findGateways(objects)
       for (key, gateway) in gateways {
@@ -137,6 +145,7 @@ extension GatewayAPI {
         placements[stored.key] = Placement(gateway, stored.key, of: stored.object) { key in
           objects.first { $0.key == key }?.object
         }
+        placements[stored.key]?.isOfTeam = teams.contains(stored.key.namespace)
         created[stored.key] = stored.created
       }
     }
@@ -176,7 +185,8 @@ extension GatewayAPI {
         let parent = gateways.first(where: { $0.key.namespace == namespace && $0.key.name == set.parent.name })
       else { return }
       listenerSets.append((key, parent.key))
-      if !references.isSelected(key.namespace, by: parent.gateway.allowedListeners, own: parent.key.namespace) {
+      let isOfOtherTeam = teams.contains(key.namespace) && key.namespace != namespace
+      if isOfOtherTeam || !references.isSelected(key.namespace, by: parent.gateway.allowedListeners, own: namespace) {
         refusals[key] = Condition("Accepted", false, "NotAllowed", "the Gateway does not allow this ListenerSet")
       } else if !acceptance(of: parent.key).isTrue {
         refusals[key] = Condition("Accepted", false, "ParentNotAccepted", "the Gateway itself is not accepted")
@@ -300,7 +310,7 @@ extension GatewayAPI {
 
     // MARK: Routes
 
-    private static func route(_ stored: StoredObject) -> Route? {
+    static func route(_ stored: StoredObject) -> Route? {
       let key = stored.key
       switch stored.object.spec {
       case .httpRoute(let route):
@@ -357,7 +367,11 @@ extension GatewayAPI {
     }
 
     private func allows(_ listener: ServedListener, _ route: Route) -> Bool {
-      listener.supportedKinds.contains(RouteKind(group: GatewayAPI.group, kind: route.key.kind.documentKind))
+      let namespace = route.key.namespace
+      if teams.contains(namespace), listener.gateway.namespace != namespace {
+        guard listener.spec.allowedNamespaces.names(namespace), route.callsOnlyServices else { return false }
+      }
+      return listener.supportedKinds.contains(RouteKind(group: GatewayAPI.group, kind: route.key.kind.documentKind))
         && references.isSelected(route.key.namespace, by: listener.spec.allowedNamespaces, own: listener.owner.namespace)
     }
 
@@ -387,9 +401,7 @@ extension GatewayAPI {
 
     /// `ResolvedRefs`: the first reference of the route that leads nowhere.
     private func resolution(of route: Route, at parent: ReferenceTable.Parent) -> Condition {
-      let backends = route.rules.flatMap(\.backends) + route.connectionRules.flatMap(\.backends)
-      let called = (route.rules.flatMap(\.filters) + backends.flatMap(\.filters)).compactMap(\.backend)
-      for reference in backends.map(\.reference) + called {
+      for reference in route.references {
         do throws(ReferenceProblem) {
           _ = try references.backend(reference, of: route.key, at: parent)
         } catch {

@@ -84,6 +84,8 @@ extension Finding {
     package static let notEnforced = "MESH0001"
     /// An object directs what other namespaces send to a host that is not its own namespace's.
     static let foreignHost = "MESH0003"
+    /// An object of a team's namespace reaches beyond it, or passes its quota.
+    public static let beyondTeam = "MESH0050"
     /// A change that does not fit the state: the object has changed meanwhile, or a revision is not kept.
     public static let conflict = "MESH0004"
     /// Several applications have one identity.

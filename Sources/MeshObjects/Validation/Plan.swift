@@ -60,6 +60,7 @@ public struct Plan: Sendable {
       guard excess.isEmpty else { return GuardAdmission.findings(own, of: planned) + problems + excess }
       let found =
         GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
+        + TeamRules.findings(of: changeSet.objects, in: next, settings) { changeSet.places[$0] }
       return found + ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
     }
   }

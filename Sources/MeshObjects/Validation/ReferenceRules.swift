@@ -12,6 +12,8 @@ public enum ReferenceRules {
     public var registeredPorts: [String: Set<UInt16>] = [:]
     /// Objects may not direct what other namespaces send to hosts that are not their own namespace's.
     public var isolatesTenants = false
+    /// Namespaces whose objects reach no further than `TeamRules` lets them.
+    public var teams: Set<String> = []
     /// Ports that no Gateway may open; nil: nobody says.
     public var nodePorts: NodePorts?
     /// Workloads that open the ports of Gateways, each kind once; empty: none is known yet.

@@ -9,12 +9,14 @@ struct TenantRules {
 
   private let domain: String
   private let rootNamespace: String
+  /// Their ServiceEntries hold for themselves alone, and so claim no host.
+  private let teams: Set<String>
   /// Who sees what says nothing of it itself; empty: everyone.
   private let serviceExports: [String]
   private let ruleExports: [String]
 
   init(_ index: ConfigurationIndex, settings: ReferenceRules.Settings) {
-    domain = settings.domain
+    (domain, teams) = (settings.domain, settings.teams)
     let mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
     rootNamespace = mesh?.rootNamespace ?? settings.rootNamespace
     serviceExports = mesh?.serviceExportTo ?? []
@@ -61,7 +63,7 @@ struct TenantRules {
       guard case .serviceEntry(let entry)? = index[key]?.object.spec else { return false }
       return entry.hosts.contains { HostName.covers(host, $0.lowercased()) }
     }
-    let all = Set(owners.map(\.namespace))
+    let all = Set(owners.map(\.namespace)).filter { $0 == namespace || !teams.contains($0) }
     return all.contains(namespace) && !host.hasPrefix("*") ? nil : all.subtracting([namespace]).min()
   }
 

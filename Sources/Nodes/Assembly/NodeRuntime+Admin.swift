@@ -38,6 +38,8 @@ extension NodeRuntime: NodeControl {
     askToLeave()
   }
 
+  var unrecordedKubernetesUsers: [String] { kubernetes.unrecordedNames }
+
   nonisolated func kubernetesAddress(opening: Bool) async throws -> SocketAddress? {
     try await opening ? kubernetes.open(on: self) : kubernetes.address
   }

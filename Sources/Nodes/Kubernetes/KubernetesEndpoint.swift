@@ -9,7 +9,7 @@ import Telemetry
 
 /// The port of a node's Kubernetes API. Until it is opened there is no socket, thread or task.
 actor KubernetesEndpoint {
-
+  private let unrecordedUsers = UnrecordedUsers()
   private var running: (servers: LoopBound<[SmallHTTPServer]>, address: SocketAddress)?
 
   /// While this file exists, the port is opened again after a restart.
@@ -23,6 +23,7 @@ actor KubernetesEndpoint {
     }
   }
 
+  nonisolated var unrecordedNames: [String] { unrecordedUsers.names }
   var address: SocketAddress? { running?.address }
 
   func open(on node: NodeRuntime) throws -> SocketAddress {
@@ -35,7 +36,8 @@ actor KubernetesEndpoint {
     let own = node.node.ipAddresses.filter { $0.isLoopback || settings.listening == .node }
     let hosts = own.isEmpty ? [.loopback] : own
     let address = SocketAddress.ip(hosts[0], port: settings.port)
-    do throws(SystemError) { running = (try Self.serve(node, at: hosts, port: settings.port), address) } catch {
+    do throws(SystemError) { running = (try Self.serve(node, at: hosts, port: settings.port, unrecordedUsers), address) } catch
+    {
       throw AdminFailure(code: .unavailable, message: "\(error); set another kubernetesAPI.port in \(node.file.path)")
     }
     node.log.info("the Kubernetes API is at https://\(address)")
@@ -63,7 +65,7 @@ actor KubernetesEndpoint {
 
   /// On a loop of its own: handshakes and long lists must not delay gossip and consensus.
   private static func serve(
-    _ node: NodeRuntime, at hosts: [IPAddress], port: UInt16
+    _ node: NodeRuntime, at hosts: [IPAddress], port: UInt16, _ unrecordedUsers: UnrecordedUsers
   ) throws(SystemError) -> LoopBound<[SmallHTTPServer]> {
     let api = KubernetesServer(
       node: .init(
@@ -74,7 +76,7 @@ actor KubernetesEndpoint {
           line.add("user", user.name)
           line.add("role", user.role.rawValue)
         }
-      })
+      }, unrecordedUsers: unrecordedUsers)
     let loop = try EventLoop(name: "kubernetes")
     var servers: [SmallHTTPServer] = []
     for host in hosts {

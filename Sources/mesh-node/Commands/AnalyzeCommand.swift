@@ -135,6 +135,7 @@ private struct Analysis {
           hint: ReachablePort.hint)
       }
       found += (live.sharedAccounts ?? []).map(\.finding)
+      found += (live.teamFindings ?? []).filter { !replaced.contains($0.object) }
       if live.isolatesTenants == true {
         // Objects from before isolation was enabled stay until an operator reviews them.
         let objects = ChangeSet([ConfigSource(name: "live", text: live.objects)]).objects

@@ -8,31 +8,41 @@ import Primitives
 
 extension Command {
   static let kubeconfig = Command(
-    "kubeconfig", .configure, summary: "write a kubeconfig for kubectl, Helm and controllers",
+    "kubeconfig", .configure, operands: "[list | revoke ID | release NAMESPACE]",
+    summary: "write, list and revoke kubeconfigs for kubectl, Helm and controllers",
     discussion: """
       Opens the node's Kubernetes API for this host, and writes a file that only you can read. By default the file holds no key:
       clients run mesh-node for a short-lived certificate. With --embed it works without mesh-node, until the certificate ends.
+      list      shows the kubeconfigs that the cluster has recorded, and the namespaces of teams
+      revoke    ends a kubeconfig on all nodes, with its watches
+      release   takes a namespace back from its team: its kubeconfigs end, and its objects are no longer confined
       examples:
         mesh-node kubeconfig && export KUBECONFIG=$PWD/mesh.kubeconfig
         mesh-node kubeconfig --embed --lifetime 720h --user flagger --role canary --file flagger.kubeconfig
+        mesh-node kubeconfig --namespace shop --user kim --lifetime 720h --file kim.kubeconfig
       """,
     options: [
       .value("file", short: "f", "FILE", "the file to write, or - for standard output (default: mesh.kubeconfig)"),
       .value(
         "role", "ROLE", "admin, viewer, or canary for Services, routes and custom resources (default: admin)",
         values: .oneOf(["admin", "viewer", "canary"])),
+      .value("namespace", short: "n", "NAME", "for a team that gets only this namespace, and its Secrets; repeatable; embeds"),
+      .flag("force", "give a team the namespace even if objects there then do less"),
       .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
       .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
       .flag("embed", "put a certificate and its key into the file"),
       .value("lifetime", "TIME", "of a certificate (default: 1h; 24h with --embed)"),
       .value("server", "URL", "where clients reach the API, such as a tunnel (default: this node)"),
       .flag("credential", "print a new certificate as an ExecCredential, as clients ask for it"),
+      .value("id", "ID", "with --credential: the recorded kubeconfig that asks"),
       .flag("off", "close this node's Kubernetes API again"),
     ]
   ) { arguments in
     let format = try arguments.format
     let client = try AdminClient(arguments)
-    if arguments.flag("off") {
+    if !arguments.operands.isEmpty {
+      try manageKubeconfigs(arguments, client)
+    } else if arguments.flag("off") {
       let answer = try client.call(AdminAPI.closeKubernetes)
       try show(answer, as: format) { _ in ["the Kubernetes API of \(client.node) is off"] }
     } else if arguments.flag("credential") {
@@ -48,6 +58,29 @@ extension Command {
   }
 }
 
+private func manageKubeconfigs(_ arguments: Arguments, _ client: AdminClient) throws {
+  switch (arguments.operands[0], arguments.operands.count) {
+  case ("list", 1):
+    try show(client.call(AdminAPI.kubeconfigs), as: arguments.format) { list in
+      var table = Table("KUBECONFIG", "STATE", "USER", "ROLE", "NAMESPACES", "EXPIRES", "MADE AT", states: [1])
+      for item in list.kubeconfigs {
+        table.row(
+          item.id, item.state, item.user, item.role + (item.readsSecrets ? ",secrets" : ""),
+          item.namespaces.isEmpty ? "all" : item.namespaces.joined(separator: ","), item.expires ?? "never", item.node)
+      }
+      let teams =
+        list.teamNamespaces.isEmpty ? [] : ["", "Namespaces of teams: \(list.teamNamespaces.joined(separator: ", "))"]
+      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node kubeconfig"] : table.lines) + teams
+    }
+  case ("revoke", 2), ("release", 2):
+    let route = arguments.operands[0] == "revoke" ? AdminAPI.revokeKubeconfig : AdminAPI.releaseNamespace
+    let answer = try client.call(route, NameRequest(name: arguments.operands[1]), timeout: .seconds(45))
+    try show(answer, as: arguments.format) { [$0["message"] ?? "done"] }
+  default:
+    throw UsageError("say what to do: kubeconfig, kubeconfig list, kubeconfig revoke ID, or kubeconfig release NAMESPACE")
+  }
+}
+
 /// A new key with its certificate, in the forms that clients of Kubernetes read.
 private struct Kubeconfig {
   /// The only version that kubectl 1.20 knows; later ones take it, too.
@@ -56,6 +89,7 @@ private struct Kubeconfig {
 
   private let arguments: Arguments
   private let node: String
+  private let isEmbedded: Bool
   private let key = PrivateKey.generate()
   private let request: KubernetesAccessRequest
   private let access: KubernetesAccess
@@ -69,12 +103,25 @@ private struct Kubeconfig {
         "--role is one of \(KubernetesAccessRequest.roles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
     }
     guard arguments.value("server")?.hasPrefix("https://") != false else { throw UsageError("--server begins with https://") }
-    let lifetime = try arguments.duration("lifetime", default: .seconds(arguments.flag("embed") ? 24 * 3600 : 3600))
-    request = KubernetesAccessRequest(
+    let (namespaces, isRenewal) = (arguments.allValues("namespace"), arguments.flag("credential"))
+    guard isRenewal ? namespaces.isEmpty : arguments.value("id") == nil else {
+      throw UsageError("--id goes with --credential, and --namespace without it")
+    }
+    // A team has no access to the admin socket, from which other files get their certificates.
+    isEmbedded = arguments.flag("embed") || !namespaces.isEmpty
+    let lifetime = try arguments.duration("lifetime", default: .seconds(isEmbedded ? 24 * 3600 : 3600))
+    var request = KubernetesAccessRequest(
       publicKey: Base64.encode(key.publicKey.der), user: arguments.value("user"), role: role,
       readsSecrets: arguments.flag("secrets"),
-      lifetimeSeconds: lifetime.components.seconds, opensPort: !arguments.flag("credential"))
-    access = try client.call(AdminAPI.kubernetesAccess, request)
+      lifetimeSeconds: lifetime.components.seconds, opensPort: !isRenewal)
+    (request.id, request.namespaces, request.force) = (arguments.value("id"), namespaces, arguments.flag("force"))
+    request.isEmbedded = isRenewal ? nil : isEmbedded
+    self.request = request
+    access = try client.call(AdminAPI.kubernetesAccess, request, timeout: .seconds(60))
+    guard namespaces.isEmpty || access.namespaces?.isEmpty == false else {
+      throw CommandFailure("\(client.node) runs a version that knows no teams; upgrade all nodes first")
+    }
+    if let warning = access.warning { Terminal.errorLine("warning: \(warning)") }
   }
 
   /// Another kubeconfig may hold the only keys of other clusters.
@@ -109,7 +156,7 @@ private struct Kubeconfig {
       current-context: \(cluster)
       contexts:
       - name: \(cluster)
-        context: {cluster: \(cluster), user: \(user)}
+        context: {cluster: \(cluster), user: \(user)\(access.namespaces?.first.map { ", namespace: \(quoted($0))" } ?? "")}
       clusters:
       - name: \(cluster)
         cluster:
@@ -125,11 +172,12 @@ private struct Kubeconfig {
   }
 
   private func credentialLines() throws -> [String] {
-    if arguments.flag("embed") {
+    if isEmbedded {
       return ["client-certificate-data: \(base64(access.certificate))", "client-key-data: \(base64(keyPEM))"]
     }
     var words = ["kubeconfig", "--credential", "--config", try absolute(ClusterFile.path(arguments)), "--node", node]
     words += ["role", "user", "lifetime"].flatMap { name in arguments.value(name).map { ["--\(name)", $0] } ?? [] }
+    if let id = access.id { words += ["--id", id] }
     if request.readsSecrets { words.append("--secrets") }
     return [
       "exec:", "  apiVersion: \(Self.execVersion)", "  interactiveMode: Never",
@@ -142,12 +190,16 @@ private struct Kubeconfig {
     try replaceFile(path, with: Array(try text().utf8), mode: 0o600)
     let file = try absolute(path)
     var written = ["file": file, "server": server, "user": access.user, "role": request.role]
-    if arguments.flag("embed") { written["expires"] = access.expires }
+    if isEmbedded { written["expires"] = access.expires }
+    written["id"] = access.id
+    if let namespaces = access.namespaces, !namespaces.isEmpty { written["namespaces"] = namespaces.joined(separator: ",") }
+    let scope = written["namespaces"].map { " in \($0)" } ?? ""
     try show(written, as: format) { written in
       [
-        "wrote \(path): \(access.user) as \(request.role) at \(server)" + (written["expires"].map { ", until \($0)" } ?? ""),
+        "wrote \(path): \(access.user) as \(request.role)\(scope) at \(server)"
+          + (written["expires"].map { ", until \($0)" } ?? ""),
         "use it with: export KUBECONFIG='\(file.replacing("'", with: #"'\''"#))'",
-      ]
+      ] + (access.id.map { ["revoke it with: mesh-node kubeconfig revoke \($0)"] } ?? [])
     }
   }
 

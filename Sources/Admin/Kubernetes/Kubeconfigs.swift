@@ -1,0 +1,76 @@
+import Cluster
+import Consensus
+import MeshActors
+import Primitives
+
+/// Lists and revokes the recorded kubeconfigs.
+struct Kubeconfigs {
+  let node: NodeServices
+
+  private var rights: Rights { node.cluster.view.control.rights }
+
+  func list() -> KubeconfigList {
+    let now = node.clock.milliseconds()
+    let records = rights.kubeconfigs.map { record in
+      KubeconfigInfo(
+        id: record.id, state: record.isRevoked ? "revoked" : record.hasExpired(at: now) ? "expired" : "valid",
+        user: record.user, role: record.role, readsSecrets: record.readsSecrets, namespaces: record.namespaces.map(\.string),
+        node: record.node.string, created: AdminTime.text(milliseconds: record.createdAt),
+        expires: record.expiresAt.map { AdminTime.text(milliseconds: $0) })
+    }
+    return KubeconfigList(kubeconfigs: records, teamNamespaces: rights.teams.sorted().map(\.string))
+  }
+
+  func revoke(_ request: NameRequest) async throws -> AdminAPI.Reply {
+    try await node.configuration.reachDecided(deadline: .now + ControlLog.timeout, includingAuxiliary: true)
+    guard let record = rights.kubeconfig(request.name) else {
+      throw AdminFailure(code: .notFound, message: "there is no kubeconfig '\(request.name)'; see: mesh-node kubeconfig list")
+    }
+    try await commit(.revokeKubeconfig(record.id)) { $0.kubeconfig(record.id)?.isRevoked != false }
+    return ["message": "kubeconfig \(record.id) of \(record.user) is revoked; the objects that it has written stay"]
+  }
+
+  func release(_ request: NameRequest) async throws -> AdminAPI.Reply {
+    guard let namespace = try? DNSLabel(request.name), rights.teams.contains(namespace) else {
+      throw AdminFailure(code: .notFound, message: "'\(request.name)' is no team's namespace; see: mesh-node kubeconfig list")
+    }
+    try await commit(.releaseNamespace(namespace)) { !$0.teams.contains(namespace) }
+    return ["message": "the kubeconfigs for \(namespace) are revoked, and its objects now reach as far as an administrator's"]
+  }
+
+  /// Returns when this node has applied the change.
+  func commit(_ change: RightsChange, isApplied: (Rights) -> Bool) async throws {
+    let view = node.cluster.view
+    let behind = view.nodes(belowCommandVersion: Rights.commandVersion).map(\.string)
+    guard behind.isEmpty else {
+      throw AdminFailure(
+        code: .unavailable,
+        message: "records need this version on all nodes; start or upgrade \(behind.joined(separator: ", "))")
+    }
+    guard view.quorum.isReachable else { throw view.noQuorum }
+    let log = ControlLog(node: node)
+    try await log.commit(.changeRights(change))
+    try await log.eventually("the change to reach this node") { isApplied($0.control.rights) }
+  }
+
+  func findings() async -> [HardeningFinding] {
+    guard !rights.isHardened else { return [] }
+    let remedy = "mesh-node kubeconfig"
+    var found = await node.control.unrecordedKubernetesUsers.map {
+      HardeningFinding(.stops, subject: "kubeconfig of \($0)", reason: "it is in use and is not recorded", remedy: remedy)
+    }
+    if (try? await node.control.kubernetesAddress(opening: false)) != nil {
+      found.append(
+        HardeningFinding(
+          .closes, subject: "Kubernetes API",
+          reason:
+            "kubeconfigs that `kubeconfig list` does not show, such as those of earlier releases, work and cannot be revoked",
+          remedy: remedy))
+    }
+    if rights.kubeconfigs.contains(where: { $0.role == "canary" && $0.namespaces.isEmpty && !$0.isRevoked }) {
+      found.append(
+        HardeningFinding(.closes, subject: "role canary", reason: "it writes into istio-system and the root namespace"))
+    }
+    return found
+  }
+}

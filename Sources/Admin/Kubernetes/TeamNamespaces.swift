@@ -1,0 +1,56 @@
+import Cluster
+import Consensus
+import KubernetesAPI
+import MeshActors
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Decides which namespaces can be given to a team, and finds their objects that reach too far.
+struct TeamNamespaces {
+  let node: NodeServices
+
+  /// Objects that a refusal names.
+  private static let shownMax = 10
+
+  /// - Parameter asWriter: the namespaces will be confined, which must not change running traffic unnoticed.
+  func admit(_ request: KubernetesAccessRequest, asWriter: Bool) throws -> [DNSLabel] {
+    guard let names = request.namespaces, !names.isEmpty else { return [] }
+    guard names.count <= KubeconfigRecord.namespacesMax else {
+      throw AdminFailure(code: .tooLarge, message: "a kubeconfig has at most \(KubeconfigRecord.namespacesMax) namespaces")
+    }
+    let control = node.cluster.view.control
+    let closed = control.meshNamespaces
+    var labels: [DNSLabel] = []
+    for name in names {
+      guard let label = try? DNSLabel(name) else {
+        throw AdminFailure(
+          code: .invalid, message: "'\(name.prefix(80))' is no namespace: use lower-case letters, digits and '-'")
+      }
+      guard !closed.contains(label.string) else {
+        throw AdminFailure(code: .invalid, message: "the namespace \(label) configures the whole mesh, so no team can have it")
+      }
+      if !labels.contains(label) { labels.append(label) }
+    }
+    guard asWriter, request.force != true else { return labels }
+    let found = findings(in: Set(labels.map(\.string)).subtracting(control.rights.teamNames))
+    guard !found.isEmpty else { return labels }
+    let lines = found.prefix(Self.shownMax).map { "\n  \($0.object): \($0.reason)" + ($0.hint.map { "; \($0)" } ?? "") }
+    let more = found.count > Self.shownMax ? "\n  and \(found.count - Self.shownMax) more" : ""
+    throw AdminFailure(
+      code: .conflict,
+      message: "these objects would do less than now; change or move them first, or add --force:" + lines.joined() + more)
+  }
+
+  /// For the stored objects, if these are the namespaces of teams.
+  func findings(in teams: Set<String>) -> [Finding] {
+    guard !teams.isEmpty else { return [] }
+    let view = node.cluster.view
+    var settings = ReferenceRules.Settings(domain: node.settings.domain)
+    settings.teams = teams
+    settings.gateways = view.gateways.map { .init(namespace: $0.namespace, labels: $0.labels) }
+    settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }
+    let objects = view.control.sortedObjects.compactMap { try? MeshObject.decode(canonical: $0.object.bytes) }
+    return TeamRules.findings(in: objects, settings: settings)
+  }
+}

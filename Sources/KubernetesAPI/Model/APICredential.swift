@@ -1,0 +1,79 @@
+import Consensus
+import MeshObjects
+import Primitives
+import Synchronization
+
+/// The subject of a client's certificate.
+public enum APICredential: Hashable, Sendable {
+  /// `urn:mesh-node:kubeconfig:ID`. Versions that know neither namespaces nor revocation take it for no user at all.
+  case recorded(id: String)
+  /// The form of earlier releases, which holds the rights itself.
+  case unrecorded(APIUser)
+
+  private static let urnPrefix = ["mesh-node", "kubeconfig"]
+
+  public var urn: [String] {
+    switch self {
+    case .recorded(let id): Self.urnPrefix + [id]
+    case .unrecorded(let user): user.urn
+    }
+  }
+
+  init?(urn: [String]) {
+    if let id = urn.last, urn.dropLast().elementsEqual(Self.urnPrefix) {
+      self = .recorded(id: id)
+    } else if let user = APIUser(urn: urn) {
+      self = .unrecorded(user)
+    } else {
+      return nil
+    }
+  }
+
+  /// The user that it stands for in a state of the cluster.
+  func user(in rights: Rights) throws(DeniedAct) -> APIUser {
+    func refusal(_ name: String, _ state: String) -> DeniedAct {
+      DeniedAct(
+        .kubernetesUser(name), mayNot: "use a kubeconfig that \(state)", needs: "a valid kubeconfig",
+        remedy: "an administrator makes one with: mesh-node kubeconfig")
+    }
+    switch self {
+    case .unrecorded(let user):
+      guard !rights.isHardened else { throw refusal(user.name, "this hardened cluster has no record of") }
+      return user
+    case .recorded(let id):
+      guard let record = rights.kubeconfig(id), let user = APIUser(record) else {
+        throw refusal("of kubeconfig \(id)", "this node does not know")
+      }
+      guard !record.isRevoked else { throw refusal(user.name, "was revoked") }
+      return user
+    }
+  }
+}
+
+extension APIUser {
+  /// Whether a node serves the user only while it can show that it has missed no revocation.
+  func needsQuorum(_ rights: Rights) -> Bool { isTeam || rights.isHardened }
+}
+
+extension ControlState {
+  /// The namespaces whose objects configure the whole mesh.
+  public var meshNamespaces: Set<String> {
+    let key = MeshConfiguration.key
+    let stored = objects[RecordKey(group: key.kind.group, kind: key.kind.rawValue, namespace: key.namespace, name: key.name)]
+    let mesh = MeshConfiguration.of(stored.flatMap { try? MeshObject.decode(canonical: $0.bytes) })
+    return [key.namespace, mesh?.rootNamespace ?? key.namespace]
+  }
+}
+
+/// The users who have come to this process with a kubeconfig that is not recorded, and whom hardening would shut out.
+public final class UnrecordedUsers: Sendable {
+  /// More would not be read.
+  private static let namesMax = 100
+  private let seen = Mutex<Set<String>>([])
+
+  public init() {}
+
+  public var names: [String] { seen.withLock { $0.sorted() } }
+
+  func note(_ name: String) { seen.withLock { if $0.count < Self.namesMax { $0.insert(name) } } }
+}

@@ -1,0 +1,109 @@
+import SnapshotModel
+
+/// A team configures the gateways of its own namespace. Of another gateway it gets the hosts that the Gateway gives it by name.
+extension TeamRules {
+  func gatewayProblems(of object: MeshObject) -> [Problem] {
+    switch object.spec {
+    case .gateway(let gateway):
+      let sites = settings.gatewaySites.filter { Labels.match(gateway.selector, $0.labels) }
+      let isBound = gateway.servers.contains { $0.bind != nil && !NodePorts.isEveryAddress($0.bind) }
+      return problems(at: sites, ports: gateway.servers.map(\.port), .spec / "selector", adding: "NAME")
+        + (isBound ? [refusal(.spec / "servers", "choose addresses of a host", hint: "leave out bind")] : [])
+    case .kubernetesGateway(let gateway) where !object.isWaypoint:
+      let placement = GatewayAPI.Placement(gateway, object.key, in: index)
+      let hasOwn = settings.gatewaySites.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
+      let sites = settings.gatewaySites.filter { placement.isServed(by: $0, hasOwnGateways: hasOwn) }
+      return problems(at: sites, ports: gateway.listeners.map(\.port), .spec, adding: "--for \(object.key.name)")
+    case .listenerSet(let set) where set.parent.namespace ?? namespace != namespace:
+      return [refusal(.spec / "parentRef", "add listeners to a shared gateway", hint: "have its owner add \(listenerAdvice)")]
+    case .ingress(let ingress) where ingress.className != nil:
+      let hint = "write a VirtualService or an HTTPRoute for a host that a Gateway gives this namespace"
+      return [refusal(.spec, "take hosts of the shared gateway by an Ingress", hint: hint)]
+    case .authorizationPolicy(let policy): return problems(of: policy.target)
+    case .requestAuthentication(let policy): return problems(of: policy.target)
+    case .peerAuthentication(let policy): return problems(of: policy.target)
+    case .envoyFilter(let filter): return problems(of: filter.target, at: .spec / "workloadSelector")
+    case .proxyExtension(let plugin): return problems(of: plugin.target)
+    case .proxyConfig(let config): return problems(of: config.target)
+    case .telemetry(let policy): return problems(of: policy.target)
+    default: return GatewayAPI.Topology.route(StoredObject(object, created: 0)).map(problems) ?? []
+    }
+  }
+
+  private func problems(at sites: [GatewaySite], ports: [UInt16], _ path: FieldPath, adding operand: String) -> [Problem] {
+    let own = sites.filter { $0.namespace == namespace }
+    let hint = "an administrator gives it one: mesh-node gateway add \(operand) -n \(namespace) --address ADDRESS"
+    var found: [Problem] = []
+    if let other = sites.first(where: { $0.namespace != namespace }) {
+      found.append(
+        own.isEmpty
+          ? refusal(path, "configure the gateway \(other.namespace)/\(other.name) in place of its own", hint: hint)
+          : narrowed(path, "Gateways", hint: nil))
+    }
+    for site in own where GatewayLabels.addresses(site.labels).isEmpty && XDSRole(labels: site.labels) == nil {
+      guard let port = ports.first(where: { site.targetPorts[$0] == nil }) else { continue }
+      return found + [refusal(.spec, "open port \(port) of a node without an address or port of its own", hint: hint)]
+    }
+    return found
+  }
+
+  private func problems(of target: PolicyTarget, at path: FieldPath = .spec / "selector") -> [Problem] {
+    let shared = settings.gateways.map(\.labels).filter(GatewayLabels.isDefault) + [GatewayDefinition.nodeDefault.labels]
+    guard shared.contains(where: target.singlesOut) else { return [] }
+    if settings.gateways.contains(where: { $0.namespace == namespace && target.selects($0.labels) }) {
+      return [narrowed(path, "selectors", hint: nil)]
+    }
+    let hint = "select the team's workloads, or have an administrator write it in \(GatewayDefinition.defaultNamespace)"
+    return [refusal(path, "select the shared gateway", hint: hint)]
+  }
+
+  /// - Parameter name: of a Gateway of another namespace, `namespace/name`.
+  func ungranted(_ hosts: [String], at name: String) -> [Problem] {
+    let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
+    guard parts.count == 2,
+      case .gateway(let gateway)? = index[ObjectKey(kind: .gateway, namespace: parts[0], name: parts[1])]?.object.spec
+    else { return [] }
+    let prefix = "\(namespace)/"
+    let granted = gateway.servers.flatMap(\.hosts).map { $0.lowercased() }.filter { $0.hasPrefix(prefix) }
+      .map { String($0.dropFirst(prefix.count)) }
+    return hosts.map { HostName.resolve($0, namespace: namespace, domain: settings.domain) }
+      .filter { host in !granted.contains { HostName.overlap($0, host) } }.prefix(1).map { host in
+        refusal(
+          .spec / "hosts", "route \(host) at the Gateway \(name)",
+          hint: "the Gateway's owner gives it the host by '\(prefix)\(host)' among the hosts of a server")
+      }
+  }
+
+  private var listenerAdvice: String {
+    "a listener with the team's hostname and allowedRoutes: {namespaces: {from: Selector, selector: {matchLabels: "
+      + "{\(GatewayAPI.NamespaceSelection.nameLabel): \(namespace)}}}}"
+  }
+
+  private func problems(of route: GatewayAPI.Topology.Route) -> [Problem] {
+    route.common.parents.enumerated().compactMap { position, parent in
+      let (path, place) = ((FieldPath.spec / "parentRefs")[position], parent.namespace ?? namespace)
+      guard place != namespace else {
+        guard parent.kind == "Service", !route.callsOnlyOwnServices else { return nil }
+        return narrowed(path, "routes to other namespaces", hint: nil)
+      }
+      guard let listeners = listeners(of: parent, in: place) else { return nil }
+      guard route.callsOnlyServices else {
+        return refusal(path, "lead a shared gateway to backends other than Services", hint: "name a Service")
+      }
+      let isGranted = listeners.contains {
+        $0.allowedNamespaces.names(namespace) && parent.sectionName ?? $0.name == $0.name
+          && !GatewayAPI.Topology.shared($0.hostname, route.common.hostnames).isEmpty
+      }
+      return isGranted ? nil : refusal(path, "take these hosts of \(place)/\(parent.name)", hint: "it needs \(listenerAdvice)")
+    }
+  }
+
+  private func listeners(of parent: GatewayAPI.ObjectReference, in place: String) -> [GatewayAPI.Listener]? {
+    guard let kind = ObjectKind(group: parent.group, documentKind: parent.kind) else { return nil }
+    switch index[ObjectKey(kind: kind, namespace: place, name: parent.name)]?.object.spec {
+    case .kubernetesGateway(let gateway): return gateway.listeners
+    case .listenerSet(let set): return set.listeners
+    default: return nil
+    }
+  }
+}

@@ -1,0 +1,176 @@
+import Primitives
+import SnapshotModel
+
+/// Names the parts of a team's objects that would reach beyond its namespace: by an error, or by a warning where the object still
+/// does its job for the team's own workloads.
+public struct TeamRules {
+  typealias Problem = References.Problem
+
+  let reach: TeamReach
+  let index: ConfigurationIndex
+  let settings: ReferenceRules.Settings
+  private let mesh: MeshConfiguration?
+
+  var namespace: String { reach.namespace }
+
+  private init?(_ namespace: String, _ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
+    guard let reach = TeamReach(namespace, among: settings.teams, domain: settings.domain) else { return nil }
+    (self.reach, self.index, self.settings) = (reach, index, settings)
+    mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
+  }
+
+  /// The objects of teams' namespaces that do less there than elsewhere.
+  public static func findings(in objects: [MeshObject], settings: ReferenceRules.Settings) -> [Finding] {
+    let index = ConfigurationIndex(objects.map { StoredObject($0, created: 0) }, domain: settings.domain)
+    return findings(of: objects, in: index, settings) { _ in nil }
+  }
+
+  /// - Parameter index: with the objects.
+  static func findings(
+    of objects: [MeshObject], in index: ConfigurationIndex, _ settings: ReferenceRules.Settings,
+    place: (ObjectKey) -> ChangeSet.Place?
+  ) -> [Finding] {
+    guard !settings.teams.isEmpty else { return [] }
+    var found: [Finding] = []
+    for (namespace, own) in Dictionary(grouping: objects, by: \.key.namespace).sorted(by: { $0.key < $1.key }) {
+      guard let rules = TeamRules(namespace, index, settings) else { continue }
+      for (position, object) in own.enumerated() {
+        let place = place(object.key)
+        found += (rules.problems(of: object) + (position == 0 ? rules.excess : [])).map { problem in
+          Finding(
+            severity: problem.severity, code: problem.code, source: place?.source ?? "",
+            position: place?.document.position(of: problem.path), object: object.key.description, path: problem.path,
+            reason: problem.reason, hint: problem.hint)
+        }
+      }
+    }
+    return found
+  }
+
+  private var excess: [Problem] {
+    let quota = TeamQuota(of: index[ObjectKey(kind: .namespace, namespace: "", name: namespace)]?.object)
+    guard let limit = quota.excess(of: index.all(in: namespace), domain: settings.domain) else { return [] }
+    return [refusal(.root, "have more than \(limit)", hint: TeamQuota.hint(for: namespace))]
+  }
+
+  private func problems(of object: MeshObject) -> [Problem] {
+    switch object.spec {
+    case .virtualService(let rules): return problems(of: rules, object)
+    case .destinationRule(let rule):
+      guard rule.namesCredentials, rule.workloadSelector == nil, reach.owns(rule.host),
+        isExported(rule.exportTo, mesh?.destinationRuleExportTo)
+      else { return [] }
+      return [refusal(.spec / "exportTo", "choose the credentials of other namespaces' gateways", hint: Self.keepHome)]
+    case .serviceEntry(let entry): return problems(of: entry)
+    case .service(let service): return problems(of: service, object)
+    case .workloadEntry(let entry):
+      return exportedServices.filter { $0.spec.selects(entry) }.prefix(1).map { writtenEndpoints(behind: $0.name) }
+    case .endpoints(let written):
+      let service = written.serviceName.flatMap { index[ObjectKey(kind: .service, namespace: namespace, name: $0)]?.object }
+      let isPrivate = written.groups.allSatisfy(\.addresses.isEmpty) || service.map(isExported) == false
+      return isPrivate ? [] : [writtenEndpoints(behind: written.serviceName ?? "")]
+    case .sidecar(let sidecar) where sidecar != sidecar.withoutHostPorts:
+      return [
+        refusal(
+          .spec, "open ports of a host, or lead to other ports there",
+          hint: "leave out bind, captureMode NONE, an ingress with tls, and a defaultEndpoint of another port")
+      ]
+    default: return gatewayProblems(of: object)
+    }
+  }
+
+  private func problems(of rules: VirtualService, _ object: MeshObject) -> [Problem] {
+    let gateways = GatewayName.resolve(rules.gateways, namespace: namespace)
+    let shared = gateways.filter { $0 != GatewayName.mesh && !$0.hasPrefix("\(namespace)/") }
+    let isForMesh = gateways.contains(GatewayName.mesh)
+    let isForOthers = isForMesh && isExported(rules.exportTo, mesh?.virtualServiceExportTo)
+    let foreign = TenantRules(index, settings: settings).foreignHosts(of: object, in: index)
+    // With `tenantIsolation`, `References` has said this.
+    var found = (settings.isolatesTenants ? [] : foreign).map {
+      refusal($0.path, "direct others' calls to \($0.host), a host of namespace \($0.owner)", hint: Self.keepHome)
+    }
+    if isForOthers, foreign.isEmpty, !reach.takesOnlyOwnCalls(rules) {
+      found.append(narrowed(.spec / "hosts", "rules for hosts other than its services"))
+    }
+    if let host = reach.foreignDestination(of: rules) {
+      if !shared.isEmpty {
+        found.append(refusal(.spec, "lead a shared gateway to \(host)", hint: "route to services of \(namespace)"))
+      } else if isForOthers, reach.takesOnlyOwnCalls(rules) {
+        found.append(refusal(.spec, "lead the callers of other namespaces to \(host)", hint: Self.keepHome))
+      }
+    }
+    return found + shared.flatMap { ungranted(rules.hosts.filter { !isForMesh || !reach.owns($0) }, at: $0) }
+  }
+
+  private func problems(of entry: ServiceEntry) -> [Problem] {
+    let found = entry.hosts.indices.filter { reach.trespasses(entry.hosts[$0]) }.map {
+      refusal((.spec / "hosts")[$0], "define \(entry.hosts[$0]), a name of another namespace", hint: "use another host")
+    }
+    return found
+      + (isExported(entry.exportTo, mesh?.serviceExportTo) ? [narrowed(.spec / "exportTo", "ServiceEntries")] : [])
+  }
+
+  private func problems(of service: KubernetesService, _ object: MeshObject) -> [Problem] {
+    var found: [Problem] = []
+    if !service.clusterIPs.isEmpty {
+      found.append(refusal(.spec / "clusterIP", "choose addresses", hint: "leave it out, and the mesh allocates one"))
+    }
+    guard isExported(object) else { return found }
+    let hasWrittenEndpoints = index.all(in: namespace).contains { stored in
+      switch stored.object.spec {
+      case .workloadEntry(let entry): service.selects(entry)
+      case .endpoints(let written): written.serviceName == object.key.name && !written.groups.isEmpty
+      default: false
+      }
+    }
+    if hasWrittenEndpoints { found.append(writtenEndpoints(behind: object.key.name)) }
+    if service.externalName.map(reach.ownsAlias) == false {
+      found.append(narrowed(.spec / "externalName", "names for other hosts", hint: Self.annotate))
+    }
+    return found
+  }
+
+  // MARK: Endpoints
+
+  private var exportedServices: [(name: String, spec: KubernetesService)] {
+    index.all(in: namespace).compactMap { stored in
+      guard case .service(let service) = stored.object.spec, isExported(stored.object) else { return nil }
+      return (stored.key.name, service)
+    }
+  }
+
+  private func writtenEndpoints(behind service: String) -> Problem {
+    refusal(.root, "lead the callers of other namespaces to written addresses", hint: "for \(service), \(Self.annotate)")
+  }
+
+  // MARK: Visibility and words
+
+  private static let exportAnnotation = "networking.istio.io/exportTo"
+  private static let keepHome = "keep it to this namespace's clients: exportTo: ['.']"
+  private static let annotate = "keep the Service to this namespace's clients by the annotation \(exportAnnotation): '.'"
+
+  private func isExported(_ exportTo: [String], _ byDefault: [String]?) -> Bool {
+    !Visibility.resolve(exportTo, own: namespace, byDefault: byDefault ?? []).isSubset(of: [namespace])
+  }
+
+  private func isExported(_ service: MeshObject) -> Bool {
+    let names = (service.meta.annotations[Self.exportAnnotation] ?? "").split(separator: ",")
+    return isExported(names.map { String($0.filter { $0 != " " }) }, mesh?.serviceExportTo)
+  }
+
+  func refusal(_ path: FieldPath, _ act: String, hint: String) -> Problem {
+    Problem(
+      severity: .error, code: Finding.Code.beyondTeam, path: path,
+      reason: "\(namespace) is a team's namespace, which may not \(act)", hint: hint)
+  }
+
+  func narrowed(_ path: FieldPath, _ subject: String, hint: String? = TeamRules.keepHome) -> Problem {
+    Problem(
+      severity: .warning, code: Finding.Code.beyondTeam, path: path,
+      reason: "\(namespace) is a team's namespace, whose \(subject) hold only for its own workloads", hint: hint)
+  }
+}
+
+extension KubernetesService {
+  fileprivate func selects(_ entry: WorkloadEntry) -> Bool { !selector.isEmpty && Labels.match(selector, entry.labels) }
+}
