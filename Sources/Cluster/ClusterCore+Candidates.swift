@@ -7,18 +7,20 @@ import Primitives
 extension ClusterCore {
   /// The leader assigns roles by these candidates.
   func candidatesChanged() {
-    // Worker nodes hold no role, and their clocks and rows do not decide who does.
-    let members = membership.members.filter { !raft.state.rights.isWorker($0.name) }
+    let rights = raft.state.rights
+    // The clocks and rows of worker nodes do not decide who holds a role.
+    let members = membership.members.filter { !rights.isWorker($0.name) }
     let issuers = IssuerRule.issuers(anchors: raft.state.trust.anchors, bundleVersions: bundleVersions(of: members))
     let absent = raft.status.absentMembers(at: EventLoop.monotonicNow())
     let skewed = ClockSkew.skewed(leads: clockLeads, among: members.filter(\.state.isLive).map(\.name))
     roles.feed(
       .members(
-        members.map { member in
+        membership.members.map { member in
           RoleCandidate(
             name: member.name, liveness: Self.liveness(member.state), canIssue: issuers.contains(member.name),
             isLeaving: raft.state.posture(of: member.name) != .active || absent.contains(member.name)
-              || (isLeaving && member.name == local.name), hasWrongClock: skewed.contains(member.name))
+              || (isLeaving && member.name == local.name), hasWrongClock: skewed.contains(member.name),
+            isWorker: rights.isWorker(member.name))
         }))
   }
 

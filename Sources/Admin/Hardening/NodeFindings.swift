@@ -10,6 +10,7 @@ struct NodeFindings {
   func all() async -> [HardeningFinding] {
     var findings: [HardeningFinding] = []
     findings += tenants
+    findings += JoinFindings(node: node).all
     findings += await Kubeconfigs(node: node).findings()
     return findings.filter { !node.cluster.view.control.rights.isHardened || $0.effect != .closes }
   }

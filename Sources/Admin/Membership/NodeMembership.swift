@@ -22,9 +22,11 @@ struct NodeMembership {
 
   func drain(_ request: NameRequest, isDraining: Bool) async throws -> [String: String] {
     let name = try member(request.name)
+    if name != node.name { try WorkerNodeRefusal.check("drain another node", on: node) }
     let lost = isDraining ? await ServiceDirectory(node: node).servicesLost(without: name) : []
     try await log.commit(.setPosture(name, isDraining ? .draining : .active))
-    guard isDraining else { return ["message": "\(name) takes traffic, roles and votes again"] }
+    let isWorker = cluster.view.control.rights.isWorker(name)
+    guard isDraining else { return ["message": "\(name) takes traffic\(isWorker ? "" : ", roles and votes") again"] }
     do {
       try await log.eventually("\(name) to give up its roles and its vote") { view in
         !Self.isBusy(name, view) || view.raft.configuration.voters == [name]
@@ -37,7 +39,8 @@ struct NodeMembership {
           + "to put it back into service: mesh-node undrain \(name)")
     }
     let warning = lost.isEmpty ? "" : "\nwarning: no other node has healthy instances of \(lost.joined(separator: ", "))"
-    return ["message": "\(name) drains: its workloads get no new requests, its roles and vote have moved" + warning]
+    let moved = isWorker ? "" : ", its roles and vote have moved"
+    return ["message": "\(name) drains: its workloads get no new requests" + moved + warning]
   }
 
   private static func isBusy(_ name: NodeName, _ view: ClusterView) -> Bool {

@@ -7,7 +7,7 @@ import Telemetry
 /// Answers the admin socket: finds the handler of a request, checks the permission, and writes the audit log.
 public struct AdminServer: Sendable {
   /// Bounds of a request or response that names one node or token.
-  private static let auditedJSON = JSONValue.Limits(bytes: 64 * 1024, depth: 4, values: 64)
+  private static let auditedJSON = JSONValue.Limits(bytes: 64 * 1024, depth: 4, values: 256)
 
   private let node: NodeServices
 
@@ -17,6 +17,7 @@ public struct AdminServer: Sendable {
   public func answer(_ request: HTTPRequest, _ exchange: HTTPExchange, permissions: Set<AdminPermission>) async {
     do {
       let handler = try Self.handler(for: request, permissions)
+      try WorkerNodeRefusal.check(handler, on: node)
       let call = AdminCall(node: node, request: request, exchange: exchange)
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
       let answered = try await RemoteDecision.$asker.withValue({ call.client?.person }) { try await handler.run(call) }

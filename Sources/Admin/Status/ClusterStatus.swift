@@ -32,8 +32,17 @@ struct ClusterStatus {
         roles: view.control.roles.roles(heldBy: member.name).map { "\($0)" },
         workloads: workloads[member.name]?.count { !$0.row.isGateway } ?? 0, revision: served[member.name],
         gateway: workloads[member.name]?.contains { $0.row.isGateway } ?? false, isLocal: member.name == node.name,
-        posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))")
+        posture: view.control.posture(of: member.name) == .active ? nil : "\(view.control.posture(of: member.name))",
+        nodeClass: nodeClass(of: member.name, view), allow: grant(of: member.name, view))
     }
+  }
+
+  private func nodeClass(of name: NodeName, _ view: ClusterView) -> String {
+    view.control.rights.isWorker(name) ? "worker" : "control"
+  }
+
+  private func grant(of name: NodeName, _ view: ClusterView) -> [String]? {
+    view.control.rights.workers[name]?.entries.map(\.description)
   }
 
   private func duty(of name: NodeName, _ view: ClusterView) -> String {
@@ -80,7 +89,9 @@ struct ClusterStatus {
         total: statistics.counters.requests, serverErrors: Self.serverErrors(statistics.metrics),
         active: UInt64(statistics.requestsUnderWay)),
       links: await links(), notEnforced: serving?.notEnforced ?? [],
-      openGuards: await node.snapshots.openGuards(beside: view.control.auxiliary).map(\.text), xdsClients: await node.xds.status
+      openGuards: await node.snapshots.openGuards(beside: view.control.auxiliary).map(\.text),
+      xdsClients: await node.xds.status,
+      nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view)
     )
   }
 

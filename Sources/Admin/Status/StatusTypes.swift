@@ -22,6 +22,10 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var isLocal: Bool
   /// draining, leaving or gone, where an operator has said so.
   public var posture: String?
+  /// control or worker; nil from nodes that do not say.
+  public var nodeClass: String?
+  /// The grant of a worker node: `NAMESPACE[/ACCOUNT]`.
+  public var allow: [String]?
 }
 
 /// One row of `mesh-node roles`.
@@ -65,6 +69,9 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var openGuards: [String]?
   /// nil from nodes that serve no xDS.
   public var xdsClients: [XDSClientStatus]?
+  /// As in `MemberInfo`.
+  public var nodeClass: String?
+  public var allow: [String]?
 }
 
 public struct ConsensusInfo: Codable, Sendable, Hashable {

@@ -53,13 +53,13 @@ final class VoterDriver {
     if let change { raft.change(change) }
   }
 
-  /// Every node that is or may be a control node. One that was never seen is counted as absent since this node leads.
+  /// Every node that is or may be a member. One that was never seen is counted as absent since this node leads.
   private func candidates(now: Instant, since: Instant) -> [VoterCandidate] {
     let control = raft.state
     let seen = Dictionary(members().map { ($0.name, $0) }) { first, _ in first }
     var names = Set(seen.keys).union(local.seeds.map(\.name)).union(control.trust.anchors.map(\.node))
     names.insert(local.name)
-    return names.sorted().filter { !control.rights.isWorker($0) }.map { name in
+    return names.sorted().map { name in
       let member = seen[name]
       let isLive = member?.state.isLive ?? false
       // Another node's certificate authority has to be known before it may vote.
@@ -67,7 +67,8 @@ final class VoterDriver {
       return VoterCandidate(
         name: name, isAlive: name == local.name || (member?.state == .alive && isTrusted),
         absence: isLive || name == local.name ? .zero : now - max(member?.since ?? since, since),
-        isGoing: control.posture(of: name) != .active, zone: Self.zone(member?.locality ?? ""))
+        isGoing: control.posture(of: name) != .active, zone: Self.zone(member?.locality ?? ""),
+        isWorker: control.rights.isWorker(name))
     }
   }
 

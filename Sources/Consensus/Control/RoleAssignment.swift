@@ -12,10 +12,14 @@ public struct RoleCandidate: Hashable, Sendable {
   public var isLeaving: Bool
   /// Its wall clock is so far from the others' that they would refuse the certificates that it issues.
   public var hasWrongClock: Bool
+  /// A worker node never holds a role.
+  public var isWorker: Bool
 
   public init(
-    name: NodeName, liveness: Liveness, canIssue: Bool = true, isLeaving: Bool = false, hasWrongClock: Bool = false
+    name: NodeName, liveness: Liveness, canIssue: Bool = true, isLeaving: Bool = false, hasWrongClock: Bool = false,
+    isWorker: Bool = false
   ) {
+    self.isWorker = isWorker
     self.name = name
     self.liveness = liveness
     self.canIssue = canIssue
@@ -126,7 +130,7 @@ public struct RoleAssignment: Sendable, Equatable {
   }
 
   private mutating func see(_ candidates: [RoleCandidate], at now: Instant) {
-    let sorted = candidates.sorted { $0.name < $1.name }
+    let sorted = candidates.filter { !$0.isWorker }.sorted { $0.name < $1.name }
     let isNews = sorted.filter { $0.liveness == .alive }.map(\.name) != members.filter { $0.liveness == .alive }.map(\.name)
     if sorted != members, var leadership {
       for index in leadership.leases.indices where leadership.leases[index].lacksCandidate {

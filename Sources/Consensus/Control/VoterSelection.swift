@@ -10,8 +10,13 @@ public struct VoterCandidate: Hashable, Sendable {
   public var isGoing: Bool
   /// The failure domain: voters are spread over as many as there are.
   public var zone: String
+  /// A worker node is never a voter or a learner.
+  public var isWorker: Bool
 
-  public init(name: NodeName, isAlive: Bool, absence: Duration = .zero, isGoing: Bool = false, zone: String = "") {
+  public init(
+    name: NodeName, isAlive: Bool, absence: Duration = .zero, isGoing: Bool = false, zone: String = "", isWorker: Bool = false
+  ) {
+    self.isWorker = isWorker
     self.name = name
     self.isAlive = isAlive
     self.absence = absence
@@ -38,7 +43,7 @@ public struct VoterSelection: Hashable, Sendable {
 
   /// How many voters there should be: never an even number. Voters that are dead count, because they may come back.
   public func desiredCount(_ candidates: [VoterCandidate], _ configuration: ClusterConfiguration) -> Int {
-    let staying = candidates.count { !$0.isGoing && ($0.isAlive || configuration.isVoter($0.name)) }
+    let staying = candidates.count { !$0.isWorker && !$0.isGoing && ($0.isAlive || configuration.isVoter($0.name)) }
     let bounded = max(1, min(target, staying))
     return bounded % 2 == 1 ? bounded : bounded - 1
   }
@@ -49,6 +54,7 @@ public struct VoterSelection: Hashable, Sendable {
     local: NodeName, configuration: ClusterConfiguration, candidates: [VoterCandidate], caughtUp: Set<NodeName>
   ) -> ConfigurationChange? {
     if mutated(.keepVoters) { return nil }
+    let candidates = candidates.filter { !$0.isWorker }
     let known = Dictionary(candidates.map { ($0.name, $0) }) { first, _ in first }
     let desired = desiredCount(candidates, configuration)
     let departing = configuration.voters.filter { known[$0]?.isGoing ?? true }

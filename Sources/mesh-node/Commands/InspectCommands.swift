@@ -117,13 +117,17 @@ func memberLines(_ members: [MemberInfo]) -> [String] {
     table.row(
       member.isLocal ? member.name + "*" : member.name,
       [member.address, member.secondAddress].compactMap(\.self).joined(separator: ","),
-      member.state == "alive" ? member.posture ?? member.state : member.state, age(member.since), member.consensus,
+      member.state == "alive" ? member.posture ?? member.state : member.state, age(member.since),
+      member.allow == nil ? member.consensus : "worker",
       member.roles.joined(separator: ","), "\(member.workloads)", member.revision.map { "\($0)" } ?? "-",
       "\(member.incarnation)", member.locality)
   }
+  var grants = Table("WORKER NODE", "MAY RUN")
+  for member in members where member.allow != nil { grants.row(member.name, member.allow?.joined(separator: ",") ?? "") }
+  let lines = table.lines + (grants.isEmpty ? [] : [""] + grants.lines)
   let draining = members.filter { $0.posture == "draining" }.map(\.name)
-  if draining.isEmpty { return table.lines }
-  return table.lines + [""] + draining.map { "to put \($0) back into service: mesh-node undrain \($0)" }
+  if draining.isEmpty { return lines }
+  return lines + [""] + draining.map { "to put \($0) back into service: mesh-node undrain \($0)" }
 }
 
 func roleLines(_ roles: [RoleInfo]) -> [String] {
@@ -166,6 +170,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     "  members      \(status.members.alive) alive, \(status.members.suspect) suspect, \(status.members.dead) dead, \(status.members.left) left",
     "  requests     \(status.requests.total) total, \(status.requests.serverErrors) server errors, \(status.requests.active) active",
   ]
+  if let allow = status.allow { lines.insert("  class        worker node for \(allow.joined(separator: ", "))", at: 2) }
   for open in status.openGuards ?? [] { lines.append("  \(Terminal.styled("error", .red))        \(Terminal.clean(open))") }
   for note in status.notes { lines.append("  \(Terminal.styled("note", .yellow))         \(Terminal.clean(note))") }
   var listeners = Table("LISTENER", "ADDRESS", "SERVES")

@@ -33,7 +33,7 @@ extension Command {
     if !hasSecret {
       Terminal.errorLine(
         "warning: the Secrets of this backup open with the join secret alone, and \(secretPath) is missing; "
-          + "if you have no copy, run mesh-node rotate-join-secret and take another backup")
+          + "if you have no copy, run mesh-node rotate-join-secret on a control node and take another backup")
     }
     do {
       let backup = try Backup(bytes: bytes)

@@ -101,7 +101,10 @@ extension Command {
     let (status, _) = try await service.setUp(clusterFile: text) {
       $0.ready && $0.members.alive > 1 && $0.trustBundleVersion > 0
     }
-    try show(status, as: arguments.format) { ["node \($0.node) at \($0.address) has joined the cluster \($0.cluster)"] }
+    try show(status, as: arguments.format) { status in
+      let grant = status.allow.map { " as a worker node for \($0.joined(separator: ", "))" } ?? ""
+      return ["node \(status.node) at \(status.address) has joined the cluster \(status.cluster)" + grant]
+    }
     if let problem = try await service.reachabilityProblem() { Terminal.errorLine("warning: \(Terminal.clean(problem))") }
     return .done
   }

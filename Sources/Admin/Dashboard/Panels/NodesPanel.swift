@@ -16,6 +16,8 @@ struct HostsView: Encodable {
     var workloads: Int
     var revision: UInt64
     var roles: [String]
+    /// The grant of a worker node.
+    var allow: [String]?
   }
   struct Events: Encodable {
     /// Since when they are known.
@@ -64,7 +66,7 @@ struct NodesPanel {
         state: member.state == "alive" ? member.posture ?? member.state : member.state,
         since: now - min(now, UInt64(max(0, member.since * 1000))),
         consensus: ["leader", "voter"].contains(member.consensus) ? member.consensus : "follows", workloads: member.workloads,
-        revision: member.revision ?? 0, roles: member.roles)
+        revision: member.revision ?? 0, roles: member.roles, allow: member.allow)
     }
     // The present holders of roles are shown even if no node remembers the events.
     let story = ClusterEvent.merged([events, ClusterEvents.roles(view.control)]).filter { $0.revision == nil }.map { event in

@@ -1,0 +1,32 @@
+import Cluster
+import Consensus
+import Membership
+
+/// Finds the ways into the cluster that a reader of a disk has.
+struct JoinFindings {
+  let node: NodeServices
+
+  var all: [HardeningFinding] {
+    let (view, now) = (node.cluster.view, node.clock.milliseconds())
+    var findings = view.control.unsignedTokens.filter { $0.refusal(at: now) == nil }.map {
+      HardeningFinding(
+        .stops, subject: "join token \($0.id)", reason: "its key stands on the disk of every node, so hardening revokes it",
+        remedy: "mesh-node token revoke \($0.id)")
+    }
+    if !view.control.rights.demandsSignatures {
+      findings.append(HardeningFinding(.closes, subject: "join tokens", reason: "the disk of every node holds their keys"))
+    }
+    let listed = node.cluster.local.listed.map(\.name)
+    if !listed.isEmpty {
+      findings.append(HardeningFinding(.closes, subject: "the join secret", reason: "it brings a forgotten node back"))
+    }
+    for name in listed where !view.isTrusted(name) && !view.control.rights.admissions.forgotten.contains(name) {
+      findings.append(
+        HardeningFinding(
+          .remains, subject: "node \(name)",
+          reason: "the cluster file lists it and it is no member, so the join secret admits any host under its name; "
+            + "start it, or remove it from the file"))
+    }
+    return findings
+  }
+}
