@@ -7,7 +7,7 @@ import Testing
 struct NodeClusterTests {
   private static let fixed: [UInt64] = [6]
 
-  @Test(arguments: fixed + [UInt64.random(in: 1_000_000...(1 << 40))])
+  @Test(arguments: fixed + [UInt64.random(in: 1_000_000...(1 << 38)) * 4])
   func `a cluster of whole nodes keeps every promise under faults and converges when they end`(_ seed: UInt64) {
     let run = NodeRun(seed: seed)
     let words = run.violations.joined(separator: "\n")
@@ -32,6 +32,11 @@ struct NodeClusterTests {
 
   @Test func `a cluster that was made by tokens outlives its first hosts`() {
     let run = OperatorRun(seed: 1, steps: [.move, .sleep])
+    #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))\n\(run.summary)")
+  }
+
+  @Test func `worker nodes never vote or hold a role, and outlive all control nodes that they knew`() {
+    let run = OperatorRun(seed: 3, steps: [.sleep], workers: 2)
     #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))\n\(run.summary)")
   }
 

@@ -76,6 +76,27 @@ import Transport
     #expect(try refusal(of: "n2", trust: .token(7), offering: [[2]], gone: "n2") == nil)
   }
 
+  @Test func `in a hardened cluster a member proves the key of its CA, and a forgotten one needs a token`() throws {
+    let (n1, n2) = (try NodeName("n1"), try NodeName("n2"))
+    var state = ControlState()
+    let commands: [ControlCommand] = [
+      .addTrustAnchor(node: n1, certificate: [1]), .addTrustAnchor(node: n2, certificate: [2]), .changeRights(.harden(true)),
+      .forgetNode(n2),
+    ]
+    for command in commands {
+      _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded())))
+    }
+    let admission = LinkAdmission(listed: [n1, n2, try NodeName("n3")], control: state)
+    for trust in [LinkTrust.bundle, .joinSecret, .token(7)] {
+      #expect(admission.refusal(of: n1, trust: trust, authorities: [[1], [3]], ownsFirst: true) == nil)
+      #expect(admission.refusal(of: n1, trust: trust, authorities: [[3], [1]], ownsFirst: true) != nil)
+      #expect(admission.refusal(of: n1, trust: trust, authorities: [[1], [3]], ownsFirst: false) != nil)
+    }
+    #expect(admission.refusal(of: n2, trust: .joinSecret, authorities: [[4]])?.contains("a new token only") == true)
+    #expect(admission.refusal(of: n2, trust: .token(7), authorities: [[4]]) == nil)
+    #expect(admission.refusal(of: try NodeName("n3"), trust: .joinSecret, authorities: [[5]]) == nil)
+  }
+
   @Test func `a name that the cluster file does not have is refused`() throws {
     #expect(try refusal(of: "n9", trust: .bundle, offering: [])?.contains("not among the nodes of cluster.json") == true)
   }

@@ -29,7 +29,7 @@ struct Simulate {
       exit(0)
     }
     if words.first == "seed", let seed = numbers.first {
-      exit(report(NodeRun(seed: seed, tellsStory: true), isVerbose: true) ? 0 : 1)
+      exit(report(NodeRun(seed: seed, operators: operators(seed), tellsStory: true), isVerbose: true) ? 0 : 1)
     }
     if words.first == "operator", let count = numbers.first, count > 0 {
       exit(operate(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
@@ -45,12 +45,15 @@ struct Simulate {
     exit((words.first == "raft" ? storm(count, from: first) : run(count, from: first)) ? 0 : 1)
   }
 
+  /// A seed says whether its cluster has worker nodes, so that it alone replays a run.
+  private static func operators(_ seed: UInt64) -> NodeFaults.Operators { seed % 4 == 3 ? .workers : .everything }
+
   private static func run(_ count: UInt64, from first: UInt64) -> Bool {
     var failed: [UInt64] = []
     var total = NodeFaultCounts()
     let started = ContinuousClock.now
     for seed in first..<(first + count) {
-      let run = NodeRun(seed: seed)
+      let run = NodeRun(seed: seed, operators: operators(seed))
       total.add(run.counts)
       if !report(run, isVerbose: false) { failed.append(seed) }
       let done = seed - first + 1
@@ -66,7 +69,7 @@ struct Simulate {
     var failed = 0
     var steps: [OperatorRun.Step] = []
     for seed in first..<(first + count) {
-      let run = OperatorRun(seed: seed, tellsStory: count == 1)
+      let run = OperatorRun(seed: seed, workers: operators(seed) == .workers ? 2 : 0, tellsStory: count == 1)
       steps += run.taken
       if count == 1 { for line in run.story + [run.summary] { say(line) } }
       guard !run.violations.isEmpty else { continue }

@@ -179,6 +179,7 @@ extension NodeCluster {
 
   mutating func stateChanged(_ index: Int) {
     guard let process = nodes[index].process else { return }
+    classify(index)
     let mayAct = process.control.posture(of: nodes[index].name) == .active && !process.lacksRoom
     feedLease(index, mayAct ? .staying : .leaving)
     feedAssignment(index, .roles(process.control.roles))
@@ -293,7 +294,8 @@ extension NodeCluster {
       return VoterCandidate(
         name: name, isAlive: isLocal || (member?.state == .alive && isTrusted),
         absence: isLocal || member?.state.isLive == true ? .zero : clock(index) - max(member?.since ?? since, since),
-        isGoing: process.control.posture(of: name) != .active, zone: member?.locality ?? "")
+        isGoing: process.control.posture(of: name) != .active, zone: member?.locality ?? "", isWorker: isWorker(name, at: index)
+      )
     }
     if candidates.contains(where: { $0.name == nodes[index].name && $0.isGoing }),
       status.followers.contains(where: { $0.isActive && status.configuration.isVoter($0.name) })

@@ -127,50 +127,25 @@ extension NodeCluster {
     let story: UInt64 =
       switch faults.operators {
       case .everything: generator.below(6)
+      case .workers: nodes.count < listed.count + 2 ? 0 : generator.below(6)
       case .lostDisks: 4
       case .handovers: generator.chance(0.5) ? 3 : 5
       }
     switch story {
     case 0, 1: if nodes.count < 8 { join() }
-    case 2: if !going, up.count > 3, isRunning(victim) { queue.add(.story(.depart(victim, tries: 0)), at: now) }
+    case 2: if !going, controlNodes.count > 3, isRunning(victim) { queue.add(.story(.depart(victim, tries: 0)), at: now) }
     case 3:
       guard !going, isRunning(victim) else { return }
       counts.drains += 1
       propose(.setPosture(nodes[victim].name, .draining), by: victim)
       queue.add(.story(.undrain(victim)), at: now + .seconds(4))
-    case 4: if !going, up.count > 3, nodes[victim].process != nil { wipe(victim) }
+    case 4: if !going, controlNodes.count > 3, nodes[victim].process != nil { wipe(victim) }
     default:
       guard let asker = up.first(where: { isRunning($0) }), nodes[victim].process != nil else { return }
       counts.transfers += 1
       let role = Role.allCases[generator.index(below: Role.allCases.count)]
       propose(.transferRole(role, to: nodes[victim].name), by: asker)
     }
-  }
-
-  /// A node that no file names comes with a token that an operator made.
-  mutating func join() {
-    guard let contact = up.first(where: isRunning) else { return }
-    join(with: createToken(by: contact), through: contact)
-  }
-
-  mutating func createToken(by contact: Int) -> JoinTokenID {
-    let token = JoinTokenID(generator.next())
-    let created = wall(contact)
-    propose(
-      .createToken(
-        JoinToken(
-          id: token, verifier: [UInt8](repeating: 7, count: 32), createdAt: created, expiresAt: created + 40_000_000, uses: 1,
-          author: "operator")), by: contact)
-    return token
-  }
-
-  mutating func join(with token: JoinTokenID, through contact: Int) {
-    guard let name = try? NodeName("j\(nodes.count)") else { return }
-    let index = addHost(name)
-    nodes[index].token = token
-    let live = nodes[contact].process?.swim.members.filter(\.state.isLive) ?? []
-    nodes[index].contacts = live.map { Seed(name: $0.name, address: $0.address) }
-    queue.add(.story(.joined(index)), at: now + .milliseconds(500))
   }
 
   /// A host loses everything; the cluster is told to forget its node, and it comes back anew.
@@ -288,6 +263,7 @@ extension NodeCluster {
   // MARK: Checks
 
   mutating func checkRoles() {
+    checkWorkers()
     for role in Role.allCases {
       var acting: [NodeName] = []
       for index in up where isRunning(index) {
@@ -356,7 +332,7 @@ extension NodeCluster {
       list.append("\(nodes[index].name) takes no part in consensus")
     }
     let voters = lead.raft.status.configuration.voters
-    let alive = members.filter { lead.control.posture(of: nodes[$0].name) == .active }
+    let alive = members.filter { !nodes[$0].isWorker && lead.control.posture(of: nodes[$0].name) == .active }
     let wanted = min(votersWanted, alive.count % 2 == 1 ? alive.count : alive.count - 1)
     if voters.count < wanted { list.append("\(voters.count) voters, \(wanted) wanted") }
     if voters.count % 2 == 0 { list.append("\(voters.count) voters") }
@@ -411,6 +387,7 @@ public struct NodeRun: Sendable {
     switch operators {
     case .everything: break
     case .handovers: faults.changeInterval = .milliseconds(400)
+    case .workers: faults.changeInterval = .milliseconds(1500)
     case .lostDisks:
       // Enough nodes for two that have come back to be without a log, and enough quiet for them to come so far.
       count = 5

@@ -37,7 +37,7 @@ extension NodeCluster {
     let now = clock(index)
     nodes[index].process?.registry.peersChanged(live, at: now)
     if let leader = nodes[index].process?.heard?.leader, !live.contains(leader) { nodes[index].process?.heard = nil }
-    feedObserver(index, .peers(live.filter { $0 != nodes[index].name }))
+    feedObserver(index, .peers(live.filter { $0 != nodes[index].name && !isWorker($0, at: index) }))
     announceHead(index)
     queue.add(.peersDue(index, life: nodes[index].life), at: self.now + .milliseconds(100))
     candidatesChanged(index)
@@ -57,7 +57,8 @@ extension NodeCluster {
       return RoleCandidate(
         name: member.name, liveness: liveness,
         canIssue: process.control.trust.anchors.contains { $0.node == member.name },
-        isLeaving: process.control.posture(of: member.name) != .active || absent.contains(member.name))
+        isLeaving: process.control.posture(of: member.name) != .active || absent.contains(member.name),
+        isWorker: isWorker(member.name, at: index))
     }
     feedAssignment(index, .members(candidates))
   }

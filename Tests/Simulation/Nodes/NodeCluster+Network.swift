@@ -17,8 +17,11 @@ extension NodeCluster {
     if known.contains(where: { $0.certificate == nodes[peer].disk.authority }) { return true }
     guard known.isEmpty else { return false }
     if nodes[peer].token == nil, listed.contains(name), nodes[index].token == nil { return true }
-    if let token = nodes[peer].token, let entry = control.token(token), entry.refusal(at: wall(index)) == nil { return true }
-    guard let theirs = nodes[peer].process?.control else { return false }
+    if !nodes[index].isWorker, let entry = nodes[peer].token.flatMap(control.token), entry.refusal(at: wall(index)) == nil {
+      return true
+    }
+    // A worker node has neither the key that answers a token nor that of a later member.
+    guard let theirs = nodes[peer].process?.control, !nodes[peer].isWorker else { return false }
     // Until it is a member, a node with a token believes whoever knows the token.
     guard control.trust.anchors.contains(where: { $0.node == nodes[index].name }) else {
       return nodes[index].token.flatMap(theirs.token) != nil
@@ -82,7 +85,9 @@ extension NodeCluster {
     guard nodes[receiver].process != nil else { return }
     let name = nodes[sender].name
     if case .swim(let message, false) = parcel {
-      guard !cuts.contains(Way(from: sender, to: receiver)) else { return counts.blocked += 1 }
+      guard !cuts.contains(Way(from: sender, to: receiver)), canOpenDatagram(of: sender, at: receiver) else {
+        return counts.blocked += 1
+      }
       guard (try? SWIMMessage(decoding: message.encoded())) == message else {
         return checker.note("codecs", "a membership message does not survive its encoding")
       }
@@ -93,6 +98,9 @@ extension NodeCluster {
       return counts.blocked += 1
     }
     vouch(receiver, for: sender)
+    if awaitsAdmission(sender, at: receiver) {
+      return queue.add(.deliver(parcel, from: sender, to: receiver, life: life), at: now + .milliseconds(200))
+    }
     feed(receiver, .evidenceOfLife(name, at: clock(receiver)))
     switch parcel {
     case .swim(let message, _): feed(receiver, .stream(message, from: name))
@@ -115,7 +123,7 @@ extension NodeCluster {
 
   /// The first node that a token is shown to speaks for the newcomer.
   private mutating func vouch(_ index: Int, for peer: Int) {
-    guard let token = nodes[peer].token, let control = nodes[index].process?.control else { return }
+    guard let token = nodes[peer].token, let control = nodes[index].process?.control, !nodes[index].isWorker else { return }
     guard !control.trust.anchors.contains(where: { $0.node == nodes[peer].name }), control.token(token) != nil else { return }
     guard generator.chance(0.2) else { return }
     let node = AdmittedNode(name: nodes[peer].name, address: nodes[peer].address.host, locality: "", canIssue: true)
@@ -125,6 +133,8 @@ extension NodeCluster {
 
   private mutating func receiveCatchUp(_ bytes: [UInt8], from sender: Int, at receiver: Int) {
     guard let message = try? CatchUpMessage(decoding: bytes), let process = nodes[receiver].process else { return }
+    // A worker node answers nobody about the log.
+    guard !nodes[receiver].isWorker || !message.isRequest else { return }
     let peer = nodes[sender].name
     switch message {
     case .pull(let after, let through):
@@ -140,6 +150,15 @@ extension NodeCluster {
       if isSuccessor || voters.isEmpty || voters.contains(peer) { nodes[receiver].process?.heard = (peer, local) }
       feedObserver(receiver, .received(message, from: peer), believingSender: isSuccessor)
     case .entries, .unavailable, .state, .reached: feedObserver(receiver, .received(message, from: peer))
+    }
+  }
+}
+
+extension CatchUpMessage {
+  fileprivate var isRequest: Bool {
+    switch self {
+    case .pull, .pullState, .askHead: true
+    case .head, .reached, .entries, .unavailable, .state: false
     }
   }
 }

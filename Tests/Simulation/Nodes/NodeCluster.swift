@@ -54,6 +54,7 @@ public struct NodeCluster {
     var wallOffset: Duration = .zero
     /// Which token it came with.
     var token: JoinTokenID?
+    var isWorker = false
     /// The members that its token names.
     var contacts: [Seed] = []
     var slowness: Duration = .zero

@@ -33,6 +33,8 @@ public struct NodeFaults: Sendable {
     case lostDisks
     /// Nodes are drained, and roles moved.
     case handovers
+    /// Everything, and most nodes that join are worker nodes.
+    case workers
   }
 
   public init() {}

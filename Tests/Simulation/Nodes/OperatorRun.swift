@@ -24,8 +24,10 @@ public struct OperatorRun {
   public var summary: String { cluster.summary }
   public var story: [String] { cluster.story }
 
-  /// - Parameter steps: nil draws six.
-  public init(seed: UInt64, steps: [Step]? = nil, tellsStory: Bool = false) {
+  /// - Parameters:
+  ///   - steps: nil draws six.
+  ///   - workers: worker nodes that join at the beginning, and outlive all first control nodes.
+  public init(seed: UInt64, steps: [Step]? = nil, workers: Int = 0, tellsStory: Bool = false) {
     self.seed = seed
     generator = SeededGenerator(seed: seed)
     var faults = NodeFaults()
@@ -39,6 +41,7 @@ public struct OperatorRun {
     settle("the bootstrap")
     for _ in 0..<2 + generator.below(2) { take(.join) }
     let first = cluster.up
+    for _ in 0..<workers where violations.isEmpty { join(asWorker: true) }
     for step in steps ?? (0..<6).map({ _ in Step.allCases[generator.index(below: Step.allCases.count)] }) { take(step) }
     while violations.isEmpty, cluster.up.contains(where: first.contains) { take(.replace) }
     take(.reboot)
@@ -49,9 +52,9 @@ public struct OperatorRun {
     cluster.narrate("operator: \(step.rawValue)")
     taken.append(step)
     switch step {
-    case .join: if cluster.up.count < 6 { join() }
+    case .join: if cluster.controlNodes.count < 6 { join() }
     case .reboot: reboot(some(of: cluster.up))
-    case .replace: if let oldest = cluster.up.first { replace(oldest) }
+    case .replace: if let oldest = cluster.controlNodes.first { replace(oldest) }
     case .move: move()
     case .cut: cut()
     case .sleep: sleep()
@@ -60,15 +63,15 @@ public struct OperatorRun {
 
   // MARK: Steps
 
-  private mutating func join() {
-    let (size, contact) = (cluster.up.count + 1, any(of: cluster.up))
+  private mutating func join(asWorker: Bool = false) {
+    let (size, contact) = (cluster.up.count + 1, any(of: cluster.controlNodes))
     // The command tries again until the log has the token.
     for _ in 0..<10 {
-      let token = cluster.createToken(by: contact)
+      let token = cluster.createToken(by: contact, forWorker: asWorker)
       guard cluster.run(atMost: .seconds(2), until: { $0.nodes[contact].process?.control.token(token) != nil }) else {
         continue
       }
-      cluster.join(with: token, through: contact)
+      cluster.join(with: token, through: contact, asWorker: asWorker)
       break
     }
     settle("a join through \(cluster.nodes[contact].name)") { $0.members.count == size }
@@ -93,9 +96,9 @@ public struct OperatorRun {
     settle("forgetting \(cluster.nodes[host].name)")
   }
 
-  /// One host keeps its address: nobody could find another without it.
+  /// One control node keeps its address: nobody could find another without it.
   private mutating func move() {
-    let staying = any(of: cluster.up)
+    let staying = any(of: cluster.controlNodes)
     let moving = some(of: cluster.up.filter { $0 != staying })
     reboot(moving) { cluster in for host in moving { cluster.renumber(host) } }
     settle("the log's learning of new addresses") { cluster in
@@ -113,10 +116,11 @@ public struct OperatorRun {
   }
 
   private mutating func sleep() {
-    if cluster.up.count < 4 { join() }
-    let sleeper = any(of: cluster.up)
+    if cluster.controlNodes.count < 4 { join() }
+    let workers = cluster.up.filter { cluster.nodes[$0].isWorker }
+    let sleeper = any(of: workers.isEmpty || generator.chance(0.3) ? cluster.up : workers)
     cluster.crash(sleeper)
-    for host in cluster.up where violations.isEmpty { replace(host) }
+    for host in cluster.controlNodes where violations.isEmpty { replace(host) }
     guard violations.isEmpty else { return }
     cluster.start(sleeper)
     settle("the return of \(cluster.nodes[sleeper].name)") { $0.members.contains(sleeper) }
