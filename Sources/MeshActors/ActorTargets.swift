@@ -101,7 +101,22 @@ enum ActorTargets {
     // part(_:_:)
     MeshTarget("$s10MeshActors11ModuleActorC4partyAA0C4PartVSS_SitYaKFTE", order: .concurrent) {
       (actor: ModuleActor, key: String, offset: Int) in try await actor.part(key, offset)
-    }
+    },
+    // meshWidePart(_:_:)
+    MeshTarget("$s10MeshActors11ModuleActorC12meshWidePartyAA0cG0VSS_SitYaKFTE", order: .concurrent) {
+      (actor: ModuleActor, key: String, offset: Int) in try await actor.meshWidePart(key, offset)
+    },
+  ]
+  static let credentials = [
+    // token(_:_:)
+    MeshTarget("$s10MeshActors15CredentialActorC5tokenySays5UInt8VGSaySSG_AGtYaKFTE") {
+      (actor: CredentialActor, audiences: [String], row: [UInt8]) in try await actor.token(audiences, row)
+    },
+    // secrets(_:); may wait for the compiler.
+    MeshTarget("$s10MeshActors15CredentialActorC7secretsySay7Cluster14BorrowedSecretVGAA0H7RequestVYaKFTE", order: .concurrent)
+    {
+      (actor: CredentialActor, request: SecretRequest) in try await actor.secrets(request)
+    },
   ]
   static let rateLimits = [
     // lend(_:); may wait for what others give back.

@@ -45,7 +45,7 @@ struct FilterCompiler: Sendable {
     }
     for entry in patches.entries where entry.patch.proxy?.mismatch == nil { add(entry) }
     entries.sort { $0.order < $1.order }
-    modules = Set(entries.compactMap(\.binding.filter.module))
+    modules = Set(entries.compactMap(\.binding.filter.module).filter { !$0.lacksCredentials || $0.isForWorkerNodes })
   }
 
   /// Whether some workload may have needed clusters for those filters, and needs none for these.
@@ -64,6 +64,8 @@ struct FilterCompiler: Sendable {
       let key = written.pullSecret.map { ObjectKey(kind: .secret, namespace: namespace, name: $0) }
       if let key, case .secret(let secret)? = objects[key]?.stored.object.spec {
         plugin.module.credentials = secret.data[".dockerconfigjson"] ?? []
+        plugin.module.lacksCredentials = secret.isSealed
+        plugin.module.isForWorkerNodes = namespace == selection.rootNamespace
       }
       if written.pullsAlways { plugin.module.version = Array("\(stored.created)".utf8) + stored.object.canonical }
       plugin.readsNodeEnvironment = namespace == selection.rootNamespace

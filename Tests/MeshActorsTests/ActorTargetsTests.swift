@@ -51,8 +51,19 @@ import Transport
   }
 
   @Test func `the targets of ModuleActor are the calls it takes`() async throws {
-    let recorded = try await ModuleActor.recordTargets { actor in _ = try? await actor.part("", 0) }
+    let recorded = try await ModuleActor.recordTargets { actor in
+      _ = try? await actor.part("", 0)
+      _ = try? await actor.meshWidePart("", 0)
+    }
     #expect(Set(recorded) == signatures(ModuleActor.targets))
+  }
+
+  @Test func `the targets of CredentialActor are the calls it takes`() async throws {
+    let recorded = try await CredentialActor.recordTargets { actor in
+      _ = try? await actor.token([], [])
+      _ = try? await actor.secrets(SecretRequest(secrets: [], row: [], revision: 0))
+    }
+    #expect(Set(recorded) == signatures(CredentialActor.targets))
   }
 
   @Test func `the targets of RateLimitActor are the calls it takes`() async throws {

@@ -67,8 +67,8 @@ struct ConfigurationReader {
   private func gatewayStatus() async -> GatewayAPI.Status? {
     let control = node.cluster.view.control
     guard control.objects.keys.contains(where: { $0.group == GatewayAPI.group }) else { return nil }
-    let objects = control.sortedObjects.compactMap { _, stored in
-      (try? MeshObject.decode(canonical: stored.bytes, opening: node.cluster.secrets.open)).map {
+    let objects = control.sortedObjects.compactMap { key, stored in
+      (try? MeshObject(key, stored, openedBy: node.cluster.secrets)).map {
         StoredObject($0, created: stored.created.number)
       }
     }

@@ -1,3 +1,4 @@
+import Consensus
 import Membership
 import Primitives
 
@@ -19,18 +20,22 @@ enum AuthorityRule {
 
 extension ClusterView {
   /// What live nodes say of authorities; nil while one of them has said nothing at all.
-  private var authorityUses: [(node: NodeName, use: AuthorityUse?)]? {
+  private var authorityUses: [(node: NodeName, use: AuthorityUse?)]? { authorityUses(withWorkers: true) }
+
+  private func authorityUses(withWorkers: Bool) -> [(node: NodeName, use: AuthorityUse?)]? {
     let rows = Dictionary(registry.nodes.map { ($0.owner, $0.row) }) { first, _ in first }
     var uses: [(node: NodeName, use: AuthorityUse?)] = []
-    for member in members where member.state.isLive {
+    for member in members where member.state.isLive && (withWorkers || !control.rights.isWorker(member.name)) {
       guard let row = rows[member.name] else { return nil }
       uses.append((member.name, row.authorities))
     }
     return uses
   }
 
+  /// The first certificates wait for worker nodes, too. Later their word no longer counts: they could undo the change.
   public func maySign(_ authority: UInt64) -> Bool {
-    authorityUses.map { AuthorityRule.maySign(authority, $0.map { $0.use }) } ?? false
+    let hasBegun = registry.nodes.contains { $0.row.authorities?.certified == authority && !control.rights.isWorker($0.owner) }
+    return authorityUses(withWorkers: !hasBegun).map { AuthorityRule.maySign(authority, $0.map { $0.use }) } ?? false
   }
 
   public func isAlone(_ authority: UInt64) -> Bool {

@@ -57,6 +57,9 @@ public final class ClusterSecrets: Sendable {
     }
   }
 
+  /// Takes all Secrets that control nodes have opened for this worker node.
+  public func take(borrowed: [RecordKey: BorrowedSecret]) { state.withLock { $0.seal.borrowed = borrowed } }
+
   /// Takes a join secret that may come into force, and uses it once it has. Whether it is in force.
   public func take(_ secret: JoinSecret) -> Bool {
     state.withLock { state in
@@ -76,6 +79,8 @@ public final class ClusterSecrets: Sendable {
         state.joinSecret = secret
       }
     }
+    let borrowed = state.seal.borrowed
     state.seal = Self.seal(state.joinSecret, state.key, state.mark, cluster)
+    state.seal.borrowed = borrowed
   }
 }

@@ -54,7 +54,7 @@ extension ClusterView {
   /// Subjects of the authorities of nodes that are about to be forgotten: what they have signed is good for a moment only.
   public var leavingAuthorities: Set<String> {
     guard control.postures.values.contains(.gone) else { return [] }
-    let leaving = control.trust.anchors.filter { control.posture(of: $0.node) == .gone }
+    let leaving = control.trust.anchors.filter { control.posture(of: $0.node) == .gone && !control.rights.isWorker($0.node) }
     return Set(leaving.compactMap { try? Certificate(der: $0.certificate).subject })
   }
 
@@ -75,7 +75,7 @@ extension ClusterView {
     let anchors = control.trust.anchors
     guard zip(anchors, anchors.dropFirst()).contains(where: { $0.node == $1.node }) else { return [] }
     let known = Dictionary(registry.nodes.map { ($0.owner, $0.row.trustBundleVersion) }) { first, _ in first }
-    let versions = members.filter(\.state.isLive).map { known[$0.name] ?? 0 }
+    let versions = members.filter { $0.state.isLive && !control.rights.isWorker($0.name) }.map { known[$0.name] ?? 0 }
     return IssuerRule.replaced(anchors: anchors, bundleVersions: versions)
   }
 }

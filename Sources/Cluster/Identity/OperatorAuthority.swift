@@ -2,8 +2,8 @@ import Consensus
 import Networking
 import Primitives
 
-/// A certificate authority that an operator brings, in the files that Istio reads (`cacerts`). All nodes have it, as any of them may hold
-/// the certificate-authority role.
+/// A certificate authority that an operator brings, in the files that Istio reads (`cacerts`). All control nodes have it, as any of them
+/// may hold the certificate-authority role. Worker nodes have its certificates only.
 public struct OperatorAuthority: Sendable {
   public enum File: String, CaseIterable, Sendable {
     case certificate = "ca-cert.pem"
@@ -15,16 +15,19 @@ public struct OperatorAuthority: Sendable {
   /// Names it in the rows of nodes; never 0.
   public let id: UInt64
   public let roots: [Certificate]
-  private let signer: CertificateSigner
-
-  public var certificate: Certificate { signer.certificate }
+  public let certificate: Certificate
+  /// What peers need between a leaf and a root.
+  private let intermediates: [Certificate]
+  /// Nil on a worker node.
+  private let signer: CertificateSigner?
 
   /// Checks that what it signs will be believed by whoever trusts its roots.
   ///
   /// - Parameters:
   ///   - files: their contents by name, as they were saved; the chain may be left out where there is nothing between.
   ///   - now: seconds since 1970.
-  public init(files: [String: [UInt8]], now: Int64) throws(FileError) {
+  ///   - hasKey: false for `publicFiles`.
+  public init(files: [String: [UInt8]], now: Int64, hasKey: Bool = true) throws(FileError) {
     func content(_ file: File) throws(FileError) -> [UInt8] {
       guard let bytes = files[file.rawValue], !bytes.isEmpty else {
         throw FileError(
@@ -45,20 +48,28 @@ public struct OperatorAuthority: Sendable {
     }
     let roots = try certificates(.root)
     let others = try files[File.chain.rawValue]?.isEmpty ?? true ? [] : certificates(.chain)
-    let key = try Self.key(content(.key))
+    let key = hasKey ? try Self.key(content(.key)) : nil
     try Self.check(certificate, File.certificate.rawValue, now)
     for root in roots { try Self.check(root, File.root.rawValue, now) }
     let chain = Self.chain(from: certificate, through: others, to: roots)
     do throws(CertificateError) {
-      signer = try CertificateSigner(certificate: certificate, key: key, intermediates: chain)
+      signer = if let key { try CertificateSigner(certificate: certificate, key: key, intermediates: chain) } else { nil }
     } catch {
       let words = error == .keyMismatch ? "it is not the key of the certificate in \(File.certificate.rawValue)" : "\(error)"
       throw FileError("\(File.key.rawValue): \(words)")
     }
-    self.roots = roots
+    (self.roots, self.certificate, intermediates) = (roots, certificate, chain)
     let digest = SHA256.hash(certificate.der + roots.flatMap(\.der))
     id = max(1, digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     try tryOut(chain, now)
+  }
+
+  /// Its certificates, written anew: a file as it was saved may hold a key beside them.
+  public var publicFiles: [String: [UInt8]] {
+    [
+      File.certificate.rawValue: certificate.pem, File.root.rawValue: roots.flatMap(\.pem),
+      File.chain.rawValue: intermediates.flatMap(\.pem),
+    ]
   }
 
   private static func key(_ pem: [UInt8]) throws(FileError) -> PrivateKey {
@@ -104,7 +115,7 @@ public struct OperatorAuthority: Sendable {
 
   /// Has a peer look at a certificate that it signs.
   private func tryOut(_ chain: [Certificate], _ now: Int64) throws(FileError) {
-    guard let identity = try? SPIFFEID(parsing: "spiffe://trial/ns/trial/sa/trial") else { return }
+    guard let signer, let identity = try? SPIFFEID(parsing: "spiffe://trial/ns/trial/sa/trial") else { return }
     do throws(CertificateError) {
       let leaf = try signer.issue(to: PrivateKey.generate().publicKey, identity: identity, now: now, lifetime: 60)
       let bundle = try TrustBundle(trustDomain: "trial", authorities: roots, version: 0)
@@ -124,6 +135,7 @@ public struct OperatorAuthority: Sendable {
   public func issue(
     for request: CertificateSigningRequest, identity: SPIFFEID, now: Int64, lifetime: Duration, mark: NodeMark?
   ) throws(CertificateError) -> [Certificate] {
+    guard let signer else { throw .refused("a worker node has no key of the operator's authority") }
     let lifetime = Int64(lifetime.inSeconds)
     // No certificate lasts longer than those above it.
     let rest = above.map { $0.notAfter - now }.min() ?? lifetime
@@ -134,7 +146,7 @@ public struct OperatorAuthority: Sendable {
 
   /// The certificates that have to be valid for those that it signs: its own, and what is between that and a root.
   public var above: [Certificate] {
-    let chain = signer.intermediates.isEmpty ? [certificate] : signer.intermediates
+    let chain = intermediates.isEmpty ? [certificate] : intermediates
     return chain + roots.filter { chain.last?.isIssued(by: $0) == true && !chain.contains($0) }
   }
 

@@ -15,6 +15,8 @@ public struct SecretSeal: Sendable {
   private let authenticated: [UInt8]
   /// False where the cluster's key is not known yet: what was sealed here could be opened by nobody.
   public let isShared: Bool
+  /// On a worker node, the Secrets that it was given in place of the key; nil on a control node.
+  public var borrowed: [RecordKey: BorrowedSecret]?
 
   /// - Parameter mark: what the log says of the present join secret; nil where it says nothing yet.
   public init(joinSecret: [UInt8], cluster: DNSLabel, mark: SecretMark? = nil) {

@@ -18,6 +18,9 @@ public struct TokenJudge {
     guard let token = control.token(id) else { return .refused(Outcome.Reason.tokenUnknown.words) }
     if let reason = refusal(of: token, node, authorities, at: milliseconds) { return .refused(reason.words) }
     guard let terms = control.rights.admissions.terms[id] else { return .key(token.verifier) }
+    if terms.grant != nil, let reason = control.refusal(ofAuthority: authorities.first ?? [], forWorker: node) {
+      return .refused(reason)
+    }
     guard let seed = seal.open(terms.sealedAnswerSeed), let key = try? PublicKey(der: terms.publicKey) else {
       return .undecided("\(local) has not been given the key of the Secrets yet, which its answer needs")
     }

@@ -62,7 +62,7 @@ extension ControlState {
       touched = [.nodes, .trust]
     case .changeRights(let change):
       let kubeconfigs = rights.kubeconfigs
-      outcome = changeRights(change)
+      outcome = changeRights(change, at: position.index)
       touched = [.nodes, .trust]
       if rights.kubeconfigs != kubeconfigs {
         auxiliary.advance(to: position.index)

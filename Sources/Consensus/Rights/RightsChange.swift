@@ -61,7 +61,7 @@ public enum RightsChange: Hashable, Sendable {
 }
 
 extension ControlState {
-  mutating func changeRights(_ change: RightsChange) -> Outcome {
+  mutating func changeRights(_ change: RightsChange, at index: LogIndex) -> Outcome {
     let before = rights
     switch change {
     case .harden(let isHardened): rights.isHardened = isHardened
@@ -73,7 +73,8 @@ extension ControlState {
       rights.revokeKubeconfigs { $0.namespaces.contains(namespace) }
     case .grant(let node, let grant):
       guard rights.isWorker(node), !needsToken(node) else { return .invalid(.unknownNode) }
-      rights.workers[node] = grant
+      // A grant decides which of the node's certificates are good, so it is a part of the trust bundle.
+      if rights.workers.updateValue(grant, forKey: node) != grant { trust.version = index }
     case .createToken(let token, let terms): return createToken(token, terms)
     case .expectWorkers(let controlKey, let listed): expectWorkers(controlKey: controlKey, listed: listed)
     }

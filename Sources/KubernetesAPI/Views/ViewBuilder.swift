@@ -84,7 +84,7 @@ struct ViewBuilder {
   }
 
   private static func rootCertificate(_ mesh: MeshState) -> JSONValue {
-    let pem = mesh.control.trust.anchors.compactMap { try? Certificate(der: $0.certificate) }.flatMap(\.pem)
+    let pem = mesh.control.signingAuthorities.flatMap(\.pem)
     let name = ObjectName(namespace: MeshView.systemNamespace, name: "istio-ca-root-cert")
     return mesh.view("ConfigMap", name, ["data": ["root-cert.pem": .string(String(decoding: pem, as: UTF8.self))]])
   }

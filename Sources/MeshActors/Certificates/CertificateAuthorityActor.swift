@@ -42,9 +42,7 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   /// be the present one, or newer than what has come here, so that an account ends with its last workload.
   public distributed func issueWorkloadCertificate(request: [UInt8], row: [UInt8]) async throws -> IssuedCertificate {
     let node = RemoteCall.caller ?? cluster.local.name
-    guard let workload = await cluster.verifiedWorkload(row, of: node) else {
-      throw MeshError(.unauthorized, "the registry row is not one that \(node) signed for a workload it has now")
-    }
+    let workload = try await cluster.grantedWorkload(row, of: node)
     // The workloads of a drained node look as if they were leaving, and go on calling others.
     guard workload.health != .leaving || cluster.view.control.posture(of: node) == .draining else {
       throw MeshError(.unauthorized, "the workload \(workload.namespace)/\(workload.name) of \(node) is leaving")
@@ -64,12 +62,10 @@ public distributed actor CertificateAuthorityActor: MeshActor {
         .notHolder, holder.map { "\($0) holds the certificate-authority role" } ?? "nobody holds the certificate-authority role"
       )
     }
-    // Newest last, where it was renewed.
-    guard let anchor = cluster.view.control.trust.anchors.filter({ $0.node == node }).max(by: { $0.added < $1.added }) else {
+    guard let mark = try? cluster.view.control.mark(of: node) else {
       throw MeshError(.unavailable, "the cluster does not know the authority of \(node) yet")
     }
     do throws(CertificateError) {
-      let mark = NodeMark(authority: try Certificate(der: anchor.certificate).publicKey, since: anchor.added.number)
       let request = try CertificateSigningRequest(der: request)
       let chain =
         if let operators = authority.operatorAuthority, cluster.view.maySign(operators.id) {

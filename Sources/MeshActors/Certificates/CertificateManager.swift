@@ -15,7 +15,7 @@ public actor CertificateManager {
     public var node: NodeIdentity
     public var workloads: [AccountKey: WorkloadIdentity]
     public var trust: TrustBundle
-    /// The nodes' own authorities, which sign the tokens of workloads.
+    /// The control nodes' own authorities, which sign the tokens of workloads.
     public var signers: [Certificate]
     /// Accounts of this node's workloads that have no valid certificate.
     public var uncertified: Set<AccountKey>
@@ -40,7 +40,7 @@ public actor CertificateManager {
   private var isSelfIssued: Bool
   private var trust: TrustBundle
   private var schedule: RenewalSchedule
-  private var troubles: [String: Trouble] = [:]
+  private var troubles = Troubles()
   /// The authority that an operator has brought.
   private var secret = AuthoritySecret()
   /// Roots of those before it, until no certificate is left that needs them.
@@ -52,20 +52,8 @@ public actor CertificateManager {
   /// The version of the bundle in which this node's authority was last looked for.
   private var authorityJudgedUnder: UInt64?
 
-  private struct Trouble {
-    var text: String
-    let since: ContinuousClock.Instant
-    var reported: String?
-  }
-
-  /// Failures younger than this are not spoken of: at the start, and while a role moves, they are to be expected.
-  private static let gracePeriod: Duration = .seconds(3)
-
   /// Why the last attempts to get certificates failed, for `status`; nil when none did or it has only just begun.
-  public var trouble: String? {
-    let lasting = troubles.sorted { $0.key < $1.key }.map(\.value).filter { $0.since.duration(to: .now) > Self.gracePeriod }
-    return lasting.isEmpty ? nil : lasting.map(\.text).joined(separator: "; ")
-  }
+  public var trouble: String? { troubles.lasting }
 
   public init(
     cluster: ClusterRuntime, system: SocketActorSystem, authority: NodeAuthority, directory: String, node: NodeIdentity,
@@ -90,8 +78,8 @@ public actor CertificateManager {
   public var holdings: Holdings {
     let roots = operatorRoots
     return Holdings(
-      node: node, workloads: workloads, trust: trust, signers: trust.authorities.filter { !roots.contains($0) },
-      uncertified: uncertified)
+      node: node, workloads: workloads.filter { denial(of: $0.key) == nil }, trust: trust,
+      signers: trust.authorities.filter { !roots.contains($0) }, uncertified: uncertified)
   }
 
   /// Follows the trust bundle and renews until cancelled.
@@ -128,26 +116,35 @@ public actor CertificateManager {
       wanted = accounts
       for key in workloads.keys where accounts[key] == nil {
         workloads[key] = nil
-        troubles["\(key)"] = nil
+        troubles.end("\(key)")
       }
       for key in accounts.keys.sorted() where workloads[key] == nil { load(key) }
     }
     let deadline = ContinuousClock.now + limit
-    while ContinuousClock.now < deadline, !uncertified.isEmpty {
+    while ContinuousClock.now < deadline, awaitsCertificates {
       await renewDue()
-      if !uncertified.isEmpty { try? await Task.sleep(for: .milliseconds(50)) }
+      if awaitsCertificates { try? await Task.sleep(for: .milliseconds(50)) }
     }
     await changed(holdings)
   }
 
   /// Something is lacking that has not been lacking for long.
   private var pollsFast: Bool {
-    (isSelfIssued || !uncertified.isEmpty) && troubles.values.allSatisfy { $0.since.duration(to: .now) < Self.gracePeriod }
+    (isSelfIssued || awaitsCertificates) && troubles.lasting == nil
   }
 
   private var uncertified: Set<AccountKey> {
     let now = clock.seconds
-    return Set(wanted.keys.filter { workloads[$0]?.leaf?.isValid(at: now) != true })
+    return Set(wanted.keys.filter { workloads[$0]?.leaf?.isValid(at: now) != true || denial(of: $0) != nil })
+  }
+
+  private var awaitsCertificates: Bool { uncertified.contains { denial(of: $0) == nil } }
+
+  /// The grant of a worker node may be narrowed while its workloads run.
+  private func denial(of account: AccountKey) -> DeniedAct? {
+    guard asWorker != nil else { return nil }
+    return cluster.view.control.rights.denial(
+      toHost: account.namespace, account: account.serviceAccount, on: cluster.local.name)
   }
 
   private func load(_ key: AccountKey) {
@@ -164,9 +161,10 @@ public actor CertificateManager {
 
   /// Why an account has no valid certificate; nil when it has one.
   public func problem(of account: AccountKey) async -> String? {
+    if let denial = denial(of: account) { return denial.description }
     guard let defect = CertificateDefect(of: workloads[account]?.leaf, at: clock.seconds) else { return nil }
     if !lastUncertified.contains(account) { await noteUncertified() }
-    return "the certificate of service account \(account) \(defect)" + (troubles["\(account)"].map { "; \($0.text)" } ?? "")
+    return "the certificate of service account \(account) \(defect)" + (troubles["\(account)"].map { "; \($0)" } ?? "")
   }
 
   /// Apart from the renewals, which wait for other nodes: a certificate expires, or a clock is set, at any moment.
@@ -174,7 +172,7 @@ public actor CertificateManager {
     while !Task.isCancelled {
       do {
         try await keepOwnCertificatesValid()
-        troubles[Self.validityName] = nil
+        troubles.end(Self.validityName)
       } catch { complain(Self.validityName, "this node cannot certify itself: \(error)") }
       await noteUncertified()
       try? await Task.sleep(for: .milliseconds(500))
@@ -193,8 +191,8 @@ public actor CertificateManager {
   private func keepOwnCertificatesValid() async throws {
     let now = clock.seconds
     let hasNewAuthority = try authority.renewIfInvalid(at: now)
-    if hasNewAuthority {
-      renewedAuthority = nil
+    if hasNewAuthority { renewedAuthority = nil }
+    if hasNewAuthority, asWorker == nil {
       let own = authority.certificate
       trust = try TrustBundle(
         trustDomain: trust.trustDomain, authorities: trust.authorities.filter { !$0.isRenewal(of: own) } + [own],
@@ -209,23 +207,23 @@ public actor CertificateManager {
 
   // MARK: Trust
 
-  /// The bundle of the control state, with this node's own authority, which it trusts in any case.
+  private var asWorker: KnownNodes.Worker? { trust.nodes?.workers[cluster.local.name] }
+
   private func followTrust() async {
     // The trust bundle of an earlier run stays until the log has caught up with it.
     if cluster.view.control.trust.version.number > trust.version { await renewTrust() }
   }
 
   private func renewTrust() async {
-    let bundle = cluster.view.control.trust
-    var authorities = bundle.anchors.compactMap { try? Certificate(der: $0.certificate) }.filter(\.isAuthority)
-    if !authorities.contains(authority.certificate) { authorities.append(authority.certificate) }
-    let version = bundle.version.number
+    let control = cluster.view.control
     guard
-      let next = try? TrustBundle(
-        trustDomain: authority.trustDomain, authorities: authorities + operatorRoots, version: version,
-        nodes: KnownNodes(authorities: authorities, version: version))
-    else { return complain("trust", "the trust bundle of revision \(bundle.version) cannot be used") }
-    troubles["trust"] = nil
+      let next = try? control.trustBundle(
+        of: cluster.local.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)
+    else {
+      return complain("trust", "the trust bundle of revision \(control.trust.version) cannot be used")
+    }
+    troubles.end("trust")
+    for key in wanted.keys where denial(of: key) != nil { troubles.end("\(key)") }
     trust = next
     await cluster.trustChanged(next)
     await changed(holdings)
@@ -248,7 +246,7 @@ public actor CertificateManager {
     case .same: break
     case .unusable(let reason): return complain(Self.operatorName, reason)
     case .changed(let new):
-      troubles[Self.operatorName] = nil
+      troubles.end(Self.operatorName)
       let before = operatorRoots
       authority.operatorAuthority = new
       formerRoots = before.filter { new?.roots.contains($0) != true }
@@ -272,7 +270,7 @@ public actor CertificateManager {
 
   private var authorityUse: AuthorityUse {
     let operators = authority.operatorAuthority
-    let leaves = [node.leaf].compactMap(\.self) + workloads.values.compactMap(\.leaf)
+    let leaves = [node.leaf].compactMap(\.self) + holdings.workloads.values.compactMap(\.leaf)
     let certified: UInt64 =
       if let operators, leaves.allSatisfy({ operators.hasIssued($0) }) {
         operators.id
@@ -302,14 +300,14 @@ public actor CertificateManager {
     do {
       if authorityJudgedUnder != trust.version {
         authorityJudgedUnder = trust.version
-        if try authority.use(trusted: trust.authorities) {
+        if try authority.use(trusted: asWorker?.authorities ?? trust.authorities) {
           renewedAuthority = nil
           await changed(holdings)
         }
       }
       if renewedAuthority == nil {
         switch try authority.renewal(at: clock.seconds) {
-        case .notDue: troubles[Self.authorityName] = nil
+        case .notDue: troubles.end(Self.authorityName)
         case .due(let certificate): renewedAuthority = certificate
         case .operatorsTask:
           complain(
@@ -350,7 +348,7 @@ public actor CertificateManager {
     schedule.leavingAuthorities = cluster.view.leavingAuthorities
     // The certificate of the first start was this node's own word; the holder of the role gives it its own.
     if isSelfIssued { await once(Self.nodeName) { await self.renewNode() } }
-    for key in wanted.keys.sorted() where isDue("\(key)", workloads[key]?.chain ?? [], at: now) {
+    for key in wanted.keys.sorted() where denial(of: key) == nil && isDue("\(key)", workloads[key]?.chain ?? [], at: now) {
       await once("\(key)") { await self.renewWorkload(key) }
     }
     // Last: nodes of earlier versions see it in the node's row, and take it for a sign that all are renewed.
@@ -425,17 +423,8 @@ public actor CertificateManager {
 
   private func settled(_ name: String) {
     schedule.renewed(name, epoch: authorityEpoch, at: clock.seconds)
-    troubles[name] = nil
+    troubles.end(name)
   }
 
-  /// The attempts repeat: each cause is said once, and only when it lasts.
-  private func complain(_ name: String, _ text: String) {
-    var trouble = troubles[name] ?? Trouble(text: text, since: .now)
-    trouble.text = text
-    if trouble.reported != text, trouble.since.duration(to: .now) > Self.gracePeriod {
-      trouble.reported = text
-      report(text)
-    }
-    troubles[name] = trouble
-  }
+  private func complain(_ name: String, _ text: String) { if troubles.note(name, text) { report(text) } }
 }

@@ -41,16 +41,22 @@ struct AuthoritySecret {
 
   mutating func news(in control: ControlState, secrets: SecretSeal, now: Int64) -> News {
     let stored = control.objects[OperatorAuthority.secret]
+    let borrowed = secrets.borrowed?[OperatorAuthority.secret]
     // Without the key it is not known what is in it.
-    guard stored?.version != version || wasUnusable, stored == nil || secrets.isShared else { return .same }
+    let isKnown = stored == nil || secrets.isShared || borrowed?.version == stored?.version.number
+    guard stored?.version != version || wasUnusable, isKnown else { return .same }
     wasUnusable = false
     guard let stored else {
       version = nil
       return .changed(nil)
     }
     do {
-      let object = try MeshObject.decode(canonical: stored.bytes, opening: secrets.open)
-      let authority = try OperatorAuthority(in: object, now: now)
+      let authority: OperatorAuthority? =
+        if let borrowed {
+          try OperatorAuthority(files: borrowed.values, now: now, hasKey: false)
+        } else {
+          try OperatorAuthority(in: MeshObject.decode(canonical: stored.bytes, opening: secrets.open), now: now)
+        }
       version = stored.version
       return .changed(authority)
     } catch {

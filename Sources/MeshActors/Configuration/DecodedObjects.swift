@@ -18,6 +18,7 @@ public struct DecodedObjects: Sendable {
   private(set) var revision: LogIndex?
   /// Whether Secrets could be opened when they were decoded.
   private var hadKey = false
+  private var borrowed: [RecordKey: BorrowedSecret]?
 
   /// Objects of the state that are kept and not in force, each with the reason.
   public var notEnforced: [String] { reasons.keys.sorted().compactMap { key in reasons[key].map { "\(key): \($0)" } } }
@@ -50,13 +51,21 @@ public struct DecodedObjects: Sendable {
     return decoded.keys.sorted().compactMap { decoded[$0]?.object }
   }
 
+  /// The objects of some kinds, oldest first.
+  mutating func objects(_ kinds: Set<ObjectKind>, of control: ControlState, secrets: SecretSeal) -> [StoredObject] {
+    if !isCurrent(control, secrets: secrets) { _ = change(to: control, secrets: secrets) }
+    return decoded.values.map(\.object).filter { kinds.contains($0.key.kind) }.sorted {
+      ($0.created, $0.key) < ($1.created, $1.key)
+    }
+  }
+
   func isFarBehind(_ control: ControlState) -> Bool {
     let changed = revision.flatMap { Self.keysChanged(since: $0, control) }?.count ?? control.objects.count
     return changed > ConfigurationLimits.decodedAloneMax
   }
 
   func isCurrent(_ control: ControlState, secrets: SecretSeal) -> Bool {
-    revision == control.revision && hadKey == secrets.isShared
+    revision == control.revision && hadKey == secrets.isShared && borrowed == secrets.borrowed
   }
 
   /// Takes a state and says what is new in it; what its history tells of is all that is looked at.
@@ -64,12 +73,13 @@ public struct DecodedObjects: Sendable {
   /// - Parameter other: objects that it has at the same version are not decoded again.
   public mutating func change(to control: ControlState, secrets: SecretSeal, reusing other: DecodedObjects? = nil) -> Change {
     defer { revision = control.revision }
-    if hadKey != secrets.isShared { self = DecodedObjects() }
+    if hadKey != secrets.isShared || (borrowed == nil) != (secrets.borrowed == nil) { self = DecodedObjects() }
     hadKey = secrets.isShared
+    let reopened = take(secrets.borrowed)
     if let revision, let keys = Self.keysChanged(since: revision, control) {
       var gone: [ObjectKey] = []
       var put: [StoredObject] = []
-      for key in keys.sorted() {
+      for key in keys.union(reopened).sorted() {
         let old = decoded.removeValue(forKey: key)?.object.key
         reasons[key] = nil
         if let stored = control.objects[key], let object = decode(key, stored, secrets, other) {
@@ -83,12 +93,20 @@ public struct DecodedObjects: Sendable {
     let (known, knownReasons) = (decoded, reasons)
     (decoded, reasons) = ([:], [:])
     let objects = control.sortedObjects.compactMap { key, stored -> StoredObject? in
-      guard let same = known[key], same.version == stored.version else { return decode(key, stored, secrets, other) }
+      guard let same = known[key], same.version == stored.version, !reopened.contains(key) else {
+        return decode(key, stored, secrets, other)
+      }
       decoded[key] = same
       reasons[key] = knownReasons[key]
       return same.object
     }
     return .everything(objects)
+  }
+
+  /// Returns the Secrets whose borrowed values have come, changed or gone.
+  private mutating func take(_ new: [RecordKey: BorrowedSecret]?) -> Set<RecordKey> {
+    guard let old = exchange(&borrowed, with: new), let new, old != new else { return [] }
+    return Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }
   }
 
   private mutating func decode(
@@ -100,8 +118,7 @@ public struct DecodedObjects: Sendable {
       return same.object
     }
     do throws(CanonicalError) {
-      let object = StoredObject(
-        try MeshObject.decode(canonical: stored.bytes, opening: secrets.open), created: stored.created.number)
+      let object = StoredObject(try MeshObject(key, stored, openedBy: secrets), created: stored.created.number)
       decoded[key] = (stored.version, object)
       reasons[key] = object.object.notEnforced ?? object.object.unenforcedGuards.first?.description
       return object
@@ -116,5 +133,18 @@ public struct DecodedObjects: Sendable {
     if control.revision == revision { return [] }
     guard let later = control.revisions.later(than: revision), later.last?.number == control.revision else { return nil }
     return Set(later.flatMap(\.changes).map(\.key))
+  }
+}
+
+extension MeshObject {
+  /// Decodes a record. On a worker node, a Secret stays sealed unless it is borrowed; a changed one has its former values until the
+  /// new ones have come, so that no handshake fails in between.
+  public init(_ key: RecordKey, _ record: ObjectRecord, openedBy secrets: SecretSeal) throws(CanonicalError) {
+    guard let borrowed = secrets.borrowed else {
+      self = try .decode(canonical: record.bytes, opening: secrets.open)
+      return
+    }
+    self = try .decode(canonical: record.bytes)
+    if let lent = borrowed[key], lent.created == record.created.number { self = holding(lent.values) }
   }
 }

@@ -34,9 +34,11 @@ struct CommandRights {
     case .removeTrustAnchor: return held(.certificateAuthority)
     case .allocateAddresses: return held(.discovery)
     case .addTrustAnchor(let node, let certificate):
-      guard node == caller, let key = Self.keyOfAuthority(certificate) else { return .denied }
+      guard node == caller, Self.keyOfAuthority(certificate) != nil else { return .denied }
       // A worker node only renews the authority that its token brought in.
-      let isRenewal = control.trust.anchors.contains { $0.node == caller && Self.keyOfAuthority($0.certificate) == key }
+      let isRenewal =
+        control.trust.anchors.contains { $0.node == caller }
+        && control.refusal(ofAuthority: certificate, forWorker: caller) == nil
       return allowed(if: peerClass == .worker ? isRenewal : peerClass.speaksForTheLog && mayAnnounceAuthority)
     // A control node vouches that the node proved the token to it, and that this is the authority it offered.
     case .joinByToken(let join): return allowed(if: isControl && Self.keyOfAuthority(join.certificate) != nil)

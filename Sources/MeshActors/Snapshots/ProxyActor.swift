@@ -13,8 +13,12 @@ public distributed actor ProxyActor: MeshActor {
 
   private let publisher: SnapshotPublisher
   private let traffic: TrafficRecorder
+  private let secrets: SecretBorrower?
 
-  public init(publisher: SnapshotPublisher, traffic: TrafficRecorder, actorSystem: SocketActorSystem) {
+  public init(
+    publisher: SnapshotPublisher, traffic: TrafficRecorder, secrets: SecretBorrower? = nil, actorSystem: SocketActorSystem
+  ) {
+    self.secrets = secrets
     self.publisher = publisher
     self.traffic = traffic
     self.actorSystem = actorSystem
@@ -22,7 +26,9 @@ public distributed actor ProxyActor: MeshActor {
 
   /// Returns when this node's workers serve the revision or a later one; the revision they serve.
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
-    try await publisher.awaitServing(revision: revision)
+    let served = try await publisher.awaitServing(revision: revision)
+    if await secrets?.settle() == true { await publisher.refresh() }
+    return served
   }
 
   /// Returns when this node's workers route by a signed row, or by a later one in its place.

@@ -7,8 +7,8 @@ import Protobuf
 
 /// Signs and verifies the tokens by which workloads say who they are where no certificate reaches (JWT-SVID).
 ///
-/// Each node signs for its own workloads, with the key of its authority: who trusts the certificates of the mesh has the key already, and a
-/// node that is forgotten takes its tokens with it.
+/// Each control node signs for its own workloads and for those of worker nodes, with the key of its authority: who trusts the certificates
+/// of the mesh has the key already, and a node that is forgotten takes the tokens that it has signed with it.
 struct TokenIssuer: Sendable {
   private let authority: NodeAuthority
   private let clock: WallClock
@@ -20,27 +20,39 @@ struct TokenIssuer: Sendable {
 
   /// `JWTSVIDRequest` and its answer.
   func issue(for request: [UInt8], to caller: WorkloadAPI.Credentials) throws(WorkloadAPI.Refusal) -> [UInt8] {
+    let identity = caller.identity.id
+    guard let token = token(of: identity, for: try Self.audiences(in: request, of: identity)) else {
+      throw WorkloadAPI.Refusal(.unavailable, "tokens cannot be signed with the key of this node's authority")
+    }
+    return Self.response(token, of: identity)
+  }
+
+  static func audiences(in request: [UInt8], of identity: SPIFFEID) throws(WorkloadAPI.Refusal) -> [String] {
     var audiences: [String] = []
-    let identity = "\(caller.identity.id)"
-    for (number, text) in try Self.texts(of: request) {
+    for (number, text) in try texts(of: request) {
       if number == 1, !text.isEmpty { audiences.append(text) }
-      if number == 2, !text.isEmpty, text != identity {
+      if number == 2, !text.isEmpty, text != "\(identity)" {
         throw WorkloadAPI.Refusal(.permissionDenied, "the caller is \(identity), not \(text.prefix(SPIFFEID.bytesMax))")
       }
     }
     if audiences.isEmpty { throw WorkloadAPI.Refusal(.invalidArgument, "a token is for somebody: an audience is missing") }
+    return audiences
+  }
+
+  func token(of identity: SPIFFEID, for audiences: [String]) -> [UInt8]? {
     let now = clock.seconds
     let claims: [String: JSONValue] = [
-      "iss": .string(TrustedDomains.issuer(of: caller.trusted.own)), "sub": .string(identity),
+      "iss": .string(TrustedDomains.issuer(of: identity.trustDomain)), "sub": .string("\(identity)"),
       "aud": .array(audiences.map(JSONValue.string)), "iat": .number("\(now)"),
       "exp": .number("\(now + WorkloadLimits.tokenSeconds)"),
     ]
-    guard let token = TokenSigner(pkcs8: authority.key.pkcs8)?.token(claims) else {
-      throw WorkloadAPI.Refusal(.unavailable, "tokens cannot be signed with the key of this node's authority")
-    }
+    return TokenSigner(pkcs8: authority.key.pkcs8)?.token(claims)
+  }
+
+  static func response(_ token: [UInt8], of identity: SPIFFEID) -> [UInt8] {
     var response = ProtobufWriter()
     response.write(1) { svid in
-      svid.write(1, identity)
+      svid.write(1, "\(identity)")
       svid.write(2, token)
     }
     return response.bytes

@@ -14,12 +14,14 @@ public struct WorkloadAPI: Sendable {
   private let identities: CertificateManager
   private let snapshots: SnapshotPublisher
   let tokens: TokenIssuer
+  private let borrower: TokenBorrower
 
   /// - Parameter authority: signs tokens.
   public init(
     workloads: LocalWorkloads, identities: CertificateManager, snapshots: SnapshotPublisher, authority: NodeAuthority,
-    clock: WallClock
+    borrower: TokenBorrower, clock: WallClock
   ) {
+    self.borrower = borrower
     self.workloads = workloads
     self.identities = identities
     self.snapshots = snapshots
@@ -53,7 +55,7 @@ public struct WorkloadAPI: Sendable {
       case "/SpiffeWorkloadAPI/FetchX509Bundles": try await stream(call) { Self.bundles($0.trusted) }
       case "/SpiffeWorkloadAPI/FetchJWTBundles": try await stream(call) { Self.tokenBundles($0.trusted) }
       case "/SpiffeWorkloadAPI/FetchJWTSVID":
-        call.send(try tokens.issue(for: call.request, to: try await caller(call)))
+        call.send(try await token(for: call))
         call.end()
       case "/SpiffeWorkloadAPI/ValidateJWTSVID":
         call.send(try tokens.validate(call.request, by: try await caller(call).trusted))
@@ -61,6 +63,17 @@ public struct WorkloadAPI: Sendable {
       default: throw Refusal(.unimplemented, "this node serves the X.509 and JWT profiles of SPIFFE's Workload API")
       }
     } catch { call.end(error.code, error.words) }
+  }
+
+  private func token(for call: GRPCExchange) async throws(Refusal) -> [UInt8] {
+    let caller = try await caller(call)
+    guard borrower.isNeeded else { return try tokens.issue(for: call.request, to: caller) }
+    let identity = caller.identity.id
+    let audiences = try TokenIssuer.audiences(in: call.request, of: identity)
+    let workload = await workloads.needs.accounts.first {
+      identity.workload ?? ("", "") == ($0.key.namespace.string, $0.key.serviceAccount.string)
+    }
+    return TokenIssuer.response(try await borrower.token(of: workload?.value, for: audiences), of: identity)
   }
 
   private func stream(_ call: GRPCExchange, _ message: (Credentials) -> [UInt8]) async throws(Refusal) {

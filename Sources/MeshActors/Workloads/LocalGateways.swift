@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import Membership
 import MeshObjects
 import Networking
@@ -22,6 +23,9 @@ public actor LocalGateways {
   private var version: UInt64 = 0
   private var isChanging = false
   private var isClosed = false
+  private var isStarted = false
+  /// Gateways whose identities this worker node is not granted, each with the reason. They are kept, and do not run.
+  private var withheld: [String: DeniedAct] = [:]
 
   /// - Parameter added: the gateways that `remember` was given last.
   public init(
@@ -37,7 +41,9 @@ public actor LocalGateways {
   }
 
   /// The default gateway comes last: until the others are there, it would serve their Gateways.
-  private var all: [GatewayDefinition] {
+  private var all: [GatewayDefinition] { defined.filter { withheld[$0.key] == nil } }
+
+  private var defined: [GatewayDefinition] {
     let all = added + ofFile.filter { gateway in !added.contains { $0.key == gateway.key } }
     let key = GatewayDefinition.nodeDefault.key
     return all.filter { $0.key != key } + all.filter { $0.key == key }
@@ -57,7 +63,12 @@ public actor LocalGateways {
 
   /// Starts all gateways that can be published, and then throws the errors of the others.
   public func start() async throws {
-    guard !all.isEmpty else { return }
+    isStarted = true
+    withheld = denials
+    if !all.isEmpty { try await publishAll() }
+  }
+
+  private func publishAll() async throws {
     var failures: [String] = []
     for gateway in all {
       do { try await cluster.publish(workload: row(of: gateway, .healthy)) } catch {
@@ -68,8 +79,39 @@ public actor LocalGateways {
     if !failures.isEmpty { throw MeshError(.conflict, failures.joined(separator: "; ")) }
   }
 
+  private var denials: [String: DeniedAct] {
+    let rights = cluster.view.control.rights
+    var denials: [String: DeniedAct] = [:]
+    for gateway in defined {
+      guard let row = try? row(of: gateway, .healthy) else { continue }
+      denials[gateway.key] = rights.denial(toHost: row.namespace, account: row.serviceAccount, on: cluster.local.name)
+    }
+    return denials
+  }
+
+  /// Starts and stops gateways as the grant of this worker node says.
+  public func followGrant() async throws {
+    let (before, now) = (Set(withheld.keys), denials)
+    guard isStarted, !isClosed else { return }
+    withheld = now
+    guard before != Set(now.keys) else { return }
+    version &+= 1
+    for case let row? in defined.filter({ now[$0.key] != nil }).map({ try? row(of: $0, .leaving) }) {
+      try? await cluster.withdraw(namespace: row.namespace, name: row.name)
+    }
+    try await publishAll()
+  }
+
+  /// For `status`. The default gateway is left out: nobody has asked for it.
+  public var notes: [String] {
+    withheld.filter { $0.key != GatewayDefinition.nodeDefault.key }.map { "the gateway \($0.key) does not run: \($0.value)" }
+      .sorted()
+  }
+
   /// Adds a gateway, or changes the one of its name. Returns when its ports are open.
   public func add(_ gateway: GatewayDefinition) async throws {
+    let wanted = try row(of: gateway, .healthy)
+    try cluster.checkGrant(namespace: wanted.namespace, account: wanted.serviceAccount)
     for address in gateway.addresses where !Self.isOfThisHost(address) {
       throw MeshError(
         .conflict, "the host of \(cluster.local.name) has no address \(address); give it one with: ip address add")
@@ -77,7 +119,7 @@ public actor LocalGateways {
     guard all.count(where: { $0.key != gateway.key }) < GatewayLimits.gatewaysMax else {
       throw MeshError(.tooLarge, "this node runs \(GatewayLimits.gatewaysMax) gateways already")
     }
-    try await change(try row(of: gateway, .healthy), to: added.filter { $0.key != gateway.key } + [gateway])
+    try await change(wanted, to: added.filter { $0.key != gateway.key } + [gateway])
   }
 
   /// Removes a gateway that was added by command. Returns whether the cluster file's gateway of that name takes its place.
@@ -112,6 +154,7 @@ public actor LocalGateways {
 
   private func use(_ gateways: [GatewayDefinition], publishing changed: WorkloadRow) async throws {
     added = gateways
+    withheld = denials
     version &+= 1
     if let gateway = all.first(where: { $0.key == "\(changed.namespace)/\(changed.name)" }) {
       try await cluster.publish(workload: row(of: gateway, .healthy))

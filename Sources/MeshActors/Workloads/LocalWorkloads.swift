@@ -135,6 +135,7 @@ public actor LocalWorkloads {
 
   /// Takes a workload in. It is published as `starting` until its first health check succeeds. The token ends it.
   public func register(_ registration: WorkloadRegistration, sink: @escaping EventSink) async throws -> UInt64 {
+    try cluster.checkGrant(namespace: registration.namespace, account: registration.serviceAccount)
     if ports.isNew, registration.outboundPort == nil { try? await Task.sleep(until: startedAt + timing.homecoming) }
     await formerEnds(registration.key)
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }

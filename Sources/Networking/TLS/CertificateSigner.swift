@@ -102,6 +102,18 @@ extension Certificate {
     X509_NAME_cmp(X509_get_issuer_name(handle.pointer), X509_get_subject_name(handle.pointer)) == 0
   }
 
+  /// Whether its own key has signed it: only the holder of that key can have made it.
+  public var isSelfSigned: Bool {
+    defer { ERR_clear_error() }
+    guard isSelfIssued, let key = X509_get0_pubkey(handle.pointer) else { return false }
+    return X509_verify(handle.pointer, key) == 1
+  }
+
+  /// Whether both have one subject, as OpenSSL compares names when it builds a chain: without case and surplus blanks.
+  public func hasSubject(of other: Certificate) -> Bool {
+    X509_NAME_cmp(X509_get_subject_name(handle.pointer), X509_get_subject_name(other.handle.pointer)) == 0
+  }
+
   /// Whether names, key numbers and usages say that the other has signed it; its signature is not looked at.
   public func isIssued(by other: Certificate) -> Bool {
     defer { ERR_clear_error() }

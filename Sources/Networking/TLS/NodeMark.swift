@@ -10,7 +10,7 @@ public struct NodeMark: Hashable, Sendable {
 
   /// SHA-256 of the public key of the node's own authority.
   public let key: [UInt8]
-  /// The version of the trust bundle since which the node's authority is known.
+  /// The version of the trust bundle since which the node's authority is known; for a worker node, its grant too.
   public let since: UInt64
 
   public init(authority: PublicKey, since: UInt64) {
@@ -39,27 +39,5 @@ public struct NodeMark: Hashable, Sendable {
     writer.raw(key)
     writer.uint64(since)
     try draft.add(Self.identifier, "ASN1:FORMAT:HEX,OCTETSTRING:\(hexString(writer.bytes))", issuer: nil)
-  }
-}
-
-/// The nodes that a trust bundle knows, by the keys of their authorities.
-public struct KnownNodes: Hashable, Sendable {
-  private let keys: Set<[UInt8]>
-  private let version: UInt64
-
-  public init(authorities: [Certificate], version: UInt64) {
-    keys = Set(authorities.compactMap { try? $0.publicKey }.map { SHA256.hash($0.der) })
-    self.version = version
-  }
-
-  /// Whether it is the own authority of one of the nodes.
-  func contains(authority: Certificate) -> Bool {
-    (try? authority.publicKey).map { keys.contains(SHA256.hash($0.der)) } ?? false
-  }
-
-  /// Whether a certificate's node belongs to the cluster. One that came after this version is not known yet.
-  public func admit(_ certificate: Certificate) -> Bool {
-    guard let mark = NodeMark(of: certificate) else { return true }
-    return keys.contains(mark.key) || mark.since > version
   }
 }

@@ -37,6 +37,8 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
   case noTrustedAuthorities
   /// The node that it was issued to was forgotten by the cluster.
   case forgottenNode
+  /// It was issued to a worker node whose grant no longer has its identity.
+  case notGranted
   /// Further errors of OpenSSL, in its words.
   case refused(String)
 
@@ -66,6 +68,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
     case .unexpectedIdentity(let id): "the peer is '\(id)', which is not the one expected"
     case .wrongHost(let host): "the certificate is not for '\(host)'"
     case .forgottenNode: "the certificate belongs to a node that was removed from the cluster"
+    case .notGranted: "the certificate belongs to a worker node that is no longer granted this identity"
     case .noTrustedAuthorities: "no trusted authorities are loaded yet"
     case .refused(let why): "the certificate was refused: \(why)"
     }
@@ -97,7 +100,7 @@ public enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible
     case .expired: X509_V_ERR_CERT_HAS_EXPIRED
     case .notYetValid: X509_V_ERR_CERT_NOT_YET_VALID
     case .unknownAuthority, .noTrustedAuthorities: X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
-    case .revoked, .forgottenNode: X509_V_ERR_CERT_REVOKED
+    case .revoked, .forgottenNode, .notGranted: X509_V_ERR_CERT_REVOKED
     case .badSignature: X509_V_ERR_CERT_SIGNATURE_FAILURE
     case .missingUsage: X509_V_ERR_INVALID_PURPOSE
     case .wrongHost: X509_V_ERR_HOSTNAME_MISMATCH

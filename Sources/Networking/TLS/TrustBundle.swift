@@ -68,9 +68,11 @@ public struct TrustBundle: Sendable, Hashable {
 
   /// As `verify`, for the certificate of a node. A node's own authority is trusted by its key, whatever its validity period
   /// (RFC 5280 §6.1.1): that period is renewed through the log, which needs the links that this check opens.
+  /// Only this check knows the authority of a worker node, and only for that node's name.
   public func verifyNode(
     chain: [Certificate], at unixSeconds: Int64, as role: PeerRole
   ) throws(CertificateError) -> SPIFFEID {
+    if let own = try bundle(ofWorkerThatSigned: chain) { return try own.verifyNode(chain: chain, at: unixSeconds, as: role) }
     do { return try verify(chain: chain, at: unixSeconds, as: role) } catch {
       guard error == .expired || error == .notYetValid, chain.count == 1, chain[0].isValid(at: unixSeconds), let nodes
       else { throw error }
@@ -83,7 +85,16 @@ public struct TrustBundle: Sendable, Hashable {
 
   /// The identity that a chain would have at the right time. It authenticates nobody, and serves to tell a wrong clock from a stranger.
   public func identityIgnoringTime(of chain: [Certificate], as role: PeerRole) -> SPIFFEID? {
-    try? identity(of: chain, at: nil, as: role)
+    try? (bundle(ofWorkerThatSigned: chain) ?? self).identity(of: chain, at: nil, as: role)
+  }
+
+  /// The authorities of the worker node that a chain names, where the chain says that one of them has signed it.
+  private func bundle(ofWorkerThatSigned chain: [Certificate]) throws(CertificateError) -> TrustBundle? {
+    guard chain.count == 1, let name = try? chain[0].spiffeID().node, let own = nodes?.workers[name]?.authorities,
+      own.contains(where: chain[0].isIssued)
+    else { return nil }
+    return try TrustBundle(
+      trustDomain: trustDomain, authorities: own, version: version, nodes: KnownNodes(authorities: own, version: version))
   }
 
   private func identity(of chain: [Certificate], at unixSeconds: Int64?, as role: PeerRole) throws(CertificateError) -> SPIFFEID
@@ -93,7 +104,7 @@ public struct TrustBundle: Sendable, Hashable {
     guard chain.count <= TLSLimits.chainCertificatesMax else { throw .chainTooLong }
     try store(for: leaf).verify(chain: chain, at: unixSeconds)
     try leaf.checkIsLeaf(for: role)
-    guard nodes?.admit(leaf) ?? true else { throw .forgottenNode }
+    if let refusal = nodes?.refusal(of: leaf) { throw refusal }
     let identity = try leaf.spiffeID()
     guard identity.trustDomain == trustDomain || aliases.contains(identity.trustDomain) else {
       throw .foreignTrustDomain(identity.trustDomain)

@@ -76,7 +76,8 @@ struct NodeParts {
         mark: remembered?.identity?.secret)
       rememberedRows = try storage.value(StoredFact.registryRows).flatMap(SavedRows.init(bytes:))
       operatorRoots = OperatorRoots(in: pki).certificates
-      trust = try Self.initialTrust(authority, remembered, operatorRoots)
+      trust = try (remembered ?? ControlState()).trustBundle(
+        of: node.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)
       audit = try Self.auditLog(file, node, clock)
       denials = DenialLog(audit)
     } catch let error as Departed {
@@ -99,18 +100,6 @@ struct NodeParts {
       output = try NodeLog(node: "", path: chosen ?? own)
     }
     return AuditLog(to: output, node: node.name.string) { clock.milliseconds() }
-  }
-
-  /// The CAs that were trusted before the restart, and this node's own.
-  private static func initialTrust(
-    _ authority: NodeAuthority, _ remembered: ControlState?, _ operatorRoots: [Certificate]
-  ) throws -> TrustBundle {
-    var authorities = remembered?.trust.anchors.compactMap { try? Certificate(der: $0.certificate) }.filter(\.isAuthority) ?? []
-    if !authorities.contains(authority.certificate) { authorities.append(authority.certificate) }
-    let version = remembered?.trust.version.number ?? 0
-    return try TrustBundle(
-      trustDomain: authority.trustDomain, authorities: authorities + operatorRoots, version: version,
-      nodes: KnownNodes(authorities: authorities, version: version))
   }
 
   /// The workloads' outbound ports, as saved before the restart.

@@ -37,8 +37,8 @@ extension NodeRuntime {
 
   /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
   nonisolated var nodeAuthorities: [Certificate] {
-    let own = parts.authority.certificate
-    return [own] + cluster.view.control.trust.anchors.compactMap { try? Certificate(der: $0.certificate) }.filter { $0 != own }
+    let (own, control) = (parts.authority.certificate, cluster.view.control)
+    return (control.rights.isWorker(node.name) ? [] : [own]) + control.signingAuthorities.filter { $0 != own }
   }
 
   var certificateSpans: [CertificateSpan] {

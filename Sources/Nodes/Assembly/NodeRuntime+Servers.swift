@@ -68,7 +68,8 @@ extension NodeRuntime {
   /// Applications that do not ask for certificates do without it.
   private func serveWorkloadAPI() {
     let api = WorkloadAPI(
-      workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority, clock: parts.clock)
+      workloads: workloads, identities: identities, snapshots: snapshots, authority: parts.authority,
+      borrower: TokenBorrower(cluster: cluster, system: system), clock: parts.clock)
     serveGRPC(on: file.workloadSocketPath(of: node), or: "applications get no certificates of their own") {
       await api.answer($0)
     }

@@ -32,6 +32,7 @@ actor NodeRuntime {
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
   nonisolated let identities: CertificateManager
+  nonisolated let borrowedSecrets: SecretBorrower
   nonisolated let configuration: ConfigurationClient
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: SPIFFEBundleCache
@@ -91,8 +92,10 @@ actor NodeRuntime {
     adminState = AdminState(
       meshTraffic, cluster: cluster, proxy: proxy, snapshots: snapshots, clock: clock, directory: file.dataDirectory(of: node))
     modules = parts.modules(system, cluster, for: proxy, on: loop)
+    borrowedSecrets = SecretBorrower(
+      cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
     actors =
-      parts.actors(system, cluster, snapshots, ownTraffic, borrowingFor: proxy) + [
+      parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, borrowingFor: proxy) + [
         ModuleActor(loader: modules, actorSystem: system)
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
@@ -147,6 +150,7 @@ actor NodeRuntime {
       throw StartFailure(error, of: node)
     }
     tasks.append(Task { await self.identities.run() })
+    tasks.append(Task { await self.borrowedSecrets.run() })
     // A lower priority than the tasks that answer commands, which do not wait for this compilation.
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
@@ -163,6 +167,7 @@ actor NodeRuntime {
     tasks.append(Task { await self.watchTLSFiles() })
     tasks.append(Task { await MetricsPush(node: self).run() })
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
+    tasks.append(Task { await self.followGrant() })
     tasks.append(Task { await self.lastKnown.run() })
     tasks.append(Task { await self.dropLeftovers() })
     if let warning = OpenFiles.warning { log.warning(warning) }
@@ -188,12 +193,19 @@ actor NodeRuntime {
     do { try await gateways.start() } catch { log.error("the gateways of this node: \(error)") }
   }
 
+  private func followGrant() async {
+    for await _ in cluster.changes(of: .trust) {
+      do { try await gateways.followGrant() } catch { log.error("the gateways of this node: \(error)") }
+    }
+  }
+
   /// Opens listeners for the workloads there are, and gets the certificates they need.
   private func prepareWorkloads() async throws {
     let needs = await workloads.needs
     let ofGateways = await gateways.needs
     let accounts = needs.accounts.merging(ofGateways.accounts) { $1 }
     await identities.want(accounts, version: needs.version &+ ofGateways.version, within: isStopping ? .zero : .seconds(10))
+    if !isStopping { await borrowedSecrets.settle() }
     // After the certificates: a port that opens without one could call nobody.
     await snapshots.use(needs)
   }

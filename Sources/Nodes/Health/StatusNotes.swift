@@ -53,7 +53,7 @@ struct StatusNotes {
     if !node.cluster.secrets.isShared, !node.cluster.isWorker {
       notes.append("no member has given this node the key of the Secrets yet: what needs a Secret is not served")
     }
-    notes += node.upkeepNotes
+    notes += await node.gateways.notes + node.borrowedSecrets.notes + node.upkeepNotes
     let check = view.control.identity?.secret.check ?? node.cluster.secrets.check
     let others = view.nodesWithAnotherSecret(than: check).map(\.string)
     if !others.isEmpty {

@@ -46,8 +46,8 @@ public struct RestoreSource: Sendable {
 
   /// A node's own authority has it as its organisation.
   private var trustDomain: String? {
-    for anchor in backup.state.trust.anchors {
-      guard let authority = try? Certificate(der: anchor.certificate), authority.subject == authority.issuer,
+    for authority in backup.state.signingAuthorities {
+      guard authority.subject == authority.issuer,
         let name = authority.subject.split(separator: ",").first(where: { $0.hasPrefix("O=") })?.dropFirst(2),
         (try? SPIFFEID.checkTrustDomain(name.utf8)) != nil
       else { continue }

@@ -22,6 +22,10 @@ public struct ModuleSource: Sendable, Hashable {
   public var sha256: String?
   /// The `.dockerconfigjson` of the pull Secret.
   public var credentials: [UInt8] = []
+  /// The pull Secret is sealed on this worker node, so only a control node can fetch the module.
+  public var lacksCredentials = false
+  /// The image is private, and its plug-in is of the root namespace: worker nodes get the module without the pull Secret.
+  public var isForWorkerNodes = false
   /// Differs for each version of the object where the pull policy is `Always`; otherwise empty.
   public var version: [UInt8] = []
 

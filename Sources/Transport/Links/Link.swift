@@ -195,7 +195,8 @@ final class Link: EventHandler, TurnHandler {
   ) -> Result<SPIFFEID, CertificateError> {
     switch verification {
     case .member(let identity): .success(identity)
-    case .unverified(.expired), .unverified(.notYetValid):
+    // A worker node's own authority is unknown to TLS.
+    case .unverified(.expired), .unverified(.notYetValid), .unverified(.unknownAuthority), .unverified(.noTrustedAuthorities):
       Result { () throws(CertificateError) in
         try security.credentials.bundle.verifyNode(chain: chain, at: Int64(time(nil)), as: role)
       }

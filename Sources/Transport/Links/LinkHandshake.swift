@@ -337,7 +337,7 @@ struct LinkHandshake {
 
   private func isInBundle(_ hello: LinkHello) -> Bool {
     guard let bundle = local.membership?.bundle, let own = hello.authorities.first else { return false }
-    return MemberProof.isKnown(own, to: bundle)
+    return MemberProof.isKnown(own, of: hello.node, to: bundle)
   }
 
   private func laterTrustVersion(_ hello: LinkHello) -> UInt64? {

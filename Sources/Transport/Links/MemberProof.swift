@@ -50,11 +50,12 @@ struct MemberProof: Hashable, Sendable {
     (try? Certificate(der: authority).publicKey)?.isValid(signature, for: Self.signed(prove)) == true
   }
 
-  /// Whether the bundle has the key of `authority`. A renewed authority keeps its key.
-  static func isKnown(_ authority: [UInt8], to bundle: TrustBundle) -> Bool {
+  /// Whether the bundle has the key of `authority`. A renewed authority keeps its key. That of a worker node counts for its own name only.
+  static func isKnown(_ authority: [UInt8], of node: NodeName, to bundle: TrustBundle) -> Bool {
     guard let offered = try? Certificate(der: authority), let key = try? offered.publicKey else { return false }
     let subject = offered.subject
-    return bundle.authorities.contains { $0.subject == subject && (try? $0.publicKey) == key }
+    let known = bundle.authorities + (bundle.nodes?.workers[node]?.authorities ?? [])
+    return known.contains { $0.subject == subject && (try? $0.publicKey) == key }
   }
 
   /// Whether the sender knows the receiver's present shared key.

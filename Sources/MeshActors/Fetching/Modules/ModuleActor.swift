@@ -15,6 +15,11 @@ public distributed actor ModuleActor: MeshActor {
   }
 
   public distributed func part(_ key: String, _ offset: Int) async throws -> ModulePart { await loader.part(key, at: offset) }
+
+  /// Of a private image that the root namespace names: worker nodes run it, and do not get its pull Secret.
+  public distributed func meshWidePart(_ key: String, _ offset: Int) async throws -> ModulePart {
+    await loader.meshWidePart(key, at: offset)
+  }
 }
 
 /// A node's answer about a module.

@@ -66,9 +66,15 @@ public actor WasmModuleLoader {
     }.sorted()
   }
 
-  func part(_ key: String, at offset: Int) -> ModulePart {
-    guard let source = tasks.keys.first(where: { $0.key == key }) else { return ModulePart() }
-    return files.part(key, at: offset) ?? ModulePart(hasFailed: loaded[source] != nil)
+  func part(_ key: String, at offset: Int) -> ModulePart { part(of: tasks.keys.first { $0.key == key }, at: offset) }
+
+  func meshWidePart(_ key: String, at offset: Int) -> ModulePart {
+    part(of: tasks.keys.first { $0.isForWorkerNodes && $0.sealedKey == key }, at: offset)
+  }
+
+  private func part(of source: ModuleSource?, at offset: Int) -> ModulePart {
+    guard let source else { return ModulePart() }
+    return files.part(source.key, at: offset) ?? ModulePart(hasFailed: loaded[source] != nil)
   }
 
   private func keep(_ source: ModuleSource) async {
@@ -107,7 +113,8 @@ public actor WasmModuleLoader {
     _ = try Wasmtime.load()
     let key = source.key
     if let module = try? await onQueue({ [files] in try files.load(key) }) { return module }
-    let passed = try await fromPeers(key)
+    let passed = try await fromPeers(source)
+    if passed == nil, source.lacksCredentials { throw WasmError("no control node has it, and only those have its pull Secret") }
     let packed = if let passed { passed } else { try await fetcher.fetch(source) }
     let module = try await onQueue { [files] in
       let bytes = try ModuleArchive.unpack(packed)
@@ -125,16 +132,16 @@ public actor WasmModuleLoader {
   }
 
   /// nil when it is this node's turn to go to the origin.
-  private func fromPeers(_ key: String) async throws -> [UInt8]? {
+  private func fromPeers(_ source: ModuleSource) async throws -> [UInt8]? {
     let (own, deadline) = (cluster.local.name, ContinuousClock.now + ModuleLimits.peerWait)
-    guard !cluster.isWorker else { return nil }
+    guard !cluster.isWorker || source.lacksCredentials else { return nil }
     waiting: while ContinuousClock.now < deadline {
       for node in cluster.view.members.filter(\.state.isLive).map(\.name).sorted() where node != own {
         guard cluster.view.isControlNode(node),
-          let whole = try? await download(key, from: node)
+          let whole = try? await download(source, from: node)
         else { continue }
         if whole.digest != nil { return whole.bytes }
-        if node < own, !whole.hasFailed {
+        if node < own || source.lacksCredentials, !whole.hasFailed {
           try await Task.sleep(for: ModuleLimits.peerPause)
           continue waiting
         }
@@ -144,10 +151,10 @@ public actor WasmModuleLoader {
     return nil
   }
 
-  private func download(_ key: String, from node: NodeName) async throws -> ModulePart {
+  private func download(_ source: ModuleSource, from node: NodeName) async throws -> ModulePart {
     var bytes: [UInt8] = []
     while bytes.count <= ModuleLimits.bytes {
-      let part = try await Self.ask(node, key, at: bytes.count, system)
+      let part = try await Self.ask(node, source, at: bytes.count, system)
       guard let digest = part.digest else { return part }
       if part.bytes.isEmpty {
         try bytes.check(digest: digest, of: "the copy of \(node)")
@@ -158,19 +165,25 @@ public actor WasmModuleLoader {
     return ModulePart(hasFailed: true)
   }
 
-  private static func ask(_ node: NodeName, _ key: String, at offset: Int, _ system: SocketActorSystem) async throws
+  private static func ask(_ node: NodeName, _ source: ModuleSource, at offset: Int, _ system: SocketActorSystem) async throws
     -> ModulePart
   {
     try await RemoteCall.with(timeout: ModuleLimits.peerTime) {
-      try await ModuleActor.on(node, using: system).part(key, offset)
+      let actor = try ModuleActor.on(node, using: system)
+      return try await source.lacksCredentials ? actor.meshWidePart(source.key, offset) : actor.part(source.key, offset)
     }
   }
 }
 
 extension ModuleSource {
   /// Names it on disks and between nodes. With the credentials in it, knowing a private image's name does not get its copy.
-  fileprivate var key: String {
-    [Array(url.utf8), Array((sha256 ?? "").utf8), credentials, version].flatMap { SHA256.hash($0) }.hexDigest
+  fileprivate var key: String { lacksCredentials ? sealedKey : key(with: [credentials, version]) }
+
+  /// Its key on worker nodes that lack the pull Secret. With one part more, it equals no key with credentials.
+  fileprivate var sealedKey: String { key(with: [[], version, []]) }
+
+  private func key(with parts: [[UInt8]]) -> String {
+    ([Array(url.utf8), Array((sha256 ?? "").utf8)] + parts).flatMap { SHA256.hash($0) }.hexDigest
   }
 
   /// Without the query, which may hold a signature.

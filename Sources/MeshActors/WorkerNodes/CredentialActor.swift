@@ -1,0 +1,135 @@
+import Cluster
+import Consensus
+import Distributed
+import Membership
+import MeshObjects
+import Primitives
+import SnapshotModel
+import Transport
+
+/// Gives worker nodes what they have no key for: tokens of their workloads, and the Secrets that those use. Any control node answers.
+///
+/// Each request shows a workload by the caller's signed row, which has to be within the caller's grant.
+public distributed actor CredentialActor: MeshActor {
+  public static let name = "credentials"
+  public static let targets = ActorTargets.credentials
+
+  private let cluster: ClusterRuntime
+  private let snapshots: SnapshotPublisher
+  private let tokens: TokenIssuer
+  private let clock: WallClock
+  private var catalog: SecretCatalog?
+
+  public init(
+    cluster: ClusterRuntime, snapshots: SnapshotPublisher, authority: NodeAuthority, clock: WallClock,
+    actorSystem: SocketActorSystem
+  ) {
+    self.cluster = cluster
+    self.snapshots = snapshots
+    self.clock = clock
+    tokens = TokenIssuer(authority, clock)
+    self.actorSystem = actorSystem
+  }
+
+  /// A JWT-SVID for the workload of `row`.
+  public distributed func token(_ audiences: [String], _ row: [UInt8]) async throws -> [UInt8] {
+    guard !audiences.isEmpty, audiences.reduce(0, { $0 + $1.utf8.count + 1 }) <= CredentialLimits.audienceBytesMax else {
+      throw MeshError(.invalid, "a token has audiences of 1 to \(CredentialLimits.audienceBytesMax) bytes in all")
+    }
+    let workload = try await cluster.grantedWorkload(row, of: caller())
+    let identity = try SPIFFEID.workload(
+      trustDomain: cluster.local.trustDomain, namespace: workload.namespace.string,
+      serviceAccount: workload.serviceAccount.string)
+    guard let token = tokens.token(of: identity, for: audiences) else {
+      throw MeshError(.unavailable, "\(cluster.local.name) cannot sign tokens with the key of its authority")
+    }
+    return token
+  }
+
+  /// As many of the Secrets as fit into a reply; one that does not exist, or cannot be opened, is left out.
+  public distributed func secrets(_ request: SecretRequest) async throws -> [BorrowedSecret] {
+    let node = try caller()
+    let workload = request.row.isEmpty ? nil : try await cluster.grantedWorkload(request.row, of: node)
+    let decoded = await snapshots.decoded
+    let view = cluster.view
+    guard cluster.secrets.isShared, view.control.revision.number >= request.revision else {
+      throw MeshError(.unavailable, "\(cluster.local.name) cannot open the Secrets of revision \(request.revision) yet")
+    }
+    let known = catalog?.revision == view.control.revision ? catalog : nil
+    let catalog = known ?? SecretCatalog(view.control, decoded, cluster.secrets)
+    self.catalog = catalog
+    let allowed = workload.map { view.secrets(of: $0, on: node, by: catalog).granted } ?? catalog.authorities
+    var (reply, bytes) = ([BorrowedSecret](), 0)
+    for named in request.secrets where bytes < CredentialLimits.replyBytes {
+      let key = RecordKey(named)
+      guard catalog.contains(key) else { continue }
+      guard allowed.contains(key) else {
+        throw cluster.refusal(
+          DeniedAct(.node(node), mayNot: "read the \(named)", needs: "a workload that uses it, and a grant for its namespace"))
+      }
+      guard let lent = try catalog.lend(key, isWhole: workload != nil, now: clock.seconds) else { continue }
+      reply.append(lent)
+      bytes += lent.values.values.reduce(0) { $0 + $1.count }
+    }
+    return reply
+  }
+
+  private func caller() throws(MeshError) -> NodeName {
+    guard let node = RemoteCall.caller, cluster.view.isTrusted(node), !cluster.isWorker
+    else { throw MeshError(.unavailable, "only a control node answers this, and only to a member that it knows") }
+    return node
+  }
+
+  /// Asks live control nodes, one after another, until one answers.
+  static func ask<Answer: Sendable>(
+    _ cluster: ClusterRuntime, _ system: SocketActorSystem, _ call: @Sendable (CredentialActor) async throws -> Answer
+  ) async throws -> Answer {
+    let view = cluster.view
+    var failure: any Error = MeshError(.unavailable, "no control node is alive")
+    for node in view.aliveNodes.filter(view.isControlNode).shuffled()
+      .prefix(CredentialLimits.askedMax)
+    {
+      do {
+        return try await RemoteCall.with(timeout: CredentialLimits.callTime) { try await call(on(node, using: system)) }
+      } catch { failure = error }
+    }
+    throw failure
+  }
+}
+
+public struct SecretRequest: Codable, Sendable, CheckedValue {
+  public var secrets: [ObjectKey]
+  /// The caller's signed row of the workload that uses them; empty where only their CA certificates are wanted.
+  public var row: [UInt8]
+  /// Of the configuration by which the caller has found them.
+  public var revision: UInt64
+
+  public init(secrets: [ObjectKey], row: [UInt8], revision: UInt64) {
+    self.secrets = secrets
+    self.row = row
+    self.revision = revision
+  }
+
+  package var isWithinLimits: Bool { secrets.count <= CredentialLimits.secretsMax }
+}
+
+extension ClusterView {
+  func secrets(of row: WorkloadRow, on node: NodeName, by catalog: SecretCatalog)
+    -> (granted: Set<RecordKey>, withheld: Set<RecordKey>)
+  {
+    let record = WorkloadRecord(row, on: node)
+    return catalog.secrets(of: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
+  }
+}
+
+extension WorkloadRecord {
+  /// As far as selectors look at it.
+  fileprivate init(_ row: WorkloadRow, on node: NodeName) {
+    self.init(
+      node: node, name: row.name.string, namespace: row.namespace.string, service: nil,
+      serviceAccount: row.serviceAccount.string,
+      labels: Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first }, address: row.address, meshAddress: "",
+      meshPort: 0, ports: [], locality: Locality(parsing: ""), weight: 1, health: .healthy, isGateway: row.isGateway,
+      outboundPort: nil)
+  }
+}

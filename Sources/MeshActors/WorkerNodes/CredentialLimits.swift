@@ -1,0 +1,16 @@
+enum CredentialLimits {
+  /// Secrets in one request. A worker node with more asks again.
+  static let secretsMax = 256
+  /// A reply ends with the Secret that passes this, and so stays below the limit of a remote call.
+  static let replyBytes = 1 << 20
+  /// All audiences of a token together. A token travels in a header.
+  static let audienceBytesMax = 4 << 10
+  /// Control nodes that one request tries, and the time that each has.
+  static let askedMax = 3
+  static let callTime: Duration = .seconds(2)
+  /// Between two attempts to get a Secret: at first, and once the failure lasts.
+  static let retryPause: Duration = .milliseconds(100)
+  static let longRetryPause: Duration = .seconds(1)
+  /// How long a registration, or `apply --wait`, waits for Secrets.
+  static let settleTime: Duration = .seconds(3)
+}

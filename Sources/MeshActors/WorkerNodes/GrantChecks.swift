@@ -1,0 +1,22 @@
+import Cluster
+import Consensus
+import Membership
+import Primitives
+import Transport
+
+extension ClusterRuntime {
+  /// The workload of a row that a node shows. Throws unless the node has signed the row, still has it, and may have its identity.
+  nonisolated func grantedWorkload(_ row: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRow {
+    guard let workload = await verifiedWorkload(row, of: node)
+    else { throw MeshError(.unauthorized, "the registry row is not one that \(node) signed for a workload it has now") }
+    try checkGrant(of: node, namespace: workload.namespace, account: workload.serviceAccount)
+    return workload
+  }
+
+  /// - Parameter node: nil for this one.
+  nonisolated func checkGrant(of node: NodeName? = nil, namespace: DNSLabel, account: DNSLabel) throws(MeshError) {
+    if let denial = view.control.rights.denial(toHost: namespace, account: account, on: node ?? local.name) {
+      throw refusal(denial)
+    }
+  }
+}

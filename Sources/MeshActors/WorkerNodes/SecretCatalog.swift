@@ -1,0 +1,60 @@
+import Cluster
+import Consensus
+import MeshObjects
+import Networking
+import Primitives
+import SnapshotModel
+
+/// Decides which Secrets of one revision a worker node may have. The worker node knows by it what to ask for, and the control node
+/// what to give.
+struct SecretCatalog: Sendable {
+  let revision: LogIndex
+  private var secrets: [RecordKey: (record: ObjectRecord, secret: Secret)] = [:]
+  private let uses: SecretUses
+
+  /// - Parameter decoded: a copy of the publisher's, so that nothing is decoded twice.
+  init(_ control: ControlState, _ decoded: consuming DecodedObjects, _ seal: SecretSeal) {
+    revision = control.revision
+    for stored in decoded.objects([.secret], of: control, secrets: seal) {
+      guard case .secret(let secret) = stored.object.spec, let record = control.objects[RecordKey(stored.key)] else { continue }
+      secrets[RecordKey(stored.key)] = (record, secret)
+    }
+    uses = SecretUses(secrets.isEmpty ? [] : decoded.objects(SecretUses.kinds, of: control, secrets: seal))
+  }
+
+  func contains(_ key: RecordKey) -> Bool { secrets[key] != nil }
+
+  /// Secrets whose CA certificates every node needs, and may have.
+  var authorities: Set<RecordKey> {
+    Set(uses.authorities.map { RecordKey($0) } + [OperatorAuthority.secret]).filter { secrets[$0] != nil }
+  }
+
+  /// The Secrets that a workload uses: those that its node may have, and those that need a wider grant.
+  ///
+  /// A worker node writes the labels of its workloads itself, so only namespaces are a boundary: the workload's own, and those that
+  /// are granted as a whole.
+  func secrets(
+    of workload: WorkloadRecord, hosts: [String], under grant: WorkerGrant?
+  ) -> (granted: Set<RecordKey>, withheld: Set<RecordKey>) {
+    let used = Set(uses.secrets(of: workload, hosts: hosts).map { RecordKey($0) })
+      .filter { secrets[$0] != nil && $0 != OperatorAuthority.secret }
+    let whole = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
+    let granted = used.filter { $0.namespace == workload.namespace || whole.contains($0.namespace) }
+    return (granted, used.subtracting(granted))
+  }
+
+  /// On a control node: the values of a Secret for a worker node; nil when there is no such Secret.
+  ///
+  /// - Parameter now: seconds since 1970.
+  func lend(_ key: RecordKey, isWhole: Bool, now: Int64) throws(FileError) -> BorrowedSecret? {
+    guard let (record, secret) = secrets[key] else { return nil }
+    var values = secret.usedValues
+    if key == OperatorAuthority.secret {
+      values = try OperatorAuthority(files: secret.data, now: now).publicFiles
+    } else if !isWhole {
+      // Written anew, since a file of certificates may hold a key as well.
+      values = ["ca.crt": ((try? Certificate.parse(pem: secret.authorities ?? [])) ?? []).flatMap(\.pem)]
+    }
+    return BorrowedSecret(key, record, isWhole: isWhole, values: values)
+  }
+}

@@ -1,0 +1,31 @@
+import Cluster
+import HTTPServer
+import Primitives
+import Transport
+
+/// Has control nodes sign the JWT-SVIDs of a worker node's workloads: nobody believes that node's own key.
+public struct TokenBorrower: Sendable {
+  private let cluster: ClusterRuntime
+  private let system: SocketActorSystem
+
+  public init(cluster: ClusterRuntime, system: SocketActorSystem) {
+    self.cluster = cluster
+    self.system = system
+  }
+
+  /// False on a control node, which signs for itself.
+  var isNeeded: Bool { cluster.isWorker }
+
+  func token(of workload: WorkloadKey?, for audiences: [String]) async throws(WorkloadAPI.Refusal) -> [UInt8] {
+    guard let workload, let row = await cluster.signedRow(namespace: workload.namespace, name: workload.name) else {
+      throw WorkloadAPI.Refusal(.unavailable, "the workload is not registered")
+    }
+    do {
+      return try await CredentialActor.ask(cluster, system) { try await $0.token(audiences, row) }
+    } catch let error as MeshError where error.code == .invalid {
+      throw WorkloadAPI.Refusal(.invalidArgument, error.message)
+    } catch {
+      throw WorkloadAPI.Refusal(.unavailable, "control nodes sign the tokens of a worker node, and none did: \(error)")
+    }
+  }
+}

@@ -1,0 +1,106 @@
+import Primitives
+import SnapshotModel
+
+/// The Secrets that the configuration has a workload use. Worker nodes get these, and no others.
+package struct SecretUses: Sendable {
+  /// The kinds that name Secrets, and those that decide whom such an object is for.
+  package static let kinds: Set<ObjectKind> = [
+    .gateway, .destinationRule, .wasmPlugin, .trafficExtension, .ingress, .ingressClass, .gatewayClass, .kubernetesGateway,
+    .listenerSet, .referenceGrant, .backendTLSPolicy, .service, .namespace, .configMap,
+  ]
+
+  /// Secrets with the CA certificates by which every caller verifies a service.
+  package private(set) var authorities: Set<ObjectKey> = []
+  private var objects: [StoredObject]
+  private let scope: GatewayScope
+  private let topology: GatewayAPI.Topology
+
+  /// - Parameter all: of `kinds`, oldest first.
+  package init(_ all: [StoredObject]) {
+    let ofIngresses = IngressRules(all, domain: "", rootNamespace: "", adopted: AdoptedClasses(among: all)).objects
+    objects = (all + ofIngresses).filter { [.gateway, .destinationRule, .wasmPlugin, .trafficExtension].contains($0.key.kind) }
+    scope = GatewayScope(among: all)
+    topology = GatewayAPI.Topology(objects: all, services: [], domain: "")
+    for stored in all {
+      guard case .backendTLSPolicy(let policy) = stored.object.spec else { continue }
+      authorities.formUnion(secrets(policy.authorities, kind: "BackendTLSPolicy", from: stored.key.namespace))
+    }
+  }
+
+  /// Some may not exist, and those of a gateway may be in other namespaces.
+  ///
+  /// - Parameter hosts: the addresses of the workload's node.
+  package func secrets(of workload: WorkloadRecord, hosts: [String]) -> Set<ObjectKey> {
+    var used = Set(objects.flatMap { secrets(namedBy: $0, for: workload) })
+    guard workload.isGateway else { return used }
+    let site = GatewaySite(workload, hosts: hosts)
+    let served = topology.gateways.filter { topology.placements[$0.key]?.isServed(by: site, hasOwnGateways: false) == true }
+    for (key, gateway) in served {
+      used.formUnion(secrets([gateway.backendCertificate].compactMap(\.self), kind: "Gateway", from: key.namespace))
+    }
+    let keys = Set(served.map(\.key))
+    for listener in topology.listeners where keys.contains(listener.gateway) {
+      used.formUnion(secrets(listener.spec.tls?.certificates ?? [], kind: "Gateway", from: listener.owner.namespace))
+      used.formUnion(secrets(listener.clientValidation?.authorities ?? [], kind: "Gateway", from: listener.gateway.namespace))
+    }
+    return used
+  }
+
+  private func secrets(_ references: [GatewayAPI.ObjectReference], kind: String, from namespace: String) -> [ObjectKey] {
+    references.filter { $0.kind == "Secret" && topology.references.isPermitted($0, kind: kind, from: namespace) }
+      .map { ObjectKey(kind: .secret, namespace: $0.namespace ?? namespace, name: $0.name) }
+  }
+
+  private func secrets(namedBy stored: StoredObject, for workload: WorkloadRecord) -> [ObjectKey] {
+    func credential(_ name: String) -> [ObjectKey] {
+      [name, "\(name)-cacert"].map { ObjectKey(kind: .secret, namespace: workload.namespace, name: $0) }
+    }
+    let isOfNamespace = stored.key.namespace == workload.namespace
+    switch stored.object.spec {
+    case .gateway(let gateway):
+      guard workload.isGateway, scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels)
+      else { return [] }
+      let names = gateway.servers.compactMap(\.tls).flatMap {
+        $0.credentialNames + [$0.credentialName, $0.caCredentialName].compactMap(\.self)
+      }
+      guard IngressRules.made(stored.key) else { return names.flatMap(credential) }
+      // An Ingress names `namespace/name`; the gateway's own Secret of that name stands in for a missing one.
+      return names.map { $0.split(separator: "/").map(String.init) }.filter { $0.count == 2 }.flatMap { parts in
+        [parts[0], workload.namespace].map { ObjectKey(kind: .secret, namespace: $0, name: parts[1]) }
+      }
+    case .destinationRule(let rule):
+      guard rule.workloadSelector.map({ isOfNamespace && Labels.match($0, workload.labels) }) ?? workload.isGateway
+      else { return [] }
+      let policies = ([rule.trafficPolicy] + rule.subsets.map(\.trafficPolicy)).compactMap(\.self)
+      let blocks = policies.flatMap { [$0.blocks] + $0.portLevelSettings.map(\.blocks) }
+      return blocks.compactMap { $0.tls?.credentialName }.flatMap(credential)
+    case .proxyExtension(let plugin):
+      // Plug-ins of every namespace may select the default gateway.
+      let selects = plugin.target.matchLabels?.isEmpty == false || !plugin.target.references.isEmpty
+      let isAtDefaultGateway = selects && workload.isGateway && GatewayLabels.isDefault(workload.labels)
+      guard let name = plugin.pullSecret, isOfNamespace || isAtDefaultGateway,
+        Labels.match(plugin.target.matchLabels ?? [:], workload.labels)
+      else { return [] }
+      return [ObjectKey(kind: .secret, namespace: stored.key.namespace, name: name)]
+    default: return []
+    }
+  }
+}
+
+extension Secret {
+  /// The values that a node acts on; an application's password beside them stays where it is.
+  package var usedValues: [String: [UInt8]] {
+    data.filter {
+      ["tls.crt", "cert", "tls.key", "key", "ca.crt", "cacert", "ca.crl", "crl", ".dockerconfigjson"].contains($0.key)
+    }
+  }
+}
+
+extension MeshObject {
+  /// A sealed Secret with the values that another node has opened; any other object as it is.
+  package func holding(_ values: [String: [UInt8]]) -> MeshObject {
+    guard case .secret(var secret) = spec else { return self }
+    (secret.data, secret.isSealed) = (values, false)
+    return MeshObject(key: key, meta: meta, spec: .secret(secret), canonical: canonical)
+  }
+}

@@ -1,0 +1,53 @@
+import Primitives
+
+/// The nodes that a trust bundle knows, by the keys of their authorities.
+public struct KnownNodes: Hashable, Sendable {
+  /// A worker node. Its authorities are no part of the bundle: they certify its own name, for links and rows, and nothing else.
+  public struct Worker: Hashable, Sendable {
+    public let name: NodeName
+    public let authorities: [Certificate]
+    /// Each is `NAMESPACE` or `NAMESPACE/ACCOUNT`.
+    let grant: Set<String>
+
+    public init(name: NodeName, authorities: [Certificate], grant: Set<String>) {
+      self.name = name
+      self.authorities = authorities
+      self.grant = grant
+    }
+
+    func mayBe(_ identity: SPIFFEID) -> Bool {
+      guard let (namespace, account) = identity.workload else { return identity.node == name }
+      return grant.contains(namespace) || grant.contains("\(namespace)/\(account)")
+    }
+  }
+
+  private let keys: Set<[UInt8]>
+  private var workerKeys: [[UInt8]: NodeName] = [:]
+  public private(set) var workers: [NodeName: Worker] = [:]
+  private let version: UInt64
+
+  /// - Parameter authorities: of the control nodes.
+  public init(authorities: [Certificate], workers: [Worker] = [], version: UInt64) {
+    keys = Set(authorities.compactMap(Self.key))
+    self.version = version
+    for worker in workers {
+      self.workers[worker.name] = worker
+      for key in worker.authorities.compactMap(Self.key) { workerKeys[key] = worker.name }
+    }
+  }
+
+  private static func key(of authority: Certificate) -> [UInt8]? { (try? authority.publicKey).map { SHA256.hash($0.der) } }
+
+  /// Whether it is the own authority of one of the control nodes.
+  func contains(authority: Certificate) -> Bool { Self.key(of: authority).map(keys.contains) ?? false }
+
+  /// Whether a certificate's node belongs to the cluster, and may have that identity. A node or grant that came after this version
+  /// is not known yet.
+  public func admit(_ certificate: Certificate) -> Bool { refusal(of: certificate) == nil }
+
+  func refusal(of certificate: Certificate) -> CertificateError? {
+    guard let mark = NodeMark(of: certificate), !keys.contains(mark.key), mark.since <= version else { return nil }
+    guard let worker = workerKeys[mark.key].flatMap({ workers[$0] }) else { return .forgottenNode }
+    return (try? certificate.spiffeID()).map(worker.mayBe) == true ? nil : .notGranted
+  }
+}
