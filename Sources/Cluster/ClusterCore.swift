@@ -29,6 +29,7 @@ final class ClusterCore: TurnHandler {
   var nodeRow: NodeRow
   private var registryVersion: UInt64 = 0
   private var failure: String?
+  private lazy var awaitsHardening = local.beginsHardened
   private var pending: ClusterChange = []
   private var isPublishing = false
   var isReporting = false
@@ -389,9 +390,10 @@ extension ClusterCore {
   }
 
   private func publishNow(_ change: ClusterChange) {
+    if raft.state.rights.isHardened { awaitsHardening = false }
     publication.publish(
       ClusterView(
-        members: membership.members, raft: raftStatus, control: raft.state,
+        members: membership.members, raft: raftStatus, control: awaitsHardening ? raft.state.hardened : raft.state,
         heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
         clockLeads: clockLeads.filter { member in membership.members.contains { $0.name == member.key && $0.state.isLive } },

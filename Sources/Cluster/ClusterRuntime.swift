@@ -221,6 +221,8 @@ public struct ClusterLocal: Sendable {
   public var votersWanted = 3
   /// The process continues another, whose workloads stay published until `ClusterRuntime.dropPreviousRows`.
   public var isResuming = false
+  /// The node acts as one of a hardened cluster before the log says so.
+  public var beginsHardened = false
   /// How long a voter may be dead before another node gets its vote.
   public var voterGracePeriod: Duration = .seconds(30)
   public init(

@@ -14,6 +14,8 @@ public enum StoredFact {
   static let addressBook = "address-book"
   /// The settings of the cluster file when the log last had its edits.
   public static let fileSettings = "file-settings"
+  /// There once the log has had `hardened` of the cluster file.
+  public static let hardened = "hardened"
   /// The record of calls at the last reload, as JSON.
   public static let recordedCalls = "recorded-calls"
   /// Which outbound port belongs to which workload.

@@ -69,7 +69,7 @@ struct ClientCredentials {
   private var secrets: [String: Texts] = [:]
 
   init(_ objects: [StoredObject] = []) {
-    func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $0, as: UTF8.self) } }
+    func text(_ bytes: [UInt8]?) -> String? { bytes.map(PEMForm.inline) }
     for stored in objects {
       guard case .secret(let secret) = stored.object.spec else { continue }
       secrets["\(stored.key.namespace)/\(stored.key.name)"] = Texts(

@@ -81,8 +81,3 @@ extension Sidecar.Egress {
     }
   }
 }
-
-extension Sidecar.Ingress {
-  /// Whether others reach the application by an address of its own, beside the mesh port.
-  var opensListener: Bool { bind != nil || captureMode == .none || tls != nil }
-}

@@ -127,6 +127,11 @@ public final class ProxyRuntime: Sendable {
     if let error = foreignPorts.refusal(of: listener, besides: book.withLock { $0.open }.values, at: EventLoop.monotonicNow()) {
       return ListenerStatus(listener: listener, error: error)
     }
+    if case .unix(let path) = listener.address {
+      do { try HostRoots.inForce.checkDirectory(ofSocket: path) } catch {
+        return ListenerStatus(listener: listener, error: error)
+      }
+    }
     var address = listener.address
     let count = listener.isOfOneWorker ? 1 : workers.count
     let balance = ConnectionBalancer(workers: count)

@@ -40,6 +40,8 @@ public enum ProxyError: Hashable, Sendable {
     case refused, timedOut, unreachable
     case tls(String)
     case dns
+    /// The endpoint leads to the node's host, and its object lacks the right with this key of the cluster file.
+    case notGranted(String)
   }
 }
 
@@ -143,6 +145,7 @@ public struct LocalReply: Hashable, Sendable {
     case .timedOut: "connection timeout"
     case .tls(let reason): "remote connection failure, transport failure reason: TLS_error: \(reason)"
     case .dns: "dns resolution failure"
+    case .notGranted(let right): "the endpoint needs \(right) of the cluster file"
     }
   }
 

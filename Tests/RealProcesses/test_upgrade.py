@@ -1,4 +1,4 @@
-"""Upgrades three nodes one by one under load, and changes the configuration while versions are mixed.
+"""Upgrades three nodes one by one under load, and changes the configuration while versions are mixed. Then hardens the cluster.
 
 A version that cannot reload is restarted. Its own gateway gets no clients meanwhile, as behind a load balancer.
 """
@@ -33,6 +33,14 @@ def settle(mesh):
     eventually(lambda: all(map(answers, mesh.addresses.values())), "all gateways answer", 60)
 
 
+def knows(program, command):
+    return subprocess.run([program, command, "--help"], capture_output=True).returncode == 0
+
+
+def harden(program, mesh, *options):
+    return subprocess.run([program, "harden", *options, "--config", mesh.cluster_file, "--node", "n1"], capture_output=True, text=True)
+
+
 def change_through_each_node(mesh):
     path = pathlib.Path(mesh.directory, "change.yaml")
     for node in NODES:
@@ -46,7 +54,7 @@ def change_through_each_node(mesh):
 @pytest.mark.parametrize("node", NODES)
 def test_a_node_is_upgraded(mesh_node, mesh, node):
     """`mesh.program` stays the old one: its commands and its `run` have to work with new nodes."""
-    can_reload = subprocess.run([mesh.program, "reload", "--help"], capture_output=True).returncode == 0
+    can_reload = knows(mesh.program, "reload")
     mesh.install(node, mesh_node)
     with contextlib.ExitStack() as loads:
         for gateway in NODES:
@@ -58,4 +66,19 @@ def test_a_node_is_upgraded(mesh_node, mesh, node):
             mesh.stop_node(node)
             mesh.start_node(node)
         settle(mesh)
+        change_through_each_node(mesh)
+    if node != NODES[-1] and not knows(mesh.program, "harden"):
+        refusal = harden(mesh_node, mesh, "--yes")
+        assert refusal.returncode == 1 and f"{NODES[-1]} runs a version that cannot be hardened" in refusal.stderr, refusal
+
+
+@pytest.mark.step
+def test_the_upgraded_cluster_is_hardened(mesh_node, mesh):
+    """The workloads are still those that the old program has started."""
+    with contextlib.ExitStack() as loads:
+        for address in mesh.addresses.values():
+            loads.enter_context(Load(address))
+        for options in ((), ("--yes",)):
+            assert (done := harden(mesh_node, mesh, *options)).returncode == 0, done
+        assert "The cluster is hardened" in done.stdout
         change_through_each_node(mesh)

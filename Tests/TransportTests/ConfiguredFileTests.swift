@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Networking
+import Primitives
 import Testing
 
 /// Files and sockets that objects of the configuration name.
@@ -45,6 +46,45 @@ import Testing
     ]
     let outcomes = paths.map { outcome($0) }
     #expect(outcomes.allSatisfy { $0.contains("lies in the data directory of a node") }, "\(outcomes)")
+  }
+
+  @Test func `a link does not lead out of a root`() throws {
+    try FileManager.default.createDirectory(atPath: "\(root)/shop/live", withIntermediateDirectories: true)
+    try Data("shop".utf8).write(to: URL(filePath: "\(root)/shop/ca.pem"))
+    symlink("../ca.pem", "\(root)/shop/live/inside")
+    symlink("../own.pem", "\(root)/shop/outside")
+    symlink("\(root)/own.pem", "\(root)/shop/absolute")
+    symlink("../own.pem", "\(root)/shop/named")
+    let files = PathRoots(["\(root)/shop", "\(root)/shop/named", "\(root)/data"])
+    func read(_ name: String, hardened: Bool = true) -> String {
+      let roots = HostRoots(files: files, refusesOtherFiles: hardened)
+      do {
+        return String(decoding: try ConfiguredFile.read("\(root)/\(name)", bytesMax: 9, within: roots), as: UTF8.self)
+      } catch { return error.description }
+    }
+    #expect([read("shop/live/inside"), read("shop/named"), read("own.pem", hardened: false)] == ["shop", "text", "text"])
+    #expect([read("shop/outside"), read("shop/absolute", hardened: false)].allSatisfy { $0.contains("leaves its root") })
+    #expect([read("own.pem"), read("shop/../own.pem")].allSatisfy { $0.contains("none of the fileRoots") })
+    #expect(read("shop/live").hasSuffix("is not a regular file") && read("data/pki/key.pem").contains("data directory"))
+  }
+
+  @Test func `a link leads neither a connection nor a listener out of a root of sockets`() throws {
+    try FileManager.default.createDirectory(atPath: "\(root)/shop", withIntermediateDirectories: true)
+    let inside = try Listener(on: .unix(path: "\(root)/shop/a.sock"))
+    let outside = try Listener(on: .unix(path: "\(root)/b.sock"))
+    symlink("..", "\(root)/shop/up")
+    let roots = HostRoots(sockets: PathRoots(["\(root)/shop", "\(root)/data"]))
+    func code(_ act: () throws -> Void) -> Int32 {
+      do { try act() } catch { return (error as? SystemError)?.code ?? -1 }
+      return 0
+    }
+    let calls = ["shop/a.sock", "shop/up/b.sock"].map { name in code { _ = try roots.connect(toSocket: "\(root)/\(name)") } }
+    let binds = ["shop/new", "shop/up/new", "data/new"].map { name in
+      code { try roots.checkDirectory(ofSocket: "\(root)/\(name)") }
+    }
+    #expect(calls == [0, EXDEV] && binds == [0, EXDEV, EACCES])
+    _ = consume inside
+    _ = consume outside
   }
 
   @Test func `a socket of this process is known by any of its names`() throws {

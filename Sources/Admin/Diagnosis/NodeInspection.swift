@@ -8,7 +8,7 @@ import Transport
 /// Questions that only one node can answer, as it alone has a workload's routes and its host's sockets. They travel as the JSON of
 /// the admin socket, which every version reads.
 public struct NodeInspection: Sendable {
-  private enum Subject: String { case explain, reachablePorts, keySets }
+  private enum Subject: String { case explain, reachablePorts, keySets, hardening, isHardened }
 
   private struct Reply<Answer: Codable>: Codable {
     var answer: Answer?
@@ -29,6 +29,14 @@ public struct NodeInspection: Sendable {
 
   func keySets(_ names: [String], on other: NodeName) async throws -> BorrowedKeySets {
     try await ask(other, .keySets, Array(JSONEncoder().encode(names)))
+  }
+
+  func hardeningFindings(on other: NodeName) async throws -> [HardeningFinding] {
+    other == node.name ? await NodeFindings(node: node).all() : try await ask(other, .hardening, [])
+  }
+
+  func servesHardened(on other: NodeName) async throws -> Bool {
+    other == node.name ? await servesHardened : try await ask(other, .isHardened, [])
   }
 
   /// With the live nodes that did not answer.
@@ -76,6 +84,8 @@ public struct NodeInspection: Sendable {
       case .keySets:
         let names = try JSONDecoder().decode([String].self, from: Data(question))
         return try Self.encoded(Reply(answer: await BorrowedKeySets(names, of: node.snapshots)))
+      case .hardening: return try Self.encoded(Reply(answer: await NodeFindings(node: node).all()))
+      case .isHardened: return try Self.encoded(Reply(answer: await servesHardened))
       case nil: throw AdminFailure(code: .notFound, message: "node \(node.name) is of an earlier version; ask on its host")
       }
     } catch {
@@ -84,6 +94,8 @@ public struct NodeInspection: Sendable {
   }
 
   private static func encoded(_ reply: some Encodable) throws -> [UInt8] { Array(try JSONEncoder().encode(reply)) }
+
+  private var servesHardened: Bool { get async { await node.snapshots.serving?.isHardened ?? false } }
 
   private func ownReachablePorts() async -> [ReachablePort] {
     await (node.snapshots.serving?.reachablePorts(.ofThisHost) ?? []).map { port in

@@ -9,18 +9,15 @@ struct NodeFindings {
 
   func all() async -> [HardeningFinding] {
     var findings: [HardeningFinding] = []
-    findings += tenants
     findings += JoinFindings(node: node).all
     findings += await Kubeconfigs(node: node).findings()
-    return findings.filter { !node.cluster.view.control.rights.isHardened || $0.effect != .closes }
-  }
-
-  private var tenants: [HardeningFinding] {
-    if node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants { return [] }
-    return [
-      HardeningFinding(
-        .remains, subject: "namespaces", reason: "an administrator's objects in one namespace can direct the calls of others",
-        remedy: #""configuration": {"tenantIsolation": true}"#)
-    ]
+    findings += await ObjectFindings(node: node).all()
+    let isHardened = node.cluster.view.control.rights.isHardened
+    findings.removeAll { isHardened && $0.effect == .closes }
+    guard findings.count > HardeningLimits.findingsMax else { return findings }
+    let kept = (findings.filter { $0.effect == .stops } + findings.filter { $0.effect != .stops }).prefix(
+      HardeningLimits.findingsMax)
+    let reason = "are left out beyond \(kept.count); follow the remedies, and ask again"
+    return kept + [HardeningFinding(.remains, subject: "further findings", reason: reason)]
   }
 }

@@ -81,6 +81,10 @@ extension AdminHandler {
     AdminHandler(AdminAPI.authority) { CASelection(node: $0.node, client: nil).authority() },
     AdminHandler(AdminAPI.useAuthority) { try await CASelection(node: $0.node, client: $0.client).useAuthority($1) }
       .audited(as: "change-authority"),
+    AdminHandler(AdminAPI.hardening) { await ClusterHardening(node: $0.node).report($0.query) }.afterCatchUp(),
+    AdminHandler(AdminAPI.harden) { try await ClusterHardening(node: $0.node).set(hardened: true) }.audited(as: "harden"),
+    AdminHandler(AdminAPI.undoHardening) { try await ClusterHardening(node: $0.node).set(hardened: false) }
+      .audited(as: "undo-hardening"),
   ]
 
   private static let process: [AdminHandler] = [

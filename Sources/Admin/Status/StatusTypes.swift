@@ -72,6 +72,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   /// As in `MemberInfo`.
   public var nodeClass: String?
   public var allow: [String]?
+  /// nil from nodes that cannot be hardened.
+  public var hardened: Bool?
 }
 
 public struct ConsensusInfo: Codable, Sendable, Hashable {

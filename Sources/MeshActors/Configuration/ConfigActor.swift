@@ -169,8 +169,12 @@ public distributed actor ConfigActor: MeshActor {
     }
     var settings = references()
     settings.teams = state.rights.teamNames
-    return ConfigurationDecision.decide(change, state, &configuration, settings, cluster.secrets, now: wallSeconds())
-      .withinQuotas(change, state, configuration)
+    let host = HostAdmission(
+      grants: snapshots?.hostGrants ?? HostGrants(), cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
+    return ConfigurationDecision.decide(
+      change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
+    )
+    .withinQuotas(change, state, configuration)
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.

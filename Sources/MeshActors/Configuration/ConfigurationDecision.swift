@@ -17,7 +17,7 @@ struct ConfigurationDecision {
   ///   - now: seconds since 1970, for certificates and for when an object was written.
   static func decide(
     _ change: ConfigChange, _ control: ControlState, _ current: inout ConfigurationIndex, _ settings: ReferenceRules.Settings,
-    _ secrets: SecretSeal, now: Int64
+    _ secrets: SecretSeal, now: Int64, host: HostAdmission? = nil
   ) -> ConfigurationDecision {
     func read(_ sources: [ConfigSource]) -> ChangeSet {
       ChangeSet(sources, defaultNamespace: change.namespace, isFixed: change.isNamespaceFixed)
@@ -38,6 +38,7 @@ struct ConfigurationDecision {
       problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
       problems += OperatorAuthority.findings(for: changeSet.objects, now: now)
       problems += FilterAdmission.findings(for: changeSet.objects)
+      problems += host?.findings(of: change, changeSet, over: current) ?? []
       if isStrict { leastRefused = .warning }
     case .delete(let names, let sources, let ignoresMissing):
       changeSet = read(sources)

@@ -59,7 +59,9 @@ struct SafeFeed {
     return snapshot.replacingFilters { binding in
       var binding = binding
       let closes = closingFilters.contains(binding.filter.name)
-      binding.filter.isWithheld = closes || safeStart.filters.contains(binding.filter.name)
+      if closes || safeStart.filters.contains(binding.filter.name) {
+        binding.filter.withholding = "the safe start leaves it out"
+      }
       guard closes else { return [binding] }
       var ofConnections = binding
       ofConnections.filter.name += " (connections)"

@@ -30,6 +30,7 @@ public actor SnapshotPublisher {
     public var unopened: [UnopenedPort]
     /// Ports of applications that other hosts reach only through this node.
     public var capturedPorts: [UInt16]
+    public var isHardened = false
   }
 
   public typealias Report = @Sendable (_ unopened: [UnopenedPort], _ open: Set<String>) -> Void
@@ -39,6 +40,7 @@ public actor SnapshotPublisher {
     public var settings: MeshSettings
     public var meshPort: UInt16
     public var options: ProxyOptions
+    public var hostGrants = HostGrants()
     /// Options for a mesh whose own configuration says where requests are logged, and how.
     public var logging: @Sendable (AccessLog, ProxyOptions) -> ProxyOptions
 
@@ -60,6 +62,7 @@ public actor SnapshotPublisher {
   private let cluster: ClusterRuntime
   private let runtime: ProxyRuntime
   private let layout: Layout
+  public nonisolated var hostGrants: HostGrants { layout.hostGrants }
   private(set) var decoded = DecodedObjects()
   /// The addresses that the compiler was told of.
   private var allocated = AddressTable()
@@ -91,6 +94,7 @@ public actor SnapshotPublisher {
   private var served: Serving? { didSet { published.withLock { [served] in $0 = served } } }
   public nonisolated let crashWatch: CrashWatch?
   private var safeFeed: SafeFeed
+  public private(set) var confinedFeed: ConfinedFeed
   /// Yields after each new `serving`, for one reader.
   public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   /// The registry that `serving` was compiled from.
@@ -119,6 +123,7 @@ public actor SnapshotPublisher {
   ) {
     self.crashWatch = crashWatch
     safeFeed = SafeFeed(crashWatch?.safeStart)
+    confinedFeed = ConfinedFeed(layout.hostGrants)
     self.report = report
     self.hostCapture = hostCapture
     self.cluster = cluster
@@ -332,7 +337,8 @@ public actor SnapshotPublisher {
     let view = cluster.view
     let control = controlToServe(view)
     crashWatch?.roundBegan(with: control)
-    feed(control)
+    feed(control, view.control.rights)
+    HostRoots.inForce = confinedFeed.rules.roots
     feed(view)
     compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
     compiler.use(keyLocations: keyServers.locations)
@@ -351,7 +357,8 @@ public actor SnapshotPublisher {
       ProxyState(
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
         keySets: allKeySets, options: layout.options(for: snapshot.settings),
-        transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description))))
+        transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
+        confinement: confinedFeed.rules))
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }
     }
@@ -365,9 +372,9 @@ public actor SnapshotPublisher {
     }
     if !failed.isEmpty { reopenLater() }
     served = Serving(
-      snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings,
+      snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
       notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,
-      capturedPorts: hostCaptures.values.flatMap(\.inboundPorts))
+      capturedPorts: hostCaptures.values.flatMap(\.inboundPorts), isHardened: confinedFeed.rules.isHardened)
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     keyServers.use(compiler.keyServers)
     publications.continuation.yield()
@@ -394,7 +401,7 @@ public actor SnapshotPublisher {
   }
 
   /// Gives the compiler the objects that have changed.
-  private func feed(_ control: ControlState) {
+  private func feed(_ control: ControlState, _ rights: Rights) {
     compiler.use(isolatesTenants: control.settings.isolatesTenants ?? layout.settings.isolatesTenants)
     compiler.use(teams: control.rights.teamNames)
     if control.addresses != allocated {
@@ -402,7 +409,7 @@ public actor SnapshotPublisher {
       allocated = control.addresses
       compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
-    switch safeFeed.change(to: control, &decoded, secrets: cluster.secrets) {
+    switch confinedFeed.confine(safeFeed.change(to: control, &decoded, secrets: cluster.secrets), under: rights) {
     case .everything(let objects): compiler.replace(objects: objects)
     case .some(let gone, let put):
       for key in gone { compiler.remove(key) }

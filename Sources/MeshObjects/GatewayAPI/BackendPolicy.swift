@@ -41,7 +41,7 @@ extension GatewayAPI {
             serverName: written.hostname, subjectAltNames: alternatives,
             // Without a single authority nothing can be verified, so every connection fails.
             caCertificates: isUsable
-              ? (authorities.isEmpty ? nil : String(decoding: authorities, as: UTF8.self))
+              ? (authorities.isEmpty ? nil : PEMForm.inline(authorities))
               : "authorities of BackendTLSPolicy \(stored.key.namespace)/\(stored.key.name)",
             insecureSkipVerify: false))
         if let problem {
@@ -79,8 +79,8 @@ extension GatewayAPI {
         resolved = Condition("ResolvedRefs", false, error.reason, error.message)
       }
       let nothing = "client certificate of Gateway \(name.namespace)/\(name.name)"
-      chain = secret?.certificateChain.map { String(decoding: $0, as: UTF8.self) } ?? nothing
-      key = secret?.privateKey.map { String(decoding: $0, as: UTF8.self) } ?? nothing
+      chain = secret?.certificateChain.map(PEMForm.inline) ?? nothing
+      key = secret?.privateKey.map(PEMForm.inline) ?? nothing
     }
 
     /// The same TLS, with this certificate.

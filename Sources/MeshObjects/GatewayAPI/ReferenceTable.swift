@@ -180,7 +180,15 @@ extension GatewayAPI {
 }
 
 /// Armour of certificates and keys (RFC 7468), as far as it can be seen without decoding.
-enum PEMForm {
+package enum PEMForm {
+  static let start = "-----BEGIN "
+
+  /// A value of a Secret or ConfigMap for `UpstreamTLS`, which takes text that begins otherwise for the path of a file.
+  package static func inline(_ value: [UInt8]) -> String {
+    let first = value.firstRange(of: Array(start.utf8))?.lowerBound
+    return first.map { String(decoding: value[$0...], as: UTF8.self) } ?? start
+  }
+
   /// Whether a block whose label ends in `label` begins and ends, with lines of base64 between.
   static func holds(_ text: [UInt8], _ label: String) -> Bool {
     let lines = text.split(separator: 0x0A).map { $0.last == 0x0D ? $0.dropLast() : $0 }

@@ -53,6 +53,7 @@ extension NodeParts {
     local.secondHost = node.secondAddress
     local.votersWanted = file.voters
     local.isResuming = isResuming
+    local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
       rememberedRows: rememberedRows, clock: clock, seed: seed, denied: denials.report)
@@ -83,9 +84,11 @@ extension NodeParts {
     options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }
     let logs = RequestLogs(in: directory, log)
     options.openLog = { logs.sink($0) }
-    return SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
+    var layout = SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
       logs.options(for: wanted, over: options)
     }
+    layout.hostGrants = file.hostGrants
+    return layout
   }
 
   /// Serves nothing until it gets a first snapshot.

@@ -11,6 +11,7 @@ extension NodeRuntime {
 
   func startUpkeep() {
     tasks.append(Task { await self.settingsProposer.run() })
+    tasks.append(Task { await InitialHardening(file: self.file, storage: self.parts.storage).run(in: self.cluster) })
     tasks.append(Task { await self.reachability.run(self.log) })
     tasks.append(Task { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) })
   }

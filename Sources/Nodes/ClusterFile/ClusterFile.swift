@@ -51,6 +51,9 @@ public struct ClusterFile: Sendable {
   public var keySetHosts: [String] = []
   /// The same for the servers and registries of WebAssembly modules.
   public var moduleHosts: [String] = []
+  public var hostGrants = HostGrants()
+  /// The cluster is hardened from its first start on.
+  public var beginsHardened = false
   /// Registries that are asked without TLS.
   public var insecureRegistries: [String] = []
   /// nil: the usual places.
@@ -108,6 +111,8 @@ public struct ClusterFile: Sendable {
     config = try object.optionalStrings("config") ?? []
     keySetHosts = try object.optionalStrings("keySetHosts") ?? []
     moduleHosts = try object.optionalStrings("moduleHosts") ?? []
+    hostGrants = try HostGrants(of: &object)
+    beginsHardened = try object.optionalBool("hardened") ?? false
     insecureRegistries = try object.optionalStrings("insecureRegistries") ?? []
     wasmtimeLibrary = try object.optionalString("wasmtimeLibrary")
     if let text = try object.optionalString("accessLog") { accessLog = text }

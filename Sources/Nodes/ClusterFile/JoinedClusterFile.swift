@@ -38,7 +38,7 @@ extension ClusterFile {
   /// The cluster file of an installed node that begins a cluster alone.
   public static func text(
     bootstrapping cluster: DNSLabel, as name: NodeName, address: String, secondAddress: String?, locality: String,
-    isGateway: Bool, domains: RestoredDomains? = nil
+    isGateway: Bool, domains: RestoredDomains? = nil, isHardened: Bool = false
   ) -> String {
     let names = [("trustDomain", domains?.trustDomain), ("domain", domains?.domain)].compactMap { key, value in
       value.map { "  \"\(key)\": \(JSONText.quoted($0)),\n" }
@@ -46,7 +46,7 @@ extension ClusterFile {
     return """
       {
         "cluster": "\(cluster)",
-      \(names.joined() + InstalledNode.settings)\
+      \(names.joined() + (isHardened ? "  \"hardened\": true,\n" : "") + InstalledNode.settings)\
         "nodes": [
       \(entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
         ]

@@ -13,6 +13,7 @@ extension Exchange {
     if snapshot.clusters[cluster].connectionPool.http2 == .likeClient, caller.isHTTP2 { reach.speaksHTTP2 = true }
     // gRPC is HTTP/2, where the port says nothing.
     if isGRPC, snapshot.clusters[cluster].protocol == .auto { reach.speaksHTTP2 = true }
+    if reach.key.source == state.outsideSource { state.fence.separate(&reach.key, of: snapshot.clusters[cluster].service) }
     if let key = inboundAdmission?.sharedKey { reach.key.endpoint = key }
     attempt.preface = []
     if let version = snapshot.clusters[cluster].proxyProtocol, reach.key.security != .mesh {
@@ -94,6 +95,7 @@ extension Exchange {
       : UpstreamSecurity(cluster.tls, host: isNamed ? head.headers.text(head.host) : name, source: peers.sourceLocal, state)
     var key = UpstreamKey(
       source: state.outsideSource, endpoint: UpstreamKey.endpoint(host, port), security: UpstreamKey.Security(security))
+    state.fence.separate(&key, of: cluster.service)
     // The protocol of a gateway's client, which may be another node, says nothing of the server.
     let http2 = isGateway ? cluster.protocol.isHTTP2 || isGRPC : caller.isHTTP2
     if !reuse(&key, http2: http2) { connectAnew(key, name, port, cluster, security, http2: http2) }
@@ -163,6 +165,9 @@ extension Exchange {
         return enter(application.target, by: call) ? connectToApplication() : ()
       }
       if inboundAdmission != nil { leaveWorkload() }
+      if state.fence.refuses(address, of: cluster?.service, attempt.endpoint) {
+        return attemptFailed(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
+      }
     }
     let (policy, load, limits) = (cluster?.connectionPool, routing.clusterState?.load, inboundAdmission?.limits)
     var written = (policy ?? limits?.pool)?.connectTimeout ?? snapshot.settings.connectTimeout

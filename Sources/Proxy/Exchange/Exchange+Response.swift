@@ -260,6 +260,7 @@ extension Exchange: UpstreamObserver {
     case .unreachable: "delayed_connect_error:_No_route_to_host"
     case .tls(let why): "TLS_error:_\(why.replacing(" ", with: "_"))"
     case .dns: "dns_resolution_failure"
+    case .notGranted(let right): "needs_\(right)"
     }
   }
 

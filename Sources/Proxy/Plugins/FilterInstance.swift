@@ -99,8 +99,8 @@ final class FilterInstance {
 
   private func start() {
     startedAt = worker.loop.now
+    if let reason = definition.withholding { return enter(.failed(reason, reloadsAt: .distantFuture)) }
     switch definition.code {
-    case _ where definition.isWithheld: enter(.failed("the safe start leaves it out", reloadsAt: .distantFuture))
     case .processor: enter(.notLoaded)
     case .lua(let source): start { [self, environment = definition.environment] in try LuaVM(source, environment, self, $0) }
     case .wasm(let plugin):

@@ -16,12 +16,14 @@ public struct ProxyState: Sendable {
   public var options: ProxyOptions
   /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
   public var transparentWorkloads: Set<String>
+  public var confinement: HostConfinement
 
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),
     keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions(),
-    transparentWorkloads: Set<String> = []
+    transparentWorkloads: Set<String> = [], confinement: HostConfinement = HostConfinement()
   ) {
+    self.confinement = confinement
     self.transparentWorkloads = transparentWorkloads
     self.snapshot = snapshot
     self.listeners = listeners

@@ -66,6 +66,7 @@ final class ServingState: Sendable {
   /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
   /// made before may lead past one of them.
   let outsideSource: Int32
+  let fence: LocalEndpointFence
   /// Index into `snapshot.localWorkloads` by index into `snapshot.workloads`.
   private let localByWorkload: [WorkloadIndex: Int]
 
@@ -127,6 +128,7 @@ final class ServingState: Sendable {
     workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses(snapshot) }
     clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
     outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
+    fence = LocalEndpointFence(state.snapshot, state.confinement)
     tls = TLSMaterial(
       state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, after: old?.tls)
     localByWorkload = byWorkload

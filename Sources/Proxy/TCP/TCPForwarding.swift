@@ -266,6 +266,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     {
       return pass(into: application, by: target, to: address)
     }
+    if state.fence.refuses(address, of: cluster?.service, endpoint) { return connectFailed(LocalEndpointFence.refusal) }
     callEnd(target, to: address)
   }
 

@@ -1,4 +1,5 @@
 import CLinux
+import Glibc
 import Networking
 import Primitives
 import SnapshotModel
@@ -87,9 +88,10 @@ extension UpstreamConnector {
       if case .transparent(let client) = security, address.ip?.isLoopback == false || address.isInPrivateNetwork {
         return try TransparentProxy.connect(to: address, as: client)
       }
+      if case .unix(let path) = address { return try HostRoots.inForce.connect(toSocket: path) }
       return try Socket.connect(to: address, from: state.clientAddresses.source(for: address))
     } catch {
-      throw ProxyError.ConnectFailure(errno: error.code)
+      throw error.code == EXDEV ? .notGranted("socketRoots") : ProxyError.ConnectFailure(errno: error.code)
     }
   }
 

@@ -20,8 +20,8 @@ public struct ExtensionFilter: Sendable, Hashable {
   public var isNetwork = false
   /// For `os.getenv` of a script: `environmentVariables` of the ProxyConfigs of its workload.
   public var environment: [String: String] = [:]
-  /// A safe start does not run it: its streams go as after a failure.
-  public var isWithheld = false
+  /// Why it is not run; then its streams go as after a failure.
+  public var withholding: String?
 
   public init(_ code: Code, failStrategy: FailStrategy) {
     self.code = code

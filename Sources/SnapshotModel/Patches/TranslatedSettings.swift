@@ -147,18 +147,29 @@ extension PatchEffects {
 
   /// With names for the code that are unique in the mesh.
   public func namingCode(after patch: String) -> PatchEffects {
+    replacingCode { filter, place in
+      var filter = filter
+      filter.name = patch + place
+      return filter
+    }
+  }
+
+  /// - Parameter replacement: also gets the words that tell the filter from the others of this patch, each after a blank.
+  public func replacingCode(by replacement: (ExtensionFilter, _ place: String) -> ExtensionFilter) -> PatchEffects {
+    replacingCode(at: "", by: replacement)
+  }
+
+  private func replacingCode(at place: String, by replacement: (ExtensionFilter, String) -> ExtensionFilter) -> PatchEffects {
     PatchEffects(
       all.map { settings -> any PatchSettings in
         switch settings {
-        case var filter as ExtensionFilter:
-          filter.name = patch
-          return filter
+        case let filter as ExtensionFilter: return replacement(filter, place)
         case var scripts as LuaScripts:
-          scripts.usual?.name = patch
-          for name in scripts.named.keys { scripts.named[name]?.name = "\(patch) \(name)" }
+          scripts.usual = scripts.usual.map { replacement($0, place) }
+          for (name, script) in scripts.named { scripts.named[name] = replacement(script, "\(place) \(name)") }
           return scripts
         case var override as FilterOverride:
-          override.effects = override.effects.namingCode(after: "\(patch) \(override.filter)")
+          override.effects = override.effects.replacingCode(at: "\(place) \(override.filter)", by: replacement)
           return override
         default: return settings
         }

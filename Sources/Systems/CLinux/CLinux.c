@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/openat2.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <signal.h>
@@ -126,6 +127,16 @@ int cl_peer_credentials(int fd, pid_t *pid, uid_t *uid, gid_t *gid) {
   *uid = credentials.uid;
   *gid = credentials.gid;
   return 0;
+}
+
+int cl_locate_beneath(int directory, const char *path) {
+  struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_BENEATH | RESOLVE_NO_MAGICLINKS};
+  long fd = syscall(SYS_openat2, directory, path, &how, sizeof how);
+  // A rename anywhere on the host, while the path has "..", makes the kernel ask for another attempt.
+  for (int attempt = 0; fd < 0 && errno == EAGAIN && attempt < 8; attempt++) {
+    fd = syscall(SYS_openat2, directory, path, &how, sizeof how);
+  }
+  return fd < 0 ? -errno : (int)fd;
 }
 
 // By number: the C library's wrappers are cancellation points, two atomic operations a call, and no thread here is cancelled.

@@ -42,9 +42,10 @@ extension Command {
     var results = HostChecks.all(dataDirectory: file.dataDirectory(of: node)) + FirewallChecks.all(ports: file.ports)
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
-      do { return try results + NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client) } catch let
-        failure as CommandFailure
-      {
+      do {
+        let ofNode = try NodeChecks.all(client, of: node, ports: file.ports) + IdentityChecks.all(client)
+        return results + HardeningChecks.added(to: ofNode, client)
+      } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })
         if client.isForbidden {
           return results + [.error(.rights, finding, why: "the node cannot be checked", fix: "use sudo")]

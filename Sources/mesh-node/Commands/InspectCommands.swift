@@ -166,6 +166,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     "  revision     \(status.servedRevision) served, \(status.revision) known",
     "  registry     digest \(status.registryDigest)",
     "  trust        bundle version \(status.trustBundleVersion)",
+    "  hardened     \(status.hardened == true ? "yes" : "no; see: mesh-node harden")",
     "  certificates \((status.certificates ?? []).map { "\($0.kind) until \($0.notAfter)" }.joined(separator: ", "))",
     "  members      \(status.members.alive) alive, \(status.members.suspect) suspect, \(status.members.dead) dead, \(status.members.left) left",
     "  requests     \(status.requests.total) total, \(status.requests.serverErrors) server errors, \(status.requests.active) active",

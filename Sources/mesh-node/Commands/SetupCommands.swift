@@ -25,6 +25,7 @@ extension Command {
       """,
     options: [
       .value("address", "ADDRESS", "the address at which other nodes reach this host"),
+      .flag("hardened", "begin as mesh-node harden --yes would leave the cluster"),
       .value("restore", "FILE", "begin with what this backup holds; - reads it from standard input"),
       .value("former-secret", "FILE", "with --restore: the old cluster's join secret, which opens the backup's Secrets"),
       .flag("without-secrets", "with --restore: go on although its Secrets cannot be opened"),
@@ -70,7 +71,7 @@ extension Command {
     return ClusterFile.text(
       bootstrapping: try DNSLabel(cluster), as: try nodeName(arguments), address: address,
       secondAddress: arguments.value("second-address"), locality: arguments.value("locality") ?? "",
-      isGateway: arguments.flag("gateway"), domains: source?.domains)
+      isGateway: arguments.flag("gateway"), domains: source?.domains, isHardened: arguments.flag("hardened"))
   }
 
   static let join = Command(

@@ -47,6 +47,9 @@ public struct Sidecar: Hashable, Sendable {
     public var defaultEndpoint: String?
     public var tls: Gateway.TLS?
     public var connectionPool: DestinationRule.ConnectionPool?
+
+    /// Whether others reach the application by an address of its own, beside the mesh port.
+    package var opensListener: Bool { bind != nil || captureMode == .none || tls != nil }
   }
   public enum OutboundPolicy: String, CaseIterable, Hashable, Sendable {
     case registryOnly = "REGISTRY_ONLY"

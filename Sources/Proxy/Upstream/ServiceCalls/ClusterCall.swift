@@ -233,6 +233,9 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard let target = SocketAddress(endpoint: address.host, port: address.port) else {
       return failAttempt(UpstreamFailure(.connect(.dns), isSent: false))
     }
+    if inboundAdmission == nil, state.fence.refuses(target, of: state.snapshot.clusters[cluster].service, endpoint) {
+      return failAttempt(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
+    }
     let timeout = key.connectTimeout(policy.connectTimeout, endpoint)
     do throws(ProxyError.ConnectFailure) {
       if http2 {

@@ -40,6 +40,9 @@ int cl_epoll_wait(int epoll, cl_epoll_event *events, int count, int timeout_ms);
 /// A nonblocking, close-on-exec event counter.
 int cl_eventfd(void);
 
+/// An `O_PATH` descriptor of a path whose resolution stays below `directory`, or `-errno`: `-EXDEV` where it would leave.
+int cl_locate_beneath(int directory, const char *path);
+
 // Sockets. All descriptors are nonblocking and close-on-exec; each call returns a descriptor or count, or `-errno`.
 int cl_socket_stream(int family);
 int cl_socket_datagram(int family);

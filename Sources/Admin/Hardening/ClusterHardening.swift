@@ -1,0 +1,113 @@
+import Cluster
+import Consensus
+import Membership
+import MeshActors
+import Primitives
+
+/// The switch of `mesh-node harden`, and the findings of all nodes.
+struct ClusterHardening {
+  let node: NodeServices
+
+  private var liveNodes: [NodeName] { node.cluster.view.members.filter(\.state.isLive).map(\.name).sorted() }
+
+  /// `scope=node` asks no other node.
+  func report(_ query: QueryParameters) async -> HardeningReport {
+    guard query["scope"] == "node" else { return await report() }
+    return HardeningReport(
+      hardened: node.cluster.view.control.rights.isHardened,
+      findings: Self.joined([node.name: await NodeFindings(node: node).all()]),
+      missing: [], blockedBy: [])
+  }
+
+  private func report() async -> HardeningReport {
+    let (view, live) = (node.cluster.view, Set(liveNodes))
+    let behind = Set(view.nodes(belowCommandVersion: Rights.commandVersion))
+    var missing: [NodeName: String] = [:]
+    for name in behind.union(view.control.trust.anchors.map(\.node)) {
+      if !live.contains(name) {
+        missing[name] = "is not running; start it, or: mesh-node forget \(name)"
+      } else if behind.contains(name) {
+        missing[name] = "runs a version that cannot be hardened; upgrade it"
+      }
+    }
+    let replies = await askAll(live.subtracting(missing.keys).sorted()) {
+      [node] name -> Result<[HardeningFinding], AdminFailure> in
+      do { return .success(try await NodeInspection(node: node).hardeningFindings(on: name)) } catch {
+        return .failure(AdminFailure(error))
+      }
+    }
+    var found: [NodeName: [HardeningFinding]] = [:]
+    for reply in replies {
+      switch reply.value {
+      case .success(let findings): found[reply.key] = Array(findings.prefix(HardeningLimits.findingsMax + 1))
+      case .failure(let failure): missing[reply.key] = "did not answer: \(failure.message)"
+      }
+    }
+    // A worker node's silence must not keep the cluster open.
+    let blocking = missing.keys.filter { !view.control.rights.isWorker($0) }.sorted()
+    return HardeningReport(
+      hardened: view.control.rights.isHardened, findings: Self.joined(found), missing: RequestSearch.list(missing),
+      blockedBy: blocking.map(\.string))
+  }
+
+  /// Equal findings once, those that stop something first.
+  static func joined(_ found: [NodeName: [HardeningFinding]]) -> [HardeningFinding] {
+    var nodes: [HardeningFinding: [String]] = [:]
+    for (name, findings) in found.sorted(by: { $0.key < $1.key }) {
+      for finding in Set(findings) { nodes[finding, default: []].append(name.string) }
+    }
+    func rank(_ finding: HardeningFinding) -> (Int, String, String) {
+      (finding.effect == .stops ? 0 : finding.effect == .closes ? 1 : 2, finding.subject, finding.reason)
+    }
+    return nodes.sorted { rank($0.key) < rank($1.key) }.map { finding, names in
+      var finding = finding
+      finding.nodes = names
+      return finding
+    }
+  }
+
+  /// Returns when all live nodes serve by the new state.
+  func set(hardened: Bool) async throws -> HardeningReport {
+    let log = ControlLog(node: node)
+    let isHardened = node.cluster.view.control.rights.isHardened
+    if hardened, !isHardened {
+      let before = await report()
+      let reasons = before.missing.filter { before.blockedBy.contains($0.name) }.map { "\($0.name) \($0.problem)" }
+      guard reasons.isEmpty else {
+        throw AdminFailure(code: .conflict, message: "nothing was changed:\n" + reasons.joined(separator: "\n"))
+      }
+    }
+    // A cluster that was never hardened may have nodes that cannot read the command.
+    if hardened || isHardened || node.cluster.view.nodes(belowCommandVersion: Rights.commandVersion).isEmpty {
+      try await log.commit(.changeRights(.harden(hardened)))
+      try await awaitNodes(hardened: hardened)
+    }
+    return await report()
+  }
+
+  private func awaitNodes(hardened: Bool) async throws {
+    let deadline = ContinuousClock.now + ControlLog.timeout
+    var waiting = liveNodes
+    while true {
+      let replies = await askAll(waiting) { [node] in try? await NodeInspection(node: node).servesHardened(on: $0) }
+      waiting = replies.filter { $0.value != hardened }.map(\.key).filter(Set(liveNodes).contains)
+      if waiting.isEmpty { return }
+      guard ContinuousClock.now < deadline else {
+        let names = waiting.map(\.string).joined(separator: ", ")
+        throw AdminFailure(
+          code: .timeout,
+          message: "the change is made, but these nodes do not say that they have it: \(names); see mesh-node status there")
+      }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+}
+
+enum HardeningLimits {
+  /// Of one node: more than anybody reads, and far below the limit of a remote call.
+  static let findingsMax = 500
+  /// Names of endpoints that one report resolves, all at once.
+  static let namesMax = 512
+  /// For those; the node that asks waits five seconds.
+  static let resolvingTime: Duration = .seconds(2)
+}

@@ -1,0 +1,9 @@
+/// The answer of `mesh-node harden`.
+public struct HardeningReport: Codable, Sendable, Hashable {
+  public var hardened: Bool
+  public var findings: [HardeningFinding]
+  /// Members whose findings are not known.
+  public var missing: [MissingNode]
+  /// Those of them that keep the cluster from being hardened.
+  public var blockedBy: [String]
+}

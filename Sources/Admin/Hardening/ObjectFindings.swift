@@ -1,0 +1,92 @@
+import MeshActors
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Synchronization
+
+/// Judges the stored objects as this node would in a hardened cluster: by its cluster file, its files and its name servers.
+struct ObjectFindings {
+  let node: NodeServices
+
+  private typealias Use = (object: ObjectKey, use: HostUse)
+
+  func all() async -> [HardeningFinding] {
+    let feed = await node.snapshots.confinedFeed
+    var rules = feed.rules
+    rules.isHardened = true
+    var findings = Self.general(rules.grants)
+    var endpoints: [Use] = []
+    for (key, stored) in feed.objects.sorted(by: { $0.key < $1.key }) {
+      for use in stored.object.hostUses {
+        if let finding = Self.finding(about: use, of: key, rules) {
+          findings.append(finding)
+        } else if use.kind == .endpoint, !rules.allowsLocalEndpoints(in: key.namespace) {
+          endpoints.append((key, use))
+        }
+      }
+    }
+    return await findings + local(among: endpoints)
+  }
+
+  private static func general(_ grants: HostGrants) -> [HardeningFinding] {
+    let open = HardeningFinding(
+      .closes, subject: "objects",
+      reason: "can name any file or socket of a host, call its local ports, and run scripts in the node")
+    let leaves = [("scriptNamespaces", grants.scriptNamespaces), ("localEndpointNamespaces", grants.localEndpointNamespaces)]
+    return [open]
+      + leaves.filter { $1.contains(HostGrants.everyNamespace) }.map { key, _ in
+        HardeningFinding(
+          .remains, subject: key, reason: "gives leave to every namespace", remedy: "\"\(key)\": [\"NAMESPACE\"]")
+      }
+  }
+
+  private static func finding(about use: HostUse, of key: ObjectKey, _ rules: HostConfinement) -> HardeningFinding? {
+    func found(_ effect: HardeningFinding.Effect, _ more: String = "") -> HardeningFinding {
+      HardeningFinding(effect, subject: key.description, reason: use.act + more, remedy: use.grant(in: key.namespace))
+    }
+    guard rules.allow(use, in: key.namespace) else { return found(.stops) }
+    switch use.kind {
+    case .file, .socket:
+      return rules.roots.isLeft(by: use.target, asSocket: use.kind == .socket) ? found(.stops, ", a link out of its root") : nil
+    case .anyAddress: return rules.allowsLocalEndpoints(in: key.namespace) ? nil : found(.closes)
+    case .script, .endpoint, .localPort: return nil
+    }
+  }
+
+  /// The endpoints that only this host can tell from others.
+  private func local(among endpoints: [Use]) async -> [HardeningFinding] {
+    // Names of the mesh's services stand for their endpoints, and no name server knows them.
+    let targets = Set(endpoints.map(\.use.target)).filter { !$0.hasSuffix(".svc.\(node.settings.domain)") }
+    let names = targets.filter { IPAddress($0) == nil }.sorted()
+    let resolved = await resolve(Array(names.prefix(HardeningLimits.namesMax)))
+    var kinds: [String: String] = [:]
+    for target in targets {
+      kinds[target] = (IPAddress(target).map { [$0] } ?? resolved[target] ?? []).lazy.compactMap(\.inwardKind).first
+    }
+    let findings = endpoints.compactMap { key, use in
+      kinds[use.target].map {
+        HardeningFinding(
+          .stops, subject: key.description, reason: "calls \(use.target), which leads to \($0)",
+          remedy: use.grant(in: key.namespace))
+      }
+    }
+    guard let unknown = names.first(where: { resolved[$0] == nil }) else { return findings }
+    let reason = "were not all resolved in time, such as \(unknown); calls fail where one leads to a node's own host"
+    return findings + [HardeningFinding(.closes, subject: "names of endpoints", reason: reason)]
+  }
+
+  private final class Answers: Sendable {
+    let byName = Mutex<[String: [IPAddress]]>([:])
+  }
+
+  private func resolve(_ names: [String]) async -> [String: [IPAddress]] {
+    let (answers, deadline) = (Answers(), ContinuousClock.now + HardeningLimits.resolvingTime)
+    for name in names { node.proxy.lookUp(name) { addresses in answers.byName.withLock { $0[name] = addresses } } }
+    while answers.byName.withLock({ $0.count }) < names.count, ContinuousClock.now < deadline, !Task.isCancelled {
+      try? await Task.sleep(for: .milliseconds(20))
+    }
+    return answers.byName.withLock { $0 }
+  }
+}

@@ -1,0 +1,76 @@
+import Consensus
+import MeshObjects
+import Networking
+import SnapshotModel
+
+/// Stands between the stored objects and the compiler, and closes each use of the host that this node's cluster file does not grant.
+///
+/// Validation does not suffice: objects may be older than the rules, come back by a rollback, or have passed another node's file.
+public struct ConfinedFeed: Sendable {
+  public private(set) var rules: HostConfinement
+  /// As they are stored, of the kinds that may use the host.
+  public private(set) var objects: [ObjectKey: StoredObject] = [:]
+  /// The first closed use of each object.
+  private var closed: [ObjectKey: HostUse] = [:]
+
+  init(_ grants: HostGrants) { rules = HostConfinement(grants) }
+
+  var findings: [Finding] {
+    closed.sorted { $0.key < $1.key }.map { key, use in
+      Finding(
+        severity: .warning, code: Finding.Code.hostAccess, object: key.description, path: use.path,
+        reason: "\(use.act); calls through it fail until this node's cluster file has \(use.grant(in: key.namespace))")
+    }
+  }
+
+  /// The change for the compiler, with the objects for which other rights make a difference.
+  mutating func confine(_ change: DecodedObjects.Change, under rights: Rights) -> DecodedObjects.Change {
+    switch change {
+    case .everything(let all):
+      (objects, closed) = ([:], [:])
+      _ = take(all, gone: [MeshConfiguration.key], rights)
+      return .everything(all.map { confined($0) })
+    case .some(let gone, var put):
+      if take(put, gone: gone, rights) {
+        put += Set(objects.keys).subtracting(put.map(\.key)).sorted().compactMap { objects[$0] }
+      }
+      return .some(gone: gone, put: put.map { confined($0) })
+    }
+  }
+
+  /// Whether the rules are others now.
+  private mutating func take(_ put: [StoredObject], gone: [ObjectKey], _ rights: Rights) -> Bool {
+    var new = HostConfinement(rules.grants, rights)
+    new.rootNamespace = rules.rootNamespace
+    for key in gone { (objects[key], closed[key]) = (nil, nil) }
+    for object in put where object.key.kind.mayUseHost { objects[object.key] = object }
+    let settings = put.first { $0.key == MeshConfiguration.key }
+    if settings != nil || gone.contains(MeshConfiguration.key) { new = new.under(meshSettings: settings?.object) }
+    defer { rules = new }
+    return new != rules
+  }
+
+  private mutating func confined(_ stored: StoredObject) -> StoredObject {
+    let (key, rules) = (stored.key, rules)
+    var first: HostUse?
+    defer { closed[key] = first }
+    guard key.kind.mayUseHost, rules.confines(key.namespace) else { return stored }
+    let object = stored.object.closingHostUses { use in
+      if rules.allow(use, in: key.namespace) { return false }
+      first = first ?? use
+      return true
+    }
+    return StoredObject(object, created: stored.created)
+  }
+}
+
+extension HostConfinement {
+  public init(_ grants: HostGrants, _ rights: Rights) {
+    self.init(grants, isHardened: rights.isHardened, teams: rights.teamNames)
+  }
+
+  /// The roots as files and sockets are opened under these rules.
+  public var roots: HostRoots {
+    confinesAny ? HostRoots(files: grants.fileRoots, sockets: grants.socketRoots, refusesOtherFiles: isHardened) : HostRoots()
+  }
+}

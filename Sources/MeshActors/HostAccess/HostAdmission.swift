@@ -1,0 +1,27 @@
+import Cluster
+import Consensus
+import Membership
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Refuses a change whose objects reach the hosts without leave of the deciding node's cluster file, and audits that.
+struct HostAdmission {
+  let grants: HostGrants
+  let cluster: ClusterRuntime
+  /// The node that has sent the change.
+  let caller: NodeName
+
+  func findings(of change: ConfigChange, _ changeSet: ChangeSet, over current: ConfigurationIndex) -> [Finding] {
+    let view = cluster.view
+    let rules = HostConfinement(grants, view.control.rights)
+    guard rules.confinesAny else { return [] }
+    let addresses = Set(view.members.flatMap(\.hosts.all).compactMap(AddressForm.parse))
+    let findings = rules.findings(of: changeSet, over: current, nodeAddresses: addresses, node: cluster.local.name.string)
+    if !change.isDryRun, let refusal = findings.first(where: { $0.severity == .error }) {
+      let act = "apply \(refusal.object) for \(change.author)"
+      cluster.denied(DeniedAct(.node(caller), mayNot: act, needs: "leave of the cluster file: it \(refusal.reason)"))
+    }
+    return findings
+  }
+}

@@ -1,0 +1,93 @@
+import CLinux
+import Glibc
+import Primitives
+import Synchronization
+
+/// Keeps a path that lies below a root of the cluster file from leaving it by a link.
+public struct HostRoots: Sendable, Equatable {
+  /// `O_PATH`, which Swift's Glibc does not show.
+  private static let pathOnly: Int32 = 0o10_000_000
+  private static let current = Mutex(HostRoots())
+
+  /// Those of this process; none while no object is confined.
+  public static var inForce: HostRoots {
+    get { current.withLock { $0 } }
+    set { current.withLock { $0 = newValue } }
+  }
+
+  let files: PathRoots
+  private let sockets: PathRoots
+  private let refusesOtherFiles: Bool
+
+  public init(files: PathRoots = PathRoots(), sockets: PathRoots = PathRoots(), refusesOtherFiles: Bool = false) {
+    self.files = files
+    self.sockets = sockets
+    self.refusesOtherFiles = refusesOtherFiles
+  }
+
+  /// A descriptor that names the file without opening it; the caller closes it.
+  func locate(file path: String) throws(FileReadError) -> Int32 {
+    let place = files.place(of: path)
+    guard place != nil || !refusesOtherFiles else {
+      throw .forbidden(path, reason: "lies below none of the fileRoots of the cluster file")
+    }
+    do { return try Self.locate(place, or: path) } catch {
+      guard error.code == EXDEV, let place else { throw .system(SystemError("read \(path)", code: error.code)) }
+      throw .forbidden(path, reason: "leaves its root \(place.root) by a link; name the file itself in fileRoots")
+    }
+  }
+
+  /// Begins to connect. `EXDEV` says that a link leads out of the socket's root.
+  public func connect(toSocket path: String) throws(SystemError) -> Socket {
+    guard let place = socketPlace(path) else { return try Socket.connect(to: .unix(path: path)) }
+    let located = try Self.locate(place, or: path)
+    defer { close(located) }
+    // Only a socket takes the connection, and no link can be changed in between.
+    return try Socket.connect(to: .unix(path: "/proc/self/fd/\(located)"))
+  }
+
+  /// Throws `EXDEV` where a link leads the directory of a socket that is to be made out of its root.
+  public func checkDirectory(ofSocket path: String) throws(SystemError) {
+    guard socketPlace(path)?.rest.isEmpty == false, let slash = path.utf8.lastIndex(of: 0x2F) else { return }
+    let directory = String(path[...slash])
+    let located = try Self.locate(socketPlace(directory), or: directory)
+    defer { close(located) }
+    if let real = Self.realPath(of: located), DataDirectories.contain(real + "/") {
+      throw SystemError("listen on \(path), in the data directory of a node", code: EACCES)
+    }
+  }
+
+  /// Whether the path is below a root by its text, and a link leads out of it.
+  public func isLeft(by path: String, asSocket: Bool) -> Bool {
+    do { close(try Self.locate(asSocket ? socketPlace(path) : files.place(of: path), or: path)) } catch {
+      return error.code == EXDEV
+    }
+    return false
+  }
+
+  private func socketPlace(_ path: String) -> PathRoots.Place? { path.utf8.first == 0x2F ? sockets.place(of: path) : nil }
+
+  private static func locate(_ place: PathRoots.Place?, or path: String) throws(SystemError) -> Int32 {
+    // The links of a root itself are the administrator's.
+    let root = open(place?.root ?? path, pathOnly | O_CLOEXEC)
+    guard root >= 0 else { throw .last("find \(path)") }
+    guard let rest = place?.rest, !rest.isEmpty else { return root }
+    defer { close(root) }
+    let result = cl_locate_beneath(root, rest)
+    guard result == -ENOSYS || result == -EPERM else { return try SystemError.check(result, "find \(path)") }
+    // Linux before 5.6 has no `openat2`, and systemd's `RestrictSUIDSGID` takes it away: then the found file says where it lies.
+    let found = openat(root, rest, pathOnly | O_CLOEXEC)
+    guard found >= 0 else { throw .last("find \(path)") }
+    if let top = realPath(of: root), realPath(of: found)?.utf8.starts(with: (top == "/" ? top : top + "/").utf8) == true {
+      return found
+    }
+    close(found)
+    throw SystemError("find \(path)", code: EXDEV)
+  }
+
+  static func realPath(of descriptor: Int32) -> String? {
+    var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
+    let count = readlink("/proc/self/fd/\(descriptor)", &buffer, buffer.count)
+    return count > 0 ? String(decoding: buffer[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self) : nil
+  }
+}

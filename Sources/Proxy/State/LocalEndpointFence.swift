@@ -1,0 +1,34 @@
+import Networking
+import SnapshotModel
+import Traffic
+
+/// The services whose endpoints must not lead to this host, its link or its metadata service.
+///
+/// The address is judged when it is connected to, so that neither a name server nor a caller can lead a service there.
+struct LocalEndpointFence: Sendable {
+  static let refusal = ProxyError.ConnectFailure.notGranted("localEndpointNamespaces")
+  /// Far from the numbers that `ServingState.outsideSource` counts through.
+  private static let sourceOffset: Int32 = 1 << 30
+
+  /// Parallel to the snapshot's services; empty while no object is confined.
+  private let isFenced: [Bool]
+
+  init(_ snapshot: MeshSnapshot, _ rules: HostConfinement) {
+    isFenced = rules.confinesAny ? snapshot.services.map { !rules.allowsLocalEndpoints(in: $0.namespace) } : []
+  }
+
+  private func holds(for service: Int?) -> Bool { service.map { isFenced.indices.contains($0) && isFenced[$0] } ?? false }
+
+  /// Keeps a fenced service from the connections that others have opened to the same address.
+  func separate(_ key: inout UpstreamKey, of service: Int?) {
+    if holds(for: service) { key.source &-= Self.sourceOffset }
+  }
+
+  /// - Parameter endpoint: nil where the caller has chosen the address.
+  func refuses(_ address: SocketAddress, of service: Int?, _ endpoint: Endpoint?) -> Bool {
+    guard holds(for: service), endpoint?.isLocal != true, endpoint?.mesh == nil, endpoint?.place.gateway == nil else {
+      return false
+    }
+    return address.ip?.inwardKind != nil
+  }
+}

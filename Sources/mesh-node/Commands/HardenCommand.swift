@@ -1,0 +1,71 @@
+import Admin
+
+extension Command {
+  static let harden = Command(
+    "harden", .operate, summary: "show what is open on this cluster and what closing it would stop; --yes closes it",
+    discussion: """
+      In a hardened cluster a workload's ports serve its own user only, and objects need leave of the cluster file to name files,
+      sockets and local addresses, or to run scripts. Without an option nothing is changed: every node judges its own workloads,
+      files and names. Follow the remedies until nothing would stop, then repeat with --yes. No node restarts.
+      The exit code is 79 when something would stop or a node is missing, and 1 when --yes or --undo fails.
+      """,
+    options: [
+      .flag("yes", "harden the cluster, and wait until all live nodes have it"),
+      .flag("undo", "open the cluster again, and wait likewise"),
+    ]
+  ) { try runHarden($0) }
+
+  private static func runHarden(_ arguments: Arguments) throws -> ExitStatus {
+    let (hardens, opens) = (arguments.flag("yes"), arguments.flag("undo"))
+    if hardens, opens { throw UsageError("--yes hardens the cluster and --undo opens it; give one of them") }
+    let (client, format) = (try AdminClient(arguments), try arguments.format)
+    let route = hardens ? AdminAPI.harden : opens ? AdminAPI.undoHardening : AdminAPI.hardening
+    let report = try client.call(route, timeout: .seconds(90))
+    try show(report, as: format) { opens ? ["The cluster is not hardened."] : $0.lines }
+    return hardens || opens || report.missing.isEmpty && !report.stopsAnything ? .done : .found
+  }
+}
+
+extension HardeningReport {
+  fileprivate var stopsAnything: Bool { findings.contains { $0.effect == .stops } }
+
+  fileprivate var lines: [String] {
+    let sections = [
+      section("Open now, closed by hardening:", .closes), section(hardened ? "Refused:" : "Would stop working:", .stops),
+      section(hardened ? "Still open:" : "Stays open:", .remains),
+      missing.isEmpty
+        ? [] : [Terminal.styled("Not judged:", .bold)] + missing.map { Terminal.clean("  \($0.name) \($0.problem)") },
+    ]
+    return sections.filter { !$0.isEmpty }.flatMap { $0 + [""] } + conclusion
+  }
+
+  private var conclusion: [String] {
+    let keys = findings.contains { $0.effect == .stops && $0.remedy?.hasPrefix("\"") == true }
+    let advice = keys ? ["Keys go into the cluster file of every node; a node reads them at: mesh-node reload"] : []
+    if hardened {
+      return advice + ["The cluster is hardened." + (stopsAnything ? " To open it again: mesh-node harden --undo" : "")]
+    }
+    let next =
+      !blockedBy.isEmpty
+      ? "It cannot be hardened without \(Terminal.clean(blockedBy.joined(separator: ", ")))."
+      : stopsAnything
+        ? "Follow the remedies first, or accept the loss: mesh-node harden --yes"
+        : "Nothing that it runs now would stop. To harden it: mesh-node harden --yes"
+    return advice + ["The cluster is not hardened. \(next)"]
+  }
+
+  private func section(_ title: String, _ effect: HardeningFinding.Effect) -> [String] {
+    let lines = findings.filter { $0.effect == effect }.flatMap { finding in
+      let shown = finding.nodes.prefix(CommandLineLimits.namedNodesMax)
+      let more = finding.nodes.count > shown.count ? " and \(finding.nodes.count - shown.count) more" : ""
+      return ["  \(finding.subject): \(finding.reason) (on \(shown.joined(separator: ", "))\(more))"]
+        + (finding.remedy.map { ["      \(effect == .remains ? "to close it" : "to keep it"): \($0)"] } ?? [])
+    }
+    return lines.isEmpty ? [] : [Terminal.styled(title, .bold)] + lines.map(Terminal.clean)
+  }
+}
+
+extension CommandLineLimits {
+  /// In one line of `harden`; JSON has all.
+  fileprivate static let namedNodesMax = 5
+}
