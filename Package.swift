@@ -249,7 +249,7 @@ let package = Package(
       name: "NodesTests",
       dependencies: [
         "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Inspection", "Networking", "Transport", "TestSupport",
+        "Inspection", "Traffic", "Networking", "Transport", "TestSupport",
       ],
       swiftSettings: strict),
     .testTarget(

@@ -54,7 +54,7 @@ extension ProcessTests {
       }
     }
 
-    @Test func aChangeIsWrittenOnceByTheNodeThatWasAsked() throws {
+    @Test func aChangeIsWrittenByTheNodeThatWasAskedAndByTheOneThatDecided() throws {
       let cluster = try TestCluster()
       try cluster.initialize()
       try cluster.startAll()
@@ -63,7 +63,9 @@ extension ProcessTests {
       #expect(try cluster.command(["apply", "-f", "-"], node: "n2", input: TestConfiguration.rule("told")).status == 0)
       #expect(try cluster.command(["delete", "dr", "told"], node: "n3").status == 0)
       #expect(try cluster.command(["token", "create"], node: "n1").status == 0)
-      func changes(_ node: String, _ what: String) -> [Substring] { auditLog(node, cluster).filter { $0.contains(what) } }
+      func changes(_ node: String, _ what: String) -> [Substring] {
+        auditLog(node, cluster).filter { $0.contains(what) && !$0.contains(#""event":"decided""#) }
+      }
       try eventually("all changes to be written") {
         cluster.names.flatMap { changes($0, #""name":"told""#) }.count == 2 && !changes("n1", "create-token").isEmpty
       }
@@ -76,6 +78,23 @@ extension ProcessTests {
       for name in cluster.names {
         try eventually("one line to say that \(name) has joined") {
           cluster.names.flatMap { changes($0, #""action":"join","name":"\#(name)""#) }.count == 1
+        }
+      }
+
+      // Of all three nodes, at least two have to ask another one.
+      let user = String(cString: try #require(getpwuid(getuid())).pointee.pw_name)
+      for name in cluster.names {
+        #expect(try cluster.command(["apply", "-f", "-"], node: name, input: TestConfiguration.rule("by-\(name)")).status == 0)
+        #expect(try cluster.command(["token", "create"], node: name).status == 0)
+      }
+      for action in ["apply", "create-token"] {
+        try eventually("the deciding node to name node and person for \(action)") {
+          let decided: [Substring] = cluster.names.flatMap { auditLog($0, cluster) }.filter {
+            $0.contains(#""event":"decided","action":"\#(action)""#)
+          }
+          let ofUser = decided.filter { $0.hasSuffix(#"\#(user)"}"#) }.joined()
+          let askers = cluster.names.filter { String(ofUser).contains(#""from_node":"\#($0)","reported_user":""#) }
+          return askers.count >= 2
         }
       }
     }

@@ -8,7 +8,15 @@ extension ClusterRuntime {
   /// The workload of a row that a node shows. Throws unless the node has signed the row, still has it, and may have its identity.
   nonisolated func grantedWorkload(_ row: [UInt8], of node: NodeName) async throws(MeshError) -> WorkloadRow {
     guard let workload = await verifiedWorkload(row, of: node)
-    else { throw MeshError(.unauthorized, "the registry row is not one that \(node) signed for a workload it has now") }
+    else {
+      guard !view.control.rights.isWorker(node) else {
+        throw refusal(
+          DeniedAct(
+            .node(node), mayNot: "get credentials by this registry row",
+            needs: "its own signature on a workload that it has now"))
+      }
+      throw MeshError(.unauthorized, "the registry row is not one that \(node) signed for a workload it has now")
+    }
     try checkGrant(of: node, namespace: workload.namespace, account: workload.serviceAccount)
     return workload
   }

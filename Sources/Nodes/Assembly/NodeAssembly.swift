@@ -31,7 +31,8 @@ extension NodeParts {
     let system = SocketActorSystem(carrier: cluster.links, gate: CallRights.gate(of: cluster))
     // Served calls are logged by their effects (`ClusterEventLog`).
     system.onTracedCall { [log] call in
-      guard call.failed else { return }
+      // A worker node could fill the log with them.
+      guard call.failed, cluster.view.isControlNode(call.caller) else { return }
       log.info(
         "call of \(call.actor) from \(call.caller) failed after \(Int(call.duration.inMilliseconds)) ms, trace \(call.trace.traceparent)"
       )

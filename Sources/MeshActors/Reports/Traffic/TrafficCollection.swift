@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import Inspection
 import Membership
 import Networking
@@ -197,8 +198,10 @@ public actor TrafficCollection {
   private func ask(
     _ questions: [NodeName: TrafficQuestion], within timeout: Duration
   ) async -> [NodeName: Result<TrafficReport, MeshError>] {
-    await ProxyFanOut(cluster: cluster, system: system).ask(Array(questions.keys), within: timeout) { node, proxy in
-      try await proxy.traffic(questions[node] ?? TrafficQuestion())
+    let grants = cluster.isWorker ? [:] : cluster.view.control.rights.workers
+    return await ProxyFanOut(cluster: cluster, system: system).ask(Array(questions.keys), within: timeout) { node, proxy in
+      let report = try await proxy.traffic(questions[node] ?? TrafficQuestion())
+      return grants[node].map(report.confined) ?? report
     }
   }
 }

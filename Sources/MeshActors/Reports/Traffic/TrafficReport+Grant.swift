@@ -1,0 +1,17 @@
+import Consensus
+import Inspection
+import Primitives
+import Telemetry
+import Traffic
+
+extension TrafficReport {
+  /// The report of a worker node without its claims about the cluster, and about calls between other namespaces.
+  func confined(to grant: WorkerGrant) -> TrafficReport {
+    func isOwn(_ a: String, _ b: String) -> Bool { grant.entries.contains { [a, b].contains($0.namespace.string) } }
+    var report = self
+    report.names = names?.map { call in call.flatMap { isOwn($0.caller.namespace, $0.called.namespace) ? $0 : nil } }
+    report.refusals = refusals?.filter { isOwn($0.call.caller.namespace, $0.call.service.namespace) }
+    report.events = nil
+    return report
+  }
+}
