@@ -2,6 +2,10 @@
 public enum AdminLimits {
   /// Bytes of a request body on the admin socket: the largest change that `apply` accepts, as JSON.
   public static let bodyBytesMax = 24 << 20
+  /// The same on the registration socket, where every user of the host can make the node hold some: far above a registration.
+  public static let openBodyBytesMax = 128 << 10
+  /// Users of one workload beside its own: a server with several kinds of workers has a few.
+  static let allowedUsersMax = 32
   /// Objects of one change that the audit log names; those of a change of 10,000 would make a line of 1 MB.
   static let auditedObjectsMax = 100
   /// Objects that one task writes of an export.

@@ -61,12 +61,17 @@ public actor XDSServer {
     for await _ in snapshots.publications.stream where !clients.isEmpty {
       guard let inputs = await inputs() else { continue }
       let registrars = Set(await workloads.registrars)
+      let isHardened = await snapshots.isHardened
       guard !clients.isEmpty else { continue }
       catalog = ResourceCatalog(inputs, after: catalog)
       for id in Array(clients.keys) {
         // A later workload of the same name may have another identity.
         if let client = clients[id], !registrars.contains(client.owner) {
           client.call.end(.unavailable, "the workload \(client.owner.workload) is no longer registered")
+        }
+        if isHardened, let client = clients[id], refuses(client.call, of: client.owner) {
+          clients[id] = nil
+          continue
         }
         clients[id]?.session.sourceChanged()
         push(to: id)
@@ -82,8 +87,8 @@ public actor XDSServer {
   }
 
   /// The certificate files for the workload that a process has registered.
-  public func credentials(forRegistrar process: pid_t) async -> WorkloadCredentials? {
-    guard let own = await workloads.registrars.first(where: { $0.process == process }) else { return nil }
+  public func credentials(forRegistrar peer: PeerCredentials) async -> WorkloadCredentials? {
+    guard let own = await workloads.registrars.first(where: { $0.isSame(as: peer) }) else { return nil }
     return await inputs()?.credentials(of: own.account)
   }
 
@@ -102,11 +107,20 @@ public actor XDSServer {
   public nonisolated func answer(_ call: GRPCExchange) async {
     let owners = await workloads.registrars.owning(call.peer)
     guard owners.count == 1, let owner = owners.first else { return await answerOutsider(call) }
+    if await snapshots.isHardened, refuses(call, of: owner) { return }
     switch call.method {
     case Method.stateOfTheWorld, Method.delta: await discover(call, for: owner)
     case Method.accessLogs: await countRequests(call, of: owner)
     default: call.end(.unimplemented, "this socket serves the aggregated discovery service (ADS) of xDS version 3")
     }
+  }
+
+  /// Ends the call of a process that has none of its workload's users.
+  private nonisolated func refuses(_ call: GRPCExchange, of owner: Registrar) -> Bool {
+    guard let denial = owner.denial(of: call.peer, asking: "xDS") else { return false }
+    snapshots.denied(denial)
+    call.end(.permissionDenied, "\(denial)")
+    return true
   }
 
   private nonisolated func discover(_ call: GRPCExchange, for owner: Registrar) async {

@@ -22,6 +22,8 @@ struct ConnectionShares<Source: Hashable, ID: Hashable> {
 
   let connectionsMax: Int
   let waitingPerSourceMax: Int
+  /// Connections of one source, waiting or served.
+  var perSourceMax = Int.max
   /// Whether a source with more than its share loses connections that are being answered, such as watches.
   let endsServed: Bool
   private var shares: [Source: Share] = [:]
@@ -37,6 +39,7 @@ struct ConnectionShares<Source: Hashable, ID: Hashable> {
   func admission(from source: Source) -> Admission {
     let own = shares[source] ?? Share()
     if own.waiting.count >= waitingPerSourceMax, let oldest = own.waiting.first { return .replacing(oldest.id) }
+    if own.count >= perSourceMax { return own.waiting.first.map { .replacing($0.id) } ?? .refused }
     guard sources.count >= connectionsMax, let largest = shares.values.max(by: { $0.rank < $1.rank }) else { return .granted }
     if let oldest = largest.waiting.first { return .replacing(oldest.id) }
     if endsServed, largest.count > own.count + 1, let newest = largest.served.last { return .replacing(newest) }

@@ -4,6 +4,8 @@ enum ServerLimits {
   static let connectionsMax = 1_024
   /// Open connections of the admin socket: each of 1,000 workloads keeps one, and may open another to withdraw.
   static let socketConnectionsMax = 2_048
+  /// Connections of one user to a socket that is open to all: two for each workload that a grant allows, and some to spare.
+  static let connectionsPerUserMax = 256
   /// Connections of one address, or one user of a Unix socket, that have sent no whole request yet: a controller that starts opens a
   /// hundred at once.
   static let waitingPerSourceMax = 256

@@ -13,10 +13,18 @@ public protocol ServerSecurity {
 }
 
 /// Serves HTTP/1.1 to tools: the admin socket, metrics and health. One request a connection. Confined to its loop.
-///
-/// A Unix socket is served to the node's own user and to root, and to others only where it is for a group.
 public final class SmallHTTPServer {
   public typealias Handler = @Sendable (HTTPRequest, HTTPExchange) async -> Void
+
+  /// The clients of a Unix socket.
+  public enum Audience: Sendable {
+    /// The node's own user, and root.
+    case owner
+    /// The mode of the socket says who may connect.
+    case group
+    /// Each user gets a share of the connections, and the handler decides.
+    case everyone
+  }
 
   private enum Source: Hashable {
     case address(IPAddress?)
@@ -28,19 +36,17 @@ public final class SmallHTTPServer {
   private var acceptor: Acceptor?
   private var handler: Handler
   private let bodyBytesMax: Int
-  private let isForGroup: Bool
+  private let audience: Audience
   private var connections: [ObjectIdentifier: SmallHTTPConnection] = [:]
   private var shares: ConnectionShares<Source, ObjectIdentifier>
   /// Set before the start.
   public var security: (any ServerSecurity)?
 
-  /// - Parameters:
-  ///   - bodyBytesMax: bytes of a request body; what has none to expect gives 0.
-  ///   - isForGroup: the mode of the socket says who may connect.
+  /// - Parameter bodyBytesMax: bytes of a request body; what has none to expect gives 0.
   public init(
-    loop: EventLoop, listener: consuming Listener, bodyBytesMax: Int, isForGroup: Bool = false, handler: @escaping Handler
+    loop: EventLoop, listener: consuming Listener, bodyBytesMax: Int, audience: Audience = .owner, handler: @escaping Handler
   ) {
-    self.isForGroup = isForGroup
+    self.audience = audience
     self.loop = loop
     socket = Acceptor.Box(listener)
     // A registration is a request that is being answered: closing it would withdraw a workload.
@@ -48,6 +54,7 @@ public final class SmallHTTPServer {
     shares = ConnectionShares(
       connectionsMax: isTCP ? ServerLimits.connectionsMax : ServerLimits.socketConnectionsMax,
       waitingPerSourceMax: ServerLimits.waitingPerSourceMax, endsServed: isTCP)
+    if audience == .everyone { shares.perSourceMax = ServerLimits.connectionsPerUserMax }
     self.bodyBytesMax = bodyBytesMax
     self.handler = handler
   }
@@ -77,7 +84,7 @@ public final class SmallHTTPServer {
     var peer: PeerCredentials?
     if case .unix = self.socket.address {
       guard let credentials = try? socket.peerCredentials(),
-        isForGroup || credentials.user == getuid() || credentials.user == 0
+        audience != .owner || credentials.user == getuid() || credentials.user == 0
       else { return }
       peer = credentials
     }
@@ -109,10 +116,16 @@ public final class HTTPExchange: Sendable {
   public let takesChunks: Bool
   /// The client's credentials, on a Unix socket.
   public let peer: PeerCredentials?
+  /// Its supplementary groups.
+  public let peerGroups: [gid_t]
   /// The verified certificate of a client over TLS.
   public let client: Certificate?
 
-  init(_ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, client: Certificate?, for request: HTTPRequest) {
+  init(
+    _ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, groups: [gid_t], client: Certificate?,
+    for request: HTTPRequest
+  ) {
+    peerGroups = groups
     self.client = client
     self.connection = connection
     self.peer = peer
@@ -285,7 +298,8 @@ final class SmallHTTPConnection: EventHandler {
       isAnswering = true
       onRequest?()
       if let deadline { loop.cancel(deadline) }
-      let exchange = HTTPExchange(LoopBound(self, on: loop), peer: peer, client: client, for: request)
+      let exchange = HTTPExchange(
+        LoopBound(self, on: loop), peer: peer, groups: peer == nil ? [] : socket.peerGroups, client: client, for: request)
       let handler = handler
       Task(priority: .userInitiated) {
         // Threads of Swift's pool have none, and a stack overflow on one would end the node without a word.

@@ -6,16 +6,22 @@ import HTTPCodec
 import Nodes
 import Primitives
 
-/// Talks HTTP/1.1 to a node's admin socket: one request a connection, blocking.
+/// Talks HTTP/1.1 to a node's admin socket: one request a connection, blocking. A user who may not use that socket gets the
+/// registration socket, where the node decides by grants and groups.
 struct AdminClient: Sendable {
   let node: String
   let socketPath: String
+  private var registrationSocketPath: String?
 
   /// A client of the node that the arguments name.
   init(_ arguments: Arguments) throws {
     let file = try ClusterFile.load(arguments)
-    let node = try file.chosenNode(arguments)
+    self.init(of: try file.chosenNode(arguments), in: file)
+  }
+
+  init(of node: ClusterFile.Node, in file: ClusterFile) {
     self.init(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    registrationSocketPath = file.registrationSocketPath(of: node)
   }
 
   init(node: String, socketPath: String) {
@@ -33,7 +39,9 @@ struct AdminClient: Sendable {
   func call<Request: Encodable, Response: Decodable>(
     _ route: AdminRoute<Request, Response>, _ body: Request, timeout: Duration = .seconds(10)
   ) throws -> Response {
-    try decode(exchange(route.method, route.path, body: Array(JSONEncoder().encode(body)), timeout: timeout))
+    // The node has to refuse and audit the act, not the size of its body.
+    let bytes = route.permission == .administer && isForbidden ? [] : Array(try JSONEncoder().encode(body))
+    return try decode(exchange(route.method, route.path, body: bytes, timeout: timeout))
   }
 
   func bytes(_ route: AdminRoute<NoBody, RawBody>, query: String = "") throws -> [UInt8] {
@@ -118,11 +126,13 @@ struct AdminClient: Sendable {
     do { connection = try BlockingConnection(family: AF_UNIX, timeout: timeout) } catch {
       throw CommandFailure("socket: \(error)")
     }
-    try connect(connection.descriptor)
+    do { try connect(connection.descriptor, to: usableSocketPath) } catch  where isForbidden { throw notRunning(EACCES) }
     return connection
   }
 
-  private func connect(_ descriptor: Int32) throws {
+  private var usableSocketPath: String { isForbidden ? registrationSocketPath ?? socketPath : socketPath }
+
+  private func connect(_ descriptor: Int32, to socketPath: String) throws {
     // Socket paths hold 107 bytes; going through the directory's descriptor makes the depth of the directory irrelevant.
     let slash = socketPath.lastIndex(of: "/")
     let directory = slash.map { String(socketPath[..<$0]) } ?? "."
@@ -148,7 +158,9 @@ struct AdminClient: Sendable {
   private func notRunning(_ code: Int32) -> CommandFailure {
     switch code {
     case EACCES, EPERM:
-      CommandFailure("no permission for \(socketPath); run this as the user that started node \(node)")
+      CommandFailure(
+        "no permission for \(socketPath); run this as the user that started node \(node)"
+          + (registrationSocketPath.map { ", or see that the node runs and that this user can reach \($0)" } ?? ""))
     case ENOENT, ECONNREFUSED:
       CommandFailure(
         """
@@ -165,7 +177,7 @@ extension AdminClient {
   /// The user that the node runs as; nil while it has not run yet.
   var owner: uid_t? {
     var status = stat()
-    return stat(socketPath, &status) == 0 ? status.st_uid : nil
+    return stat(usableSocketPath, &status) == 0 ? status.st_uid : nil
   }
 }
 

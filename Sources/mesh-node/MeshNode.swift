@@ -10,7 +10,7 @@ import Primitives
 struct MeshNode {
   static let commands: [Command] = [
     .bootstrap, .join,
-    .initialize, .start, .demo, .run, .exec, .adopt, .attach, .detach, .withdraw,
+    .initialize, .start, .demo, .run, .exec, .adopt, .attach, .detach, .withdraw, .grantUser,
     .dashboard, .members, .roles, .services, .workloads, .status, .top, .edges, .config, .certificates, .explain, .tap,
     .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy, .allow, .kubeconfig,
     .gateway, .token, .grant, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority, .harden,

@@ -21,6 +21,8 @@ final class WorkloadSupervisor {
   private var saidNodeIsAway = false
   /// Where the workload has a data plane of its own.
   var xds: XDSLauncher?
+  /// The cluster file has a grant for this user, who therefore waits for the node.
+  var isGranted = false
 
   /// The registration ends with it.
   private let container: Container?
@@ -82,7 +84,7 @@ final class WorkloadSupervisor {
       saidNodeIsAway = false
     } catch let error as CommandFailure {
       // The registration would be refused for ever. A running application is not ended for that.
-      if child == nil { try client.requirePermission(for: "run") }
+      if child == nil, !isGranted { try client.requirePermission(for: "run") }
       if registration == nil && child == nil && !saidNodeIsAway {
         Terminal.errorLine("\(error.message)\nwaiting for node \(client.node) …")
       }
@@ -163,16 +165,17 @@ extension AdminClient {
     return try call(AdminAPI.withdraw, body, timeout: .seconds(15))["message"] ?? "withdrawn"
   }
 
-  /// Whether this user may not reach the socket, running node or not.
-  var isForbidden: Bool { access(socketPath, W_OK) != 0 && errno == EACCES }
+  /// Whether this user may not reach the admin socket, running node or not.
+  var isForbidden: Bool { faccessat(AT_FDCWD, socketPath, W_OK, AT_EACCESS) != 0 && errno == EACCES }
 
   func requirePermission(for command: String) throws {
-    guard isForbidden else { return }
+    guard isForbidden, !isListening else { return }
     throw CommandFailure(
       """
       \(HostUser.current) may not use the admin socket of node \(node), \(socketPath)
       run this as the user that started the node:   sudo mesh-node \(command) --user \(HostUser.current) …
-      or let a group use it, in cluster.json:       "adminGroup": "GROUP"
+      or grant this user a workload:                sudo mesh-node grant-user \(HostUser.current) --service NAME
+      a grant needs a running node, and directories above its data directory that the user may enter (chmod o+x)
       """)
   }
 }

@@ -36,7 +36,13 @@ import Testing
 
   @Test func `no route that changes something, or hands out a key, is open to readers`() {
     let readable = AdminHandler.all.filter { $0.permission == .read }
-    #expect(readable.filter { $0.method != "GET" }.map(\.path).sorted() == ["/v1/explain", "/v1/policy/check"])
+    #expect(
+      readable.filter { $0.method != "GET" }.map(\.path).sorted() == ["/v1/dashboard", "/v1/explain", "/v1/policy/check"])
     #expect(Set(readable.map(\.path)).isDisjoint(with: ["/v1/backup", "/v1/workloads/credentials"]))
+  }
+
+  @Test func `every user of the host reaches three routes and no other`() {
+    let open = AdminHandler.all.filter { $0.permission == .register }.map { "\($0.method) \($0.path)" }
+    #expect(open.sorted() == ["GET /v1/workloads/credentials", "POST /v1/workloads", "POST /v1/workloads/withdraw"])
   }
 }

@@ -31,7 +31,9 @@ extension ProcessTests {
       let run = try runAsNobody(cluster, log: log)
       #expect(try run.ended() == 1)
       let said = text(of: log)
-      #expect(said.contains("nobody may not use the admin socket of node n1") && said.contains("adminGroup"), "\(said)")
+      #expect(
+        said.contains("nobody may not use the admin socket of node n1") && said.contains("mesh-node grant-user nobody"),
+        "\(said)")
     }
 
     @Test func aGroupThatMayUseTheAdminSocketRunsItsApplicationsWithItsOwnRights() throws {

@@ -25,7 +25,6 @@ Wants=mesh-node.service
 After=mesh-node.service
 [Service]
 User=nobody
-SupplementaryGroups=mesh
 KillMode=mixed
 ExecStart=/usr/bin/mesh-node run --service back --port 9002 --address 127.0.0.1 -- python3 /opt/app.py 127.0.0.1 9002
 """
@@ -118,7 +117,7 @@ def test_run_services(hosts):
     # With a comment at its top, the drop-in is still the one that a purge has to remove.
     hosts[1].run("sed -i '1i # reviewed' /etc/systemd/system/front.service.d/mesh.conf; systemctl daemon-reload")
     hosts[2].write("/etc/systemd/system/back.service", BACK_UNIT)
-    hosts[2].run("systemctl start back")
+    hosts[2].run("mesh-node grant-user nobody --service back && systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
     findings = [line for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")]

@@ -52,9 +52,9 @@ public enum AdminAPI {
   public static let workloads = Route<NoBody, [WorkloadInfo]>("GET", "/v1/workloads", .read)
   public static let absentServices = Route<NoBody, [AbsentServiceInfo]>("GET", "/v1/services/absent", .read)
   public static let forgetService = Route<ForgetServiceRequest, Reply>("POST", "/v1/services/forget", .administer)
-  public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .administer)
-  public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .administer)
-  public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .administer)
+  public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .register)
+  public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .register)
+  public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .register)
   public static let gateways = Route<NoBody, [GatewayInfo]>("GET", "/v1/gateways", .read)
   public static let addGateway = Route<GatewayDefinition, GatewayReply>("POST", "/v1/gateways/add", .administer)
   public static let removeGateway = Route<NameRequest, Reply>("POST", "/v1/gateways/remove", .administer)
@@ -84,8 +84,8 @@ public enum AdminAPI {
   public static let version = Route<NoBody, VersionInfo>("GET", "/v1/version", .read)
   public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .read)
   public static let reload = Route<ReloadRequest, ReloadReply>("POST", "/v1/reload", .administer)
-  /// The page can change the configuration.
-  public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .administer)
+  /// The page changes the configuration only for a client that may administer.
+  public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .read)
   public static let kubernetesAccess = Route<KubernetesAccessRequest, KubernetesAccess>(
     "POST", "/v1/kubernetes/access", .administer)
   public static let kubeconfigs = Route<NoBody, KubeconfigList>("GET", "/v1/kubeconfigs", .read)

@@ -2,6 +2,8 @@
 public enum AdminPermission: String, Sendable {
   /// To see the state of the mesh, but no key or credential.
   case read
+  /// To register and withdraw workloads. Without `administer`, only those of the user's grants.
+  case register
   /// To change the mesh or a node, and to get keys and credentials.
   case administer
 }

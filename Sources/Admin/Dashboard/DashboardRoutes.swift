@@ -4,13 +4,18 @@ import HTTPCodec
 struct DashboardRoutes {
   let node: NodeServices
   let viewer: DashboardViewer
-  private var changes: ChangesPanel { ChangesPanel(node: node, client: viewer.client) }
+  private var changes: ChangesPanel {
+    get throws {
+      guard viewer.isReadOnly else { return ChangesPanel(node: node, client: viewer.client) }
+      throw node.refuse(AdminPermission.administer.denial(of: "make changes on the dashboard", to: viewer.client.credentials))
+    }
+  }
   private var configuration: ConfigurationPanel { ConfigurationPanel(node: node) }
 
   func respond(to request: HTTPRequest) async throws -> HTTPResponse {
     let query = QueryParameters(request.query)
     return switch (request.method, request.path.dropFirst("/api/".count)) {
-    case ("GET", "now"): try HTTPResponse(json: await MapPanel(node: node).now())
+    case ("GET", "now"): try HTTPResponse(json: await MapPanel(node: node).now(isReadOnly: viewer.isReadOnly))
     case ("GET", "shape"): await MapPanel(node: node).shape()
     case ("GET", "numbers"): await MapPanel(node: node).numbers()
     case ("GET", "recent"): try HTTPResponse(json: await RecentPanel(node: node).recent())

@@ -15,14 +15,14 @@ public struct DashboardServer: Sendable {
     return response
   }
 
-  /// Every user of the admin socket may use the page, and is the author of the changes made there.
-  func access(for client: AuditedClient?) throws -> DashboardAccess {
+  /// The client is the author of the changes made on the page.
+  func access(for client: AuditedClient?, isReadOnly: Bool) throws -> DashboardAccess {
     guard let client else { throw AdminFailure(code: .invalid, message: "the page is opened through the admin socket only") }
     guard case .ip(let address, let port)? = node.state.dashboard.address else {
       throw AdminFailure(
         code: .unavailable, message: "node \(node.name) could not open a port for the page; its log says why")
     }
-    let code = node.state.dashboard.code(for: DashboardViewer(client: client))
+    let code = node.state.dashboard.code(for: DashboardViewer(client: client, isReadOnly: isReadOnly))
     return DashboardAccess(
       url: "http://\(SocketAddress.ip(address, port: port))/#code=\(code)", address: "\(address)", port: port,
       validSeconds: Int(DashboardLimits.codeLifetime.inSeconds))

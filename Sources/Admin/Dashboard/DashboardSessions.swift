@@ -1,13 +1,14 @@
 import Networking
 import Primitives
 
-/// A user of the admin socket who looks at the dashboard.
+/// A user of this host who looks at the dashboard.
 struct DashboardViewer: Sendable {
   /// The command that asked for the page.
   let client: AuditedClient
+  var isReadOnly = false
 }
 
-/// The sessions of the dashboard's page. A one-time code, which only the admin socket gives, opens a session.
+/// The sessions of the dashboard's page. A one-time code, which only the node's sockets give, opens a session.
 ///
 /// A session is proved by two secrets. The browser shows its cookie to every server of the address, whatever its port; the key
 /// is known to the page alone. Only their hashes are kept, so that the time of a comparison reveals nothing.
@@ -32,7 +33,9 @@ struct DashboardSessions {
     for viewer: DashboardViewer, at now: ContinuousClock.Instant, using random: inout some RandomNumberGenerator
   ) -> Secret {
     codes = codes.filter { $0.value.begun.duration(to: now) <= DashboardLimits.codeLifetime }
-    if codes.count >= DashboardLimits.sessionsMax, let oldest = codes.min(by: { $0.value.begun < $1.value.begun })?.key {
+    // Viewers and administrators have a limit each, so that no viewer ends an administrator's session.
+    let equals = codes.filter { $0.value.viewer.isReadOnly == viewer.isReadOnly }
+    if equals.count >= DashboardLimits.sessionsMax, let oldest = equals.min(by: { $0.value.begun < $1.value.begun })?.key {
       codes[oldest] = nil
     }
     let code = Self.secret(&random)
@@ -48,7 +51,8 @@ struct DashboardSessions {
       known.begun.duration(to: now) <= DashboardLimits.codeLifetime
     else { return nil }
     sessions = sessions.filter { !$0.value.isOver(at: now) }
-    if sessions.count >= DashboardLimits.sessionsMax, let oldest = sessions.min(by: { $0.value.used < $1.value.used })?.key {
+    let equals = sessions.filter { $0.value.viewer.isReadOnly == known.viewer.isReadOnly }
+    if equals.count >= DashboardLimits.sessionsMax, let oldest = equals.min(by: { $0.value.used < $1.value.used })?.key {
       sessions[oldest] = nil
     }
     let (cookie, key) = (Self.secret(&random), Self.secret(&random))
@@ -68,12 +72,14 @@ struct DashboardSessions {
     return session.viewer
   }
 
+  /// Without the sessions of viewers, which an earlier version would take for those of administrators.
+  ///
   /// - Parameter milliseconds: `now`, since 1970.
   func stored(at now: ContinuousClock.Instant, _ milliseconds: UInt64) -> [StoredSession] {
     func time(_ instant: ContinuousClock.Instant) -> UInt64 {
       milliseconds - min(milliseconds, UInt64(max(0, instant.duration(to: now).inMilliseconds)))
     }
-    return sessions.filter { !$0.value.isOver(at: now) }.map { cookie, session in
+    return sessions.filter { !$0.value.isOver(at: now) && !$0.value.viewer.isReadOnly }.map { cookie, session in
       let client = session.viewer.client
       return StoredSession(
         cookieHash: cookie, keyHash: session.key, process: client.credentials.process, user: client.credentials.user,

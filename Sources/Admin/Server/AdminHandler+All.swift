@@ -51,13 +51,15 @@ extension AdminHandler {
     AdminHandler(AdminAPI.workloads) { ServiceDirectory(node: $0.node).workloads() },
     AdminHandler(AdminAPI.absentServices) { try await AbsentServices(node: $0.node).list() },
     AdminHandler(AdminAPI.forgetService) { try await AbsentServices(node: $0.node).forget($1) }.audited(as: "forget-service"),
-    AdminHandler(streaming: AdminAPI.register) { try await WorkloadRegistrar(node: $0.node).register($0.request, $0.exchange) },
-    AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node).withdraw($1) },
+    AdminHandler(streaming: AdminAPI.register) {
+      try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).register($0.request, $0.exchange)
+    },
+    AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).withdraw($1) },
     AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },
     AdminHandler(AdminAPI.addGateway) { try await GatewayDirectory(node: $0.node).add($1) }.audited(as: "add-gateway"),
     AdminHandler(AdminAPI.removeGateway) { try await GatewayDirectory(node: $0.node).remove($1) }.audited(as: "remove-gateway"),
     AdminHandler(AdminAPI.workloadCredentials) {
-      try await WorkloadRegistrar(node: $0.node).credentials(for: $0.exchange.peer)
+      try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).credentials(for: $0.exchange.peer)
     },
   ]
 
@@ -94,7 +96,9 @@ extension AdminHandler {
       let successor = try await call.node.control.prepareReload(drainSeconds: request.drainSeconds)
       return ReloadReply(previousProcess: getpid(), process: successor)
     },
-    AdminHandler(AdminAPI.openDashboard) { try DashboardServer(node: $0.node).access(for: $0.client) },
+    AdminHandler(AdminAPI.openDashboard) {
+      try DashboardServer(node: $0.node).access(for: $0.client, isReadOnly: !$0.permissions.contains(.administer))
+    },
     AdminHandler(AdminAPI.kubernetesAccess) { try await KubernetesCredentials(node: $0.node, client: $0.client).grant($1) },
     AdminHandler(AdminAPI.kubeconfigs) { Kubeconfigs(node: $0.node).list() }.afterCatchUp(),
     AdminHandler(AdminAPI.revokeKubeconfig) { try await Kubeconfigs(node: $0.node).revoke($1) }.audited(

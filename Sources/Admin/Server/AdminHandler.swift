@@ -1,14 +1,21 @@
 import HTTPCodec
 import HTTPServer
+import Networking
 
 /// One request to the admin socket, as its handler gets it.
 struct AdminCall: Sendable {
   let node: NodeServices
   let request: HTTPRequest
   let exchange: HTTPExchange
+  let permissions: Set<AdminPermission>
 
   var query: QueryParameters { QueryParameters(request.query) }
   var client: AuditedClient? { exchange.peer.map(AuditedClient.init) }
+
+  /// The client, where it has only the rights of its grants.
+  var grantee: PeerCredentials? {
+    permissions.contains(.administer) ? nil : exchange.peer.flatMap { LocalUsers.ownsNode($0.user) ? nil : $0 }
+  }
 }
 
 /// A route with the function that answers it. The initializers hold the function to the route's types.

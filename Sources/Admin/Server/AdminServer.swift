@@ -1,10 +1,11 @@
 import HTTPCodec
 import HTTPServer
 import MeshActors
+import Networking
 import Primitives
 import Telemetry
 
-/// Answers the admin socket: finds the handler of a request, checks the permission, and writes the audit log.
+/// Answers the admin and registration sockets: finds the handler of a request, checks the permission, and writes the audit log.
 public struct AdminServer: Sendable {
   /// Bounds of a request or response that names one node or token.
   private static let auditedJSON = JSONValue.Limits(bytes: 64 * 1024, depth: 4, values: 256)
@@ -16,9 +17,9 @@ public struct AdminServer: Sendable {
   /// - Parameter permissions: the rights of the client.
   public func answer(_ request: HTTPRequest, _ exchange: HTTPExchange, permissions: Set<AdminPermission>) async {
     do {
-      let handler = try Self.handler(for: request, permissions)
+      let handler = try handler(for: request, from: exchange.peer, permissions)
       try WorkerNodeRefusal.check(handler, on: node)
-      let call = AdminCall(node: node, request: request, exchange: exchange)
+      let call = AdminCall(node: node, request: request, exchange: exchange, permissions: permissions)
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
       let answered = try await RemoteDecision.$asker.withValue({ call.client?.person }) { try await handler.run(call) }
       guard var response = answered else { return }
@@ -30,11 +31,14 @@ public struct AdminServer: Sendable {
     }
   }
 
-  private static func handler(for request: HTTPRequest, _ permissions: Set<AdminPermission>) throws -> AdminHandler {
+  private func handler(for request: HTTPRequest, from peer: PeerCredentials?, _ permissions: Set<AdminPermission>) throws
+    -> AdminHandler
+  {
     guard let handler = AdminHandler.all.first(where: { $0.path == request.path && $0.method == request.method }) else {
       throw AdminFailure(code: .notFound, message: "the admin socket has no \(request.method) \(request.path)")
     }
     guard permissions.contains(handler.permission) else {
+      if let peer { throw node.refuse(handler.permission.denial(of: "ask for \(handler.method) \(handler.path)", to: peer)) }
       throw AdminFailure(
         code: .forbidden, message: "\(request.method) \(request.path) needs the permission to \(handler.permission.rawValue)")
     }

@@ -63,6 +63,7 @@ public struct AdminState: Sendable {
   public let dashboard: Dashboard
   let overview: OverviewCache
   let gatewayConditions = GatewayConditions()
+  let registrations = RegistrationRate()
 
   public init(
     _ traffic: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher, clock: WallClock,

@@ -29,12 +29,14 @@ public struct NodeSettings: Sendable {
   let isolatesTenants: Bool
   let clusterFilePath: String
   let joinSecretPath: String
+  let users: LocalUsers
   let version: VersionInfo
   let startedAt: ContinuousClock.Instant
 
   public init(
     name: NodeName, cluster: DNSLabel, hosts: NodeHosts, address: String, secondAddress: String?, ports: Ports, domain: String,
-    trustDomain: String, isolatesTenants: Bool, clusterFilePath: String, joinSecretPath: String, version: VersionInfo,
+    trustDomain: String, isolatesTenants: Bool, clusterFilePath: String, joinSecretPath: String, users: LocalUsers,
+    version: VersionInfo,
     startedAt: ContinuousClock.Instant
   ) {
     self.name = name
@@ -48,6 +50,7 @@ public struct NodeSettings: Sendable {
     self.isolatesTenants = isolatesTenants
     self.clusterFilePath = clusterFilePath
     self.joinSecretPath = joinSecretPath
+    self.users = users
     self.version = version
     self.startedAt = startedAt
   }

@@ -3,18 +3,38 @@ import Networking
 
 /// The TCP ports on which programs of this host take connections, as the kernel lists them.
 struct ListeningSockets {
-  private(set) var addresses: Set<SocketAddress> = []
+  /// The users that listen at each address.
+  private var listeners: [SocketAddress: Set<uid_t>] = [:]
+  var addresses: Set<SocketAddress> { Set(listeners.keys) }
   /// The users that listen, by port.
   private(set) var owners: [UInt16: Set<uid_t>] = [:]
 
   static var ofThisHost: ListeningSockets {
     var sockets = ListeningSockets()
-    for path in ["/proc/net/tcp", "/proc/net/tcp6"] { sockets.add(listeners(in: path)) }
+    for path in lists { sockets.add(lines(of: path, listenersOnly: true)) }
     return sockets
   }
 
-  /// The kernel lists listening sockets first. Hundreds of thousands of connections may follow, and are not read.
-  private static func listeners(in path: String) -> [UInt8] {
+  private static let lists = ["/proc/net/tcp", "/proc/net/tcp6"]
+
+  /// The users that have a connection to each of these addresses.
+  static func clients(of servers: Set<SocketAddress>) -> [SocketAddress: Set<uid_t>] {
+    var users: [SocketAddress: Set<uid_t>] = [:]
+    for line in lists.flatMap({ lines(of: $0, listenersOnly: false).split(separator: 0x0A) }) {
+      guard let socket = KernelSocket(line), socket.state == .established, servers.contains(socket.remote) else { continue }
+      users[socket.remote, default: []].insert(socket.owner)
+    }
+    return users
+  }
+
+  /// The users that would get a connection to the address.
+  func owners(at address: IPAddress, port: UInt16) -> Set<uid_t> {
+    let places = [address.unmapped] + (address.isV6 ? [] : [.any]) + [.v6(high: 0, low: 0)]
+    return places.lazy.compactMap { listeners[.ip($0, port: port)] }.first ?? []
+  }
+
+  /// The kernel lists listening sockets first. Hundreds of thousands of connections may follow.
+  private static func lines(of path: String, listenersOnly: Bool) -> [UInt8] {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return [] }
     defer { close(descriptor) }
@@ -24,6 +44,7 @@ struct ListeningSockets {
       let count = read(descriptor, &part, part.count)
       guard count > 0 else { break }
       text += part[..<count]
+      guard listenersOnly else { continue }
       let last = text.split(separator: 0x0A).dropFirst().last { $0.count > 100 }
       if let last, KernelSocket(last)?.state != .listening { break }
     }
@@ -34,7 +55,7 @@ struct ListeningSockets {
   mutating func add(_ text: [UInt8]) {
     for line in text.split(separator: 0x0A).dropFirst() {
       guard let socket = KernelSocket(line), socket.state == .listening, let port = socket.local.port else { continue }
-      addresses.insert(socket.local)
+      listeners[socket.local, default: []].insert(socket.owner)
       owners[port, default: []].insert(socket.owner)
     }
   }
@@ -46,6 +67,6 @@ struct ListeningSockets {
   func reachable(_ address: IPAddress, port: UInt16, besides own: Set<SocketAddress>) -> SocketAddress? {
     let everywhere = [IPAddress.any, .v6(high: 0, low: 0)].map { SocketAddress.ip($0, port: port) }
     let places = everywhere + (address.isLoopback ? [] : [.ip(address.unmapped, port: port)])
-    return places.first { addresses.contains($0) && !own.contains($0) }
+    return places.first { listeners[$0] != nil && !own.contains($0) }
   }
 }

@@ -16,6 +16,8 @@ import Synchronization
 /// Registers and withdraws the workloads of this node.
 struct WorkloadRegistrar {
   let node: NodeServices
+  /// The client, where it has only the rights of its grants.
+  let grantee: PeerCredentials?
 
   /// Takes a workload in for as long as the client keeps the connection.
   func register(_ request: HTTPRequest, _ exchange: HTTPExchange) async throws {
@@ -23,8 +25,11 @@ struct WorkloadRegistrar {
     do { body = try JSONDecoder().decode(WorkloadRequest.self, from: Data(request.body)) } catch {
       throw AdminFailure(code: .invalid, message: "the registration cannot be read: \(error)")
     }
-    if let group = body.group { try fill(&body, from: group) }
-    var asked = try WorkloadRegistration(body, nodeAddress: node.settings.address, from: exchange.peer)
+    let check = grantee.map { GrantCheck(of: $0, on: node.settings) }
+    if let group = body.group, check?.hasGrant(in: body.namespace) != false { try fill(&body, from: group) }
+    var asked =
+      try check.map { try granted(body, by: $0) }
+      ?? WorkloadRegistration(body, nodeAddress: node.settings.address, from: exchange.peer)
     guard await !node.gateways.contains(asked.key) else {
       throw AdminFailure(code: .conflict, message: "this node has a gateway \(asked.key); choose another --name")
     }
@@ -63,6 +68,23 @@ struct WorkloadRegistrar {
     stream.open()
   }
 
+  /// Nothing of the node is looked at, or told, before the user's grants are.
+  private func granted(_ body: WorkloadRequest, by check: GrantCheck) throws -> WorkloadRegistration {
+    try body.checkTexts(isReturning: false)
+    var asked = try WorkloadRegistration(body, nodeAddress: node.settings.address, from: check.peer)
+    asked.access.isGranted = true
+    if let port = asked.outboundPort, !check.keeps(outboundPort: port) { asked.outboundPort = nil }
+    let capture: GrantCheck.CaptureMode? = body.network != nil ? .ownNetwork : body.hostCapture != nil ? .host : nil
+    if let denial = check.denial(of: asked, capture, ListeningSockets()) { throw node.refuse(denial) }
+    guard node.state.registrations.admits(check.peer.user, at: EventLoop.monotonicNow()) else {
+      throw AdminFailure(
+        code: .unavailable, message: "a user may register \(GrantLimits.registrationsPerSecond) workloads a second; try again")
+    }
+    // The kernel's list is long, so it is read within that rate only.
+    if let denial = check.denial(of: asked, capture, .ofThisHost) { throw node.refuse(denial) }
+    return asked
+  }
+
   private func waitForCapture(of registration: WorkloadRegistration, token: UInt64) async throws {
     guard let settings = registration.hostCapture else { return }
     do { try await node.snapshots.hostCapture.waitUntilLoaded(settings) } catch {
@@ -88,13 +110,20 @@ struct WorkloadRegistrar {
     guard let name = body["workload"].flatMap({ try? DNSLabel($0) }),
       let namespace = try? DNSLabel(body["namespace"] ?? "default")
     else { throw AdminFailure(code: .invalid, message: "name the workload to withdraw") }
-    try await node.workloads.withdraw(WorkloadKey(namespace: namespace, name: name))
+    let key = WorkloadKey(namespace: namespace, name: name)
+    if let grantee, await node.workloads.users(of: key)?.registrar != grantee.user {
+      throw node.refuse(
+        DeniedAct(
+          .user(uid: grantee.user), mayNot: "withdraw \(key)", needs: "the user who has registered it", remedy: "use sudo",
+          process: grantee.process))
+    }
+    try await node.workloads.withdraw(key)
     return ["message": "withdrawn"]
   }
 
   /// Only the process that has registered a workload gets its key.
   func credentials(for peer: PeerCredentials?) async throws -> WorkloadCredentials {
-    guard let process = peer?.process, process > 0, let credentials = await node.xds.credentials(forRegistrar: process) else {
+    guard let peer, peer.process > 0, let credentials = await node.xds.credentials(forRegistrar: peer) else {
       throw AdminFailure(code: .notFound, message: "this process has registered no workload, or it has no certificate yet")
     }
     return credentials

@@ -74,7 +74,12 @@ extension WorkloadRegistration {
       })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
-    users = Set([peer?.user, request.user].compactMap(\.self))
+    guard (request.allowedUsers ?? []).count <= AdminLimits.allowedUsersMax else {
+      throw AdminFailure(code: .invalid, message: "--allow-user names at most \(AdminLimits.allowedUsersMax) users")
+    }
+    if let peer { access.registrar = peer.user }
+    access.own = Set([request.user ?? request.hostCapture?.user ?? access.registrar] + (request.allowedUsers ?? []))
+    access.admitsAll = request.anyUser == true
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     if let text = request.metrics {

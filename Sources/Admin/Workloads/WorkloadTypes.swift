@@ -74,6 +74,9 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var hostCapture: HostCaptureRequest?
   /// The user id of the application, where it is not that of the process that registers it.
   public var user: UInt32?
+  /// Further users who may call as the workload in a hardened cluster, or all of them.
+  public var allowedUsers: [UInt32]?
+  public var anyUser: Bool?
   /// Ports that the node opens for it, each leading to a host and port of the mesh.
   public var forwards: [Forward]?
   /// Where the application shows metrics in Prometheus' text: `PORT/PATH`.

@@ -68,7 +68,7 @@ function revision(c, history) {
     keep(key, { done })
   }
   return [h('h2', null, `Revision ${c.revision}`), h('p', { class: 'sub' }, byLine(c).slice(1)),
-    c.before ? h('div', { class: 'back' }, back?.done || back?.plan?.error ? h('p', { role: 'status', class: back.done?.error || back.plan?.error ? 'broken' : '' }, outcome(back.done || back.plan))
+    c.before && !state.now?.isReadOnly ? h('div', { class: 'back' }, back?.done || back?.plan?.error ? h('p', { role: 'status', class: back.done?.error || back.plan?.error ? 'broken' : '' }, outcome(back.done || back.plan))
         : back?.plan ? [h('h3', null, back.plan.diffs.length ? `Going back to revision ${c.before} would change` : `Everything is as it was at revision ${c.before}`), back.plan.diffs.map(difference),
         back.plan.more ? h('p', { class: 'sub' }, `and ${back.plan.more} more objects`) : null,
         h('p', { class: 'actions' }, back.plan.diffs.length ? h('button', { class: 'button main', type: 'button', disabled: back.busy, onclick: act }, `Go back from revision ${back.plan.revision} to ${c.before}`) : null,

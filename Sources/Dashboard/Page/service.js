@@ -112,7 +112,8 @@ function versions(s) {
   const shared = rule?.split.some(part => names.includes(part.version)) // Else equal shares.
   const live = whole(Object.fromEntries(names.map(name => [name, shared ? rule.split.find(part => part.version === name)?.percent || 0 : 1])))
   const weights = edit.weights || live, changed = names.some(name => weights[name] !== live[name]),
-    several = names.length > 1 && !s.isTCP // The weights that the page writes are those of HTTP routes.
+    several = names.length > 1 && !s.isTCP, // The weights that the page writes are those of HTTP routes.
+    mayChange = !state.now?.isReadOnly
   const question = weights => ({ service: s.id, origin: rule?.origin, weights })
   const look = async next => {
     keep(key, { ...edit, done: null, ...next })
@@ -122,7 +123,7 @@ function versions(s) {
     const plan = await ask('weights', {}, { service: s.id, origin, weights: wanted.weights }).catch(() => ({ error: 'The node does not answer.' }))
     if (state.local[key] === wanted) keep(key, { ...wanted, plan, backends: plan.backends || wanted.backends })
   }
-  if (!edit.asked && rule && (several || rule.object?.startsWith('HTTPRoute'))) look({ asked: true }) // The YAML as it is, once.
+  if (mayChange && !edit.asked && rule && (several || rule.object?.startsWith('HTTPRoute'))) look({ asked: true }) // The YAML as it is, once.
   const apply = async () => {
     keep(key, { ...edit, busy: true })
     const done = await ask('weights', {}, { ...question(weights),
@@ -139,15 +140,15 @@ function versions(s) {
     h('div', null, h('h2', null, 'Versions'), s.rules.length > 1 ? h('label', { class: 'sub' }, 'Weights in route ',
       h('select', { value: String(at), onchange: event => look({ asked: true, rule: Number(event.target.value), weights: undefined, backends: undefined }) },
         s.rules.map((r, i) => h('option', { key: i, value: i, selected: i === at }, r.name)))) : h('p', { class: 'sub' },
-        rule ? `Weights in route ${rule.name}` : several ? 'No route yet: moving a weight makes one' : names.length > 1 ? 'Weights of connections are set by a tcp route'
+        rule ? `Weights in route ${rule.name}` : several ? `No route yet${mayChange ? ': moving a weight makes one' : ''}` : names.length > 1 ? 'Weights of connections are set by a tcp route'
           : names.length ? 'All calls go to the one version' : 'No workload is behind this service'),
       table('Versions', ['Version', ['Gets now', 'number'], ['Endpoints up', 'number'], 'Weight'],
         names.map(name => {
           const v = s.versions.find(v => v.name === name)
           return { key: name, level: v && v.up < v.all ? 1 : 0,
-            cells: [name || 'no version', v ? percent(v.share) : '–', v ? `${v.up} of ${v.all}` : '–', several ? slider(name) : names.length > 1 ? '–' : percent(100)] }
+            cells: [name || 'no version', v ? percent(v.share) : '–', v ? `${v.up} of ${v.all}` : '–', several ? mayChange ? slider(name) : percent(live[name]) : names.length > 1 ? '–' : percent(100)] }
         }))),
-    several ? h('div', { class: 'change' }, h('h2', null, changed ? 'This would change' : 'As configured'),
+    several && mayChange ? h('div', { class: 'change' }, h('h2', null, changed ? 'This would change' : 'As configured'),
       h('div', { class: 'room' }, plan?.error ? h('p', { class: 'broken said-no' }, icon('broken'), plan.error) : (changed || rule) && plan?.diffs ? [cautions(plan), plan.diffs.map(difference)]
         : rule ? null : h('p', { class: 'sub' }, 'No rule shares requests out among the versions: each endpoint gets what it can take. Move a weight to see the rule that it needs.')),
       h('p', { class: 'actions' }, h('button', { class: 'button main', type: 'button', disabled: !ready, onclick: apply }, 'Apply'),

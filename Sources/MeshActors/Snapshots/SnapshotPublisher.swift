@@ -85,6 +85,10 @@ public actor SnapshotPublisher {
   private var forwards: [WorkloadKey: [PortForward]] = [:]
   private var captures: [WorkloadKey: WorkloadRegistration.Capture] = [:]
   private var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
+  private var users: [WorkloadKey: WorkloadUsers] = [:]
+  /// By the state that is served, which holds from the node's start.
+  public nonisolated var isHardened: Bool { get async { await serving?.isHardened ?? true } }
+  public nonisolated var denied: DeniedAct.Report { cluster.denied }
   public nonisolated let hostCapture: HostCapture
   /// The last state of an earlier run, served until the cluster's current state is known.
   private var remembered: ControlState?
@@ -229,6 +233,7 @@ public actor SnapshotPublisher {
       forwards = local.forwards
       captures = local.captures
       hostCaptures = local.hostCaptures
+      users = local.users
     }
     await refresh()
   }
@@ -358,7 +363,7 @@ public actor SnapshotPublisher {
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
         keySets: allKeySets, options: layout.options(for: snapshot.settings),
         transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
-        confinement: confinedFeed.rules))
+        confinement: confinedFeed.rules, portUsers: confinedFeed.rules.isHardened ? portUsers : nil))
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }
     }
@@ -380,6 +385,14 @@ public actor SnapshotPublisher {
     publications.continuation.yield()
     await cluster.report(revisionServed: snapshot.revision)
     markServed(view.registry)
+  }
+
+  private var portUsers: PortUsers {
+    var workloads: [String: PortUsers.Workload] = [:]
+    for (key, own) in users {
+      workloads["\(key)@\(cluster.local.name)"] = PortUsers.Workload(users: own.ofPorts, isCaptured: hostCaptures[key] != nil)
+    }
+    return PortUsers(workloads, denied: denied)
   }
 
   private func markServed(_ registry: Registry) {

@@ -3,7 +3,7 @@ import Networking
 import Primitives
 
 /// A process of this host as others find it in /proc.
-struct CallingProcess {
+public struct CallingProcess {
   let id: pid_t
 
   /// nil when the peer has ended, or its process id is now one of another user: a connection can outlive the process that made it.
@@ -13,7 +13,7 @@ struct CallingProcess {
     guard id > 0, let user, user == peer.user || peer.user == 0 else { return nil }
   }
 
-  init(id: pid_t) { self.id = id }
+  public init(id: pid_t) { self.id = id }
 
   /// This process and those that it descends from, nearest first.
   var lineage: [pid_t] {
@@ -26,7 +26,7 @@ struct CallingProcess {
   }
 
   /// `4711 (name) S 4700 …`; a name may hold blanks and brackets.
-  private static func parent(of process: pid_t) -> pid_t? {
+  public static func parent(of process: pid_t) -> pid_t? {
     let line = text(process, "stat")
     guard let end = line.lastIndex(of: ")") else { return nil }
     let fields = line[end...].split(separator: " ")
@@ -34,7 +34,7 @@ struct CallingProcess {
   }
 
   /// The effective one, as in `PeerCredentials`.
-  private var user: uid_t? {
+  public var user: uid_t? {
     let line = Self.text(id, "status").split(separator: "\n").first { $0.hasPrefix("Uid:") }
     return line?.split(separator: "\t").dropFirst(2).first.flatMap { uid_t($0) }
   }
@@ -67,10 +67,20 @@ struct CallingProcess {
 /// The process that has registered a workload.
 public struct Registrar: Sendable, Hashable {
   public let process: pid_t
-  /// Its own, and that of the command which it starts.
-  let users: Set<uid_t>
+  let users: WorkloadUsers
   public let workload: WorkloadKey
   public let account: AccountKey
+
+  /// A process id alone may be another user's by now.
+  public func isSame(as peer: PeerCredentials) -> Bool { process == peer.process && users.registrar == peer.user }
+
+  /// In a hardened cluster, a process of the workload needs one of its users, too.
+  public func denial(of peer: PeerCredentials, asking server: String) -> DeniedAct? {
+    if users.admits(peer.user) { return nil }
+    return DeniedAct(
+      .user(uid: peer.user), mayNot: "use \(server) as \(workload)", needs: "the workload's own user",
+      remedy: "start the workload with: mesh-node run --allow-user \(peer.user)", process: peer.process)
+  }
 }
 
 extension [Registrar] {
@@ -79,7 +89,9 @@ extension [Registrar] {
     guard !isEmpty, let caller = CallingProcess(peer) else { return [] }
     if let ancestor = ancestor(of: caller) { return [ancestor] }
     guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return [] }
-    return filter { $0.users.contains(peer.user) && CallingProcess(id: $0.process).service == service }
+    return filter {
+      ($0.users.registrar == peer.user || $0.users.own.contains(peer.user)) && CallingProcess(id: $0.process).service == service
+    }
   }
 
   /// The nearest registrar among the process and its ancestors.

@@ -87,7 +87,7 @@ public struct WorkloadAPI: Sendable {
   }
 
   private func caller(_ call: GRPCExchange) async throws(Refusal) -> Credentials {
-    guard let account = await account(of: call.peer) else {
+    guard let account = try await account(of: call.peer) else {
       throw Refusal(
         .permissionDenied, "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run")
     }
@@ -98,11 +98,18 @@ public struct WorkloadAPI: Sendable {
   }
 
   /// The account of the workload that a process belongs to.
-  private func account(of peer: PeerCredentials) async -> AccountKey? {
+  private func account(of peer: PeerCredentials) async throws(Refusal) -> AccountKey? {
     guard let process = CallingProcess(peer) else { return nil }
     let registrars = await workloads.registrars
-    if let ancestor = registrars.ancestor(of: process) { return ancestor.account }
+    let ancestor = registrars.ancestor(of: process)
+    let denial = await snapshots.isHardened ? ancestor?.denial(of: peer, asking: "the Workload API") : nil
+    if let ancestor, denial == nil { return ancestor.account }
+    // Every process of a captured control group calls as the workload, whatever its user.
     if let account = await workloads.account(ofCapturedProcess: process.id) { return account }
+    if let denial {
+      snapshots.denied(denial)
+      throw Refusal(.permissionDenied, "\(denial)")
+    }
     let accounts = Set(registrars.owning(peer).map(\.account))
     return accounts.count == 1 ? accounts.first : nil
   }

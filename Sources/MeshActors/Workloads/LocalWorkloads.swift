@@ -88,6 +88,7 @@ public actor LocalWorkloads {
     public var forwards: [WorkloadKey: [PortForward]]
     public var captures: [WorkloadKey: WorkloadRegistration.Capture]
     public var hostCaptures: [WorkloadKey: HostCaptureSettings]
+    public var users: [WorkloadKey: WorkloadUsers]
     /// The identities, each with the workload that shows that this node hosts it.
     public var accounts: [AccountKey: WorkloadKey]
   }
@@ -104,7 +105,8 @@ public actor LocalWorkloads {
     return Needs(
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
-      hostCaptures: entries.compactMapValues(\.registration.hostCapture), accounts: best.mapValues(\.key))
+      hostCaptures: entries.compactMapValues(\.registration.hostCapture), users: entries.mapValues(\.registration.access),
+      accounts: best.mapValues(\.key))
   }
 
   /// The pages of the workloads that expose metrics, in order.
@@ -118,10 +120,15 @@ public actor LocalWorkloads {
       let registration = entry.registration
       let account = AccountKey(namespace: registration.namespace, serviceAccount: registration.serviceAccount)
       return registration.process.map {
-        Registrar(process: $0, users: registration.users, workload: registration.key, account: account)
+        Registrar(process: $0, users: registration.access, workload: registration.key, account: account)
       }
     }
   }
+
+  /// In the order of their keys.
+  public var registrations: [WorkloadRegistration] { entries.values.map(\.registration).sorted { $0.key < $1.key } }
+
+  public func users(of key: WorkloadKey) -> WorkloadUsers? { entries[key]?.registration.access }
 
   /// The account of the workload whose captured control group has this process.
   func account(ofCapturedProcess process: Int32) -> AccountKey? {
@@ -146,6 +153,7 @@ public actor LocalWorkloads {
     guard entries.count < WorkloadLimits.workloadsMax else {
       throw MeshError(.tooLarge, "this node fronts \(WorkloadLimits.workloadsMax) workloads already")
     }
+    if registration.access.isGranted { try checkShare(of: registration.access.registrar) }
     for forward in registration.forwards where !Self.isFree(forward.port, on: cluster.local.address.host) {
       throw MeshError(
         .conflict, "port \(forward.port) of \(cluster.local.address.host) is in use; choose another for --forward")
@@ -179,6 +187,12 @@ public actor LocalWorkloads {
     previous.health[registration.key] = nil
     entries[registration.key]?.watch = Task { await self.watch(registration.key, token: token) }
     return token
+  }
+
+  private func checkShare(of user: UInt32) throws {
+    let most = WorkloadLimits.workloadsPerGranteeMax
+    guard entries.values.count(where: { $0.registration.access.registrar == user }) >= most else { return }
+    throw MeshError(.tooLarge, "this user has \(most) workloads on this node, the most that a grant allows")
   }
 
   private func refuseOverlap(with capture: HostCaptureSettings) throws {

@@ -2,9 +2,11 @@
 public enum WorkloadLimits {
   /// Workloads one node fronts: each has a listener for every worker.
   static let workloadsMax = 1_000
+  /// Workloads of one user who has only a grant: a tenth of the node's.
+  public static let workloadsPerGranteeMax = 100
   /// Outbound ports from the first one on that are given out before one changes hands: those that are there and those that have just
   /// gone all keep theirs.
-  static let outboundPortSpan = 2 * workloadsMax
+  public static let outboundPortSpan = 2 * workloadsMax
   /// Owners of outbound ports that are remembered; ports that applications ask for may lie outside the span.
   static let outboundPortsMax = 2 * outboundPortSpan
   /// Arguments of a command that asks for health, and bytes of all of them.
@@ -17,5 +19,5 @@ public enum WorkloadLimits {
   /// Seconds for which a token says who a workload is: who finds one in a log has little of it (SPIRE's own value).
   static let tokenSeconds: Int64 = 300
   /// Processes between an application and the command that registered it: shells and runtimes make a few.
-  static let lineageMax = 64
+  public static let lineageMax = 64
 }

@@ -2,6 +2,7 @@ import Capture
 import Membership
 import Networking
 import Primitives
+import SnapshotModel
 
 /// What a workload asks of its node: to be fronted, watched and published.
 public struct WorkloadRegistration: Sendable, Hashable {
@@ -26,8 +27,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var locality: String?
   /// The process that asks for it: the application descends from it, or shares its systemd service.
   public var process: Int32?
-  /// Of that process and of the application.
-  public var users: Set<UInt32> = []
+  public var access = WorkloadUsers()
   /// An Envoy that serves Gateways.
   public var isGateway = false
   /// Further ports on which it listens, each with a name of its own.
@@ -82,6 +82,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
 
   public var key: WorkloadKey { WorkloadKey(namespace: namespace, name: name) }
   public var ports: [WorkloadRow.Port] { (port.map { [$0] } ?? []) + otherPorts }
+  public var xdsRole: XDSRole? { XDSRole(labels: Dictionary(labels.map { ($0.key, $0.value) }) { $1 }) }
 }
 
 /// Where a workload of this node shows its metrics.

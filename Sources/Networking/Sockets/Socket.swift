@@ -77,6 +77,16 @@ public struct Socket: ~Copyable {
     return credentials
   }
 
+  /// The supplementary groups with which the peer of a Unix socket connected.
+  public var peerGroups: [gid_t] {
+    // SO_PEERGROUPS. The first call fails, and tells the length.
+    let option: Int32 = 59
+    var length: socklen_t = 0
+    _ = getsockopt(descriptor, SOL_SOCKET, option, nil, &length)
+    var groups = [gid_t](repeating: 0, count: Int(length) / MemoryLayout<gid_t>.size)
+    return getsockopt(descriptor, SOL_SOCKET, option, &groups, &length) == 0 ? groups : []
+  }
+
   /// A connected pair of Unix sockets.
   public static func pair() throws(SystemError) -> (Int32, Int32) {
     var descriptors: [Int32] = [-1, -1]

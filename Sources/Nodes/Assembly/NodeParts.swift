@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import Consensus
 import FoundationEssentials
@@ -32,6 +33,7 @@ struct NodeParts {
   /// nil where there is none.
   let audit: AuditLog?
   let denials: DenialLog
+  let users: LocalUsers
   /// Workers of the process whose listeners this one has inherited: each had a socket at the mesh port.
   let previousWorkers: Int
   var isResuming: Bool { previousWorkers > 0 }
@@ -39,6 +41,7 @@ struct NodeParts {
   /// Opens everything on the disk. An error names the file and the remedy.
   init(file: ClusterFile, node: ClusterFile.Node, options: StartOptions, log: NodeLog, clock: WallClock) throws {
     (self.file, self.node, self.options, self.log, self.clock) = (file, node, options, log, clock)
+    users = file.localUsers
     directory = file.dataDirectory(of: node)
     let meshAddress = SocketAddress(endpoint: node.address, port: file.ports.mesh)
     previousWorkers = meshAddress.map(StoredSocket.stream.inheritedCount) ?? 0

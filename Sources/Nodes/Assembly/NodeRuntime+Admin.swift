@@ -12,7 +12,8 @@ extension NodeRuntime: NodeControl {
       name: node.name, cluster: file.cluster, hosts: node.hosts, address: node.address, secondAddress: node.secondAddress,
       ports: NodeSettings.Ports(link: ports.link, mesh: ports.mesh, metrics: ports.metrics, health: ports.health),
       domain: file.domain, trustDomain: file.trustDomain, isolatesTenants: file.configuration.isolatesTenants,
-      clusterFilePath: file.path, joinSecretPath: file.joinSecretPath, version: .current, startedAt: startedAt)
+      clusterFilePath: file.path, joinSecretPath: file.joinSecretPath, users: parts.users, version: .current,
+      startedAt: startedAt)
     return NodeServices(
       settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
       workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, xds: xds,

@@ -1,10 +1,11 @@
 import Admin
 import EnvoyAPI
+import Glibc
 import HTTPServer
 import MeshActors
 import Networking
 
-// The sockets on which the node itself answers: admin, Workload API, xDS, metrics, health and dashboard.
+// The sockets on which the node itself answers: admin, registration, Workload API, xDS, metrics, health and dashboard.
 extension NodeRuntime {
   func startServers() throws {
     let admin = try Listener(on: .unix(path: file.adminSocketPath(of: node)))
@@ -12,11 +13,12 @@ extension NodeRuntime {
       try group.open(socket: file.adminSocketPath(of: node), in: parts.directory)
       if let obstacle = group.obstacle(above: parts.directory) { log.warning(obstacle) }
     }
-    try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, isForGroup: file.adminGroup != nil) {
+    try serve(admin, bodyBytesMax: AdminLimits.bodyBytesMax, audience: file.adminGroup == nil ? .owner : .group) {
       [server = AdminServer(node: services)] request, exchange in
       // The mode of the socket decides who may connect, and each of these users may do everything.
-      await server.answer(request, exchange, permissions: [.read, .administer])
+      await server.answer(request, exchange, permissions: [.read, .register, .administer])
     }
+    serveLocalUsers()
     serveWorkloadAPI()
     serveXDS()
     try serveMetrics()
@@ -26,6 +28,22 @@ extension NodeRuntime {
       }
     }
     serveDashboard()
+  }
+
+  /// Administrators do without it.
+  private func serveLocalUsers() {
+    if let group = file.viewerGroup, getgrnam(group) == nil {
+      log.warning("viewerGroup: this host has no group '\(group)'; create it, and reload: groupadd --system \(group)")
+    }
+    let path = file.registrationSocketPath(of: node)
+    do {
+      let listener = try Listener(on: .unix(path: path))
+      guard chmod(path, 0o666) == 0 else { throw SystemError("open \(path) to all users", code: errno) }
+      try serve(listener, bodyBytesMax: AdminLimits.openBodyBytesMax, audience: .everyone) {
+        [server = AdminServer(node: services), users = parts.users] request, exchange in
+        await server.answer(request, exchange, permissions: users.permissions(of: exchange.peer, in: exchange.peerGroups))
+      }
+    } catch { log.warning("workloadUsers and viewerGroup are not served: \(error)") }
   }
 
   /// A host's node takes 127.0.0.1, too, so that one Prometheus configuration fits every host. The demo's first node has that
@@ -53,10 +71,11 @@ extension NodeRuntime {
   }
 
   private func serve(
-    _ listener: consuming Listener, bodyBytesMax: Int, isForGroup: Bool = false, _ handler: @escaping SmallHTTPServer.Handler
+    _ listener: consuming Listener, bodyBytesMax: Int, audience: SmallHTTPServer.Audience = .owner,
+    _ handler: @escaping SmallHTTPServer.Handler
   ) throws {
     let server = SmallHTTPServer(
-      loop: loop, listener: listener, bodyBytesMax: bodyBytesMax, isForGroup: isForGroup, handler: handler)
+      loop: loop, listener: listener, bodyBytesMax: bodyBytesMax, audience: audience, handler: handler)
     let bound = LoopBound(server, on: loop)
     servers.append(bound)
     let log = log

@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import FoundationEssentials
 import Glibc
@@ -69,6 +70,9 @@ public struct ClusterFile: Sendable {
   static let auditLogName = "mesh-audit.log"
   /// A group of each host that may use the admin socket; nil: only root and the node's own user.
   public var adminGroup: String?
+  /// A group of each host that may read the state of the mesh.
+  public var viewerGroup: String?
+  public var workloadUsers: [WorkloadGrant] = []
 
   public init(readingFile path: String) throws(ClusterFileError) {
     let bytes: [UInt8]
@@ -118,6 +122,8 @@ public struct ClusterFile: Sendable {
     if let text = try object.optionalString("accessLog") { accessLog = text }
     auditLog = try object.optionalString("auditLog")
     adminGroup = try object.optionalString("adminGroup")
+    viewerGroup = try object.optionalString("viewerGroup")
+    workloadUsers = try Self.grants(of: &object, path: path)
     if let flag = try object.optionalBool("callRecord") { callRecord = flag }
     if let flag = try object.optionalBool("joined") { hasJoined = flag }
     if let node = try object.optionalObject("ports") { ports = try MeshPorts(node, path: path) }
@@ -151,6 +157,7 @@ public struct ClusterFile: Sendable {
   /// Beside the data directory, which is closed to other users.
   public func workloadSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".sock" }
   public func xdsSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".xds.sock" }
+  public func registrationSocketPath(of node: Node) -> String { dataDirectory(of: node) + ".run.sock" }
   public var joinSecretPath: String { resolved(joinSecretFile) }
   /// The first `voters` nodes of the file hold the Raft log; fewer nodes make fewer voters, kept odd.
   public var initialVoters: [NodeName] {

@@ -92,6 +92,14 @@ struct ClusterFileObject {
     return texts
   }
 
+  mutating func optionalPorts(_ key: String) throws(ClusterFileError) -> [UInt16] {
+    guard node(key) != nil else { return [] }
+    let items = try list(key)
+    let ports = items.compactMap { $0.integerValue.flatMap { UInt16(exactly: $0) } }.filter { $0 > 0 }
+    guard ports.count == items.count else { throw problem(key, "must be a list of numbers from 1 to 65535") }
+    return ports
+  }
+
   mutating func optionalStringMap(_ key: String) throws(ClusterFileError) -> [String: String]? {
     guard let node = node(key) else { return nil }
     guard case .mapping(let items) = node.value, items.allSatisfy({ $0.value.stringValue != nil }) else {

@@ -1,3 +1,4 @@
+import Glibc
 import Networking
 import Primitives
 import SnapshotModel
@@ -33,6 +34,8 @@ final class ListeningPort: EventHandler, TimerHandler {
     case .sidecar: own?.table != nil
     }
   }
+  /// The users who may connect; nil where the user is not asked for.
+  private(set) var users: Set<uid_t>?
   /// Only one application can call it.
   var isCapturedOutbound: Bool { if case .captured = listener.kind { true } else { false } }
   /// HTTP from the first byte, as far as is known before one has come.
@@ -80,6 +83,7 @@ final class ListeningPort: EventHandler, TimerHandler {
     own = nil
     isPlainHTTP = false
     demandsMutualTLS = false
+    defer { users = lendsIdentity ? state.portUsers?.users(at: listener.kind) : nil }
     switch listener.kind {
     case .outbound(let key):
       localWorkload = state.localWorkload(key: key) ?? -1

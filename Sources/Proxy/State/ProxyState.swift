@@ -17,12 +17,15 @@ public struct ProxyState: Sendable {
   /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
   public var transparentWorkloads: Set<String>
   public var confinement: HostConfinement
+  /// nil: every user of the host may call through the ports of every workload.
+  public var portUsers: PortUsers?
 
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),
     keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions(),
-    transparentWorkloads: Set<String> = [], confinement: HostConfinement = HostConfinement()
+    transparentWorkloads: Set<String> = [], confinement: HostConfinement = HostConfinement(), portUsers: PortUsers? = nil
   ) {
+    self.portUsers = portUsers
     self.confinement = confinement
     self.transparentWorkloads = transparentWorkloads
     self.snapshot = snapshot

@@ -63,6 +63,7 @@ final class ServingState: Sendable {
   let inboundTargets: InboundTargets
   let workloadAddresses: Lazy<WorkloadAddresses>
   let clientAddresses: ClientAddresses
+  let portUsers: PortUsers?
   /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
   /// made before may lead past one of them.
   let outsideSource: Int32
@@ -93,6 +94,7 @@ final class ServingState: Sendable {
     tracers = LocalTracers.of(state.snapshot)
     traces = !tracers.isEmpty
     options = state.options
+    portUsers = state.portUsers
     managers = ManagerTable(state.snapshot, state.options)
     usualManager = ConnectionManager([], of: state.snapshot.settings.proxy, state.options)
     scopedLogs = ScopedLogs.of(state.snapshot, adding: managers?.logs ?? [], state.options.openLog, after: old?.scopedLogs)

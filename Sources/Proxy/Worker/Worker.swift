@@ -31,6 +31,7 @@ final class Worker: TurnHandler {
   /// Shared by all workers.
   let overload: OverloadManager
   private(set) lazy var shedder = LoadShedder(of: self)
+  private lazy var userCheck = PortUserCheck()
   private var resumed: [any ClientConnection] = []
   private var woken: [(exchange: Exchange, request: UInt64)] = []
   private(set) var isDraining = false
@@ -123,6 +124,9 @@ final class Worker: TurnHandler {
     for port in ports.values { port.resolve(in: new) }
     // Connections outlive the listeners that they came by.
     for connection in connections.values where connection.caller.port.isDraining { connection.caller.port.resolve(in: new) }
+    if old.portUsers == nil, new.portUsers != nil {
+      for connection in Array(connections.values) where userCheck.isForeign(connection.caller, in: new) { connection.close() }
+    }
     for connection in connections.values { connection.adopt(new) }
     if new.policyNumber != old.policyNumber {
       // Requests that were spared because they were about to be answered have been answered by then.
@@ -228,6 +232,10 @@ final class Worker: TurnHandler {
     let local = port.isOnAnyAddress ? socket.localAddress ?? port.address : port.address
     // An outbound port lends its workload's identity: only programs of this host may use it.
     if port.lendsIdentity, !port.isCapturedOutbound, !Self.isOfThisHost(peer, connectedTo: local) {
+      counters.connectionsRefused += 1
+      return
+    }
+    if port.users != nil, !userCheck.admits(socket, from: peer, connectedTo: local, on: port, in: state) {
       counters.connectionsRefused += 1
       return
     }

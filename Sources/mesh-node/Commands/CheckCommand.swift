@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import Networking
 import Nodes
@@ -52,6 +53,8 @@ extension Command {
         }
         let start = file.path == InstalledNode.clusterFile ? "systemctl start mesh-node" : "mesh-node start"
         results.append(.error(.node, finding, why: "this host's workloads are outside the mesh", fix: start))
+      } catch let failure as AdminFailure where failure.code == .forbidden {
+        return results + [.error(.rights, failure.message, why: "the node cannot be checked", fix: "use sudo")]
       }
     }
     _ = try? ProcessSettings.raiseDescriptorLimit()

@@ -7,7 +7,8 @@ extension Command {
     "dashboard", .inspect, summary: "open the mesh in a browser: map, services, nodes, configuration",
     discussion: """
       Prints an address that opens the page once, and opens it where there is a display. Whoever may use the node's admin
-      socket may use the page, and what is changed there is in the history under their name.
+      socket may use the page, and what is changed there is in the history under their name. Members of the
+      viewerGroup get the page without its changes.
       The node serves the page to its own host only. From your own machine:
         ssh -L 15022:127.0.0.1:15022 HOST      and open the address that `mesh-node dashboard` prints on HOST
       """,

@@ -31,7 +31,7 @@ extension Command {
   private static func execute(_ arguments: Arguments) throws -> ChildProcess.ExitReason {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    let client = AdminClient(of: node, in: file)
     let command = arguments.trailing.flatMap { $0.isEmpty ? nil : $0 } ?? [currentEnvironment()["SHELL"] ?? "/bin/sh"]
     let options = try CaptureOptions(arguments)
     let mode = try CaptureMode(named: arguments.value("capture") ?? (geteuid() == 0 ? "host" : "private"))
@@ -58,8 +58,9 @@ extension Command {
   /// The lowest free one, then a few at random for commands that start together. Numbers are reused: each name of a workload is a label
   /// of metrics, and cron may run a command every minute.
   private static func freeNames(in namespace: String, at client: AdminClient) throws -> [String] {
-    let taken = Set(
-      try client.call(AdminAPI.workloads).filter { $0.node == client.node && $0.namespace == namespace }.map(\.name))
+    // A user with a grant may not list them.
+    let workloads = client.isForbidden ? [] : try client.call(AdminAPI.workloads)
+    let taken = Set(workloads.filter { $0.node == client.node && $0.namespace == namespace }.map(\.name))
     let free = (1...taken.count + 64).map { "exec-\($0)" }.filter { !taken.contains($0) }
     return [free[0]] + free.dropFirst().shuffled().prefix(8)
   }

@@ -65,6 +65,8 @@ extension Command {
       .value("health-successes", "N", "good answers in a row that make it healthy (default: 1)"),
       .value("health-failures", "N", "bad answers in a row that make it unhealthy (default: 2)"),
       .value("user", "NAME", "run COMMAND as this user of the host (only root can; default: the user who starts it)"),
+      .value("allow-user", "NAME", "in a hardened cluster, let this user call as the workload, too; repeatable"),
+      .flag("any-user", "in a hardened cluster, let every user of the host call as the workload"),
       .value("stop-timeout", "TIME", "how long COMMAND may take to end after SIGTERM (default: 10s)"),
     ] + CaptureOptions.all
   ) { arguments in
@@ -74,7 +76,7 @@ extension Command {
     var request = try WorkloadRequest(arguments)
     let xds = try XDSLauncher.Options(arguments, request, nodeAddress: node.address, socket: file.xdsSocketPath(of: node))
     request.labels.merge(xds?.role.labels ?? [:]) { $1 }
-    let client = AdminClient(node: node.name.string, socketPath: file.adminSocketPath(of: node))
+    let client = AdminClient(of: node, in: file)
     let mode = try CaptureMode(arguments)
     // First of all: it may begin this program anew.
     let network =
@@ -92,6 +94,7 @@ extension Command {
       client: client, request: request, command: command, user: user,
       stopTimeout: try arguments.duration("stop-timeout", default: .seconds(10)),
       workloadSocket: file.workloadSocketPath(of: node), network: network)
+    supervisor.isGranted = file.workloadUsers.contains { $0.isFor(geteuid(), named: HostUser.current) }
     supervisor.xds = xds.map { XDSLauncher($0, client: client, user: user) }
     return try supervisor.run()
   }
@@ -169,13 +172,25 @@ extension WorkloadRequest {
     weight = UInt32(try arguments.number("weight", default: 1, in: 1...10_000))
     forwards = try arguments.allValues("forward").map(Self.forward)
     if arguments.flag("legacy-http") { labels[LegacyHTTP.label] = "true" }
-    for text in arguments.allValues("label") {
+    labels.merge(try arguments.labels()) { $1 }
+    let users = try arguments.allValues("allow-user").map { try uid_t($0) ?? HostUser($0).id }
+    allowedUsers = users.isEmpty ? nil : users
+    anyUser = arguments.flag("any-user") ? true : nil
+    if let choice = arguments.value("client-address") { labels[ClientAddress.label] = choice }
+  }
+}
+
+extension Arguments {
+  /// Of `--label KEY=VALUE`.
+  func labels() throws(UsageError) -> [String: String] {
+    var labels: [String: String] = [:]
+    for text in allValues("label") {
       guard let separator = text.firstIndex(of: "="), separator != text.startIndex else {
         throw UsageError("--label is KEY=VALUE, not '\(text)'")
       }
       labels[String(text[..<separator])] = String(text[text.index(after: separator)...])
     }
-    if let choice = arguments.value("client-address") { labels[ClientAddress.label] = choice }
+    return labels
   }
 }
 

@@ -28,13 +28,15 @@ struct MeshNow: Encodable {
   var nodes: Int
   /// Requests a second that come into the mesh.
   var rate: Double
+  /// The session may change nothing.
+  var isReadOnly: Bool
 }
 
 /// Shows the map of services and the traffic between them, all from one moment.
 struct MapPanel {
   let node: NodeServices
 
-  func now() async -> MeshNow {
+  func now(isReadOnly: Bool) async -> MeshNow {
     let overview = await node.state.overview.overview()
     let view = node.cluster.view
     return MeshNow(
@@ -45,7 +47,8 @@ struct MapPanel {
           level: problem.level.rawValue, since: problem.since, text: problem.text, link: problem.link, service: problem.service)
       },
       services: overview.graph.services.count { $0.party.kind == .service },
-      nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate))
+      nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate),
+      isReadOnly: isReadOnly)
   }
 
   /// `services`: namespace, name, `service`, `gateway` or `outside`, versions, and for the address of a node's host that node.

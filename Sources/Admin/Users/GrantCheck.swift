@@ -1,0 +1,112 @@
+import Capture
+import Glibc
+import Membership
+import MeshActors
+import Networking
+import Primitives
+import SnapshotModel
+
+/// Holds a registration to the grants of its user, and refuses the parts by which it could harm others.
+struct GrantCheck {
+  enum CaptureMode { case host, ownNetwork }
+
+  let peer: PeerCredentials
+  private let name: String
+  private let grants: [WorkloadGrant]
+  private let outboundPorts: Range<Int>
+  private let nodeAddresses: [String]
+  private let nodePorts: [UInt16]
+
+  init(of peer: PeerCredentials, named name: String, _ users: LocalUsers, nodeAddresses: [String], nodePorts: [UInt16]) {
+    (self.peer, self.name, self.nodeAddresses, self.nodePorts) = (peer, name, nodeAddresses, nodePorts)
+    grants = users.grants.filter { $0.isFor(peer.user, named: name) }
+    outboundPorts = users.outboundPorts
+  }
+
+  init(of peer: PeerCredentials, on node: NodeSettings) {
+    let ports = node.ports
+    self.init(
+      of: peer, named: AuditedClient.name(of: peer.user), node.users, nodeAddresses: node.hosts.all,
+      nodePorts: [ports.link, ports.mesh, ports.metrics, ports.health, HostRules.inboundPort])
+  }
+
+  func hasGrant(in namespace: String) -> Bool { grants.contains { $0.namespace == namespace } }
+
+  /// The node would open any port that a returning workload names.
+  func keeps(outboundPort port: UInt16) -> Bool { outboundPorts.contains(Int(port)) }
+
+  /// nil when the user may register the workload.
+  func denial(of workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> DeniedAct? {
+    let needed = grant(for: workload, capture, sockets)
+    let nearest = grants.filter { $0.namespace == needed.namespace }.map { $0.missing(of: needed) }.min { $0.count < $1.count }
+    let missing = nearest ?? ["the namespace \(needed.namespace)"]
+    guard missing.isEmpty else {
+      return denial(
+        "register \(workload.key)", needs: "a grant in workloadUsers for \(missing.joined(separator: " and "))",
+        "add it with: \(needed.command)")
+    }
+    return excess(of: workload, hasOwnNetwork: capture == .ownNetwork).map {
+      denial("register \(workload.key) with \($0.part)", needs: "the permission to administer", $0.remedy)
+    }
+  }
+
+  /// The least one that lets the user register the workload.
+  func grant(for workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> WorkloadGrant {
+    var needed = WorkloadGrant(for: workload, of: name, isCaptured: capture != nil)
+    // The node sends requests there, so it must not be made to call another user's program, or itself.
+    let own = workload.ports.map(\.port) + (workload.metrics.map { [$0.port] } ?? [])
+    var called = capture == .ownNetwork ? [] : own.map { (workload.address, $0) }
+    if case .envoySidecar(let port, _)? = workload.xdsRole { called.append((nodeAddresses[0], port)) }
+    var ports = Set(workload.forwards.map(\.port).filter(isReserved))
+    for (host, port) in called {
+      let owners = IPAddress(host).map { sockets.owners(at: $0, port: port) } ?? []
+      if isReserved(port) || !owners.isSubset(of: [peer.user]) { ports.insert(port) }
+    }
+    needed.ports = ports.sorted()
+    return needed
+  }
+
+  private func isReserved(_ port: UInt16) -> Bool {
+    port < GrantLimits.firstUnprivilegedPort || nodePorts.contains(port) || outboundPorts.contains(Int(port))
+  }
+
+  /// A part of the registration that no grant allows.
+  private func excess(of workload: WorkloadRegistration, hasOwnNetwork: Bool) -> (part: String, remedy: String)? {
+    let prefixes = [workload.service.string] + (workload.port == nil ? [WorkloadFacts.commandService] : [])
+    if !prefixes.contains(where: { "\(workload.name)-".hasPrefix("\($0)-") }) {
+      return ("a name that another service may need", "begin --name with \(workload.service)-")
+    }
+    if !hasOwnNetwork, !(nodeAddresses + ["127.0.0.1", "::1"]).contains(workload.address) {
+      return ("the address \(workload.address)", "use --address 127.0.0.1, or the node's address")
+    }
+    if case .command = workload.healthCheck.method {
+      return ("a command that the node runs", "ask by --health-path or --health-grpc")
+    }
+    if workload.healthCheck.period < GrantLimits.healthPeriodMin {
+      return ("so many health checks", "use a --health-period of \(Int(GrantLimits.healthPeriodMin.inMilliseconds))ms or more")
+    }
+    if workload.ports.count + workload.forwards.count > GrantLimits.portsMax {
+      return ("so many ports", "name at most \(GrantLimits.portsMax) by --port and --forward")
+    }
+    if workload.weight > GrantLimits.weightMax { return ("that weight", "use at most \(GrantLimits.weightMax)") }
+    return nil
+  }
+
+  private func denial(_ act: String, needs right: String, _ remedy: String) -> DeniedAct {
+    DeniedAct(.user(uid: peer.user), mayNot: act, needs: right, remedy: remedy, process: peer.process)
+  }
+}
+
+/// Bounds of the registrations of a user with a grant. `WorkloadLimits.workloadsPerGranteeMax` bounds their number.
+enum GrantLimits {
+  static let firstUnprivilegedPort: UInt16 = 1024
+  /// Health checks run on the thread that also gossips.
+  static let healthPeriodMin: Duration = .milliseconds(100)
+  /// Ports and forwards of one workload: each forward takes descriptors of the node, and each port bytes of its registry.
+  static let portsMax = 16
+  /// As `run --weight`.
+  static let weightMax: UInt32 = 10_000
+  /// Each registration is gossiped, and compiled on every node. All workloads of a user return at once after a reload.
+  static let registrationsAtOnce = 2 * WorkloadLimits.workloadsPerGranteeMax
+  static let registrationsPerSecond = 2
+}

@@ -1,0 +1,46 @@
+import Cluster
+import Glibc
+import MeshActors
+import Networking
+import Primitives
+
+/// The rights that the cluster file gives to users who may not use the admin socket.
+public struct LocalUsers: Sendable {
+  let grants: [WorkloadGrant]
+  let viewerGroup: gid_t?
+  let outboundPorts: Range<Int>
+
+  public init(grants: [WorkloadGrant], viewerGroup: gid_t?, firstOutboundPort: UInt16) {
+    (self.grants, self.viewerGroup) = (grants, viewerGroup)
+    outboundPorts = Int(firstOutboundPort)..<Int(firstOutboundPort) + WorkloadLimits.outboundPortSpan
+  }
+
+  /// Root and the node's own user can read the node's keys.
+  static func ownsNode(_ user: uid_t) -> Bool { user == 0 || user == geteuid() }
+
+  /// At the registration socket, where nobody administers. The grants decide about each registration.
+  ///
+  /// - Parameter groups: the supplementary ones.
+  public func permissions(of peer: PeerCredentials?, in groups: [gid_t]) -> Set<AdminPermission> {
+    guard let peer else { return [] }
+    let isViewer = viewerGroup.map { $0 == peer.group || groups.contains($0) } ?? false
+    return isViewer || Self.ownsNode(peer.user) ? [.register, .read] : [.register]
+  }
+}
+
+extension AdminPermission {
+  func denial(of act: String, to peer: PeerCredentials) -> DeniedAct {
+    let group = self == .administer ? "adminGroup" : "viewerGroup"
+    return DeniedAct(
+      .user(uid: peer.user), mayNot: act, needs: "the permission to \(rawValue)",
+      remedy: "use sudo, or join the \(group) of the cluster file", process: peer.process)
+  }
+}
+
+extension NodeServices {
+  /// Audits a refusal, and returns it as the client gets it.
+  func refuse(_ denial: DeniedAct) -> AdminFailure {
+    cluster.denied(denial)
+    return AdminFailure(code: .forbidden, message: "\(denial)")
+  }
+}

@@ -1,0 +1,110 @@
+import Cluster
+import Glibc
+import Membership
+import MeshActors
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+
+/// Tells `harden` and `check` which users of this host speak as a workload that is not theirs.
+///
+/// It looks at the processes and connections of this moment, so a cluster that is not hardened pays nothing for it.
+struct UserFindings {
+  let node: NodeServices
+
+  func all() async -> [HardeningFinding] {
+    let workloads = await node.workloads.registrations
+    let listeners = await node.snapshots.serving?.listeners ?? []
+    let ports = Dictionary(grouping: listeners.map(\.listener)) { $0.kind.lendingWorkload }
+    let sockets = ListeningSockets.ofThisHost
+    let clients = ListeningSockets.clients(of: Set(listeners.map(\.listener.address)))
+    let descendants = ProcessTree.users(below: Set(workloads.compactMap(\.process)))
+    var findings = [
+      HardeningFinding(
+        .closes, subject: "outbound ports", reason: "every user of a host can call as its workloads by their ports")
+    ]
+    for workload in workloads {
+      let own = ports["\(workload.key)@\(node.name)"] ?? []
+      var seen = Set(own.flatMap { clients[$0.address] ?? [] })
+      // Captured processes are the workload whatever their user. A service that drops its privileges shows in its children.
+      if workload.hostCapture == nil, workload.capture == nil {
+        seen.formUnion(workload.process.flatMap { descendants[$0] } ?? [])
+        // The application of a `run` without a command shows in its listening socket, where root may be systemd.
+        if let address = IPAddress(workload.address) {
+          seen.formUnion(workload.ports.flatMap { sockets.owners(at: address, port: $0.port) }.filter { $0 != 0 })
+        }
+      }
+      findings += Self.findings(of: workload, seenUsers: seen) + administration(by: workload, sockets)
+    }
+    guard !SocketOwners.areTold else { return findings }
+    return findings + [
+      HardeningFinding(
+        .stops, subject: "outbound ports", reason: "the kernel does not tell the user of a connection, so all are refused",
+        remedy: "sudo modprobe tcp_diag")
+    ]
+  }
+
+  private static func findings(of workload: WorkloadRegistration, seenUsers: Set<uid_t>) -> [HardeningFinding] {
+    let subject = "workload \(workload.key)"
+    guard let admitted = workload.access.ofPorts else {
+      let reason = "every user of its host can call as this workload"
+      return [HardeningFinding(.remains, subject: subject, reason: reason, remedy: "replace --any-user by --allow-user NAME")]
+    }
+    var findings: [HardeningFinding] = []
+    let others = seenUsers.subtracting(admitted).map(AuditedClient.name).sorted()
+    if !others.isEmpty {
+      findings.append(
+        HardeningFinding(
+          .stops, subject: subject,
+          reason: "\(others.joined(separator: " and ")) runs its processes or calls by its ports, and is not its user",
+          remedy: "restart it with: mesh-node run \(others.map { "--allow-user \($0)" }.joined(separator: " ")) …"))
+    }
+    if case .envoySidecar? = workload.xdsRole {
+      findings.append(
+        HardeningFinding(.remains, subject: subject, reason: "every user of its host can call through its Envoy sidecar"))
+    }
+    return findings
+  }
+
+  private func administration(by workload: WorkloadRegistration, _ sockets: ListeningSockets) -> [HardeningFinding] {
+    let user = workload.access.registrar
+    guard !workload.access.isGranted, !LocalUsers.ownsNode(user) else { return [] }
+    let check = GrantCheck(of: PeerCredentials(process: 0, user: user, group: 0), on: node.settings)
+    let grant = check.grant(
+      for: workload, workload.capture != nil ? .ownNetwork : workload.hostCapture.map { _ in .host }, sockets)
+    return [
+      HardeningFinding(
+        .remains, subject: "workload \(workload.key)",
+        reason: "its user \(grant.user) administers the cluster as a member of adminGroup",
+        remedy: "\(grant.command), and take \(grant.user) out of the group (SupplementaryGroups= of its unit)")
+    ]
+  }
+}
+
+/// The processes of this host, as /proc lists them.
+private enum ProcessTree {
+  /// The effective users of the descendants of each process.
+  static func users(below roots: Set<pid_t>) -> [pid_t: Set<uid_t>] {
+    let all = processes()
+    var users: [pid_t: Set<uid_t>] = [:]
+    for process in all.values {
+      let ancestors = sequence(first: process.parent) { all[$0]?.parent }.prefix(WorkloadLimits.lineageMax)
+      if let root = ancestors.first(where: roots.contains) { users[root, default: []].insert(process.user) }
+    }
+    return users
+  }
+
+  private static func processes() -> [pid_t: (parent: pid_t, user: uid_t)] {
+    guard let directory = opendir("/proc") else { return [:] }
+    defer { closedir(directory) }
+    var found: [pid_t: (parent: pid_t, user: uid_t)] = [:]
+    while let entry = readdir(directory) {
+      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+      guard let id = pid_t(name) else { continue }
+      let process = CallingProcess(id: id)
+      if let parent = CallingProcess.parent(of: id), let user = process.user { found[id] = (parent, user) }
+    }
+    return found
+  }
+}

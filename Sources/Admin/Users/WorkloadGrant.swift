@@ -1,0 +1,70 @@
+import Glibc
+import Membership
+import MeshActors
+import Primitives
+import SnapshotModel
+
+/// The workloads that a user of the host may register: an entry of `workloadUsers` in the cluster file.
+public struct WorkloadGrant: Sendable, Hashable {
+  /// Stands for every account, service or value of a label.
+  public static let wildcard = "*"
+
+  /// A name or a number.
+  public var user: String
+  public var namespace: String
+  public var accounts: [String]
+  public var services: [String]
+  /// Beyond `app`, which is the service. `version` is free unless it is named here.
+  public var labels: [String: String] = [:]
+  /// Ports that are privileged, or at which another user listens.
+  public var ports: [UInt16] = []
+  public var capture = false
+  public var gateway = false
+
+  public init(user: String, namespace: String, accounts: [String], services: [String]) {
+    (self.user, self.namespace, self.accounts, self.services) = (user, namespace, accounts, services)
+  }
+
+  /// The least grant for a workload, but for its ports.
+  init(for workload: WorkloadRegistration, of user: String, isCaptured: Bool) {
+    let service = workload.service.string
+    let isCommand = workload.port == nil && service == WorkloadFacts.commandService
+    self.init(
+      user: user, namespace: workload.namespace.string, accounts: [workload.serviceAccount.string],
+      services: isCommand ? [] : [service])
+    labels = Dictionary(workload.labels.map { ($0.key, $0.value) }) { $1 }
+    // These choose how the workload itself is called.
+    for key in Array((XDSRole(labels: labels)?.labels ?? [:]).keys) + [ClientAddress.label, LegacyHTTP.label] {
+      labels[key] = nil
+    }
+    if labels["app"] == service { labels["app"] = nil }
+    (capture, gateway) = (isCaptured, workload.isGateway)
+  }
+
+  public func isFor(_ id: uid_t, named name: String) -> Bool { user == name || user == "\(id)" }
+
+  /// The parts of a needed grant that this one lacks.
+  func missing(of needed: WorkloadGrant) -> [String] {
+    guard namespace == needed.namespace else { return ["the namespace \(needed.namespace)"] }
+    func lacks(_ name: String, in names: [String]) -> Bool { !names.contains(name) && !names.contains(Self.wildcard) }
+    var parts = needed.accounts.filter { lacks($0, in: accounts) }.map { "the account \($0)" }
+    parts += needed.services.filter { lacks($0, in: services) }.map { "the service \($0)" }
+    for (key, value) in needed.labels.sorted(by: { $0.key < $1.key })
+    where labels[key].map({ lacks(value, in: [$0]) }) ?? (key != "version") {
+      parts.append("the label \(key)=\(value)")
+    }
+    parts += needed.ports.filter { !ports.contains($0) }.map { "port \($0), which is privileged or not this user's" }
+    if needed.capture, !capture { parts.append("capture") }
+    if needed.gateway, !gateway { parts.append("a gateway") }
+    return parts
+  }
+
+  /// Adds this grant, for any version.
+  var command: String {
+    var words = ["sudo mesh-node grant-user", user, "--namespace", namespace]
+    words += accounts.map { "--service-account \($0)" } + services.map { "--service \($0)" }
+    words += labels.filter { $0.key != "version" }.map { "--label \($0.key)=\($0.value)" }.sorted()
+    words += ports.map { "--port \($0)" } + (capture ? ["--capture"] : []) + (gateway ? ["--gateway"] : [])
+    return words.joined(separator: " ")
+  }
+}

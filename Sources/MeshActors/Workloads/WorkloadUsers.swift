@@ -1,0 +1,23 @@
+import Glibc
+
+/// The users of the host that belong to a workload.
+public struct WorkloadUsers: Sendable, Hashable {
+  /// Of the process that has registered it.
+  public var registrar = geteuid()
+  /// The registrar has only a grant, and does not administer the node.
+  public var isGranted = false
+  /// The application's, and those of `--allow-user`.
+  public var own: Set<uid_t> = [geteuid()]
+  /// `--any-user`
+  public var admitsAll = false
+
+  public init() {}
+
+  /// The users that may call through its ports in a hardened cluster; nil for all.
+  ///
+  /// Root is one of them, unless the node runs as root: the node connects to the ports that others register.
+  public var ofPorts: Set<uid_t>? { admitsAll ? nil : geteuid() == 0 ? own : own.union([0]) }
+
+  /// Whether a process of the workload may have its keys and configuration in a hardened cluster.
+  public func admits(_ user: uid_t) -> Bool { admitsAll || user == 0 || user == registrar || own.contains(user) }
+}

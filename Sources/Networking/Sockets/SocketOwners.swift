@@ -1,0 +1,105 @@
+import CLinux
+import Glibc
+
+/// Asks the kernel which user has made a TCP connection from this host (sock_diag(7)). A lookup is two system calls and allocates
+/// nothing. For one thread.
+public final class SocketOwners {
+  private var descriptor: Int32 = -1
+  private var sequence: UInt32 = 0
+  private let message = UnsafeMutableRawBufferPointer.allocate(byteCount: Response.bytes, alignment: 8)
+
+  // From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
+  private static let sockDiag: Int32 = 4
+  private static let byFamily: UInt16 = 20
+  private static let isRequest: UInt16 = 1
+  private static let loopbackInterface: UInt32 = 1
+
+  /// Offsets in `nlmsghdr`.
+  private enum Header {
+    static let (length, type, flags, sequence) = (0, 4, 6, 8)
+  }
+
+  /// Offsets of `inet_diag_req_v2` behind the header.
+  private enum Request {
+    static let (family, transport, ports, source, destination, interface, cookie, bytes) = (16, 17, 24, 28, 44, 60, 64, 72)
+  }
+
+  /// Offsets of `inet_diag_msg` behind the header. The attributes that follow it are not read.
+  private enum Response {
+    static let (state, user, inode, bytes) = (17, 80, 84, 88)
+  }
+
+  public init() {}
+
+  deinit {
+    if descriptor >= 0 { close(descriptor) }
+    message.deallocate()
+  }
+
+  /// nil when the kernel does not tell: the client is on another host or has closed its socket, or the module `tcp_diag` is missing.
+  public func owner(ofClient peer: SocketAddress, connectedTo local: SocketAddress) -> uid_t? {
+    guard case .ip(let source, let sourcePort) = peer, case .ip(let destination, let destinationPort) = local else {
+      return nil
+    }
+    if descriptor < 0 {
+      let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+      descriptor = socket(AF_NETLINK, type, Self.sockDiag)
+    }
+    sequence &+= 1
+    message.initializeMemory(as: UInt8.self, repeating: 0)
+    put(UInt32(Request.bytes), at: Header.length)
+    put(Self.byFamily, at: Header.type)
+    put(Self.isRequest, at: Header.flags)
+    put(sequence, at: Header.sequence)
+    put(UInt8(peer.family), at: Request.family)
+    put(UInt8(IPPROTO_TCP), at: Request.transport)
+    put(sourcePort.bigEndian, at: Request.ports)
+    put(destinationPort.bigEndian, at: Request.ports + 2)
+    put(address: source, at: Request.source)
+    put(address: destination, at: Request.destination)
+    put(Self.loopbackInterface, at: Request.interface)
+    put(UInt64.max, at: Request.cookie)
+    guard cl_send(descriptor, message.baseAddress, Request.bytes) == Request.bytes else { return nil }
+    // The kernel has responded when `send` returns.
+    while case .bytes(let count) = Socket.read(descriptor, into: message) {
+      if word(at: Header.sequence) == sequence { return count == Response.bytes ? owner : nil }
+    }
+    return nil
+  }
+
+  private var owner: uid_t? {
+    // Without the connection, the kernel finds a listener at the client's port.
+    guard message.load(fromByteOffset: Header.type, as: UInt16.self) == Self.byFamily,
+      message[Response.state] != KernelSocket.State.listening.rawValue
+    else { return nil }
+    // A socket that its process has closed has no inode, and may be shown as root's.
+    let user = word(at: Response.user)
+    return user != 0 || word(at: Response.inode) != 0 ? user : nil
+  }
+
+  private func word(at offset: Int) -> UInt32 { message.load(fromByteOffset: offset, as: UInt32.self) }
+
+  private func put<Value: BitwiseCopyable>(_ value: Value, at offset: Int) {
+    message.storeBytes(of: value, toByteOffset: offset, as: Value.self)
+  }
+
+  private func put(address: IPAddress, at offset: Int) {
+    switch address {
+    case .v4(let bits): put(bits.bigEndian, at: offset)
+    case .v6(let high, let low):
+      put(high.bigEndian, at: offset)
+      put(low.bigEndian, at: offset + 8)
+    }
+  }
+
+  /// Tries a lookup on a connection of its own.
+  public static var areTold: Bool {
+    guard let listener = try? Listener(on: .ip(.loopback, port: 0)), let client = try? Socket.connect(to: listener.address),
+      let peer = client.localAddress
+    else { return false }
+    let owner = SocketOwners().owner(ofClient: peer, connectedTo: listener.address)
+    _ = consume client
+    _ = consume listener
+    return owner != nil
+  }
+}
