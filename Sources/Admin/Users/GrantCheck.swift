@@ -42,7 +42,8 @@ struct GrantCheck {
     let missing = nearest ?? ["the namespace \(needed.namespace)"]
     guard missing.isEmpty else {
       return denial(
-        "register \(workload.key)", needs: "a grant in workloadUsers for \(missing.joined(separator: " and "))",
+        "register \(workload.key)",
+        needs: "a grant in workloadUsers for \(missing.prefix(GrantLimits.partsNamedMax).joined(separator: " and "))",
         "add it with: \(needed.command)")
     }
     return excess(of: workload, hasOwnNetwork: capture == .ownNetwork).map {
@@ -104,6 +105,8 @@ enum GrantLimits {
   static let healthPeriodMin: Duration = .milliseconds(100)
   /// Ports and forwards of one workload: each forward takes descriptors of the node, and each port bytes of its registry.
   static let portsMax = 16
+  /// Missing parts of a grant that a refusal names: it is a line of the audit log, too.
+  static let partsNamedMax = 4
   /// As `run --weight`.
   static let weightMax: UInt32 = 10_000
   /// Each registration is gossiped, and compiled on every node. All workloads of a user return at once after a reload.

@@ -38,6 +38,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case xdsRequests = "xds-requests"
   case xdsAccessLogs = "xds-access-logs"
   case workloadAPI = "workload-api"
+  case registration
   case processorResponse = "processor-response"
   case pluginArguments = "plugin-arguments"
   case luaScript = "lua-script"
@@ -97,6 +98,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .xdsRequests: fuzzXDSRequests(bytes)
     case .xdsAccessLogs: fuzzXDSAccessLogs(bytes)
     case .workloadAPI: fuzzWorkloadAPI(bytes)
+    case .registration: fuzzRegistration(bytes)
     case .processorResponse: fuzzProcessorResponse(bytes)
     case .pluginArguments: fuzzPluginArguments(bytes)
     case .luaScript: fuzzLuaScript(bytes)

@@ -1,10 +1,13 @@
 import Cluster
+import FoundationEssentials
 import Glibc
 import Inspection
+import Membership
 import Networking
 import Primitives
 import SnapshotModel
 
+@testable import Admin
 @testable import EnvoyAPI
 @testable import MeshActors
 
@@ -70,4 +73,20 @@ func fuzzWorkloadAPI(_ bytes: [UInt8]) {
   if let claims = try? JSONValue(parsing: bytes, limits: JSONValue.Limits(bytes: 1 << 16, depth: 16, values: 4_096)) {
     _ = ClaimsMessage.fields(of: claims)
   }
+}
+
+/// Every user of the host can send a registration.
+func fuzzRegistration(_ bytes: [UInt8]) {
+  guard let request = try? JSONDecoder().decode(WorkloadRequest.self, from: Data(bytes)),
+    let workload = try? WorkloadRegistration(request, nodeAddress: "192.0.2.1", from: nil)
+  else { return }
+  let grant = WorkloadGrant(user: "web", namespace: "shop", accounts: ["web"], services: ["web"])
+  let check = GrantCheck(
+    of: PeerCredentials(process: 2, user: 61_000, group: 61_000), named: "web",
+    LocalUsers(grants: [grant], viewerGroup: nil, firstOutboundPort: 15_100), nodeAddresses: ["192.0.2.1"], nodePorts: [])
+  guard check.denial(of: workload, nil, ListeningSockets()) == nil else { return }
+  promise(
+    workload.namespace.string == "shop" && workload.serviceAccount.string == "web" && !workload.isGateway,
+    "a granted workload has the granted identity")
+  promise(workload.ports.allSatisfy { $0.port >= 1024 }, "a granted workload has no privileged port")
 }
