@@ -11,6 +11,7 @@ struct NodeFindings {
     var findings: [HardeningFinding] = []
     findings += JoinFindings(node: node).all
     findings += await Kubeconfigs(node: node).findings()
+    findings += ReadableKeyFindings.all(in: node.cluster.view.control)
     findings += await UserFindings(node: node).all()
     findings += await ObjectFindings(node: node).all()
     let isHardened = node.cluster.view.control.rights.isHardened

@@ -1,6 +1,6 @@
 enum CredentialLimits {
-  /// Secrets in one request. A worker node with more asks again.
-  static let secretsMax = 256
+  /// Secrets in one request, which stays below the size of a worker node's calls. A node with more asks again.
+  static let secretsMax = 64
   /// A reply ends with the Secret that passes this, and so stays below the limit of a remote call.
   static let replyBytes = 1 << 20
   /// All audiences of a token together. A token travels in a header.
