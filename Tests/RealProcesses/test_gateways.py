@@ -233,12 +233,26 @@ spec:
 def issue(site, name, identity=None, authority=None):
     """Makes NAME.crt and NAME.key: a CA, or a workload's certificate from one."""
     leaf = ["-CA", f"{authority}.crt", "-CAkey", f"{authority}.key", "-addext", "basicConstraints=critical,CA:FALSE",
+            "-addext", "keyUsage=critical,digitalSignature", "-addext", "extendedKeyUsage=serverAuth,clientAuth",
             "-addext", f"subjectAltName=URI:spiffe://cluster.local/ns/{identity}"]
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", f"/O={name}",
          "-keyout", f"{name}.key", "-out", f"{name}.crt", *(leaf if authority else ["-addext", "keyUsage=critical,keyCertSign"])],
         cwd=site.directory, check=True, capture_output=True,
     )
+
+
+def body_by_http2(tls):
+    """The first DATA frame of the response to GET /head."""
+    fields = b"\x82\x86\x04\x05/head\x01\x05stock"
+    settings, headers = bytes([0, 0, 0, 4, 0, 0, 0, 0, 0]), bytes([0, 0, len(fields), 1, 5, 0, 0, 0, 1]) + fields
+    tls.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + settings + headers)
+    with tls.makefile("rb") as frames:
+        while head := frames.read(9):
+            payload = frames.read(int.from_bytes(head[:3], "big"))
+            if head[3] == 0:
+                return payload.decode()
+    return ""
 
 
 def as_sidecar(site, name, certificate, protocols=("istio-http/1.1", "istio", "http/1.1")):
@@ -250,6 +264,8 @@ def as_sidecar(site, name, certificate, protocols=("istio-http/1.1", "istio", "h
         context.load_cert_chain(f"{site.directory}/{certificate}.crt", f"{site.directory}/{certificate}.key")
     try:
         with socket.create_connection((site.addresses["n1"], 15443), 10) as plain, context.wrap_socket(plain, server_hostname=name) as tls:
+            if "h2" in protocols:
+                return body_by_http2(tls)
             tls.sendall(b"GET /head HTTP/1.1\r\nHost: stock\r\n\r\n")
             response = http.client.HTTPResponse(tls)
             response.begin()
@@ -274,6 +290,11 @@ kind: ConfigMap
 metadata: {{name: istio, namespace: istio-system}}
 data: {json.dumps({"mesh": settings})}
 ---
+apiVersion: v1
+kind: Service
+metadata: {{name: stock}}
+spec: {{selector: {{app: stock}}, ports: [{{name: http, port: 9010}}]}}
+---
 {ISTIO}
 kind: Gateway
 metadata: {{name: cross-network}}
@@ -297,6 +318,7 @@ spec:
         name = f"outbound_.9010_.{node}_.stock.default.svc.cluster.local"
         head = eventually(lambda name=name: (text := as_sidecar(site, name, "buyer")).startswith("200") and text, f"{name} answers")
         assert f"By=spiffe://cluster.local/ns/default/sa/stock-{node}" in head and "URI=spiffe://cluster.local/ns/far/sa/buyer" in head
+        assert "URI=spiffe://cluster.local/ns/far/sa/buyer" in as_sidecar(site, name, "buyer", ["istio-h2", "istio", "h2"])
         # The policy admits the gateway's own identity, which no client may get.
         assert as_sidecar(site, name, "other").startswith("403")
         assert as_sidecar(site, name, "untrusted") == as_sidecar(site, name, None) == ""

@@ -264,7 +264,8 @@ final class Worker: TurnHandler {
     if state.filters != nil, !isFiltered, let filters = SelectedFilters(forHTTPOf: caller, in: state) {
       return FilteredHTTPConnection(stream, from: caller, received: received, filters, self).open()
     }
-    if stream.applicationProtocol == "h2" {
+    // Bytes that were read already show their protocol themselves.
+    if received.isEmpty, stream.applicationProtocol == "h2" {
       let connection = HTTP2DownstreamConnection(from: caller, worker: self)
       add(connection)
       return connection.open(stream, received: UnsafeBufferPointer(start: nil, count: 0))
