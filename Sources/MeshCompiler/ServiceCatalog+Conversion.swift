@@ -20,7 +20,7 @@ extension ServiceCatalog {
       compiled.isHeadless = service.isHeadless
       compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil
-      let isPrivate = service.externalName.flatMap { reach?.ownsAlias($0) } == false
+      let isPrivate = reach?.keepsPrivate(service) == true
       return [
         Entry(
           service: compiled, targets: ports.map(\.targetPort),

@@ -100,6 +100,7 @@ import Testing
     rules("pay.test"), route("group: '', kind: Service, name: api", backend: "name: ledger, namespace: bank"),
     object(.serviceEntry, "hosts: [pay.test], addresses: [198.51.100.0/24], \(entryPorts), resolution: NONE"),
     object(.service, "type: ExternalName, externalName: \(ledger), \(ports)"),
+    object(.service, "clusterIP: None, selector: {app: api}, \(ports)"),
   ]
 
   @Test(arguments: refused + narrowed)

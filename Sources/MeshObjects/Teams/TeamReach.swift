@@ -44,8 +44,10 @@ package struct TeamReach {
     destinations.first { !owns($0.host) }.map { resolved($0.host) }
   }
 
-  /// Whether the name that an ExternalName Service stands for is one of the namespace's.
-  package func ownsAlias(_ name: String) -> Bool { name.utf8.contains(0x2E) && owns(name) }
+  /// Whether only the team may see a Service. An alias would lead others elsewhere; a headless one takes calls to its hosts' addresses.
+  package func keepsPrivate(_ service: KubernetesService) -> Bool {
+    service.isHeadless || service.externalName.map { !$0.utf8.contains(0x2E) || !owns($0) } ?? false
+  }
 }
 
 extension DestinationRule {

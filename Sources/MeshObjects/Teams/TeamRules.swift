@@ -115,7 +115,8 @@ public struct TeamRules {
     if !service.clusterIPs.isEmpty {
       found.append(refusal(.spec / "clusterIP", "choose addresses", hint: "leave it out, and the mesh allocates one"))
     }
-    guard isExported(object) else { return found }
+    guard asksForExport(object) else { return found }
+    if reach.keepsPrivate(service) { return found + [narrowed(.spec, "headless Services and aliases", hint: Self.annotate)] }
     let hasWrittenEndpoints = index.all(in: namespace).contains { stored in
       switch stored.object.spec {
       case .workloadEntry(let entry): service.selects(entry)
@@ -124,9 +125,6 @@ public struct TeamRules {
       }
     }
     if hasWrittenEndpoints { found.append(writtenEndpoints(behind: object.key.name)) }
-    if service.externalName.map(reach.ownsAlias) == false {
-      found.append(narrowed(.spec / "externalName", "names for other hosts", hint: Self.annotate))
-    }
     return found
   }
 
@@ -153,7 +151,12 @@ public struct TeamRules {
     !Visibility.resolve(exportTo, own: namespace, byDefault: byDefault ?? []).isSubset(of: [namespace])
   }
 
-  private func isExported(_ service: MeshObject) -> Bool {
+  private func isExported(_ object: MeshObject) -> Bool {
+    guard case .service(let service) = object.spec else { return false }
+    return asksForExport(object) && !reach.keepsPrivate(service)
+  }
+
+  private func asksForExport(_ service: MeshObject) -> Bool {
     let names = (service.meta.annotations[Self.exportAnnotation] ?? "").split(separator: ",")
     return isExported(names.map { String($0.filter { $0 != " " }) }, mesh?.serviceExportTo)
   }

@@ -1,0 +1,167 @@
+"""Teams with kubectl and Helm against three nodes. The tests use namespaces of their own."""
+
+import json
+import os
+import re
+import signal
+from pathlib import Path
+
+import needs
+import pytest
+from kubernetes_cluster import Cluster
+from kubernetes_tools import API, Program, fetch, manifest, route, routes, service
+from mesh import eventually
+
+ISTIO = "networking.istio.io/v1"
+
+
+@pytest.fixture(scope="module")
+def cluster(mesh_node):
+    needs.kubernetes_clients()
+    with Cluster(mesh_node) as cluster:
+        cluster.start()
+        for node in cluster.addresses:
+            cluster.kubeconfig(node=node)
+        yield cluster
+
+
+def team(cluster, namespace, *options):
+    return cluster.kubeconfig("--namespace", namespace, "--user", namespace, *options)
+
+
+def at(cluster, node, kubeconfig):
+    api = API(kubeconfig)
+    api.server = f"{cluster.addresses[node]}:15023"
+    return api
+
+
+def record(cluster, user):
+    return next(item for item in json.loads(cluster.command("kubeconfig", "list", "-o", "json"))["kubeconfigs"] if item["user"] == user)
+
+
+def secret(name, **metadata):
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, **metadata}, "stringData": {"a": "b"}}
+
+
+def gateway(namespace, *hosts):
+    server = {"port": {"number": 8080, "name": "http", "protocol": "HTTP"}, "hosts": list(hosts)}
+    return manifest(ISTIO, "Gateway", "public", {"selector": {"istio": "ingressgateway"}, "servers": [server]}, namespace=namespace)
+
+
+@pytest.mark.parametrize("name", ["kubectl-1.20", "kubectl-1.37"])
+def test_kubectl_keeps_to_the_namespace(cluster, name):
+    namespace = name.replace(".", "-")
+    kubectl = Program(name, team(cluster, namespace))
+    kubectl("apply -f -", stdin=route("r"))
+    kubectl("apply --server-side -f -", stdin=secret("s"))
+    kubectl("get secret s -o yaml", says="a: Yg==")
+    kubectl("describe virtualservice r", says=f"Namespace: +{namespace}")
+    kubectl("get all")
+    for line in ("get secrets -n default", "get virtualservices -A", "get nodes", "get configmaps -n istio-system -w", "create namespace x",
+                 f"label namespace {namespace} a=b", "delete services --all -n default"):
+        kubectl(line, status=1, says="needs a kubeconfig for")
+    kubectl("apply --server-side -n default -f -", stdin=route("r"), status=1, says="for the namespace default")
+    kubectl("auth can-i create secrets", says="yes")
+    kubectl("auth can-i get secrets -n default", status=1, says="no")
+    kubectl("delete virtualservices --all", says="deleted")
+    audit = Path(cluster.directory, ".mesh/n1/mesh-audit.log")
+    eventually(lambda: re.search(rf'"denied".*list secrets in default.*"{namespace}"', audit.read_text()), "the refusal is audited")
+
+
+@pytest.mark.parametrize("name", ["helm-3", "helm-4"])
+def test_helm_works_with_its_defaults(cluster, name):
+    for index, item in enumerate([route("r", "{{ .Values.seconds }}"), service("s", {"app": "s"}), secret("s")]):
+        cluster.write(f"{name}/templates/{index}.yaml", item)
+    chart = os.path.dirname(cluster.write(f"{name}/Chart.yaml", "{apiVersion: v2, name: chart, version: 1.0.0}"))
+    helm = Program(name, team(cluster, name))
+    for line in (f"install a {chart} --set seconds=1", f"upgrade a {chart} --set seconds=2", "rollback a 1", "uninstall a"):
+        helm(f"{line} --wait")
+
+
+def test_a_deletion_takes_no_dependents_of_other_namespaces(cluster):
+    api, admin = API(team(cluster, "owners")), cluster.api()
+    owner = api("POST", routes("owners"), route("owner"))["metadata"]
+    for namespace in ("owners", "others"):
+        admin("POST", routes(namespace), route("owner2"))
+        reference = {"apiVersion": ISTIO, "kind": "VirtualService", "name": "owner", "uid": owner["uid"]}
+        admin("PATCH", f"{routes(namespace)}/owner2", {"metadata": {"ownerReferences": [reference]}})
+    api("DELETE", f"{routes('owners')}/owner")
+    admin("GET", f"{routes('owners')}/owner2", status=404)
+    admin("GET", f"{routes('others')}/owner2")
+
+
+def test_a_team_has_its_own_host_of_the_shared_gateway_while_the_gateway_says_so(cluster):
+    kubectl, admin = Program("kubectl-1.37", team(cluster, "shop")), cluster.kubectl()
+
+    def answering(host):
+        spec = {"hosts": [host], "gateways": ["istio-system/public"], "http": [{"directResponse": {"status": 200, "body": {"string": "shop"}}}]}
+        return manifest(ISTIO, "VirtualService", "front", spec)
+
+    admin("apply -f -", stdin=gateway("istio-system", "*", "shop/shop.test"))
+    kubectl("apply -f -", stdin=gateway("shop", "*"), status=1, says="gateway add.*MESH0050")
+    kubectl("apply -f -", stdin=answering("bank.test"), status=1, says="'shop/bank.test'")
+    kubectl("apply -f -", stdin=answering("shop.test"))
+    eventually(lambda: fetch(cluster.gateway, "/", {"Host": "shop.test"}) == (200, "shop"), "the team's host is served")
+    admin("apply -f -", stdin=gateway("istio-system", "*"))
+    eventually(lambda: fetch(cluster.gateway, "/", {"Host": "shop.test"})[0] == 404, "the host is taken back")
+    assert "MESH0050" in cluster.command("analyze", "-n", "shop", check=False)
+
+
+def test_a_namespace_is_not_confined_unnoticed(cluster):
+    entry = manifest(ISTIO, "ServiceEntry", "pay", {"hosts": ["pay.test"], "ports": [{"number": 443, "name": "tls", "protocol": "TLS"}]})
+    cluster.kubectl()("apply -n old -f -", stdin=entry)
+    with pytest.raises(RuntimeError, match="ServiceEntry old/pay"):
+        team(cluster, "old")
+    with pytest.raises(RuntimeError, match="no team can have it"):
+        team(cluster, "istio-system")
+    api = API(team(cluster, "old", "--force"))
+    cluster.command("kubeconfig", "release", "old")
+    api("GET", routes("old"), status=401)
+    assert "old" not in json.loads(cluster.command("kubeconfig", "list", "-o", "json"))["teamNamespaces"]
+
+
+def test_the_quota_refuses_growth_until_it_is_raised(cluster):
+    api = API(team(cluster, "large"))
+
+    def write(name, status):
+        record = manifest("batch/v1", "Job", name, {"template": {"spec": {"containers": [{"name": "a", "image": "x" * 900_000}], "restartPolicy": "Never"}}})
+        return api("POST", "/apis/batch/v1/namespaces/large/jobs", record, status=status)
+
+    for name in "abcd":
+        write(name, 201)
+    assert "4 MiB" in write("e", 422)["message"]
+    cluster.kubectl()("apply -f -", stdin={"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "large", "annotations": {"mesh-node.io/quota-factor": "2"}}})
+    write("e", 201)
+
+
+def test_revocation_ends_requests_and_watches_on_all_nodes(cluster):
+    kubeconfig = team(cluster, "leaving")
+    clients = [at(cluster, node, kubeconfig) for node in cluster.addresses]
+    watches = [api.watch(routes("leaving"), "") for api in clients]
+    cluster.command("kubeconfig", "revoke", record(cluster, "leaving")["id"], node="n2")
+    for api, watch in zip(clients, watches):
+        assert "revoked" in api("GET", routes("leaving"), status=401)["message"]
+        assert [event["type"] for event in watch] == ["ERROR"]
+    assert record(cluster, "leaving")["state"] == "revoked"
+
+
+def test_a_file_without_a_key_is_revoked_too(cluster):
+    kubectl = Program("kubectl-1.37", cluster.kubeconfig("--user", "vera"))
+    kubectl("get nodes")
+    cluster.command("kubeconfig", "revoke", record(cluster, "vera")["id"])
+    kubectl("get nodes", status=1, says="revoked")
+
+
+def test_a_node_that_is_cut_off_serves_no_team(cluster):
+    api = API(team(cluster, "cut"))
+    watch = api.watch(routes("cut"), "")
+    others = [cluster.processes[node] for node in ("n2", "n3")]
+    try:
+        for process in others:
+            process.send_signal(signal.SIGSTOP)
+        assert [event["object"]["code"] for event in watch] == [503]
+        api("GET", f"{routes('cut')}?resourceVersion=0", status=503)
+    finally:
+        for process in others:
+            process.send_signal(signal.SIGCONT)
+    eventually(lambda: api.open("GET", routes("cut")).status == 200, "the team is served again")
