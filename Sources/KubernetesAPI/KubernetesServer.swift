@@ -101,7 +101,7 @@ public struct KubernetesServer: Sendable {
     }
     do {
       let user = try credential.user(in: rights)
-      if case .unrecorded = credential { unrecordedUsers.note(user.name) }
+      unrecordedUsers.note(user, with: credential)
       return user
     } catch {
       node.cluster.denied(error)

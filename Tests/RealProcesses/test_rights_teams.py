@@ -13,6 +13,7 @@ from kubernetes_tools import API, Program, fetch, manifest, route, routes, servi
 from mesh import eventually
 
 ISTIO = "networking.istio.io/v1"
+LOCAL = manifest(ISTIO, "WorkloadEntry", "local", {"address": "127.0.0.1"})
 
 
 @pytest.fixture(scope="module")
@@ -61,6 +62,7 @@ def test_kubectl_keeps_to_the_namespace(cluster, name):
                  f"label namespace {namespace} a=b", "delete services --all -n default"):
         kubectl(line, status=1, says="needs a kubeconfig for")
     kubectl("apply --server-side -n default -f -", stdin=route("r"), status=1, says="for the namespace default")
+    kubectl("apply -f -", stdin=LOCAL, status=1, says="localEndpointNamespaces")
     kubectl("auth can-i create secrets", says="yes")
     kubectl("auth can-i get secrets -n default", status=1, says="no")
     kubectl("delete virtualservices --all", says="deleted")
@@ -110,7 +112,9 @@ def test_a_team_has_its_own_host_of_the_shared_gateway_while_the_gateway_says_so
 def test_a_namespace_is_not_confined_unnoticed(cluster):
     entry = manifest(ISTIO, "ServiceEntry", "pay", {"hosts": ["pay.test"], "ports": [{"number": 443, "name": "tls", "protocol": "TLS"}]})
     cluster.kubectl()("apply -n old -f -", stdin=entry)
-    with pytest.raises(RuntimeError, match="ServiceEntry old/pay"):
+    cluster.kubectl()("apply -n old -f -", stdin=LOCAL)
+    cluster.command("apply", "--wait", "-f", cluster.write("old.json", service("s", {"app": "s"}, namespace="old")))
+    with pytest.raises(RuntimeError, match="ServiceEntry old/pay(.|\n)*localEndpointNamespaces"):
         team(cluster, "old")
     with pytest.raises(RuntimeError, match="no team can have it"):
         team(cluster, "istio-system")
@@ -165,3 +169,23 @@ def test_a_node_that_is_cut_off_serves_no_team(cluster):
         for process in others:
             process.send_signal(signal.SIGCONT)
     eventually(lambda: api.open("GET", routes("cut")).status == 200, "the team is served again")
+
+
+def test_a_hardened_cluster_takes_only_recorded_kubeconfigs(cluster):
+    kubeconfig = cluster.kubeconfig("--embed")
+    # As the files of earlier releases ask for it.
+    issued = json.loads(cluster.command("kubeconfig", "--credential", "--user", "earlier"))["status"]
+    earlier, canary = API(kubeconfig, anonymous=True), cluster.api("--role", "canary")
+    earlier.context.load_cert_chain(cluster.write("earlier.pem", issued["clientCertificateData"] + issued["clientKeyData"]))
+    watch = earlier.watch(routes("idle"), "")
+    canary("POST", f"{routes('istio-system')}?dryRun=All", route("r"))
+    assert "kubeconfig of earlier" in cluster.command("harden", check=False)
+    cluster.command("harden", "--yes")
+    try:
+        assert [event["object"]["code"] for event in watch] == [401]
+        earlier("GET", routes("idle"), status=401)
+        API(kubeconfig)("GET", routes("idle"))
+        canary("POST", routes("istio-system"), route("r"), status=403)
+        canary("POST", routes("default"), route("r"))
+    finally:
+        cluster.command("harden", "--undo")

@@ -30,7 +30,7 @@ struct KubernetesCredentials {
     guard let key = Base64.decode(request.publicKey).flatMap({ try? PublicKey(der: $0) }) else {
       throw AdminFailure(code: .invalid, message: "publicKey is no public key in DER and base64")
     }
-    let namespaces = try TeamNamespaces(node: node).admit(request, asWriter: user.role != .viewer)
+    let namespaces = try await TeamNamespaces(node: node).admit(request, asWriter: user.role != .viewer)
     guard let address = try await node.control.kubernetesAddress(opening: request.opensPort) else {
       throw AdminFailure(
         code: .unavailable, message: "the Kubernetes API of \(node.name) is off; run: mesh-node kubeconfig")

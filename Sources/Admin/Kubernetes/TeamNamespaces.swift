@@ -14,7 +14,7 @@ struct TeamNamespaces {
   private static let shownMax = 10
 
   /// - Parameter asWriter: the namespaces will be confined, which must not change running traffic unnoticed.
-  func admit(_ request: KubernetesAccessRequest, asWriter: Bool) throws -> [DNSLabel] {
+  func admit(_ request: KubernetesAccessRequest, asWriter: Bool) async throws -> [DNSLabel] {
     guard let names = request.namespaces, !names.isEmpty else { return [] }
     guard names.count <= KubeconfigRecord.namespacesMax else {
       throw AdminFailure(code: .tooLarge, message: "a kubeconfig has at most \(KubeconfigRecord.namespacesMax) namespaces")
@@ -33,13 +33,28 @@ struct TeamNamespaces {
       if !labels.contains(label) { labels.append(label) }
     }
     guard asWriter, request.force != true else { return labels }
-    let found = findings(in: Set(labels.map(\.string)).subtracting(control.rights.teamNames))
+    let new = Set(labels.map(\.string)).subtracting(control.rights.teamNames)
+    let found = await findings(in: new) + hostUses(in: new)
     guard !found.isEmpty else { return labels }
     let lines = found.prefix(Self.shownMax).map { "\n  \($0.object): \($0.reason)" + ($0.hint.map { "; \($0)" } ?? "") }
     let more = found.count > Self.shownMax ? "\n  and \(found.count - Self.shownMax) more" : ""
     throw AdminFailure(
       code: .conflict,
       message: "these objects would do less than now; change or move them first, or add --force:" + lines.joined() + more)
+  }
+
+  /// The uses of the hosts that are allowed now, and would not be to a team.
+  private func hostUses(in teams: Set<String>) async -> [Finding] {
+    let feed = await node.snapshots.confinedFeed
+    var confining = feed.rules
+    confining.teams.formUnion(teams)
+    return feed.objects.sorted { $0.key < $1.key }.compactMap { key, stored in
+      stored.object.hostUses.first { feed.rules.allow($0, in: key.namespace) && !confining.allow($0, in: key.namespace) }.map {
+        Finding(
+          severity: .error, code: Finding.Code.hostAccess, object: key.description, reason: $0.act,
+          hint: "add \($0.grant(in: key.namespace)) to the cluster files")
+      }
+    }
   }
 
   /// For the stored objects, if these are the namespaces of teams.

@@ -75,5 +75,10 @@ public final class UnrecordedUsers: Sendable {
 
   public var names: [String] { seen.withLock { $0.sorted() } }
 
-  func note(_ name: String) { seen.withLock { if $0.count < Self.namesMax { $0.insert(name) } } }
+  /// A user who comes with a recorded one has replaced the other.
+  func note(_ user: APIUser, with credential: APICredential) {
+    seen.withLock { names in
+      if case .recorded = credential { names.remove(user.name) } else if names.count < Self.namesMax { names.insert(user.name) }
+    }
+  }
 }
