@@ -51,18 +51,18 @@ import Testing
     let old = APICredential.unrecorded(try #require(APIUser(name: "vera", role: .admin, readsSecrets: false)))
     func counting() -> [Bool] { [.recorded(id: "a"), old].map { (try? $0.user(in: state.rights)) != nil } }
     #expect(counting() == [false, true])
-    _ = state.changeRights(.recordKubeconfig(try record(), confining: true))
+    _ = state.change(.recordKubeconfig(try record(), confining: true))
     #expect(counting() == [true, true])
-    _ = state.changeRights(.harden(true))
+    _ = state.change(.harden(true))
     #expect(counting() == [true, false])
-    _ = state.changeRights(.revokeKubeconfig("a"))
+    _ = state.change(.revokeKubeconfig("a"))
     #expect(counting() == [false, false])
     #expect(state.rights.teams == [try DNSLabel("shop")])
   }
 
   @Test func `a restore keeps the namespaces of teams, and no kubeconfig`() throws {
     var state = ControlState()
-    _ = state.changeRights(.recordKubeconfig(try record(), confining: true))
+    _ = state.change(.recordKubeconfig(try record(), confining: true))
     var writer = ByteWriter(reserving: 64)
     state.rights.encode(to: &writer)
     var reader = ByteReader(writer.bytes)
@@ -75,10 +75,14 @@ import Testing
     var state = ControlState()
     state.rights.kubeconfigs = try (0..<KubeconfigRecord.recordsMax).map { try record("\($0)", until: $0 == 0 ? 5 : nil) }
     func add(_ id: String, at now: UInt64) throws -> Bool {
-      state.changeRights(.recordKubeconfig(try record(id, at: now), confining: false)) != .limit(.kubeconfigs)
+      state.change(.recordKubeconfig(try record(id, at: now), confining: false)) != .limit(.kubeconfigs)
     }
     #expect(try [add("a", at: 4), add("b", at: 5), add("c", at: 6)] == [false, true, false])
-    _ = state.changeRights(.revokeKubeconfig("b"))
+    _ = state.change(.revokeKubeconfig("b"))
     #expect(try add("c", at: 6))
   }
+}
+
+extension ControlState {
+  fileprivate mutating func change(_ change: RightsChange) -> Outcome { changeRights(change, at: applied.index.next) }
 }

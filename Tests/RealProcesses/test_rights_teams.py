@@ -128,11 +128,11 @@ def test_the_quota_refuses_growth_until_it_is_raised(cluster):
     api = API(team(cluster, "large"))
 
     def write(name, status):
-        record = manifest("batch/v1", "Job", name, {"template": {"spec": {"containers": [{"name": "a", "image": "x" * 900_000}], "restartPolicy": "Never"}}})
+        record = manifest("batch/v1", "Job", name, {"template": {"spec": {"containers": [{"name": "a", "image": "x" * 100_000}], "restartPolicy": "Never"}}})
         return api("POST", "/apis/batch/v1/namespaces/large/jobs", record, status=status)
 
-    for name in "abcd":
-        write(name, 201)
+    for index in range(41):
+        write(f"j{index}", 201)
     assert "4 MiB" in write("e", 422)["message"]
     cluster.kubectl()("apply -f -", stdin={"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "large", "annotations": {"mesh-node.io/quota-factor": "2"}}})
     write("e", 201)
