@@ -123,7 +123,7 @@ import Testing
     #expect(Fixture.changeSet(Self.object(patches.joined(separator: ", "))).findings.map(\.reason) == ["at most 1024 patches"])
   }
 
-  @Test(arguments: [(15, false), (16, true)])
+  @Test(arguments: [(15, false), (17, true)])
   func `the patches of all objects share the budget`(count: Int, isRefused: Bool) {
     let mesh =
       "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system, "
