@@ -53,6 +53,7 @@ def gateway(namespace, *hosts):
 def test_kubectl_keeps_to_the_namespace(cluster, name):
     namespace = name.replace(".", "-")
     kubectl = Program(name, team(cluster, namespace))
+    kubectl(f"get namespace {namespace}", says="Active")
     kubectl("apply -f -", stdin=route("r"))
     kubectl("apply --server-side -f -", stdin=secret("s"))
     kubectl("get secret s -o yaml", says="a: Yg==")

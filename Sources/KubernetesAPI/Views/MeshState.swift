@@ -34,6 +34,7 @@ struct MeshState: Sendable {
     let members: [Member]
     let postures: [NodeName: NodePosture]
     let addresses: AddressTable
+    let teams: Set<DNSLabel>
   }
 
   var viewInputs: ViewInputs {
@@ -41,7 +42,7 @@ struct MeshState: Sendable {
       versions: [
         control.revision.number, control.trust.version.number, cluster.registryVersion, snapshot?.revision,
         snapshot?.registryVersion,
-      ], members: cluster.members, postures: control.postures, addresses: control.addresses)
+      ], members: cluster.members, postures: control.postures, addresses: control.addresses, teams: control.rights.teams)
   }
 
   struct Workload {

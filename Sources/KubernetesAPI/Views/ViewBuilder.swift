@@ -69,9 +69,9 @@ struct ViewBuilder {
     return Self.status(of: own) { gateways?.status.status(of: $0.key) }
   }
 
-  /// A namespace exists as soon as an object of the configuration or a workload names it.
+  /// A namespace exists as soon as an object of the configuration, a workload or a team names it.
   private static func namespaces(_ mesh: MeshState) -> ComputedObjects {
-    var names = Set(MeshView.permanentNamespaces + mesh.workloads.map(\.record.namespace))
+    var names = Set(MeshView.permanentNamespaces + mesh.workloads.map(\.record.namespace)).union(mesh.control.rights.teamNames)
     for key in mesh.control.objects.keys { names.insert(key.kind == ObjectKind.namespace.rawValue ? key.name : key.namespace) }
     var computed = ComputedObjects()
     for name in names.subtracting([""]).map({ ObjectName(name: $0) }) {
