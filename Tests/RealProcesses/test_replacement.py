@@ -190,7 +190,7 @@ def test_three_hosts_serve_bookinfo(site: Site) -> None:
     for _ in range(3):
         site.hosts.append(site.install())
     first, *others = site.hosts
-    first.run(f"mesh-node bootstrap hello --address {first.address} --gateway")
+    first.run(f"mesh-node bootstrap hello --address {first.address} --gateway --hardened")
     token = first.ask("token create --uses 2")["token"]
     for host in others:
         host.run(f"mesh-node join --gateway {token}")
