@@ -131,6 +131,12 @@ class Site(ReplaceableMesh):
     def working(self, namespace):
         return {use for use in USES if self.works(use, namespace)}
 
+    def await_workloads(self):
+        def sees_all(node):
+            return self.is_ready(node) and [workload["health"] for workload in self.ask("workloads", node=node)] == ["healthy"] * 4
+
+        eventually(lambda: all(map(sees_all, self.addresses)), "four healthy workloads", 60)
+
     def report(self):
         done = self.attempt("harden", "-o", "json")
         return done.returncode, json.loads(done.stdout)
@@ -151,7 +157,7 @@ def site(mesh_node, own_network):
         for namespace, port in (("shop", 9003), ("bank", 9004)):
             command = [sys.executable, "-m", "http.server", "--bind", site.addresses["n2"], str(port)]
             site.run(f"{namespace}-app", port, command, options=("--namespace", namespace))
-        site.await_endpoints(4)
+        site.await_workloads()
         done = site.apply(*site.objects("shop"), *site.objects("bank"))
         assert done.returncode == 0, done.stdout
         eventually(lambda: answers(site.addresses["n1"]) and site.working("shop") == site.working("bank") == set(USES), "all uses work")
@@ -173,7 +179,7 @@ def test_a_stopped_node_keeps_the_cluster_open(site):
     done = site.attempt("harden", "--yes", node="n1")
     assert done.returncode == 1 and "nothing was changed" in done.stdout and "n2 " in done.stdout, done.stdout
     site.start_node("n2")
-    site.await_endpoints(4)
+    site.await_workloads()
     eventually(lambda: answers(site.addresses["n1"]) and not site.report()[1]["missing"], "n2 is back")
 
 
@@ -208,6 +214,6 @@ def test_a_node_starts_hardened_and_undo_opens_it(site):
     site.start_node("n1")
     eventually(lambda: site.works("own", "shop"), "the gateway is back", 60)
     assert site.working("bank") == set()
-    site.await_endpoints(4)
+    site.await_workloads()
     eventually(lambda: site.attempt("harden", "--undo").returncode == 0, "the cluster is opened")
     eventually(lambda: site.working("shop") == site.working("bank") == set(USES), "all uses work again")

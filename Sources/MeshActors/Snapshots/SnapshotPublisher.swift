@@ -35,30 +35,6 @@ public actor SnapshotPublisher {
 
   public typealias Report = @Sendable (_ unopened: [UnopenedPort], _ open: Set<String>) -> Void
 
-  /// How listeners are laid out on this node.
-  public struct Layout: Sendable {
-    public var settings: MeshSettings
-    public var meshPort: UInt16
-    public var options: ProxyOptions
-    public var hostGrants = HostGrants()
-    /// Options for a mesh whose own configuration says where requests are logged, and how.
-    public var logging: @Sendable (AccessLog, ProxyOptions) -> ProxyOptions
-
-    public init(
-      settings: MeshSettings, meshPort: UInt16, options: ProxyOptions,
-      logging: @escaping @Sendable (AccessLog, ProxyOptions) -> ProxyOptions = { $1 }
-    ) {
-      self.settings = settings
-      self.meshPort = meshPort
-      self.options = options
-      self.logging = logging
-    }
-
-    func options(for settings: SnapshotSettings) -> ProxyOptions {
-      settings.accessLog.map { logging($0, options) } ?? options
-    }
-  }
-
   private let cluster: ClusterRuntime
   private let runtime: ProxyRuntime
   private let layout: Layout
