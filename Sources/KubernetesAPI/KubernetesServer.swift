@@ -73,6 +73,7 @@ public struct KubernetesServer: Sendable {
         try await node.catchUp()
       }
       let known = try self.user(of: credential)
+      await unrecordedUsers.note(known, with: credential)
       if let response = Self.constant(at: http) { return channel.respond(response) }
       let warnings = try await catchUp(for: http, needsQuorum: known.needsQuorum(node.cluster.view.control.rights))
       var user = try self.user(of: credential)
@@ -99,11 +100,7 @@ public struct KubernetesServer: Sendable {
     guard !rights.isWorker(name) else {
       throw StatusError(.unavailable, "\(name) is a worker node, which serves no Kubernetes API; use a control node")
     }
-    do {
-      let user = try credential.user(in: rights)
-      unrecordedUsers.note(user, with: credential)
-      return user
-    } catch {
+    do { return try credential.user(in: rights) } catch {
       node.cluster.denied(error)
       throw StatusError(.unauthorized, error.description)
     }

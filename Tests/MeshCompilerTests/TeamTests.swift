@@ -76,7 +76,7 @@ import Testing
   }
 
   private static let refused = [
-    rules(ledger), rules("'*'"), rules("api", to: ledger), rules("bank.test", at: "istio-system/public"),
+    rules(ledger), rules("'*.svc.cluster.local'"), rules("api", to: ledger), rules("bank.test", at: "istio-system/public"),
     rules("shop.test", at: "istio-system/public", to: ledger),
     object(.serviceEntry, "hosts: [\(ledger)], \(entryPorts), resolution: STATIC, endpoints: [{address: 198.51.100.1}]"),
     object(.endpoints, named: "api", "subsets: [{addresses: [{ip: 198.51.100.1}], \(ports)}]"),
@@ -141,7 +141,7 @@ import Testing
   @Test(arguments: [
     object(.service, "clusterIP: 198.51.100.1, \(ports)"),
     object(.sidecar, "egress: [{port: {number: 9080, name: h, protocol: HTTP}, bind: 127.0.0.1, hosts: ['./*']}]"),
-    object(.sidecar, "ingress: [{port: {number: 9080, name: h, protocol: HTTP}, defaultEndpoint: ':9081'}]"),
+    object(.sidecar, "ingress: [{port: {number: 9080, name: h, protocol: HTTP}, defaultEndpoint: '0.0.0.0:9081'}]"),
     object(.destinationRule, "host: api, trafficPolicy: {tls: {mode: MUTUAL, credentialName: edge}}"),
     object(
       .serviceEntry, "exportTo: ['.'], \(entryPorts), hosts: [\((0...200).map { "h\($0).test" }.joined(separator: ", "))]"),

@@ -1,7 +1,6 @@
 import Consensus
 import MeshObjects
 import Primitives
-import Synchronization
 
 /// The subject of a client's certificate.
 public enum APICredential: Hashable, Sendable {
@@ -66,19 +65,15 @@ extension ControlState {
 }
 
 /// The users who have come to this process with a kubeconfig that is not recorded, and whom hardening would shut out.
-public final class UnrecordedUsers: Sendable {
+public actor UnrecordedUsers {
   /// More would not be read.
   private static let namesMax = 100
-  private let seen = Mutex<Set<String>>([])
+  public private(set) var names: Set<String> = []
 
   public init() {}
 
-  public var names: [String] { seen.withLock { $0.sorted() } }
-
   /// A user who comes with a recorded one has replaced the other.
   func note(_ user: APIUser, with credential: APICredential) {
-    seen.withLock { names in
-      if case .recorded = credential { names.remove(user.name) } else if names.count < Self.namesMax { names.insert(user.name) }
-    }
+    if case .recorded = credential { names.remove(user.name) } else if names.count < Self.namesMax { names.insert(user.name) }
   }
 }

@@ -39,7 +39,7 @@ extension NodeRuntime: NodeControl {
     askToLeave()
   }
 
-  var unrecordedKubernetesUsers: [String] { kubernetes.unrecordedNames }
+  var unrecordedKubernetesUsers: [String] { get async { await kubernetes.unrecordedNames } }
 
   nonisolated func kubernetesAddress(opening: Bool) async throws -> SocketAddress? {
     try await opening ? kubernetes.open(on: self) : kubernetes.address

@@ -23,7 +23,7 @@ actor KubernetesEndpoint {
     }
   }
 
-  nonisolated var unrecordedNames: [String] { unrecordedUsers.names }
+  var unrecordedNames: [String] { get async { await unrecordedUsers.names.sorted() } }
   var address: SocketAddress? { running?.address }
 
   func open(on node: NodeRuntime) throws -> SocketAddress {
