@@ -44,7 +44,6 @@ Wants=mesh-node.service
 After=mesh-node.service
 [Service]
 User=nobody
-SupplementaryGroups=mesh
 ExecStart=/usr/bin/mesh-node run --service {name} --service-account {name} --version {version} --port {port} --service-port 9080 \
     --address 127.0.0.1 --health-path /health -- /opt/BookinfoDemo {name} --version {version} --port {port} --address 127.0.0.1
 Restart=always
@@ -134,6 +133,7 @@ class Site(contextlib.ExitStack):
         for name in host.services:
             unit = APPLICATION_UNIT.format(name=name, version="v2" if name == "reviews" else "v1", port=PORTS[name])
             host.write(f"/etc/systemd/system/{name}.service", unit)
+        host.run("mesh-node grant-user nobody " + " ".join(f"--service {name} --service-account {name}" for name in host.services))
         host.run(f"systemctl enable --now {' '.join(host.services)}")
 
     def await_workloads(self, hosts: list[Host]) -> None:

@@ -79,6 +79,7 @@ def test_the_upgraded_cluster_is_hardened(mesh_node, mesh):
         for address in mesh.addresses.values():
             loads.enter_context(Load(address))
         for options in ((), ("--yes",)):
-            assert (done := harden(mesh_node, mesh, *options)).returncode == 0, done
+            done = harden(mesh_node, mesh, *options)
+            assert done.returncode == 0, done.stdout + done.stderr
         assert "The cluster is hardened" in done.stdout
         change_through_each_node(mesh)
