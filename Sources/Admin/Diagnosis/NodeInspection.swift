@@ -32,7 +32,8 @@ public struct NodeInspection: Sendable {
   }
 
   func hardeningFindings(on other: NodeName) async throws -> [HardeningFinding] {
-    other == node.name ? await NodeFindings(node: node).all() : try await ask(other, .hardening, [])
+    other == node.name
+      ? await NodeFindings(node: node).all() : try await ask(other, .hardening, [], within: HardeningLimits.answerTime)
   }
 
   func servesHardened(on other: NodeName) async throws -> Bool {
@@ -55,11 +56,13 @@ public struct NodeInspection: Sendable {
     return (ports.sorted { ($0.node ?? "", $0.address) < ($1.node ?? "", $1.address) }, RequestSearch.list(missing))
   }
 
-  private func ask<Answer: Codable>(_ other: NodeName, _ subject: Subject, _ question: [UInt8]) async throws -> Answer {
+  private func ask<Answer: Codable>(
+    _ other: NodeName, _ subject: Subject, _ question: [UInt8], within timeout: Duration = Self.timeout
+  ) async throws -> Answer {
     if let refusal = node.cluster.refusalToAsk(other) { throw AdminFailure(code: .forbidden, message: refusal.message) }
     let bytes: [UInt8]
     do {
-      bytes = try await RemoteCall.with(timeout: Self.timeout) {
+      bytes = try await RemoteCall.with(timeout: timeout) {
         try await DiagnosisActor.on(other, using: node.system).inspect(subject.rawValue, question)
       }
     } catch let error as MeshError {

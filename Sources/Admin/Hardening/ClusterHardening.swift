@@ -108,6 +108,7 @@ enum HardeningLimits {
   static let findingsMax = 500
   /// Names of endpoints that one report resolves, all at once.
   static let namesMax = 512
-  /// For those; the node that asks waits five seconds.
   static let resolvingTime: Duration = .seconds(2)
+  /// For a node's findings: it also reads all sockets and processes of its host, which takes seconds on a busy one.
+  static let answerTime: Duration = .seconds(20)
 }

@@ -20,7 +20,7 @@ extension Command {
     if hardens, opens { throw UsageError("--yes hardens the cluster and --undo opens it; give one of them") }
     let (client, format) = (try AdminClient(arguments), try arguments.format)
     let route = hardens ? AdminAPI.harden : opens ? AdminAPI.undoHardening : AdminAPI.hardening
-    let report = try client.call(route, timeout: .seconds(90))
+    let report = try client.call(route, timeout: .seconds(120))
     try show(report, as: format) { opens ? ["The cluster is not hardened."] : $0.lines }
     return hardens || opens || report.missing.isEmpty && !report.stopsAnything ? .done : .found
   }
