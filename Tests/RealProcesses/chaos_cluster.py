@@ -49,8 +49,12 @@ class Cluster:
     def __init__(self, site, draws, authority_seconds):
         self.site, self.draws = site, draws
         self.lifetimes = {"nodeSeconds": LIFETIME, "workloadSeconds": LIFETIME, "authoritySeconds": authority_seconds}
-        # The hosts that belong to it, the oldest first, and what their clocks are ahead.
-        self.members, self.clock, self.generation = [], 0, 0
+        # Its control nodes and worker nodes, the oldest first, and what their clocks are ahead.
+        self.members, self.workers, self.clock, self.generation = [], [], 0, 0
+
+    @property
+    def hosts(self):
+        return self.members + self.workers
 
     # For chaos_clients.
 
@@ -86,11 +90,12 @@ class Cluster:
         self.start_application(host)
         return output
 
-    def join(self):
+    def join(self, as_worker=False):
         host = self.new_host()
-        token = json.loads(self.any_member().run("mesh-node token create -o json").stdout)["token"]
+        options = "--worker --allow default --allow istio-system" if as_worker else ""
+        token = json.loads(self.any_member().run(f"mesh-node token create -o json {options}").stdout)["token"]
         host.run(f"mesh-node join --gateway --timeout {PATIENCE}s {token}")
-        self.members.append(host)
+        (self.workers if as_worker else self.members).append(host)
         self.start_application(host)
 
     def shorten_lifetimes(self, host):
@@ -120,14 +125,20 @@ class Cluster:
 
     def lose(self, host):
         self.members = [member for member in self.members if member is not host]
+        self.workers = [worker for worker in self.workers if worker is not host]
         self.site.discard(host)
 
     def set_clocks(self, seconds_ahead):
         self.clock = seconds_ahead
-        for host in self.draws.sample(self.members, len(self.members)):
+        for host in self.draws.sample(self.hosts, len(self.hosts)):
             host.set_clock(seconds_ahead)
 
     # What is promised.
+
+    def check_workers(self, host, consensus):
+        chosen = {*consensus["voters"], *consensus["learners"], *(role.get("holder") for role in host.get("/v1/roles"))}
+        if names := chosen & {worker.name for worker in self.workers}:
+            raise BrokenPromise(f"{host.name} says that the worker nodes {sorted(names)} vote or hold a role")
 
     def problem_of_calls(self, hosts):
         return next(filter(None, (gateway.failure_of_call(other) for gateway in hosts for other in hosts)), None)
@@ -137,6 +148,7 @@ class Cluster:
         names, leaders = {host.name for host in hosts}, set()
         for host in hosts:
             status = host.get("/v1/status")
+            self.check_workers(host, status["consensus"])
             if not status["ready"]:
                 return f"{host.name} is not ready: {status['notes']}"
             leaders.add(status["consensus"].get("leader"))
@@ -164,6 +176,6 @@ class Cluster:
 
     def settle(self):
         """Returns the seconds until the cluster worked again."""
-        seconds = wait_until_none(lambda: self.problem(self.members))
+        seconds = wait_until_none(lambda: self.problem(self.hosts))
         wait_until_none(self.problem_of_voters)
         return seconds

@@ -6,6 +6,7 @@ restored on new hosts. The promises:
 - whenever a majority of the voters runs and can talk, the cluster comes back by itself, and any member admits a new one;
 - then every gateway reaches the application of every host;
 - a node whose certificates have ended is not ready, and its workloads are not healthy;
+- a worker node never votes or holds a role, and comes back by itself after the loss or the replacement of all control nodes;
 - an idle TCP connection outlasts a cut, and a full disk fails no request;
 - the history of writes and reads is as test_chaos.py demands.
 """
@@ -77,6 +78,9 @@ class Life:
     def grow(self):
         while len(self.cluster.members) < self.options.nodes:
             self.cluster.join()
+        # The short run keeps the kind of cluster that has no worker nodes.
+        if not self.options.short:
+            self.cluster.join(as_worker=True)
         self.cluster.settle()
         self.clients = Clients(self.cluster, self.options.seed, CLIENT_PAUSE)
 
@@ -120,11 +124,36 @@ class Life:
             step()
 
     def replace_all(self):
+        sleepers, self.cluster.workers = self.cluster.workers, []
+        for host in sleepers:
+            self.say(f"the worker node {host.name} sleeps")
+            host.switch_off()
         for _ in list(self.cluster.members):
             self.undergo(Life.replace_oldest)
+        self.cluster.workers = sleepers
+        for host in sleepers:
+            host.switch_on()
+
+    def replace_worker(self):
+        oldest = self.cluster.workers[0]
+        self.say(f"the worker node {oldest.name} is shut out, and another host takes its place")
+        self.cluster.insist(self.cluster.any_member(), f"mesh-node forget --force {oldest.name}")
+        self.cluster.lose(oldest)
+        self.cluster.join(as_worker=True)
+
+    def lost_control_nodes(self):
+        cluster = self.cluster
+        self.say("all control nodes switched off until the certificates of the worker nodes have ended")
+        for host in cluster.members:
+            host.switch_off()
+        self.outlast_certificates(cluster.workers)
+        if self.draws.random() < 0.5:
+            self.reboot(cluster.workers)
+        for host in cluster.members:
+            host.switch_on()
 
     def reboot(self, hosts=None):
-        hosts = hosts or self.some(self.cluster.members, len(self.cluster.members))
+        hosts = hosts or self.some(self.cluster.hosts, len(self.cluster.hosts))
         is_orderly = self.draws.random() < 0.5 and not self.options.short
         self.say(f"{'reboot' if is_orderly else 'power cut'} of {names(hosts)}")
         for host in hosts:
@@ -136,7 +165,7 @@ class Life:
             host.switch_on()
 
     def new_address(self):
-        host = self.cluster.any_member()
+        host = self.draws.choice(self.cluster.hosts)
         host.switch_off()
         host.address = self.site.new_address()
         self.say(f"{host.name} comes back at {host.address}")
@@ -145,8 +174,8 @@ class Life:
     def long_cut(self):
         """One voter, and perhaps other hosts, apart from the majority."""
         cluster, voters = self.cluster, self.cluster.voters()
-        apart = [self.draws.choice(voters)] + [host for host in cluster.members if host not in voters and self.draws.random() < 0.5]
-        rest = [host for host in cluster.members if host not in apart]
+        apart = [self.draws.choice(voters)] + [host for host in cluster.hosts if host not in voters and self.draws.random() < 0.5]
+        rest = [host for host in cluster.hosts if host not in apart]
         seconds = 0 if self.options.short else self.draws.choice([0, 65])
         with self.idle_connection(rest[0], apart[0]):
             self.say(f"{names(apart)} cut off until certificates have ended, and for {seconds} s at least")
@@ -182,7 +211,7 @@ class Life:
         self.say(f"{names(away)} switched off until the certificates of the others have ended")
         for host in away:
             host.switch_off()
-        rest = [host for host in self.cluster.members if host.is_on]
+        rest = [host for host in self.cluster.hosts if host.is_on]
         self.outlast_certificates(rest)
         away[0].switch_on()
         wait_until_none(lambda: self.cluster.problem([*rest, away[0]]))
@@ -244,7 +273,7 @@ class Life:
         host.copy(f"{source.disk}/upper/opt/backup", "/opt/backup")
         host.copy(f"{source.state}/join-secret", "/opt/join-secret")
         host.run("chmod 600 /opt/join-secret")
-        for member in cluster.members:
+        for member in cluster.hosts:
             cluster.lose(member)
         output = cluster.bootstrap(host, "--restore /opt/backup --former-secret /opt/join-secret")
         if "not readable" in output or self.clients.objects(host.name, "&consistent=true")[0] != kept:
@@ -255,7 +284,7 @@ class Life:
         self.grow()
 
     SHORT = (set_clocks, replace_oldest, long_cut, new_address, full_disk)
-    ALL = (*SHORT, reboot, reboot, join, join, lost_quorum, one_wrong_clock, replace_all, restore)
+    ALL = (*SHORT, reboot, reboot, join, join, lost_quorum, one_wrong_clock, replace_all, restore, replace_worker, lost_control_nodes)
 
     def events(self):
         if self.options.short or self.options.events:
