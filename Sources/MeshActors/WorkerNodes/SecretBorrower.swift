@@ -98,6 +98,8 @@ public actor SecretBorrower {
   }
 
   private func borrow() async {
+    // A node that has just joined learns its class now. Until then its Secrets count as unreadable, and no catalog would have them.
+    if cluster.secrets.borrowed == nil { await keep([:]) }
     let decoded = await snapshots.decoded
     let (view, seal) = (cluster.view, cluster.secrets)
     let known = catalog?.revision == view.control.revision ? catalog : nil
