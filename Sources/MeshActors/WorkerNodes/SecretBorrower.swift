@@ -1,6 +1,5 @@
 import Cluster
 import Consensus
-import FoundationEssentials
 import Membership
 import MeshObjects
 import Primitives
@@ -36,8 +35,8 @@ public actor SecretBorrower {
     self.report = report
     path = "\(directory)/borrowed-secrets"
     guard cluster.isWorker else { return }
-    let bytes = try? readFile(path, bytesMax: 8 * ControlLimits.objectsBytesMax)
-    let kept = bytes.flatMap { try? JSONDecoder().decode([BorrowedSecret].self, from: Data($0)) } ?? []
+    let bytes = try? readFile(path, bytesMax: 2 * ControlLimits.objectsBytesMax)
+    let kept = bytes.flatMap { try? BorrowedSecret.all(inFile: $0) } ?? []
     cluster.joinSecrets.take(borrowed: Dictionary(kept.map { ($0.key, $0) }) { $1 })
   }
 
@@ -153,7 +152,7 @@ public actor SecretBorrower {
     cluster.joinSecrets.take(borrowed: held)
     await cluster.secretChanged()
     do {
-      try replaceFile(path, with: Array(try JSONEncoder().encode(Array(held.values))), mode: 0o600)
+      try replaceFile(path, with: BorrowedSecret.file(of: held.values), mode: 0o600)
     } catch { report("the Secrets of this worker node cannot be kept, so its next start needs a control node: \(error)") }
   }
 
