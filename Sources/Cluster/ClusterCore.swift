@@ -325,7 +325,8 @@ final class ClusterCore: TurnHandler {
 
   var raftStatus: RaftStatus {
     let status = raft.status
-    if let leader = observer.leader {
+    // The last word of the former leader may arrive after this node has won.
+    if !raft.isLeader, let leader = observer.leader {
       return status.following(leader: leader, configuration: raft.state.configuration)
     }
     guard status.configuration.voters.isEmpty else { return status }
