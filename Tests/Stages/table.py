@@ -64,6 +64,8 @@ STAGES = [
     ring("reload"),
     ring("task-pages", "task_pages", "gateways"),
     ring("kubernetes"),
+    ring("rights", "rights_users", "rights_teams", "rights_harden"),
+    ring("worker-nodes", "rights_workers", "rights_trust"),
     Stage("conformance", "clock", ["scripts/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dual-stack", "dual_stack", "ipv6_only"),
     ring("dashboard"),
