@@ -28,6 +28,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case linkFrames = "link-frames"
   case callMessages = "call-messages"
   case gossip
+  case pairGossip = "pair-gossip"
   case registry
   case raft
   case catchUp = "catch-up"
@@ -35,6 +36,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case controlState = "control-state"
   case linkHandshake = "link-handshake"
   case remoteValues = "remote-values"
+  case borrowedSecrets = "borrowed-secrets"
+  case rightsText = "rights-text"
   case xdsRequests = "xds-requests"
   case xdsAccessLogs = "xds-access-logs"
   case workloadAPI = "workload-api"
@@ -88,6 +91,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .linkFrames: fuzzLinkFrames(bytes)
     case .callMessages: fuzzCallMessages(bytes)
     case .gossip: fuzzGossip(bytes)
+    case .pairGossip: fuzzPairGossip(bytes)
     case .registry: fuzzRegistry(bytes)
     case .raft: fuzzRaft(bytes)
     case .catchUp: fuzzCatchUp(bytes)
@@ -95,6 +99,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .controlState: fuzzControlState(bytes)
     case .linkHandshake: fuzzLinkHandshake(bytes)
     case .remoteValues: fuzzRemoteValues(bytes)
+    case .borrowedSecrets: fuzzBorrowedSecrets(bytes)
+    case .rightsText: fuzzRightsText(bytes)
     case .xdsRequests: fuzzXDSRequests(bytes)
     case .xdsAccessLogs: fuzzXDSAccessLogs(bytes)
     case .workloadAPI: fuzzWorkloadAPI(bytes)

@@ -1,3 +1,4 @@
+import Cluster
 import Inspection
 import MeshObjects
 import Primitives
@@ -20,6 +21,8 @@ func fuzzRemoteValues(_ bytes: [UInt8]) {
     _ = received(ConfigChange.self, source)
     _ = received(ProposalReply.self, source)?.outcome
     _ = received(ConfigReply.self, source)?.findings.map { ($0.line + 1, "\($0)") }
+    _ = received(SecretRequest.self, source)?.secrets.map { "\($0)" }
+    _ = received([BorrowedSecret].self, source).map { BorrowedSecret.file(of: $0) }
   }
 }
 
