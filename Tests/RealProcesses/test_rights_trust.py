@@ -1,6 +1,7 @@
 """Certificates, tokens and Secrets of worker nodes. n1 is the only control node; w1 and w2 have a grant for `shop` and `mail/out`."""
 
 import base64
+import io
 import json
 import re
 import signal
@@ -118,8 +119,19 @@ class Cluster(Mesh):
         return ssl.PEM_cert_to_DER_cert(certificate)
 
     def borrowed(self, node):
-        kept = json.loads((self.pki(node) / "borrowed-secrets").read_text())
-        return {f"{secret['namespace']}/{secret['name']}": {key: bytes(value) for key, value in secret["values"].items()} for secret in kept}
+        """The values of each Secret in the file that `BorrowedSecret.file(of:)` writes."""
+        file = io.BytesIO((self.pki(node) / "borrowed-secrets").read_bytes()[1:])
+
+        def count():
+            byte = file.read(1)[0]
+            return byte if byte < 128 else byte - 128 + 128 * count()
+
+        kept = {}
+        for _ in range(count()):
+            name = f"{file.read(count()).decode()}/{file.read(count()).decode()}"
+            file.read(8 + 8 + 1)
+            kept[name] = {file.read(count()).decode(): file.read(count()) for _ in range(count())}
+        return kept
 
     def connect(self, node, port, name=None, identity=None, protocols=()):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
