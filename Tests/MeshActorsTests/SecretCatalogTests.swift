@@ -86,7 +86,34 @@ import Testing
   @Test func `a workload gets the Secrets that its rules and plug-ins name`() throws {
     #expect(try granted("shop", ["app": "api"], isGateway: false, grant: "shop") == ["shop/client", "shop/pull"])
     #expect(try granted("shop", ["app": "edge"], isGateway: false, grant: "shop").isEmpty)
-    #expect(try granted("shop", ["app": "edge"], isGateway: true, grant: "shop/a") == ["shop/edge", "shop/edge-cacert"])
+    #expect(try granted("shop", ["app": "edge"], isGateway: true, grant: "shop") == ["shop/edge", "shop/edge-cacert"])
+  }
+
+  @Test mutating func `a grant for one account yields only the Secrets that no label decides`() throws {
+    #expect(try granted("shop", ["app": "api"], isGateway: false, grant: "shop/a").isEmpty)
+    #expect(try granted("shop", ["app": "edge"], isGateway: true, grant: "shop/a").isEmpty)
+    let plugin = """
+      {apiVersion: extensions.istio.io/v1alpha1, kind: WasmPlugin, metadata: {name: every, namespace: shop},
+        spec: {url: "oci://registry.example/c", imagePullSecret: common}}
+      """
+    try put([plugin, Self.secret("shop/common", key: "one")])
+    #expect(try granted("shop", ["app": "api"], isGateway: true, grant: "shop/a") == ["shop/common"])
+  }
+
+  @Test func `a CA that cannot be used is not lent`() {
+    #expect(catalog.contains(OperatorAuthority.secret))
+    #expect(catalog.lend(OperatorAuthority.secret, isWhole: false, now: 0) == nil)
+  }
+
+  @Test func `borrowed Secrets are read back from their file, and from no part of it`() throws {
+    let catalog = self.catalog
+    let lent = [("shop/edge", true), ("bank/vault", false)].compactMap { catalog.lend(Self.key($0.0), isWhole: $0.1, now: 0) }
+    try #require(lent.count == 2)
+    let file = BorrowedSecret.file(of: lent)
+    #expect(try BorrowedSecret.all(inFile: file) == lent)
+    for damaged in file.indices.map({ Array(file[..<$0]) }) + [file + [0]] {
+      #expect((try? BorrowedSecret.all(inFile: damaged)) == nil)
+    }
   }
 
   @Test func `no label yields a Secret of a namespace that is not granted as a whole`() throws {
@@ -102,10 +129,10 @@ import Testing
     #expect(try granted("istio-system", ["app": "edge"], isGateway: true, grant: "istio-system").isEmpty)
   }
 
-  @Test func `only the values that a node uses are lent`() throws {
-    #expect(try catalog.lend(Self.key("shop/edge"), isWhole: true, now: 0)?.values.keys.sorted() == ["ca.crt", "tls.key"])
+  @Test func `only the values that a node uses are lent`() {
+    #expect(catalog.lend(Self.key("shop/edge"), isWhole: true, now: 0)?.values.keys.sorted() == ["ca.crt", "tls.key"])
     #expect(catalog.authorities == [Self.key("bank/vault"), OperatorAuthority.secret])
-    #expect(try catalog.lend(Self.key("bank/vault"), isWhole: false, now: 0)?.values == ["ca.crt": []])
+    #expect(catalog.lend(Self.key("bank/vault"), isWhole: false, now: 0)?.values == ["ca.crt": []])
   }
 
   @Test mutating func `a worker node serves the former values of a changed Secret until the new ones have come`() throws {
@@ -119,11 +146,11 @@ import Testing
     own.borrowed = [:]
     #expect(served(state) == "sealed")
     #expect(!decoded.notEnforced.contains { $0.contains("Secret") })
-    own.borrowed?[key] = try catalog.lend(key, isWhole: true, now: 0)
+    own.borrowed?[key] = catalog.lend(key, isWhole: true, now: 0)
     #expect(served(state) == "one")
     try put([Self.secret("shop/edge", key: "two")])
     #expect(served(state) == "one")
-    own.borrowed?[key] = try catalog.lend(key, isWhole: true, now: 0)
+    own.borrowed?[key] = catalog.lend(key, isWhole: true, now: 0)
     #expect(served(state) == "two")
     own.borrowed = [:]
     #expect(served(state) == "sealed")

@@ -65,9 +65,10 @@ public distributed actor CredentialActor: MeshActor {
       guard catalog.contains(key) else { continue }
       guard allowed.contains(key) else {
         throw cluster.refusal(
-          DeniedAct(.node(node), mayNot: "read the \(named)", needs: "a workload that uses it, and a grant for its namespace"))
+          DeniedAct(
+            .node(node), mayNot: "read the \(named)", needs: "a workload that uses it, and a grant for its whole namespace"))
       }
-      guard let lent = try catalog.lend(key, isWhole: workload != nil, now: clock.seconds) else { continue }
+      guard let lent = catalog.lend(key, isWhole: workload != nil, now: clock.seconds) else { continue }
       reply.append(lent)
       bytes += lent.values.values.reduce(0) { $0 + $1.count }
     }

@@ -45,7 +45,7 @@ public actor SecretBorrower {
     let rights = cluster.view.control.rights
     return [troubles.lasting].compactMap(\.self)
       + withheld.sorted().map { key in
-        "a gateway of this worker node uses the Secret \(key.namespace)/\(key.name), which needs a grant for its namespace; "
+        "a workload of this worker node uses the Secret \(key.namespace)/\(key.name), which needs a grant for its whole namespace; "
           + rights.remedy(granting: key.namespace, to: cluster.local.name)
       }
   }
@@ -93,6 +93,7 @@ public actor SecretBorrower {
       withheld.formUnion(secrets.withheld)
       for secret in secrets.granted { wanted[secret] = WorkloadKey(namespace: row.namespace, name: row.name) }
     }
+    withheld.subtract(wanted.filter { $0.value != nil }.keys)
     return wanted
   }
 
@@ -108,7 +109,7 @@ public actor SecretBorrower {
     let namespaces = view.control.rights.workers[cluster.local.name]?.entries.map(\.namespace.string) ?? []
     // One that is unused stays while it is current: after a restart the workloads register again, perhaps without a control node.
     var held = (seal.borrowed ?? [:]).filter { key, secret in
-      guard !secret.isWhole || namespaces.contains(key.namespace) else { return false }
+      guard !secret.isWhole || (namespaces.contains(key.namespace) && !withheld.contains(key)) else { return false }
       guard secret.version <= view.control.revision.number else { return true }
       guard let record = view.control.objects[key], record.created.number == secret.created else { return false }
       return wanted[key] != nil || record.version.number == secret.version

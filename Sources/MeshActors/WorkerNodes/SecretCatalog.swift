@@ -31,26 +31,28 @@ struct SecretCatalog: Sendable {
 
   /// The Secrets that a workload uses: those that its node may have, and those that need a wider grant.
   ///
-  /// A worker node writes the labels of its workloads itself, so only namespaces are a boundary: the workload's own, and those that
-  /// are granted as a whole.
+  /// A worker node writes the labels of its workloads itself, and says which are gateways. So a Secret that depends on either needs a
+  /// grant for its whole namespace, under which the node may run any such workload.
   func secrets(
     of workload: WorkloadRecord, hosts: [String], under grant: WorkerGrant?
   ) -> (granted: Set<RecordKey>, withheld: Set<RecordKey>) {
     let used = Set(uses.secrets(of: workload, hosts: hosts).map { RecordKey($0) })
       .filter { secrets[$0] != nil && $0 != OperatorAuthority.secret }
     let whole = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
-    let granted = used.filter { $0.namespace == workload.namespace || whole.contains($0.namespace) }
+    let common = uses.secrets(ofAllIn: workload.namespace).map { RecordKey($0) }
+    let granted = used.filter { whole.contains($0.namespace) || common.contains($0) }
     return (granted, used.subtracting(granted))
   }
 
-  /// On a control node: the values of a Secret for a worker node; nil when there is no such Secret.
+  /// On a control node: the values of a Secret for a worker node; nil when there is no such Secret, or it is a CA that no node can use.
   ///
   /// - Parameter now: seconds since 1970.
-  func lend(_ key: RecordKey, isWhole: Bool, now: Int64) throws(FileError) -> BorrowedSecret? {
+  func lend(_ key: RecordKey, isWhole: Bool, now: Int64) -> BorrowedSecret? {
     guard let (record, secret) = secrets[key] else { return nil }
     var values = secret.usedValues
     if key == OperatorAuthority.secret {
-      values = try OperatorAuthority(files: secret.data, now: now).publicFiles
+      guard let authority = try? OperatorAuthority(files: secret.data, now: now) else { return nil }
+      values = authority.publicFiles
     } else if !isWhole {
       // Written anew, since a file of certificates may hold a key as well.
       values = ["ca.crt": ((try? Certificate.parse(pem: secret.authorities ?? [])) ?? []).flatMap(\.pem)]

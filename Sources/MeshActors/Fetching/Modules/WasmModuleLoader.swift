@@ -12,7 +12,7 @@ import WebAssembly
 /// Gets the modules of the mesh's plug-ins, compiles them, and gives them to the workers.
 ///
 /// A module comes from this node's disk, else from another node, else from its origin. Only the first live node by name goes to the
-/// origin; when it fails, the next one does. Worker nodes neither give nor get copies.
+/// origin; when it fails, the next one does. Worker nodes give no copies, and get only those whose pull Secret they lack.
 public actor WasmModuleLoader {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem

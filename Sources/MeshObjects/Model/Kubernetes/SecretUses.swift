@@ -46,6 +46,16 @@ package struct SecretUses: Sendable {
     return used
   }
 
+  /// The Secrets that every workload of a namespace uses, whatever its labels: those of plug-ins for the whole namespace.
+  package func secrets(ofAllIn namespace: String) -> [ObjectKey] {
+    objects.compactMap { stored -> ObjectKey? in
+      guard stored.key.namespace == namespace, case .proxyExtension(let plugin) = stored.object.spec, !plugin.selects,
+        let name = plugin.pullSecret
+      else { return nil }
+      return ObjectKey(kind: .secret, namespace: namespace, name: name)
+    }
+  }
+
   private func secrets(_ references: [GatewayAPI.ObjectReference], kind: String, from namespace: String) -> [ObjectKey] {
     references.filter { $0.kind == "Secret" && topology.references.isPermitted($0, kind: kind, from: namespace) }
       .map { ObjectKey(kind: .secret, namespace: $0.namespace ?? namespace, name: $0.name) }
@@ -76,8 +86,7 @@ package struct SecretUses: Sendable {
       return blocks.compactMap { $0.tls?.credentialName }.flatMap(credential)
     case .proxyExtension(let plugin):
       // Plug-ins of every namespace may select the default gateway.
-      let selects = plugin.target.matchLabels?.isEmpty == false || !plugin.target.references.isEmpty
-      let isAtDefaultGateway = selects && workload.isGateway && GatewayLabels.isDefault(workload.labels)
+      let isAtDefaultGateway = plugin.selects && workload.isGateway && GatewayLabels.isDefault(workload.labels)
       guard let name = plugin.pullSecret, isOfNamespace || isAtDefaultGateway,
         Labels.match(plugin.target.matchLabels ?? [:], workload.labels)
       else { return [] }
@@ -85,6 +94,10 @@ package struct SecretUses: Sendable {
     default: return []
     }
   }
+}
+
+extension ProxyExtension {
+  fileprivate var selects: Bool { target.matchLabels?.isEmpty == false || !target.references.isEmpty }
 }
 
 extension Secret {
