@@ -54,6 +54,7 @@ import Testing
     rule("subsets: [{name: a, trafficPolicy: {tls: {mode: MUTUAL, clientCertificate: /srv/shop/c, privateKey: /srv/shop/k}}}]"),
     server("\(https), tls: {mode: MUTUAL, \(pair), caCertificates: /srv/shop/ca, caCrl: /srv/shop/crl}"),
     server("\(https), tls: {mode: SIMPLE, tlsCertificates: [{\(pair)}]}"),
+    server("\(https), tls: {mode: ISTIO_MUTUAL, caCrl: /srv/shop/crl}"),
     server("port: {number: 0, name: http, protocol: HTTP}, bind: 'unix:///srv/shop/s'", "socketRoots"),
     Case("WasmPlugin", "spec: {url: 'file:///srv/shop/m.wasm'}", "fileRoots"),
     patch("wasm", "Wasm", "config: {vm_config: {code: {local: {filename: /srv/shop/m.wasm}}}}", "fileRoots"),
@@ -147,6 +148,14 @@ import Testing
     let cases = ["192.0.2.1", "192.0.2.2", "db.example"].map { Case("WorkloadEntry", "spec: {address: \($0)}", "") }
     let refused = try (cases + [Self.ingress("defaultEndpoint: '0.0.0.0:80'")]).map { try findings($0.text(), rules).count }
     #expect(refused == [1, 0, 0, 0])
+  }
+
+  @Test func `without a mode, the files of a Sidecar need a root, and those that a Gateway ignores need none`() throws {
+    func files(_ use: Case) throws -> [String] {
+      try read(use.text()).objects[0].hostUses.filter { $0.kind == .file }.map(\.target)
+    }
+    #expect(try files(Self.ingress("tls: {\(Self.pair)}")) == ["/srv/shop/c", "/srv/shop/k"])
+    #expect(try files(Self.server("\(Self.https), tls: {\(Self.pair)}")) == [])
   }
 
   @Test func `the value of a Secret is never taken for a path`() {

@@ -31,8 +31,7 @@ extension ObjectKind {
   public var mayUseHost: Bool {
     switch self {
     case .destinationRule, .gateway, .sidecar, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice, .service,
-      .envoyFilter,
-      .wasmPlugin, .trafficExtension:
+      .envoyFilter, .wasmPlugin, .trafficExtension:
       true
     default: false
     }
@@ -60,7 +59,10 @@ private struct HostUseWalk {
     case .gateway(var gateway):
       gateway.servers = gateway.servers.enumerated().compactMap { index, server in
         var server = server
-        visit(&server.tls, at: (.spec / "servers")[index] / "tls")
+        // A Gateway ignores the files of these modes; a Sidecar does not.
+        if server.tls?.mode != .passthrough, server.tls?.mode != .autoPassthrough {
+          visit(&server.tls, at: (.spec / "servers")[index] / "tls")
+        }
         return refusesSocket(server.bind, at: (.spec / "servers")[index] / "bind") ? nil : server
       }
       return .gateway(gateway)
@@ -117,7 +119,7 @@ private struct HostUseWalk {
   }
 
   private func visit(_ tls: inout Gateway.TLS?, at path: FieldPath) {
-    guard var written = tls, [.simple, .mutual, .optionalMutual].contains(written.mode) else { return }
+    guard var written = tls else { return }
     written.serverCertificate = written.serverCertificate.map { file($0, at: path / "serverCertificate") }
     written.privateKey = written.privateKey.map { file($0, at: path / "privateKey") }
     written.caCertificates = written.caCertificates.map { file($0, at: path / "caCertificates") }
