@@ -47,4 +47,16 @@ import Testing
     #expect(logs.sink("/x/..") == nil)
     #expect(rmdir("\(directory)/access-logs") == 0 && rmdir(directory) == 0, "nothing else was made")
   }
+
+  @Test func `access logs are limited in number, and one that is no longer used makes room`() throws {
+    let directory = try makeTemporaryDirectory()
+    let logs = RequestLogs(in: directory, try NodeLog(node: "", path: "/dev/null"), filesMax: 1)
+    func opens(_ path: String) -> Bool { logs.sink(path) != nil }
+    func opened(besides path: String) -> [Bool] { withExtendedLifetime(logs.sink(path)) { [opens("/x/a"), opens("/x/b")] } }
+    #expect(opened(besides: "/x/a") == [true, false])
+    #expect(opened(besides: "/x/b") == [false, true])
+    for name in ["a", "b"] { unlink("\(directory)/access-logs/\(name)") }
+    rmdir("\(directory)/access-logs")
+    rmdir(directory)
+  }
 }

@@ -14,6 +14,8 @@ enum LogLimits {
   static let deniedAskersMax = 256
   /// The time after which refused acts that were left out are counted in a line.
   static let denialsLeftOutInterval = Duration.seconds(10)
+  /// Access logs that are open at once: each takes a descriptor, and every author of an EnvoyFilter can name some.
+  static let requestLogsMax = 1_024
   /// Nodes and strangers whose troubles with links are remembered.
   static let linkTroublesMax = 1_024
   /// Bytes of the latest lines that a node keeps for a report, at least: some 1,000 lines. Requests are not among them.

@@ -4,9 +4,15 @@ import SnapshotModel
 import Synchronization
 import Telemetry
 
-/// The files that a MeshConfig has requests logged to, each opened once.
+/// The files that objects have requests logged to, each opened once.
 final class RequestLogs: Sendable {
-  private let open = Mutex<[String: NodeLog]>([:])
+  /// A file is closed with its last sink, so that an author who keeps changing its name uses up no descriptors.
+  private struct File: Sendable {
+    weak var log: NodeLog?
+  }
+
+  private let open = Mutex<[String: File]>([:])
+  private let filesMax: Int
   /// Errors that are logged already: each new state asks for the failed logs again.
   private let told = Mutex<Set<String>>([])
   private let directory: String
@@ -14,7 +20,8 @@ final class RequestLogs: Sendable {
 
   /// Configuration says the names of the files, not where on the host they are. They get a folder of their own, in which no name means
   /// anything to the node.
-  init(in dataDirectory: String, _ log: NodeLog) {
+  init(in dataDirectory: String, _ log: NodeLog, filesMax: Int = LogLimits.requestLogsMax) {
+    self.filesMax = filesMax
     directory = "\(dataDirectory)/access-logs"
     self.log = log
   }
@@ -45,11 +52,16 @@ final class RequestLogs: Sendable {
       return nil
     }
     return open.withLock { known in
-      if let found = known[name] { return { found.append($0) } }
+      if let found = known[name]?.log { return { found.append($0) } }
+      known = known.filter { $0.value.log != nil }
+      guard known.count < filesMax else {
+        warn("access logs beyond the first \(filesMax)")
+        return nil
+      }
       do {
         try createDirectories(directory)
         let opened = try NodeLog(node: "", path: "\(directory)/\(name)")
-        known[name] = opened
+        known[name] = File(log: opened)
         log.info("requests are logged to \(directory)/\(name)")
         return { opened.append($0) }
       } catch {
