@@ -77,12 +77,23 @@ struct ClusterHardening {
         throw AdminFailure(code: .conflict, message: "nothing was changed:\n" + reasons.joined(separator: "\n"))
       }
     }
-    // A cluster that was never hardened may have nodes that cannot read the command.
-    if hardened || isHardened || node.cluster.view.nodes(belowCommandVersion: Rights.commandVersion).isEmpty {
+    // Earlier versions cannot read the command, so the log of a cluster that was never hardened must not get it.
+    let isNeeded = hardened || isHardened ? true : await mayBeHardenedElsewhere()
+    if isNeeded {
       try await log.commit(.changeRights(.harden(hardened)))
       try await awaitNodes(hardened: hardened)
     }
     return await report()
+  }
+
+  /// This node's copy of the log may be behind.
+  private func mayBeHardenedElsewhere() async -> Bool {
+    let view = node.cluster.view
+    guard view.nodes(belowCommandVersion: Rights.commandVersion).isEmpty else { return false }
+    guard view.quorum.isReachable else { return true }
+    let others = liveNodes.filter { !view.control.rights.isWorker($0) }
+    let replies = await askAll(others) { [node] in try? await NodeInspection(node: node).servesHardened(on: $0) }
+    return replies.contains { $0.value != false }
   }
 
   private func awaitNodes(hardened: Bool) async throws {
