@@ -95,7 +95,19 @@ import Testing
       "no volume"
     ),
     (map("service", "spec: {loadBalancerSourceRanges: [10.0.0.0/8]}"), .error, "restricts access"),
+    (map("notes: a, service", "spec: {loadBalancerSourceRanges: [10.0.0.0/8]}"), .error, "restricts access"),
   ]
+
+  @Test(arguments: [
+    (gateway(own: hops), true), (gateway(own: "proxy.istio.io/config: 'proxyMetadata: {A: b}'"), false),
+    (gateway("a", reference) + map("service", "spec: {type: LoadBalancer}"), true),
+    (gateway("a", reference) + map("service", "spec: {type: ClusterIP}"), false),
+    (gateway("a", reference) + pod("spec: {containers: [{name: istio-proxy, volumeMounts: [{mountPath: /a}]}]}"), false),
+  ])
+  func `a Gateway is partly in force where Istio's proxy would act otherwise`(text: String, isWhole: Bool) {
+    let verdict = MigrationVerdict([ConfigSource(name: "a.yaml", text: text)])
+    #expect(verdict.objects.map(\.outcome) == [isWhole ? .inForce : .partly])
+  }
 
   @Test(arguments: named) func `each part without an effect is named`(text: String, severity: Finding.Severity, words: String) {
     let findings = Plan(applying: Fixture.changeSet(text), to: [], settings: ReferenceRules.Settings()).findings

@@ -24,6 +24,7 @@ import Testing
     ("certificates: []", true), ("noSuchSetting: 1", true), ("defaultConfig: {concurrency: 0}", true),
     ("accessLogFormat: '%CEL(request.headers[x-user])%'", true), ("accessLogFormat: '%CEL(xds.filter_chain_name)%'", false),
     ("accessLogFormat: '%CEL(xds.listener_direction==1?source.port:nil)%'", true), ("defaultConfig: {concurrency: 2}", false),
+    ("zoneAwareLbSetting: {enabled: true}", false),
   ])
   func `a setting that does the same with Istio leaves the mesh's configuration in force`(setting: String, isWhole: Bool) {
     let text = Self.object("IstioOperator", "{meshConfig: {\(setting)}}", group: "install.istio.io/v1alpha1")

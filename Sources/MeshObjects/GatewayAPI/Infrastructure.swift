@@ -96,6 +96,8 @@ extension GatewayAPI {
       case "service.metadata.annotations":
         read(value.textMap, at: path, ofPods: false, into: &report)
         FieldGuards.notePrivateAddress(in: value, at: path, into: &report)
+      case "service.spec.type" where value.text == "ClusterIP":
+        report.notEnforced(path, "the gateway listens at its node's address unless it has its own (gateway add --address)")
       case "service.spec.trafficDistribution": trafficDistribution = value.text
       case "service.spec.sessionAffinity": isSticky = value.text == "ClientIP"
       case "service.spec.ports" where value.items.contains { $0["targetPort"].exists }:
@@ -118,7 +120,7 @@ extension GatewayAPI {
             path / key, "no volume is mounted: the gateway reads the files of its host",
             hint:
               "put the files at \(paths.prefix(ConfigLimits.skippedNamesMax).joined(separator: ", ")) on each host that serves it",
-            code: Finding.Code.referenceNotFound)
+            code: Finding.Code.notEnforced)
         default: skipped.append("istio-proxy.\(key)")
         }
       }
@@ -126,7 +128,7 @@ extension GatewayAPI {
 
     /// The restrictions of a ConfigMap that patches a Gateway's Service.
     static func guards(in map: ConfigMap) -> [UnenforcedGuard] {
-      guard let text = map.data["service"], map.data.keys.allSatisfy(overlays.contains) else { return [] }
+      guard let text = map.data["service"] else { return [] }
       let (service, path) = (
         DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first), FieldPath.root / "data" / "service"
       )

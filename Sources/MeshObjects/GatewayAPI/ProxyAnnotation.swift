@@ -3,6 +3,11 @@ import SnapshotModel
 /// The annotation by which a Gateway has a `defaultConfig` of its own.
 enum ProxyAnnotation {
   static let key = "proxy.istio.io/config"
+  /// They change what Istio's proxy for the Gateway does.
+  private static let unread = [
+    "proxyMetadata", "runtimeValues", "customConfigFile", "proxyBootstrapTemplatePath", "caCertificatesPem", "zipkinAddress",
+    "statsdUdpAddress", "envoyAccessLogService", "envoyMetricsService",
+  ]
 
   /// A text with a mistake gives no settings. It is no error, as Gateways were accepted with any text there.
   static func settings(_ text: String, at path: FieldPath, into report: inout Report) -> [ListenerSetting] {
@@ -33,6 +38,7 @@ enum ProxyAnnotation {
         report.notEnforced(parent / name, "only defaultConfig of the mesh's settings sets this")
       }
     }
+    for name in unread where tree[name].exists { report.notEnforced(path / name, "the gateway runs in its node's process") }
     var settings: [ListenerSetting] = []
     if let hops = config.trustedProxies { settings.append(.trustedHops(hops)) }
     if let mode = config.gatewayClientCertificate, mode != .undefined { settings.append(.clientCertificate(mode)) }

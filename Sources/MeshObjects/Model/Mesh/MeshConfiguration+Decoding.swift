@@ -122,7 +122,7 @@ extension MeshConfiguration: FieldDecodable {
   ]
 
   private static let unread: [(name: String, consequence: String)] = [
-    ("ca", "nodes issue their own certificates"),
+    ("ca", "nodes issue their own certificates"), ("zoneAwareLbSetting", "zones do not change the choice"),
     ("inboundClusterStatName", "clusters have their own names"), ("outboundClusterStatName", "clusters have their own names"),
   ]
 
