@@ -76,7 +76,8 @@ struct ClusterStatus {
       ready: reasons.isEmpty,
       notes: reasons + (await node.control.statusNotes) + Self.notes(of: serving),
       consensus: ConsensusInfo(
-        state: view.raft.state.rawValue, term: view.raft.term.number, leader: view.raft.leader?.string,
+        state: node.cluster.isWorker ? "observer" : view.raft.state.rawValue, term: view.raft.term.number,
+        leader: view.raft.leader?.string,
         commitIndex: view.raft.commitIndex.number, voters: view.raft.configuration.voters.map(\.string),
         learners: view.raft.configuration.learners.map(\.string)),
       revision: view.control.revision.number, servedRevision: serving?.snapshot.revision ?? 0,
