@@ -25,19 +25,16 @@ public distributed actor ReachabilityActor: MeshActor {
   /// Whether the mesh port of the caller takes a connection, at the address that this node's proxy would use.
   public distributed func connectBack() async throws -> Bool {
     guard let member = RemoteCall.caller.flatMap(cluster.view.member), member.state.isLive,
-      let host = try await provenHost(of: member) ?? member.hosts.reached(from: cluster.local.hosts),
+      let host = try provenHost(of: member) ?? member.hosts.reached(from: cluster.local.hosts),
       let address = SocketAddress(endpoint: host, port: cluster.local.meshPort)
     else { throw MeshError(.unavailable, "\(cluster.local.name) knows no address of the caller") }
     return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
   }
 
   /// A worker node could announce the address of any host, so it is probed only at the address of its link. Nil for other nodes.
-  private func provenHost(of member: Member) async throws -> String? {
+  private func provenHost(of member: Member) throws -> String? {
     guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return nil }
-    let link = await cluster.links.statistics().first { $0.node == member.name }
-    guard let linked = link.flatMap({ try? SocketAddress(parsing: $0.address) })?.ip else {
-      throw MeshError(.unavailable, "\(cluster.local.name) has no link to the caller")
-    }
+    guard let linked = caller.host else { throw MeshError(.unavailable, "\(cluster.local.name) has no link to the caller") }
     if let host = member.hosts.all.first(where: { SocketAddress(endpoint: $0, port: 1)?.ip == linked }) { return host }
     throw cluster.refusal(
       DeniedAct(

@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import FoundationEssentials
+import Networking
 import Primitives
 import Testing
 import Transport
@@ -57,6 +58,21 @@ import Transport
       }
       #expect(verdicts == [.denied, .propose(command)])
     }
+  }
+
+  @Test func `a worker node moves only to the address of its link`() throws {
+    func admit(_ node: NodeName, at address: String) -> ControlCommand {
+      .admitNode(AdmittedNode(name: node, address: address, locality: "", canIssue: true))
+    }
+    var state = ControlState()
+    for command in [admit(n1, at: "127.0.0.1"), admit(n2, at: "127.0.0.2")] {
+      _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded())))
+    }
+    let rights = CommandRights(
+      caller: n2, peerClass: .worker, control: state, mayAnnounceAuthority: true, linkHost: IPAddress("127.0.0.3"))
+    #expect(rights.judge(admit(n2, at: "127.0.0.3")) == .propose(admit(n2, at: "127.0.0.3")))
+    #expect(rights.judge(admit(n2, at: "127.0.0.4")) == .skip)
+    #expect(rights.judge(admit(n2, at: "127.0.0.1")) == .denied)
   }
 
   @Test func `the person of a change is taken only where the asking node names itself`() {

@@ -20,6 +20,8 @@ struct CommandRights {
   let control: ControlState
   /// `ClusterRuntime.mayAnnounceAuthority` of the caller.
   let mayAnnounceAuthority: Bool
+  /// The address of the caller's link.
+  var linkHost: IPAddress?
 
   func judge(_ command: ControlCommand) -> Verdict {
     let isControl = peerClass == .control
@@ -60,6 +62,8 @@ struct CommandRights {
     guard wanted.name == caller, let known = control.nodes[caller], let address = IPAddress(wanted.address),
       !control.nodes.values.contains(where: { $0.name != caller && IPAddress($0.address) == address })
     else { return .denied }
+    // Calls to that address go to its workloads. A correct node behind NAT asks for another one, too, so this is no offence.
+    guard address == linkHost else { return .skip }
     return .propose(
       .admitNode(AdmittedNode(name: caller, address: wanted.address, locality: known.locality, canIssue: known.canIssue)))
   }

@@ -43,7 +43,7 @@ public final class RemoteProposals: Sendable {
     let control = cluster.view.control
     let rights = CommandRights(
       caller: peer.node, peerClass: PeerClass(of: peer, in: control, on: cluster.local.name), control: control,
-      mayAnnounceAuthority: cluster.mayAnnounceAuthority(peer.node))
+      mayAnnounceAuthority: cluster.mayAnnounceAuthority(peer.node), linkHost: peer.host)
     switch rights.judge(command) {
     case .denied: throw cluster.refusal(rights.denial(of: command))
     case .skip: return .unchanged(revision: control.revision)

@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 
 /// One link, and the queue of frames for it, as long as this process lives. Never used twice.
@@ -12,11 +13,14 @@ public struct LinkPeer: Hashable, Sendable {
   public let link: LinkID
   /// The reason for which the link was accepted; known where a frame has arrived on it.
   public let trust: LinkTrust?
+  /// The address of the link's other end; known likewise.
+  public let host: IPAddress?
 
-  public init(node: NodeName, link: LinkID, trust: LinkTrust? = nil) {
+  public init(node: NodeName, link: LinkID, trust: LinkTrust? = nil, host: IPAddress? = nil) {
     self.node = node
     self.link = link
     self.trust = trust
+    self.host = host
   }
 
   public static func == (a: LinkPeer, b: LinkPeer) -> Bool { a.node == b.node && a.link == b.link }

@@ -157,9 +157,7 @@ final class LinkDriver: LinkOwner {
         events(.introduced(node, incarnation: peer.incarnation, authority: authority))
       }
     }
-    if case .token(let token) = peer.trust, let authority = peer.authorities.first {
-      events(.joining(node, token: token, authority: authority, address: link.address))
-    }
+    announceJoin(of: peer, on: link)
     compareClocks(node, lead: peer.clockLead)
     guard let existing = peers[node]?.link, let known = existing.peer else {
       adopt(link, peer, isFirst: true)
@@ -173,11 +171,18 @@ final class LinkDriver: LinkOwner {
       retire(existing)
     case .drop:
       existing.finish(.goodbye("\(node) has restarted"))
+      // The end of the old link has ended the join, and without one the new link's frames would be held for ever.
+      if peer.awaitsAdmission { announceJoin(of: peer, on: link) }
       adopt(link, peer, isFirst: true)
     case .keep:
       link.outbox = shared.makeOutbox(node, isCurrent: false, wake: wakeHandler)
       retire(link)
     }
+  }
+
+  private func announceJoin(of peer: LinkHandshake.Peer, on link: Link) {
+    guard case .token(let token) = peer.trust, let authority = peer.authorities.first else { return }
+    events(.joining(peer.node, token: token, authority: authority, address: link.address))
   }
 
   private func candidate(_ link: Link, _ peer: LinkHandshake.Peer) -> LinkPreference.Candidate {
@@ -253,7 +258,7 @@ final class LinkDriver: LinkOwner {
         return
       }
       guard let handler = shared.handlers.withLock({ $0.frames[frame.kind] }) else { return }
-      handler(LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust), frame)
+      handler(LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust, host: link.address.ip), frame)
     }
     endIfDone(link)
   }
