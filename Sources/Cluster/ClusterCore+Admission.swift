@@ -105,7 +105,9 @@ extension ClusterCore {
   /// On the node that leads: after the join secret has changed, its former holders are no control nodes to worker nodes either.
   private func announceControlKey() {
     let (known, seal) = (raft.state.rights.admissions.controlKey, secrets.seal)
+    // A leader may still lack the present secret.
     guard raft.isLeader, !known.isEmpty, newcomers.announcedSecret != seal.check,
+      seal.check == raft.state.identity?.secret.check,
       let key = seal.controlKeys.first?.publicKey.der
     else { return }
     guard key != known else { return newcomers.announcedSecret = seal.check }

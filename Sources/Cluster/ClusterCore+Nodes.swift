@@ -141,9 +141,9 @@ extension ClusterCore {
 }
 
 extension ControlState {
-  /// Nil while all members are control nodes.
+  /// Nil until the first worker token. From then on a worker node may exist that this copy of the log does not have yet.
   var nodeClasses: NodeClasses? {
-    guard !rights.workers.isEmpty else { return nil }
+    guard !rights.admissions.controlKey.isEmpty else { return nil }
     let workers = rights.workers.map { name, grant in
       (name, NodeClasses.WorkerNode(host: nodes[name]?.address ?? "", grants: Set(grant.entries.map(\.description))))
     }

@@ -1,6 +1,6 @@
 import Primitives
 
-/// The classes of nodes by the log, in a cluster that has worker nodes. A node of neither class is believed as little as a worker.
+/// The classes of nodes by the log, from the first worker token on. A node of neither class is believed as little as a worker.
 public struct NodeClasses: Hashable, Sendable {
   public struct WorkerNode: Hashable, Sendable {
     /// The IP address at which a control node has seen its link.

@@ -1,4 +1,5 @@
 import Consensus
+import Membership
 import Primitives
 import Testing
 
@@ -12,12 +13,16 @@ import Testing
 
   init() throws { (local, peer) = (try NodeName("n1"), try NodeName("n2")) }
 
-  private func peerClass(_ trust: LinkTrust, after commands: [ControlCommand]) throws -> PeerClass {
+  private func state(after commands: [ControlCommand]) throws -> ControlState {
     var state = ControlState()
     for command in commands {
       _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded())))
     }
-    return PeerClass(of: LinkPeer(node: peer, link: LinkID(1), trust: trust), in: state, on: local)
+    return state
+  }
+
+  private func peerClass(_ trust: LinkTrust, after commands: [ControlCommand]) throws -> PeerClass {
+    PeerClass(of: LinkPeer(node: peer, link: LinkID(1), trust: trust), in: try state(after: commands), on: local)
   }
 
   private func token(grant: WorkerGrant?) -> [ControlCommand] {
@@ -48,6 +53,14 @@ import Testing
     #expect(try peerClass(.joinSecret, after: joined) == .worker)
     #expect(try peerClass(.bundle, after: joined + [.setPosture(peer, .gone)]) == .unknown)
     #expect(try peerClass(.joinSecret, after: joined + [.forgetNode(peer)]) == .unknown)
+  }
+
+  @Test func `a node tells classes apart before its log has a worker node, and its row shows that`() throws {
+    let commands = token(grant: WorkerGrant([]))
+    let (before, prepared) = (try state(after: Array(commands.prefix(1))), try state(after: commands))
+    #expect(before.nodeClasses == nil)
+    #expect(prepared.nodeClasses == NodeClasses(controlNodes: [local], workerNodes: [:]))
+    #expect(prepared.trust.version > before.trust.version)
   }
 
   @Test func `a control node that is being forgotten still votes`() throws {

@@ -87,7 +87,7 @@ import Transport
       _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded())))
     }
     let admission = LinkAdmission(listed: [n1, n2, try NodeName("n3")], control: state)
-    for trust in [LinkTrust.bundle, .joinSecret, .token(7)] {
+    for trust in [LinkTrust.bundle, .joinSecret, .token(7), .ownToken] {
       #expect(admission.refusal(of: n1, trust: trust, authorities: [[1], [3]], ownsFirst: true) == nil)
       #expect(admission.refusal(of: n1, trust: trust, authorities: [[3], [1]], ownsFirst: true) != nil)
       #expect(admission.refusal(of: n1, trust: trust, authorities: [[1], [3]], ownsFirst: false) != nil)

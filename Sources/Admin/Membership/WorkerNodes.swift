@@ -59,10 +59,24 @@ struct WorkerNodes {
     let key = cluster.secrets.controlKeys.first?.publicKey.der ?? []
     try await log.commit(.changeRights(.expectWorkers(controlKey: key, listed: listed)))
     try await log.eventually("this node to expect worker nodes") { !$0.control.rights.admissions.controlKey.isEmpty }
+    let version = cluster.view.control.trust.version.number
+    try await log.eventually("all nodes to expect worker nodes") { view in
+      let prepared = Set(view.registry.nodes.filter { $0.row.trustBundleVersion >= version }.map(\.owner))
+      return Self.awaited(view).isSubset(of: prepared)
+    }
     return usable
   }
 
-  private var behind: [String] { cluster.view.nodes(belowCommandVersion: Rights.commandVersion).map(\.string) }
+  /// A node that has not heard of the first worker token accepts gossip and tokens by keys that a worker node finds in the log.
+  private static func awaited(_ view: ClusterView) -> Set<NodeName> {
+    view.control.rights.workers.isEmpty ? Set(view.control.trust.anchors.map(\.node)) : []
+  }
+
+  private var behind: [String] {
+    let view = cluster.view
+    let absent = Self.awaited(view).subtracting(view.members.filter(\.state.isLive).map(\.name))
+    return absent.union(view.nodes(belowCommandVersion: Rights.commandVersion)).sorted().map(\.string)
+  }
 
   func changeGrant(_ request: GrantRequest) async throws -> [String: String] {
     let (view, grant) = (cluster.view, try Self.grant(request.allow))

@@ -10,7 +10,7 @@ import Primitives
 /// `life u64 · number u64 · message`. Key 1 is derived from the join secret; the others come from the log, and the two newest
 /// of all are accepted. A new one is used for sending once there was time for it to spread; who lacks it is reached by links.
 ///
-/// In a cluster with worker nodes only `PairKeys` count: `format 3 · sender string · nonce 12 · ciphertext · tag 16`.
+/// From the first worker token on, only `PairKeys` count: `format 3 · sender string · nonce 12 · ciphertext · tag 16`.
 final class GossipSeal {
   static let format: UInt8 = 2
   static let pairFormat: UInt8 = 3

@@ -84,7 +84,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
 
   func prove(by keys: PairKeys) { seal.pairs = keys }
 
-  /// - Parameter classes: nil while all members are control nodes.
+  /// - Parameter classes: nil until the first worker token.
   func take(_ classes: NodeClasses?, anchors: [TrustAnchor]) {
     swim.classes = classes
     seal.pairs?.update(anchors)

@@ -83,7 +83,10 @@ extension ControlState {
       // A grant decides which of the node's certificates are good, so it is a part of the trust bundle.
       if rights.workers.updateValue(grant, forKey: node) != grant { trust.version = index }
     case .createToken(let token, let terms): return createToken(token, terms)
-    case .expectWorkers(let controlKey, let listed): expectWorkers(controlKey: controlKey, listed: listed)
+    case .expectWorkers(let controlKey, let listed):
+      // Rows have the version of the bundle, and so show which nodes are prepared.
+      if rights.admissions.controlKey.isEmpty, !controlKey.isEmpty { trust.version = index }
+      expectWorkers(controlKey: controlKey, listed: listed)
     }
     revokeUnsignedTokens()
     return rights == before ? .unchanged(revision: revision) : .applied(revision: revision)

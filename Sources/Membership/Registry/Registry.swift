@@ -91,7 +91,7 @@ public struct Registry: Hashable, Sendable {
   public internal(set) var changeCount: UInt64 = 0
   /// Leaves the rows of this node's previous process in force until `compact`: its workloads still run, and register again.
   public var keepsPreviousRows = false
-  /// Nil while all members are control nodes.
+  /// Nil until the first worker token.
   public private(set) var classes: NodeClasses?
   var recent = RecentChanges()
 

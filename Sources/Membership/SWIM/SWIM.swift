@@ -81,7 +81,7 @@ public struct SWIM: Hashable, Sendable {
   public internal(set) var isLeaving = false
   public internal(set) var awareness: Awareness
 
-  /// Nil while all members are control nodes. With classes, the driver has to prove the sender of every datagram.
+  /// Nil until the first worker token. With classes, the driver has to prove the sender of every datagram.
   public var classes: NodeClasses?
 
   var generator: SeededGenerator

@@ -31,7 +31,8 @@ struct LinkAdmission {
       }
     }
     switch trust {
-    case .ownToken: return nil
+    // This node may have been started with an earlier token, whose key a worker node finds in the log.
+    case .ownToken: if !control.rights.demandsSignatures { return nil }
     // The CAs that this node knew may all have been replaced. With a leader, it learns the new ones from the log.
     case .laterMember: return hasLeader ? "\(node) is not known as a member yet" : nil
     case .bundle where control.needsToken(node), .joinSecret where control.needsToken(node):

@@ -61,7 +61,7 @@ extension NodeCluster {
 
   /// Tells gossip and registry whose word counts, as `ClusterCore` does.
   mutating func classify(_ index: Int) {
-    guard let process = nodes[index].process, !process.control.rights.workers.isEmpty else { return }
+    guard let process = nodes[index].process, !process.control.rights.admissions.controlKey.isEmpty else { return }
     let control = process.control
     let workers = control.rights.workers.map { name, grant in
       (name, NodeClasses.WorkerNode(host: control.nodes[name]?.address ?? "", grants: Set(grant.entries.map(\.description))))
