@@ -23,7 +23,7 @@ final class DenialLog: Sendable {
     case .write:
       guard audit?.trouble == nil else { return audit?.noteDropped() ?? () }
       audit?.note("denied") { line in
-        line.add("action", denied.act)
+        line.add("action", Array(denied.act.utf8.prefix(LogLimits.deniedActBytesMax)))
         line.add("missing_right", denied.right)
         line.add(denied.asker)
         if let process = denied.process { line.add("pid", process) }

@@ -7,9 +7,11 @@ enum LogLimits {
   static let auditBytesWaitingMax = 1 << 20
   /// Bytes of an audit log that nobody rotates; then no more decisions are written into it.
   static let auditFileBytesMax = 1 << 30
-  /// Refused acts of one asker that are written at once, and then each second: 20 MB a day at most.
+  /// Refused acts of one asker that are written at once, and then each second: some 20 MB a day.
   static let denialsBurst = 200
   static let denialsPerSecond = 1
+  /// Bytes of a refused act in its line: the asker chooses the names in it.
+  static let deniedActBytesMax = 256
   /// Askers with a budget of their own; further ones share one.
   static let deniedAskersMax = 256
   /// The time after which refused acts that were left out are counted in a line.
