@@ -31,6 +31,7 @@ final class RegistrationConnection {
 
   func open() throws {
     nextAttempt = .now + Self.retryInterval
+    network?.expectNode()
     stream = try client.open(AdminAPI.register, request)
   }
 

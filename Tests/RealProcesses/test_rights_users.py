@@ -201,6 +201,20 @@ def test_harden_foresees_other_users_and_then_refuses_them(host):
     eventually(lambda: "call as default/web-v1" in host.denied(OTHER), "the refusal is audited")
 
 
+def test_a_private_network_under_a_grant_gives_its_sockets_to_the_node_alone(host):
+    needs.skip_if(subprocess.run([*as_user(WORKER), "unshare", "-Un", "true"]).returncode != 0 and "users may not make namespaces")
+    assert host.ask(0, "grant-user", str(WORKER), "--service", "closed", "--capture")[0] == 0
+    code, said = host.ask(WORKER, "exec", "--", "curl", "-si", "-m", "10", "http://web:9080/")
+    assert code == 0 and " 200 " in said, said
+    host.spawn("closed", [*as_user(WORKER), host.program, "run", "--service", "closed", "--capture", "private", "--", "sleep", "600"])
+    eventually(lambda: ": healthy" in host.said("closed"), "closed is healthy")
+    name = re.search(rf"@(mesh-network-{host.processes['closed'].pid}-\w+)", pathlib.Path("/proc/net/unix").read_text())[1]
+    with acting_as(OTHER), socket.socket(socket.AF_UNIX) as stranger:
+        stranger.settimeout(10)
+        stranger.connect(f"\0{name}")
+        assert stranger.recv(1) == b""
+
+
 def test_a_reload_keeps_the_check_and_applies_the_grants(host):
     host.command("reload")
     assert " 200 " in host.call(WEB, host.web) and " 403 " in host.call(OTHER, host.web)

@@ -82,7 +82,8 @@ public enum AdminAPI {
   // MARK: The process and its other servers
 
   public static let version = Route<NoBody, VersionInfo>("GET", "/v1/version", .read)
-  public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .read)
+  /// A workload with a private network hands its sockets to this process alone.
+  public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .register)
   public static let reload = Route<ReloadRequest, ReloadReply>("POST", "/v1/reload", .administer)
   /// The page changes the configuration only for a client that may administer.
   public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .read)

@@ -53,7 +53,7 @@ public final class PrivateNetwork: Sendable {
     _ = Self.ask(connection.descriptor, for: 0)
     for descriptor in Self.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) {
       if let port = Socket.address(descriptor, getsockname)?.port {
-        listening[port] = descriptor
+        if let former = listening.updateValue(descriptor, forKey: port) { close(former) }
       } else {
         others.append(descriptor)
       }

@@ -1,8 +1,10 @@
+import Admin
 import CLinux
 import Capture
 import Glibc
 import Networking
 import Primitives
+import Synchronization
 
 /// A network namespace in which every connection of an application, and every DNS query, gets to the node: a container's, or a new
 /// one with nothing but a loopback interface, for which no privilege is needed.
@@ -12,7 +14,8 @@ import Primitives
 final class ApplicationNetwork {
   /// Of the Unix socket at which the node gets them.
   let name: String
-  private let maker: BackgroundThread
+  private let maker: SocketMaker
+  private let thread: BackgroundThread
   /// Owns the rules in a container, which therefore go with this process.
   private let nftables: Nftables
 
@@ -38,8 +41,12 @@ final class ApplicationNetwork {
     try nftables.load(rules)
     name = String(cString: cl_private_network_name())
     let maker = SocketMaker(sockets: sockets, isV6: isV6, client: node)
-    self.maker = BackgroundThread { maker.run() }
+    self.maker = maker
+    thread = BackgroundThread { maker.run() }
   }
+
+  /// Before each registration, for which the node comes for the sockets.
+  func expectNode() { maker.expectNode() }
 
   private static func enter(_ own: IPAddress) throws {
     var entered = cl_private_network_status()
@@ -85,6 +92,9 @@ private final class SocketMaker: @unchecked Sendable {
   private let isV6: Bool
   private let client: AdminClient
   private var nodes: [Int32] = []
+  /// The process that is admitted once, where users cannot be told apart.
+  private let expected = Mutex<pid_t?>(nil)
+  private static let unmappedUser: uid_t = 65_534
 
   init(sockets: [Int32], isV6: Bool, client: AdminClient) {
     self.sockets = sockets
@@ -109,9 +119,31 @@ private final class SocketMaker: @unchecked Sendable {
 
   /// Whoever gets these sockets has the application's calls, and speaks as the application.
   private func admit(_ node: consuming Socket) {
-    // Asked now: at boot the node's socket, which tells its user, comes later than this process.
-    guard let user = try? node.peerCredentials().user, user == client.owner ?? geteuid() || user == 0 else { return }
+    guard let peer = try? node.peerCredentials(), isNode(peer) else { return }
     nodes.append(node.release())
+  }
+
+  private func isNode(_ peer: PeerCredentials) -> Bool {
+    if seesNodesUser { return peer.user == client.owner || peer.user == 0 }
+    return expected.withLock { process in
+      guard process == peer.process else { return false }
+      process = nil
+      return true
+    }
+  }
+
+  /// Only root does without a user namespace, in which all other users have one number. Asked each time: at boot the node's socket,
+  /// which tells its user, comes later than this process.
+  private var seesNodesUser: Bool {
+    guard let owner = client.owner, owner != Self.unmappedUser else { return false }
+    return geteuid() == 0 || geteuid() == owner
+  }
+
+  func expectNode() {
+    guard !seesNodesUser else { return }
+    expected.withLock { $0 = nil }
+    let node = try? client.call(AdminAPI.process, timeout: .seconds(3))
+    expected.withLock { $0 = node?.process }
   }
 
   private func answer(_ node: Int32) -> Bool {
