@@ -39,7 +39,12 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
   /// The kernel's number for it, by which rules match; nil when it does not exist. A group that is made again has a new one.
   public var id: UInt64? { Self.mountPoint == nil ? nil : SystemFile.status(directory).map { UInt64($0.st_ino) } }
 
-  var owner: uid_t? { SystemFile.status(directory)?.st_uid }
+  public var owner: uid_t? { SystemFile.status(directory)?.st_uid }
+
+  /// Without those of the groups below it.
+  public var processes: [pid_t] {
+    (SystemFile.text("\(directory)/cgroup.procs") ?? "").split(separator: "\n").compactMap { pid_t($0) }
+  }
 
   /// Matches the sockets of this group and of those below it.
   var match: String {

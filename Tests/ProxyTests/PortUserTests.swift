@@ -31,6 +31,7 @@ import Testing
     #expect(users.users(at: .outbound(workload: "open")) == nil)
     #expect(users.users(at: .forward(workload: "db", host: "web", port: 1)) == [8])
     #expect(users.users(at: .sidecar(workload: "db", bind: "127.0.0.1", port: 1)) == nil)
+    #expect(users.users(at: .sidecar(workload: "db", bind: "unix://@db", port: 0)) == [8])
     #expect(users.users(at: .captured(workload: "db")) == nil)
   }
 }

@@ -15,17 +15,23 @@ struct UserFindings {
 
   func all() async -> [HardeningFinding] {
     let workloads = await node.workloads.registrations
-    let listeners = await node.snapshots.serving?.listeners ?? []
-    let ports = Dictionary(grouping: listeners.map(\.listener)) { $0.kind.lendingWorkload }
+    let serving = await node.snapshots.serving
+    let ingress = (serving?.snapshot.localWorkloads ?? []).flatMap(\.listeners).filter { $0.table == nil }
+    let listeners = (serving?.listeners ?? []).map(\.listener).filter { listener in
+      guard case .sidecar(_, let bind, let port) = listener.kind else { return true }
+      return !ingress.contains { $0.bind == bind && $0.port == port }
+    }
+    let ports = Dictionary(grouping: listeners) { $0.kind.lendingWorkload }
     let sockets = ListeningSockets.ofThisHost
-    let clients = ListeningSockets.clients(of: Set(listeners.map(\.listener.address)))
+    let clients = ListeningSockets.clients(of: Set(listeners.map(\.address)))
     let descendants = ProcessTree.users(below: Set(workloads.compactMap(\.process)))
     var findings = [
       HardeningFinding(
         .closes, subject: "outbound ports", reason: "every user of a host can call as its workloads by their ports")
     ]
     for workload in workloads {
-      let own = ports["\(workload.key)@\(node.name)"] ?? []
+      // Packet rules guard the ports of a workload that is captured on the host.
+      let own = workload.hostCapture == nil ? ports["\(workload.key)@\(node.name)"] ?? [] : []
       var seen = Set(own.flatMap { clients[$0.address] ?? [] })
       // Captured processes are the workload whatever their user. A service that drops its privileges shows in its children.
       if workload.hostCapture == nil, workload.capture == nil {
@@ -79,32 +85,5 @@ struct UserFindings {
         reason: "its user \(grant.user) administers the cluster as a member of adminGroup",
         remedy: "\(grant.command), and take \(grant.user) out of the group (SupplementaryGroups= of its unit)")
     ]
-  }
-}
-
-/// The processes of this host, as /proc lists them.
-private enum ProcessTree {
-  /// The effective users of the descendants of each process.
-  static func users(below roots: Set<pid_t>) -> [pid_t: Set<uid_t>] {
-    let all = processes()
-    var users: [pid_t: Set<uid_t>] = [:]
-    for process in all.values {
-      let ancestors = sequence(first: process.parent) { all[$0]?.parent }.prefix(WorkloadLimits.lineageMax)
-      if let root = ancestors.first(where: roots.contains) { users[root, default: []].insert(process.user) }
-    }
-    return users
-  }
-
-  private static func processes() -> [pid_t: (parent: pid_t, user: uid_t)] {
-    guard let directory = opendir("/proc") else { return [:] }
-    defer { closedir(directory) }
-    var found: [pid_t: (parent: pid_t, user: uid_t)] = [:]
-    while let entry = readdir(directory) {
-      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      guard let id = pid_t(name) else { continue }
-      let process = CallingProcess(id: id)
-      if let parent = CallingProcess.parent(of: id), let user = process.user { found[id] = (parent, user) }
-    }
-    return found
   }
 }

@@ -30,6 +30,12 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
       }
       let selector = try selector()
       try selector.authorize(for: requester)
+      if registration.access.isGranted, let group = selector.controlGroup, group.owner != requester.user,
+        !Self.isService(of: requester.user, ProcessTree.entries(of: group.processes))
+      {
+        throw CaptureError(
+          "user \(requester.user) shares \(selector) with other users: start the workload as a service of its own")
+      }
       let exclusions = try Exclusions(outbound: excludeOutbound ?? [], inbound: excludeInbound ?? [])
       let ports = exclusions.capturedPorts(of: registration.ports.map(\.port), listeningAt: address)
       let reserved = [nodePorts.mesh, nodePorts.link, nodePorts.metrics, nodePorts.health, HostRules.inboundPort]
@@ -40,6 +46,11 @@ public struct HostCaptureRequest: Codable, Sendable, Hashable {
       return HostCaptureSettings(
         selector: selector, inboundPorts: ports, exclusions: exclusions, failsClosed: failClosed ?? false)
     } catch { throw AdminFailure(code: .invalid, message: "\(error)") }
+  }
+
+  /// Whether the processes of a control group all descend from the user's. A job of cron is in a group with those of all users.
+  static func isService(of user: uid_t, _ processes: [pid_t: ProcessTree.Entry]) -> Bool {
+    !processes.isEmpty && processes.values.allSatisfy { $0.user == user || processes[$0.parent] != nil }
   }
 
   /// Policies can close or redirect a captured port, so a user gets only ports that it could listen on, and not that of sshd.

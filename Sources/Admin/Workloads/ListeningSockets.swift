@@ -21,8 +21,11 @@ struct ListeningSockets {
   static func clients(of servers: Set<SocketAddress>) -> [SocketAddress: Set<uid_t>] {
     var users: [SocketAddress: Set<uid_t>] = [:]
     for line in lists.flatMap({ lines(of: $0, listenersOnly: false).split(separator: 0x0A) }) {
-      guard let socket = KernelSocket(line), socket.state == .established, servers.contains(socket.remote) else { continue }
-      users[socket.remote, default: []].insert(socket.owner)
+      guard let socket = KernelSocket(line), socket.state == .established, case .ip(let host, let port) = socket.remote
+      else { continue }
+      let everywhere = SocketAddress.ip(host.isV6 ? .v6(high: 0, low: 0) : .any, port: port)
+      let places = host.isLoopback || host == socket.local.ip ? [socket.remote, everywhere] : [socket.remote]
+      if let server = places.first(where: servers.contains) { users[server, default: []].insert(socket.owner) }
     }
     return users
   }

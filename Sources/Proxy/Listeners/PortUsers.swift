@@ -7,7 +7,7 @@ public struct PortUsers: Sendable {
   public struct Workload: Sendable {
     /// nil admits every user.
     let users: Set<uid_t>?
-    /// Packet rules keep other processes from its egress listeners, whatever their user.
+    /// Packet rules keep other processes from its egress listeners, whatever their user, but not from Unix sockets.
     let isCaptured: Bool
 
     public init(users: Set<uid_t>?, isCaptured: Bool) { (self.users, self.isCaptured) = (users, isCaptured) }
@@ -25,7 +25,7 @@ public struct PortUsers: Sendable {
   func users(at kind: ProxyListener.Kind) -> Set<uid_t>? {
     guard let key = kind.lendingWorkload else { return nil }
     guard let workload = workloads[key] else { return [] }
-    if case .sidecar = kind, workload.isCaptured { return nil }
+    if case .sidecar(_, let bind, _) = kind, workload.isCaptured, !bind.hasPrefix("unix://") { return nil }
     return workload.users
   }
 }

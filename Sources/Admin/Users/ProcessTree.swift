@@ -1,0 +1,39 @@
+import Glibc
+import MeshActors
+
+/// The processes of this host, as /proc lists them.
+enum ProcessTree {
+  /// The user is the effective one.
+  typealias Entry = (parent: pid_t, user: uid_t)
+
+  /// The users of the descendants of each process.
+  static func users(below roots: Set<pid_t>) -> [pid_t: Set<uid_t>] {
+    let all = entries(of: processes())
+    var users: [pid_t: Set<uid_t>] = [:]
+    for process in all.values {
+      let ancestors = sequence(first: process.parent) { all[$0]?.parent }.prefix(WorkloadLimits.lineageMax)
+      if let root = ancestors.first(where: roots.contains) { users[root, default: []].insert(process.user) }
+    }
+    return users
+  }
+
+  /// Without the processes that have ended.
+  static func entries(of processes: [pid_t]) -> [pid_t: Entry] {
+    var found: [pid_t: Entry] = [:]
+    for id in processes {
+      if let parent = CallingProcess.parent(of: id), let user = CallingProcess(id: id).user { found[id] = (parent, user) }
+    }
+    return found
+  }
+
+  private static func processes() -> [pid_t] {
+    guard let directory = opendir("/proc") else { return [] }
+    defer { closedir(directory) }
+    var found: [pid_t] = []
+    while let entry = readdir(directory) {
+      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+      if let id = pid_t(name) { found.append(id) }
+    }
+    return found
+  }
+}
