@@ -23,6 +23,8 @@ def cluster(mesh_node):
         cluster.start()
         for node in cluster.addresses:
             cluster.kubeconfig(node=node)
+        # A record would have closed the way back to the last release.
+        assert json.loads(cluster.command("kubeconfig", "list", "-o", "json"))["kubeconfigs"] == []
         yield cluster
 
 
@@ -151,7 +153,7 @@ def test_revocation_ends_requests_and_watches_on_all_nodes(cluster):
 
 
 def test_a_file_without_a_key_is_revoked_too(cluster):
-    kubectl = Program("kubectl-1.37", cluster.kubeconfig("--user", "vera"))
+    kubectl = Program("kubectl-1.37", cluster.kubeconfig("--record", "--user", "vera"))
     kubectl("get nodes")
     cluster.command("kubeconfig", "revoke", record(cluster, "vera")["id"])
     kubectl("get nodes", status=1, says="revoked")
@@ -173,7 +175,7 @@ def test_a_node_that_is_cut_off_serves_no_team(cluster):
 
 
 def test_a_hardened_cluster_takes_only_recorded_kubeconfigs(cluster):
-    kubeconfig = cluster.kubeconfig("--embed")
+    kubeconfig = cluster.kubeconfig("--record", "--embed")
     # As the files of earlier releases ask for it.
     issued = json.loads(cluster.command("kubeconfig", "--credential", "--user", "earlier"))["status"]
     earlier, canary = API(kubeconfig, anonymous=True), cluster.api("--role", "canary")

@@ -55,7 +55,7 @@ struct Kubeconfigs {
 
   func findings() async -> [HardeningFinding] {
     guard !rights.isHardened else { return [] }
-    let remedy = "mesh-node kubeconfig"
+    let remedy = "mesh-node kubeconfig --record"
     var found = await node.control.unrecordedKubernetesUsers.map {
       HardeningFinding(.stops, subject: "kubeconfig of \($0)", reason: "it is in use and is not recorded", remedy: remedy)
     }

@@ -64,10 +64,12 @@ struct KubernetesCredentials {
   }
 
   /// Earlier releases made kubeconfigs without a quorum and for older nodes, so those stay possible until the cluster is hardened.
+  /// The first record closes the way back to those releases, so it is made only on request.
   private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
     async throws -> (KubeconfigRecord?, warning: String?)
   {
-    let isRequired = rights.isHardened || !namespaces.isEmpty
+    let isRequired = rights.isHardened || !namespaces.isEmpty || request.needsRecord == true
+    guard isRequired || rights != Rights() else { return (nil, nil) }
     guard let isEmbedded = request.isEmbedded else {
       guard isRequired else { return (nil, nil) }
       throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node kubeconfig", client)

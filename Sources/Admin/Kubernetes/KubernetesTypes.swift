@@ -15,6 +15,8 @@ public struct KubernetesAccessRequest: Codable, Sendable {
   public var opensPort: Bool
   /// Whether the certificate goes into the file; nil asks for one without a record, as earlier releases do.
   public var isEmbedded: Bool?
+  /// Records it also in a cluster that keeps no rights yet, or fails.
+  public var needsRecord: Bool?
   /// The recorded kubeconfig to renew, whose user and rights count.
   public var id: String?
   /// Those of a team; nil: the whole cluster.

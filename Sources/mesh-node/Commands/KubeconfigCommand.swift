@@ -28,6 +28,8 @@ extension Command {
         values: .oneOf(["admin", "viewer", "canary"])),
       .value("namespace", short: "n", "NAME", "for a team that gets only this namespace, and its Secrets; repeatable; embeds"),
       .flag("force", "give a team the namespace even if objects there then do less"),
+      .flag(
+        "record", "make it revocable in a cluster that is not hardened; earlier releases cannot read such a cluster's data"),
       .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
       .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
       .flag("embed", "put a certificate and its key into the file"),
@@ -70,7 +72,7 @@ private func manageKubeconfigs(_ arguments: Arguments, _ client: AdminClient) th
       }
       let teams =
         list.teamNamespaces.isEmpty ? [] : ["", "Namespaces of teams: \(list.teamNamespaces.joined(separator: ", "))"]
-      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node kubeconfig"] : table.lines) + teams
+      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node kubeconfig --record"] : table.lines) + teams
     }
   case ("revoke", 2), ("release", 2):
     let route = arguments.operands[0] == "revoke" ? AdminAPI.revokeKubeconfig : AdminAPI.releaseNamespace
@@ -116,10 +118,11 @@ private struct Kubeconfig {
       lifetimeSeconds: lifetime.components.seconds, opensPort: !isRenewal)
     (request.id, request.namespaces, request.force) = (arguments.value("id"), namespaces, arguments.flag("force"))
     request.isEmbedded = isRenewal ? nil : isEmbedded
+    request.needsRecord = arguments.flag("record")
     self.request = request
     access = try client.call(AdminAPI.kubernetesAccess, request, timeout: .seconds(60))
-    guard namespaces.isEmpty || access.namespaces?.isEmpty == false else {
-      throw CommandFailure("\(client.node) runs a version that knows no teams; upgrade all nodes first")
+    guard namespaces.isEmpty && !arguments.flag("record") || access.id != nil else {
+      throw CommandFailure("\(client.node) runs a version that knows neither teams nor records; upgrade all nodes first")
     }
     if let warning = access.warning { Terminal.errorLine("warning: \(warning)") }
   }
