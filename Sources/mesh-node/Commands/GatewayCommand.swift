@@ -89,7 +89,8 @@ private struct GatewayCommand {
   private func asked() throws -> GatewayDefinition? {
     guard let key = servedKey else { return nil }
     let stored = try ["gtw", "gatewayclass"].flatMap { try client.objects("kind=\($0)&form=yaml") }
-    let objects = stored.filter { $0.namespace.isEmpty || $0.name == key.name }.flatMap {
+    let parameters = try client.objects("kind=configmap&form=yaml").filter { $0.namespace == key.namespace }
+    let objects = (stored.filter { $0.namespace.isEmpty || $0.name == key.name } + parameters).flatMap {
       ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects
     }
     return GatewayDefinition(for: key, among: objects)
