@@ -14,11 +14,15 @@ public struct DisplacedPort: Sendable, Hashable {
 struct GatewayPorts {
   private struct Claim {
     let workload: WorkloadRecord
+    /// A team's gateway takes no port from another, whichever Gateway is older.
+    let isOfTeam: Bool
     var listeners: [GatewayListener] = []
     /// Of its oldest Gateway: a gateway that comes later takes no port from one that serves.
     var created = UInt64.max
 
-    var rank: (UInt64, Int, String) { (created, GatewayLabels.isNamed(workload.labels) ? 1 : 0, workload.key) }
+    var rank: (Int, UInt64, Int, String) {
+      (isOfTeam ? 1 : 0, created, GatewayLabels.isNamed(workload.labels) ? 1 : 0, workload.key)
+    }
   }
 
   private let hosts: [String]
@@ -52,7 +56,8 @@ struct GatewayPorts {
       let binds: [String?] = listener.bind == nil && !own.isEmpty ? own : [listener.bind]
       for bind in binds {
         listener.bind = bind
-        var claim = byPlace.removeValue(forKey: listener.place) ?? Claim(workload: workload)
+        var claim =
+          byPlace.removeValue(forKey: listener.place) ?? Claim(workload: workload, isOfTeam: teams.contains(workload.namespace))
         claim.listeners.append(listener)
         claim.created = min(claim.created, age)
         byPlace[listener.place] = claim

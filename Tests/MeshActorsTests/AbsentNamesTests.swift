@@ -48,6 +48,21 @@ import Testing
     #expect(names.expired(in: try Self.snapshot(addresses: [mark]), at: later) == [mark])
   }
 
+  @Test func `a host that a team's ServiceEntry has left gives up its address, unless another has that host`() throws {
+    func entry(in namespace: String) -> String {
+      "{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {name: pay, namespace: \(namespace)}, "
+        + "spec: {hosts: [pay.test], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}}"
+    }
+    for (first, then, expected) in [("shop", "", ["pay.test"]), ("shop", entry(in: "bank"), []), ("bank", "", [])] {
+      var names = AbsentNames()
+      let (before, after) = (try Self.snapshot(entry(in: first)), try Self.snapshot(then))
+      let found = [(before, true), (after, true), (after, true), (after, false)].map { snapshot, hasAddress in
+        names.abandoned(in: snapshot, by: ["shop"]) { _ in hasAddress }
+      }
+      #expect(found == [[], expected, expected, []])
+    }
+  }
+
   @Test func `the name of a deleted Service ends at once`() throws {
     var names = AbsentNames()
     let defined = try Self.snapshot("{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {ports: [{port: 1}]}}")

@@ -160,6 +160,46 @@ import Testing
     #expect(try Self.compile(text, teams: ["shop"], with: [own]).gateways.map(\.port) == [80, 81, 9080])
   }
 
+  @Test func `a team's gateway takes no port from the shared one, also by an older Gateway`() throws {
+    let own = "selector: {app: own}, servers: [{port: {number: 80, name: h, protocol: HTTP}, hosts: ['*']}]"
+    let labels = GatewayLabels.labels(isNamed: true, addresses: []).merging(["app": "own"]) { $1 }
+    let workloads =
+      try Self.workloads() + [Fixture.workload("own", namespace: "shop", port: 80, labels: labels, isGateway: true)]
+    for (teams, holder) in [([], "shop/x"), (["shop"], "istio-system/public")] as [(Set<String>, String)] {
+      var settings = try Fixture.settings()
+      settings.teams = teams
+      let snapshot = try Fixture.compile(Self.object(.gateway, own) + Self.mesh, workloads, settings: settings).snapshot
+      #expect(snapshot.gateways.filter { $0.port == 80 }.map(\.gateways) == [[holder]])
+    }
+  }
+
+  @Test func `the labels of a team's Gateway draw no other Gateway to its gateway`() throws {
+    let written = ["istio": "ingressgateway", GatewayLabels.gatewayName: "x"]
+    let labels = GatewayLabels.labels(isNamed: true, addresses: ["192.0.2.21"]).merging(written) { $1 }
+    let own = try Fixture.workload("own", namespace: "shop", labels: labels, isGateway: true)
+    #expect(try Self.compile("", teams: [], with: [own]).gateways.contains { $0.bind == "192.0.2.21" })
+    #expect(try Self.compile("", teams: ["shop"], with: [own]).gateways.allSatisfy { $0.bind == nil })
+  }
+
+  @Test func `the ports of a team's ServiceEntry count only for its own routes`() throws {
+    let text =
+      Self.object(.serviceEntry, in: "bank", "hosts: [pay.test], \(Self.entryPorts), resolution: DNS")
+      + Self.object(.serviceEntry, "hosts: [pay.test], ports: [{name: http, number: 1, protocol: HTTP}], resolution: DNS")
+    let services = try Self.compile(text, teams: ["shop"]).services
+    let table = GatewayAPI.ReferenceTable(objects: [], services: services, domain: "cluster.local", teams: ["shop"])
+    #expect(table.knownPorts(of: "pay.test", from: "bank") == [9080])
+    #expect(table.knownPorts(of: "pay.test", from: "shop") == [1])
+  }
+
+  @Test func `a team shares no fetched keys with other namespaces`() throws {
+    let policy = "jwtRules: [{issuer: a, jwksUri: 'https://a.test/keys'}]"
+    let text = Self.object(.requestAuthentication, policy) + Self.object(.requestAuthentication, in: "bank", policy)
+    for (teams, count) in [([], 1), (["shop"], 2)] as [(Set<String>, Int)] {
+      let snapshot = try Self.compile(text, teams: teams, with: [Fixture.workload(nil, namespace: "shop")])
+      #expect(Set(snapshot.tokenRules.map(\.keys)).count == count)
+    }
+  }
+
   @Test func `a team's ServiceEntry does not capture another namespace's alias`() throws {
     let text =
       Self.object(.service, named: "db", in: "bank", "type: ExternalName, externalName: db.test, \(Self.ports)")

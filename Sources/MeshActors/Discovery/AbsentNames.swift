@@ -8,6 +8,22 @@ struct AbsentNames {
 
   private var deadlines: [String: Instant] = [:]
   private var lastServices = ChunkedArray<Service>()
+  /// Hosts that teams' ServiceEntries have had, while they hold an address.
+  private var hostsOfTeams: Set<String> = []
+
+  /// The hosts that teams' ServiceEntries have left. If those kept their addresses, a team could use up all by changing its hosts.
+  mutating func abandoned(in snapshot: MeshSnapshot, by teams: Set<String>, hasAddress: (String) -> Bool) -> [String] {
+    if teams.isEmpty { return [] }
+    var left = hostsOfTeams.filter(hasAddress)
+    var written: Set<String> = []
+    for service in snapshot.services where service.origin == .serviceEntry && teams.contains(service.namespace) {
+      written.insert(service.host)
+    }
+    left.subtract(written)
+    if !left.isEmpty { for service in snapshot.services { left.remove(service.host) } }
+    hostsOfTeams = written.union(left)
+    return left.sorted()
+  }
 
   /// The hosts to forget. Only registrations leave a name behind: that of a deleted object goes at once.
   mutating func expired(in snapshot: MeshSnapshot, at now: Instant) -> [String] {

@@ -23,8 +23,10 @@ public actor DiscoveryController {
   public func settleAddresses(of snapshot: MeshSnapshot) async throws {
     guard cluster.view.heldRoles.contains(.discovery) else { return absentNames = AbsentNames() }
     let allocations = cluster.view.control.freeAddresses(for: snapshot.hostsAwaitingAddress)
-    let expired = absentNames.expired(in: snapshot, at: .zero + started.duration(to: .now))
-      .filter { cluster.view.control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax)
+    let control = cluster.view.control
+    let abandoned = absentNames.abandoned(in: snapshot, by: control.rights.teamNames) { control.addresses[$0] != nil }
+    let expired = Set(absentNames.expired(in: snapshot, at: .zero + started.duration(to: .now)) + abandoned).sorted()
+      .filter { control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax)
     guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
     if !allocations.isEmpty { _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) }
     if !expired.isEmpty { _ = try await cluster.propose(.freeAddresses(Array(expired), epoch: epoch)) }

@@ -49,9 +49,12 @@ public distributed actor RateLimitActor: MeshActor {
   /// A worker node borrows for itself, from the limits of its own workloads, and its word on the loans of others does not count.
   private func permitted(_ ask: RateLimitAsk) async throws -> RateLimitAsk {
     guard let caller = RemoteCall.peer, !cluster.peerClass(of: caller).speaksForTheLog else { return ask }
-    if domains == nil || domains?.revision != cluster.view.control.revision {
+    let teams = cluster.view.control.rights.teamNames
+    if domains?.known.teams != teams || domains?.revision != cluster.view.control.revision {
       let decoded = await snapshots.decoded
-      if domains == nil || domains?.revision != decoded.revision { domains = (decoded.revision, RateLimitDomains(decoded.all)) }
+      if domains?.known.teams != teams || domains?.revision != decoded.revision {
+        domains = (decoded.revision, RateLimitDomains(decoded.all, teams: teams))
+      }
     }
     guard let grant = cluster.view.control.rights.workers[caller.node], domains?.known.allow(ask, under: grant) == true else {
       throw cluster.refusal(

@@ -12,13 +12,17 @@ struct RateLimitDomains {
 
   private var namespaces: [[UInt8]: Set<String>] = [:]
   private var rootNamespace = "istio-system"
+  let teams: Set<String>
 
-  init(_ objects: [StoredObject]) {
+  init(_ objects: [StoredObject], teams: Set<String>) {
+    self.teams = teams
     for stored in objects {
       if let root = MeshConfiguration.of(stored.object)?.rootNamespace { rootNamespace = root }
       guard case .envoyFilter(let filter) = stored.object.spec else { continue }
       for domain in filter.patches.compactMap({ $0.effects[RateLimitPolicy.self]?.filter.domain }) {
-        namespaces[RateLimitMatch.budgetPrefix(ofDomain: domain), default: []].insert(stored.key.namespace)
+        // `PatchCompiler` gives a team budgets of its own.
+        let name = teams.contains(stored.key.namespace) ? "\(stored.key.namespace)/\(domain)" : domain
+        namespaces[RateLimitMatch.budgetPrefix(ofDomain: name), default: []].insert(stored.key.namespace)
       }
     }
   }

@@ -60,7 +60,7 @@ struct AccessCompiler: Sendable {
     if changed.isEmpty { return }
     var concerned: [SecurityPolicy] = []
     for key in changed {
-      let new = objects[key].flatMap { SecurityPolicy($0, compiler) }
+      let new = objects[key].flatMap { SecurityPolicy($0, compiler, isOfTeam: selection.teams.contains(key.namespace)) }
       concerned += [policies.put(new, at: key), new].compactMap { $0 }
     }
     known = known.filter { item in

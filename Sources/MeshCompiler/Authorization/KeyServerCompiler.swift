@@ -26,8 +26,10 @@ struct KeyServerCompiler: Sendable {
     // In a fixed order, as new clusters are numbered by it.
     for (source, url) in named.sorted(by: { ($0.value, $0.key.namespace ?? "") < ($1.value, $1.key.namespace ?? "") }) {
       var identities: Set<SPIFFEID> = []
-      let own = all.filter { $0.rules.contains { $0.keys == source } && identities.insert($0.identity).inserted }
-        .prefix(CompilerLimits.keyCallersMax)
+      let users = all.filter { $0.rules.contains { $0.keys == source } && identities.insert($0.identity).inserted }
+      // A team's DestinationRules must not decide how the keys of a mesh-wide policy are fetched for others.
+      let trusted = users.filter { !settings.teams.contains($0.client.scope.namespace) }
+      let own = (trusted.isEmpty || source.namespace != nil ? users : trusted).prefix(CompilerLimits.keyCallersMax)
       // An issuer outside the mesh cannot send a fetch into it.
       guard let first = Self.server(at: url, in: source.namespace, for: own, settings, &pool) else { continue }
       servers[source] = [first]

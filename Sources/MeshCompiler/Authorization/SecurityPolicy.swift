@@ -28,7 +28,7 @@ final class SecurityPolicy: Sendable {
   }
 
   /// nil of an object of another kind.
-  init?(_ source: VersionedObject, _ compiler: AuthorizationCompiler) {
+  init?(_ source: VersionedObject, _ compiler: AuthorizationCompiler, isOfTeam: Bool) {
     self.source = source
     let object = source.stored
     switch object.object.spec {
@@ -41,7 +41,8 @@ final class SecurityPolicy: Sendable {
       target = spec.target
       content = .tokens(
         spec.rules.enumerated().map { number, rule in
-          TokenRule(rule, from: .init(namespace: object.key.namespace, policy: object.key.name, rule: number))
+          TokenRule(
+            rule, from: .init(namespace: object.key.namespace, policy: object.key.name, rule: number), isOfTeam: isOfTeam)
         })
     case .peerAuthentication(let spec):
       target = spec.target

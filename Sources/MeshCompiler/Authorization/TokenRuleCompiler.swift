@@ -3,12 +3,14 @@ import Primitives
 import SnapshotModel
 
 extension TokenRule {
-  init(_ rule: RequestAuthentication.Rule, from origin: AuthorizationRule.Origin) {
+  /// - Parameter isOfTeam: a team's workloads fetch keys by the team's DestinationRules, so they fetch them for nobody else.
+  init(_ rule: RequestAuthentication.Rule, from origin: AuthorizationRule.Origin, isOfTeam: Bool) {
     let written: [Location] =
       rule.fromHeaders.map { .header(name: Array($0.name.lowercased().utf8), prefix: Array($0.prefix.utf8)) }
       + rule.fromParams.map { .query(Array($0.utf8)) } + rule.fromCookies.map { .cookie(Array($0.utf8)) }
     let server = try? HTTPURL(parsing: rule.jwksURI ?? rule.issuer ?? "")
-    let namespace = server.flatMap { $0.isAddress || $0.host.contains(".") || $0.host == "localhost" ? nil : origin.namespace }
+    let isShort = server.map { !($0.isAddress || $0.host.contains(".") || $0.host == "localhost") } ?? false
+    let namespace: String? = isShort || isOfTeam ? origin.namespace : nil
     let keys: KeySource =
       if let jwks = rule.jwks {
         .inline(Array(jwks.utf8))

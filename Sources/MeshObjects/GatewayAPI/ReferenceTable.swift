@@ -11,7 +11,7 @@ extension GatewayAPI {
     }
 
     private let domain: String
-    /// Ports by fully qualified host.
+    /// Ports by fully qualified host; those of a team's ServiceEntry, which count only for its own routes, by `namespace/host`.
     private var ports: [String: Set<UInt16>] = [:]
     /// ServiceEntry hosts by `namespace/name`.
     private var entries: [String: [String]] = [:]
@@ -20,9 +20,13 @@ extension GatewayAPI {
     private var namespaceLabels: [String: [String: String]] = [:]
     private var grants: [(namespace: String, grant: ReferenceGrant)] = []
 
-    init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String) {
+    init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String, teams: Set<String>) {
       self.domain = domain
-      for service in services { ports[service.host, default: []].formUnion(service.ports.map(\.number)) }
+      for service in services {
+        let isPrivate = service.origin == .serviceEntry && teams.contains(service.namespace)
+        let name = isPrivate ? "\(service.namespace)/\(service.host)" : service.host
+        ports[name, default: []].formUnion(service.ports.map(\.number))
+      }
       for stored in objects {
         let key = stored.key
         let name = "\(key.namespace)/\(key.name)"
@@ -95,7 +99,7 @@ extension GatewayAPI {
           message:
             "\(reference.kind) \(target)/\(reference.name) is in another namespace and no ReferenceGrant there permits it")
       }
-      guard let known = ports[host] else {
+      guard let known = knownPorts(of: host, from: route.namespace) else {
         throw ReferenceProblem(reason: "BackendNotFound", message: "\(reference.kind) \(target)/\(reference.name) is not found")
       }
       let port = reference.port ?? (known.count == 1 ? known.first : nil)
@@ -112,13 +116,13 @@ extension GatewayAPI {
       switch (reference.group, reference.kind) {
       case ("", "Service"):
         let host = "\(reference.name).\(target).svc.\(domain)"
-        return ports[host] == nil ? nil : [host]
+        return knownPorts(of: host, from: namespace) == nil ? nil : [host]
       case ("networking.istio.io", "ServiceEntry"): return entries["\(target)/\(reference.name)"]
       default: return nil
       }
     }
 
-    func hasPort(_ port: UInt16, host: String) -> Bool { ports[host]?.contains(port) ?? false }
+    func knownPorts(of host: String, from namespace: String) -> Set<UInt16>? { ports["\(namespace)/\(host)"] ?? ports[host] }
 
     /// Why the object that `parametersRef` names cannot be used; nil when it can. A ConfigMap is known, and nothing else.
     func problem(ofParameters reference: ObjectReference, from namespace: String) -> Condition? {

@@ -106,7 +106,7 @@ extension GatewayAPI {
     /// - Parameter objects: oldest first.
     package init(objects: [StoredObject], services: ChunkedArray<Service>, domain: String, teams: Set<String> = []) {
       self.teams = teams
-      references = ReferenceTable(objects: objects, services: services, domain: domain)
+      references = ReferenceTable(objects: objects, services: services, domain: domain, teams: teams)
       findGateways(objects)
       for (key, gateway) in gateways {
         refusals[key] = refusal(of: gateway, key)
@@ -392,7 +392,8 @@ extension GatewayAPI {
       guard let hosts = references.meshHosts(parent, from: route.key.namespace) else {
         return Condition("Accepted", false, "NoMatchingParent", "\(parent.kind) \(parent.name) is not found")
       }
-      if let port = parent.port, !hosts.contains(where: { references.hasPort(port, host: $0) }) {
+      let ports = hosts.flatMap { references.knownPorts(of: $0, from: route.key.namespace) ?? [] }
+      if let port = parent.port, !ports.contains(port) {
         return Condition("Accepted", false, "NoMatchingParent", "\(parent.kind) \(parent.name) has no port \(port)")
       }
       for host in hosts { meshAttachments[host, default: []].append(MeshAttachment(route: index, port: parent.port)) }

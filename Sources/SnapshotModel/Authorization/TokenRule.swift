@@ -23,7 +23,7 @@ public struct TokenRule: Sendable, Hashable {
   public enum KeySource: Sendable, Hashable {
     /// The set itself.
     case inline([UInt8])
-    /// - Parameter namespace: of the policy, for a host without a dot: that may be another service in each namespace.
+    /// - Parameter namespace: of the policy, for a team, and for a host without a dot, which each namespace may have.
     case url(String, namespace: String? = nil)
     /// What the issuer's OpenID configuration names.
     case discovery(issuer: String, namespace: String? = nil)
