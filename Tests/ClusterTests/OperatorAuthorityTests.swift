@@ -8,12 +8,12 @@ import Testing
 /// An operator's authority, in files as people save them.
 @Suite(.enabled(if: access(AuthorityFiles.program, X_OK) == 0)) struct OperatorAuthorityTests {
   private let made: AuthorityFiles
-  private let now: Int64
+  /// Read anew each time: cases make certificates of their own, which are valid from that second on.
+  private var now: Int64 { Int64(time(nil)) }
   private let clean: [String: [UInt8]]
 
   init() throws {
     made = try AuthorityFiles(in: makeTemporaryDirectory())
-    now = Int64(time(nil))
     var files: [String: [UInt8]] = [:]
     for file in OperatorAuthority.File.allCases { files[file.rawValue] = Array(text(of: made.path(file.rawValue)).utf8) }
     clean = files

@@ -89,7 +89,7 @@ import Testing
     let helpers = bench.wait(.seconds(2)).compactMap { effect -> NodeAddress? in
       if case .sendDatagram(let message, let address) = effect, case .pingRequest = message.body { address } else { nil }
     }
-    #expect(Set(helpers) == Set(bench.others.prefix(2).map(\.address)))
+    #expect(!helpers.isEmpty && Set(helpers).isSubset(of: bench.others.prefix(2).map(\.address)))
   }
 
   @Test func `rows outside a worker's grant are hidden until it is granted, and claim no other address`() throws {

@@ -186,7 +186,7 @@ import Testing
 @Suite struct CredentialTests {
   private static let secret = """
     {apiVersion: v1, kind: Secret, metadata: {name: out, namespace: default}, type: Opaque, \
-    stringData: {ca.crt: CA, tls.crt: CHAIN, tls.key: KEY}}
+    stringData: {ca.crt: '-----BEGIN CA', tls.crt: '-----BEGIN CHAIN', tls.key: '-----BEGIN KEY'}}
     ---
 
     """
@@ -208,9 +208,14 @@ import Testing
     #expect(
       try tls("MUTUAL", Self.secret)
         == .mutual(
-          serverName: "a.com", subjectAltNames: [], caCertificates: "CA", clientCertificate: "CHAIN", privateKey: "KEY",
+          serverName: "a.com", subjectAltNames: [], caCertificates: "-----BEGIN CA", clientCertificate: "-----BEGIN CHAIN",
+          privateKey: "-----BEGIN KEY",
           insecureSkipVerify: false))
-    #expect(try tls("SIMPLE", Self.secret) == Self.simple("CA"))
+    #expect(try tls("SIMPLE", Self.secret) == Self.simple("-----BEGIN CA"))
+  }
+
+  @Test func `a value of a Secret is never the path of a file`() throws {
+    #expect(try tls("SIMPLE", Self.secret.replacing("-----BEGIN CA", with: "/etc/ssl/ca.pem")) == Self.simple("-----BEGIN "))
   }
 
   @Test func `without the Secret, or for everybody, connections fail`() throws {
