@@ -16,6 +16,7 @@ data:
     defaultInboundHttpRetryPolicy: {attempts: 5}
     defaultTrafficPolicy: {connectionPool: {tcp: {maxConnections: 3}}, outlierDetection: {consecutive5xxErrors: 2}}
     localityLbSetting: {enabled: false}
+    zoneAwareLbSetting: {enabled: true}
     pathNormalization: {normalization: MERGE_SLASHES}
     protocolDetectionTimeout: 1s
     dnsRefreshRate: 7s
