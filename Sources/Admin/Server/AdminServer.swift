@@ -21,7 +21,8 @@ public struct AdminServer: Sendable {
       try WorkerNodeRefusal.check(handler, on: node)
       let call = AdminCall(node: node, request: request, exchange: exchange, permissions: permissions)
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
-      let answered = try await RemoteDecision.$asker.withValue({ call.client?.person }) { try await handler.run(call) }
+      let asker = RemoteDecision.Asker { call.client?.person }
+      let answered = try await RemoteDecision.$asker.withValue(asker) { try await handler.run(call) }
       guard var response = answered else { return }
       if let action = handler.auditedAction { audit(action, call, response) }
       if let warning { response.headers.append(HTTPField("warning", "299 - \"\(warning)\"")) }

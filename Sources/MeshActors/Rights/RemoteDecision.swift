@@ -17,8 +17,15 @@ public struct RemoteDecision: Sendable {
   /// As that node reports it, which nobody else can check; empty where it names nobody.
   public let person: String
 
-  /// The person for whom this task proposes commands. Looking up the name can take time.
-  @TaskLocal public static var asker: (@Sendable () -> String?)?
+  /// Looks up a person's name, which can take time. A type of its own, since a task-local function crashes when Swift 6.3 optimises.
+  public struct Asker: Sendable {
+    private let name: @Sendable () -> String?
+    public init(name: @escaping @Sendable () -> String?) { self.name = name }
+    public func callAsFunction() -> String? { name() }
+  }
+
+  /// The person for whom this task proposes commands.
+  @TaskLocal public static var asker: Asker?
 }
 
 extension RemoteDecision {
