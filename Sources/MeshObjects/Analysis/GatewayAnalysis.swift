@@ -7,7 +7,25 @@ enum GatewayAnalysis {
     Analyzer("gateway.SecretAnalyzer", "credentials that are missing or cannot be used", .workloads, secrets),
     Analyzer("gateway.ConflictingGatewayAnalyzer", "servers of the same port, host and workloads", conflicts),
     Analyzer("gateway.CertificateAnalyzer", "one certificate in several gateways", certificates),
+    Analyzer("gateway.Parameters", "Gateways and classes whose ConfigMap of parameters is missing", parameters),
   ]
+
+  @Sendable private static func parameters(_ input: AnalysisInput, _ report: inout AnalysisReport) {
+    func check(_ owner: AnalyzedResource, _ reference: DocumentTree, at path: FieldPath, _ outcome: String) {
+      let namespace = reference["namespace"].text ?? owner.namespace
+      guard reference["kind"].text == "ConfigMap", let name = reference["name"].text,
+        input.find("ConfigMap", name, from: namespace) == nil
+      else { return }
+      report.add(
+        .referenceNotFound, owner, at: path / "parametersRef", "there is no ConfigMap \(namespace)/\(name): \(outcome)")
+    }
+    let own = input.all("GatewayClass").filter { $0.spec["controllerName"].text == GatewayAPI.controllerName }
+    for item in own { check(item, item.spec["parametersRef"], at: .spec, "no Gateway of this class is served") }
+    let classes = Set(own.map(\.name) + [GatewayAPI.className])
+    for gateway in input.all(.kubernetesGateway) where classes.contains(gateway.spec["gatewayClassName"].text ?? "") {
+      check(gateway, gateway.spec["infrastructure"]["parametersRef"], at: .spec / "infrastructure", "the Gateway is not served")
+    }
+  }
 
   private static func selector(_ gateway: AnalyzedResource) -> [String: String] { gateway.spec["selector"].textMap }
 

@@ -30,7 +30,26 @@ enum PatchAnalysis {
       for problem in known.problems(of: written) {
         report.add(.referenceNotFound, written.resource, at: written.path, problem)
       }
+      if let problem = missingCluster(of: written.patch, input) {
+        let path = written.path / "patch" / "value" / "route" / "cluster"
+        report.add(.referenceNotFound, written.resource, at: path, "\(problem): the route's requests get 503")
+      }
     }
+  }
+
+  private static func missingCluster(of patch: EnvoyFilter.Patch, _ input: AnalysisInput) -> String? {
+    guard let (host, port, subset) = patch.routedCluster else { return nil }
+    let services =
+      input.all("Service").filter { host.hasPrefix("\($0.name).\($0.namespace).svc.") }
+      + input.all("ServiceEntry").filter { $0.spec["hosts"].texts.contains { $0.lowercased() == host } }
+    if services.isEmpty { return "no service is known as \(host)" }
+    let ports = services.flatMap { $0.spec["ports"].items }.compactMap { $0["port"].number ?? $0["number"].number }
+    if !ports.isEmpty, !ports.contains(port) { return "\(host) has no port \(port)" }
+    let isDefined = input.all("DestinationRule").contains { rule in
+      HostName.covers(HostName.resolve(rule.spec["host"].text ?? "", namespace: rule.namespace, domain: input.domain), host)
+        && rule.spec["subsets"].items.contains { $0["name"].text == subset }
+    }
+    return subset.isEmpty || isDefined ? nil : "no DestinationRule for \(host) defines the subset '\(subset)'"
   }
 
   /// Only for gateways, whose ports and hosts are all written in objects.
@@ -141,6 +160,13 @@ extension AnalyzedResource {
 
 extension EnvoyFilter.Patch {
   fileprivate var countsRequests: Bool { words.first?.hasSuffix("ratelimit") == true }
+
+  /// Where the route that it inserts leads.
+  var routedCluster: (host: String, port: Int, subset: String)? {
+    guard case .forward(let cluster, _, _)? = effects[InsertedRoute.self]?.action else { return nil }
+    let parts = cluster.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
+    return parts.count == 4 ? (parts[3].lowercased(), Int(parts[1]) ?? 0, parts[2]) : nil
+  }
 
   /// The names by which other patches depend on this one.
   var providedNames: [String] {

@@ -239,6 +239,10 @@ enum PolicyAnalysis {
         }
         let isRoute = place == "ROUTE_CONFIGURATION" || place == "HTTP_ROUTE"
         switch item["patch"]["operation"].text {
+        case "ADD" where place == "HTTP_ROUTE":
+          report.add(
+            .addUsedWrongly, filter, at: path,
+            "ADD puts a route last, where it gets only requests that no other route matches: use INSERT_FIRST or INSERT_BEFORE")
         case "ADD" where isRoute:
           report.add(.addUsedWrongly, filter, at: path, "ADD does nothing on \(place)")
         case "REMOVE" where isRoute:

@@ -97,7 +97,7 @@ extension GatewayAPI {
         read(value.textMap, at: path, ofPods: false, into: &report)
         FieldGuards.notePrivateAddress(in: value, at: path, into: &report)
       case "service.spec.type" where value.text == "ClusterIP":
-        report.notEnforced(path, "the gateway listens at its node's address unless it has its own (gateway add --address)")
+        FieldGuards.notePrivateAddress(at: path, into: &report)
       case "service.spec.trafficDistribution": trafficDistribution = value.text
       case "service.spec.sessionAffinity": isSticky = value.text == "ClientIP"
       case "service.spec.ports" where value.items.contains { $0["targetPort"].exists }:
@@ -150,6 +150,19 @@ extension GatewayAPI.Gateway {
   func parametersKey(in namespace: String) -> ObjectKey? {
     guard let parameters, parameters.group.isEmpty, parameters.kind == "ConfigMap" else { return nil }
     return ObjectKey(kind: .configMap, namespace: namespace, name: parameters.name)
+  }
+}
+
+extension MeshObject {
+  /// The ConfigMap without which a Gateway, or a GatewayClass of the mesh, is not accepted.
+  var parametersKey: ObjectKey? {
+    switch spec {
+    case .kubernetesGateway(let gateway): return gateway.parametersKey(in: key.namespace)
+    case .gatewayClass(let item) where item.controllerName == GatewayAPI.controllerName:
+      guard let reference = item.parameters, reference.group.isEmpty, reference.kind == "ConfigMap" else { return nil }
+      return ObjectKey(kind: .configMap, namespace: reference.namespace ?? "", name: reference.name)
+    default: return nil
+    }
   }
 }
 

@@ -12,7 +12,8 @@ extension GatewayAPI {
     /// The name that Istio gives the workload and its Service.
     let name: String
     let serviceAccount: String
-    private let labels: [String: String]
+    /// The labels that `gateway add --for` copies.
+    let labels: [String: String]
     /// The labels of the Pods that Istio would deploy. Policies select the Gateway by them, whichever gateway serves it.
     package let podLabels: [String: String]
     package let infrastructure: Infrastructure

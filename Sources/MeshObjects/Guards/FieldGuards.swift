@@ -74,10 +74,14 @@ enum FieldGuards {
 
   static func notePrivateAddress(in annotations: DocumentTree, at path: FieldPath, into report: inout Report) {
     for (key, value) in annotations.entries where AnnotationGuards.asksForPrivateAddress(key, value.text ?? "") {
-      report.warning(
-        path / key,
-        "a guard is dropped: there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
-        hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", code: Finding.Code.droppedGuard)
+      notePrivateAddress(at: path / key, into: &report)
     }
+  }
+
+  static func notePrivateAddress(at path: FieldPath, into report: inout Report) {
+    report.warning(
+      path,
+      "a guard is dropped: there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
+      hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", code: Finding.Code.droppedGuard)
   }
 }

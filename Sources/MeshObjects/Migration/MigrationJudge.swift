@@ -132,6 +132,16 @@ struct MigrationJudge {
 
   // MARK: Steps
 
+  /// Files without a Gateway do not say which of their gateways are used, so all count.
+  mutating func noteGatewaysOfInstallation() {
+    guard index.all(.gateway).isEmpty else { return }
+    for own in installed {
+      let definition = own.definition(for: [:])
+      steps.note(
+        "run the gateway \(definition.key) that \(own.file) installs", definition, opening: definition.ports.map(\.port))
+    }
+  }
+
   private mutating func noteSteps(for object: MeshObject, of entry: Repository.Entry) {
     let key = object.key
     switch object.spec {

@@ -64,6 +64,7 @@ public struct MigrationVerdict: Encodable, Sendable {
     let repository = Repository(sources + adoption, namespace: namespace)
     var judge = MigrationJudge(repository, settings: settings)
     objects = repository.folders.flatMap { judge.objects(of: $0, furtherChecks) }
+    judge.noteGatewaysOfInstallation()
     let adopt = "mesh-node gateway adopt " + adopted.names.sorted().joined(separator: " ")
     steps = adoption.map { _ in Step(reason: "serve the classes of other controllers", command: adopt) } + judge.steps.all
     warnings = judge.warnings

@@ -208,6 +208,7 @@ public struct ConfigurationIndex: Sendable {
     case .kubernetesGateway(let gateway):
       return [.object(ObjectKey(kind: .gatewayClass, namespace: "", name: gateway.className))]
         + (gateway.parametersKey(in: key.namespace).map { [.object($0)] } ?? [])
+    case .gatewayClass: return object.parametersKey.map { [.object($0)] } ?? []
     case .listenerSet(let set):
       return [
         .object(ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name))
@@ -221,6 +222,7 @@ public struct ConfigurationIndex: Sendable {
     case .envoyFilter(let filter):
       let domains = filter.patches.compactMap { $0.effects[RateLimitPolicy.self]?.filter.domain }
       return domains.map { .rateLimits($0) } + filter.askedServices.map { .host($0.host) }
+        + filter.patches.compactMap { $0.routedCluster.map { Name.host($0.host) } }
         + filter.patches.flatMap(\.neededNames).map { .patched($0) }
     case .authorizationPolicy(let policy):
       return policy.namedAccounts.map { .waypoint(namespace: $0.namespace, account: $0.account) }

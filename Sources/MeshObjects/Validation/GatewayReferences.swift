@@ -42,6 +42,18 @@ extension References {
       }
   }
 
+  /// Of a Gateway or a GatewayClass.
+  func missingParameters(of object: MeshObject, _ index: ConfigurationIndex) -> [Problem] {
+    guard let key = object.parametersKey, index[key] == nil else { return [] }
+    let isClass = object.key.kind == .gatewayClass
+    return [
+      missing(
+        (isClass ? .spec : .spec / "infrastructure") / "parametersRef",
+        "there is no ConfigMap \(key.namespace)/\(key.name.prefix(253))",
+        hint: "until there is one, \(isClass ? "no Gateway of this class is" : "the Gateway is not") served")
+    ]
+  }
+
   private func unplaced(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement, _ index: ConfigurationIndex)
     -> [Problem]
   {

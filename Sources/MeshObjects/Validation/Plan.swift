@@ -52,6 +52,7 @@ public struct Plan: Sendable {
     }
     let planned = changes
     let excess = state.excess(of: changeSet)
+    let copied = CopiedLabels(settings.gatewaySites, before: state)
     findings = state.trying(changeSet.objects) { next in
       let own =
         GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
@@ -61,7 +62,8 @@ public struct Plan: Sendable {
       let found =
         GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
         + TeamRules.findings(of: changeSet.objects, in: next, settings) { changeSet.places[$0] }
-      return found + ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
+      return found + copied.findings(after: changeSet, in: next)
+        + ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
     }
   }
 

@@ -132,7 +132,9 @@ struct References {
       return taken + sharedPorts(of: gateway, object.key, index) + problems(of: gateway, object.key, index)
     case .kubernetesGateway(let gateway):
       let foreign = foreignClass(of: object, at: .spec / "gatewayClassName", index)
-      return taken(by: gateway.listeners) + (foreign.map { [$0] } ?? problems(of: gateway, object.key, index))
+      return taken(by: gateway.listeners)
+        + (foreign.map { [$0] } ?? missingParameters(of: object, index) + problems(of: gateway, object.key, index))
+    case .gatewayClass: return missingParameters(of: object, index)
     case .listenerSet(let set): return taken(by: set.listeners)
     default: return []
     }

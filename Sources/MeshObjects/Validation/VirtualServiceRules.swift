@@ -24,6 +24,15 @@ enum VirtualServiceRules {
 
   static func appliesToMesh(_ service: VirtualService) -> Bool { service.gateways.isEmpty || service.gateways.contains("mesh") }
 
+  /// A gateway may route TLS by the server names that sidecars send, `outbound_.PORT_.SUBSET_.HOST`.
+  private static func isHost(_ host: String, of service: VirtualService) -> Bool {
+    if NameForm.isWildcardHost(host) { return true }
+    let parts = host.split(separator: "_.", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
+    return !service.tls.isEmpty && service.gateways.contains { $0 != GatewayName.mesh }
+      && parts.count == 4 && parts[0] == "outbound" && UInt16(parts[1]) != nil
+      && (parts[2].isEmpty || NameForm.isLabel(parts[2])) && NameForm.isHost(parts[3])
+  }
+
   private static func checkHosts(_ service: VirtualService, into report: inout Report) {
     let path = FieldPath.spec / "hosts"
     let hosts = service.hosts.map { $0.lowercased() }
@@ -32,7 +41,7 @@ enum VirtualServiceRules {
     for (index, host) in service.hosts.enumerated() where !report.isFull {
       if host == "*" && appliesToMesh(service) {
         report.error(path[index], "wildcard host * is not allowed for virtual services bound to the mesh gateway")
-      } else if !NameForm.isWildcardHost(host) && !AddressForm.isAddress(host) {
+      } else if !isHost(host, of: service) && !AddressForm.isAddress(host) {
         report.error(path[index], "'\(host.prefix(80))' is not a host name")
       }
       if isPlain { continue }
@@ -71,7 +80,7 @@ enum VirtualServiceRules {
         let matchPath = (path / "match")[position]
         if match.sniHosts.isEmpty { report.error(matchPath / "sniHosts", "TLS match must have at least one SNI host") }
         for (sni, host) in match.sniHosts.enumerated() {
-          checkSNI(host, at: (matchPath / "sniHosts")[sni], hosts: service.hosts, into: &report)
+          checkSNI(host, at: (matchPath / "sniHosts")[sni], of: service, into: &report)
         }
         checkConditions(match.conditions, at: matchPath, into: &report)
       }
@@ -82,12 +91,12 @@ enum VirtualServiceRules {
     }
   }
 
-  private static func checkSNI(_ host: String, at path: FieldPath, hosts: [String], into report: inout Report) {
+  private static func checkSNI(_ host: String, at path: FieldPath, of service: VirtualService, into report: inout Report) {
     if AddressForm.isAddress(host) {
       report.warning(path, "an IP address is not a server name: clients send none for it")
-    } else if !NameForm.isWildcardHost(host) {
+    } else if !isHost(host, of: service) {
       report.error(path, "'\(host.prefix(80))' is not a host name")
-    } else if !hosts.contains(where: { HostName.covers($0.lowercased(), host.lowercased()) }) {
+    } else if !service.hosts.contains(where: { HostName.covers($0.lowercased(), host.lowercased()) }) {
       report.error(path, "SNI host \(host.prefix(80)) is not a compatible subset of any of the virtual service hosts")
     }
   }

@@ -9,7 +9,7 @@ struct MigrationSummary {
   private static let causesMax = 25
 
   var lines: [String] {
-    guard !verdict.objects.isEmpty else { return ["These files have no object of Istio or the Gateway API."] }
+    if verdict.objects.isEmpty { return steps.isEmpty ? ["These files have no object of Istio or the Gateway API."] : steps }
     let sections = [counts] + Outcome.allCases.map(causes) + [steps, conclusion]
     return Array(sections.filter { !$0.isEmpty }.joined(separator: [""]))
   }

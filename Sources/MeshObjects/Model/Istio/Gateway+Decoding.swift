@@ -172,6 +172,12 @@ extension Gateway.TLS: FieldDecodable {
       if revocations != nil && (mode == .simple || byName) {
         fields.error("caCrl", "not allowed with SIMPLE or credentialName")
       }
+    case .passthrough where fields.path.description.hasPrefix("spec.ingress"):
+      // A Sidecar's ingress ends TLS in every mode.
+      if caCertificates != nil || revocations != nil {
+        fields.report.warning(
+          fields.path, "clients are asked for no certificate, so none is checked", hint: "write mode: MUTUAL")
+      }
     case .passthrough, .autoPassthrough:
       if sources > 0 || caCertificates != nil || revocations != nil {
         fields.report.warning(fields.path, "mode \(mode.rawValue) uses no certificates: they are ignored")
