@@ -143,6 +143,8 @@ public actor XDSServer {
       let message = await call.receive(),
       (try? DiscoveryRequest(parsing: message, isDelta: false))?.typeURL == XDSClientStatus.syncTypeURL
     else {
+      snapshots.denied(
+        DeniedAct(.user(uid: call.peer.user), mayNot: "use xDS", needs: "a process of a workload", process: call.peer.process))
       return call.end(
         .permissionDenied,
         "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run --xds")

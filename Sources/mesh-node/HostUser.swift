@@ -3,6 +3,8 @@ import Primitives
 
 /// A user of this host, for a command that shall not have the rights of whoever starts it.
 struct HostUser: Sendable {
+  private static let noGroup: gid_t = 65_534
+
   let name: String
   let home: String
   let id: uid_t
@@ -10,11 +12,15 @@ struct HostUser: Sendable {
   /// All of the user's, `group` included.
   let groups: [gid_t]
 
-  /// - Parameter text: a name or a number.
+  /// - Parameter text: a name, or a number, which needs no entry in the user database.
   init(_ text: String) throws {
     let number = parseDecimal(text.utf8, max: UInt64(uid_t.max) - 1)
     guard let entry = getpwnam(text) ?? number.flatMap({ getpwuid(uid_t($0)) }), let name = entry.pointee.pw_name else {
-      throw CommandFailure("this host has no user '\(text)'; create it: useradd --system \(text)")
+      guard let number else { throw CommandFailure("this host has no user '\(text)'; create it: useradd --system \(text)") }
+      // A group that has the same number is somebody else's.
+      let own = getgrgid(gid_t(number)) == nil ? gid_t(number) : Self.noGroup
+      (self.name, home, id, group, self.groups) = (text, "/", uid_t(number), own, [own])
+      return
     }
     self.name = String(cString: name)
     home = entry.pointee.pw_dir.map { String(cString: $0) } ?? "/"

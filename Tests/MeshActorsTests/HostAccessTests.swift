@@ -158,6 +158,20 @@ import Testing
     #expect(try files(Self.server("\(Self.https), tls: {\(Self.pair)}")) == [])
   }
 
+  @Test func `no root is suggested for a path that none can allow`() throws {
+    let use = Self.rule("trafficPolicy: {tls: {mode: SIMPLE, caCertificates: /srv/shop/../bank/ca}}")
+    #expect(try findings(use.text(), HostConfinement(isHardened: true)).map(\.hint) == ["write an absolute path without '..'"])
+  }
+
+  @Test func `the finding about a closed ServiceEntry names its hosts, for explain`() throws {
+    let spec =
+      "spec: {hosts: [db.example], resolution: STATIC, ports: [{number: 80, name: http}], endpoints: [{address: 127.0.0.1}]}"
+    let object = try read(Case("ServiceEntry", spec, "").text()).objects[0]
+    var feed = ConfinedFeed(HostGrants())
+    _ = feed.confine(.everything([StoredObject(object, created: 1)]), under: ControlState().hardened.rights)
+    #expect(feed.findings.map(\.hosts) == [["db.example"]])
+  }
+
   @Test func `the value of a Secret is never taken for a path`() {
     #expect(PEMForm.inline(Array("/srv/bank/key.pem".utf8)) == "-----BEGIN ")
     #expect(PEMForm.inline(Array("# Root\n-----BEGIN CERTIFICATE-----\n".utf8)) == "-----BEGIN CERTIFICATE-----\n")

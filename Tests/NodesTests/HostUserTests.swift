@@ -36,6 +36,16 @@ extension ProcessTests {
         "\(said)")
     }
 
+    @Test func aViewerReachesTheNodeAfterInit() throws {
+      let cluster = try publicCluster(settings: #""viewerGroup": "nogroup","#)
+      let members = try RunningProcess(
+        [
+          "/usr/bin/setpriv", "--reuid", "nobody", "--regid", "nogroup", "--clear-groups", Programs.meshNode, "members",
+          "--config", cluster.clusterFile, "--node", "n1",
+        ], log: cluster.logPath("members"))
+      #expect(try members.ended() == 0, "\(text(of: cluster.logPath("members")))")
+    }
+
     @Test func aGroupThatMayUseTheAdminSocketRunsItsApplicationsWithItsOwnRights() throws {
       let cluster = try publicCluster(settings: #""adminGroup": "nogroup","#)
       chmod("\(cluster.directory)/.mesh", 0o711)
@@ -72,6 +82,9 @@ extension ProcessTests {
       let pid = try #require(cluster.log("web-v1@n1").firstMatch(of: /process (\d+)\./).flatMap { pid_t($0.output.1) })
       try cluster.end("web-v1@n1")
       try eventually("the application to end") { kill(pid, 0) != 0 }
+      let numbers = ["/bin/sh", "-c", #"echo "I am $(id -u) in $(id -G)."; exec sleep 1000"#]
+      try cluster.launch("number", on: "n1", port: 9082, options: ["--user", "54321"], command: numbers)
+      try eventually("a user without a name to speak") { cluster.log("number-v1@n1").contains("I am 54321 in 54321.") }
       let unknown = try cluster.command(
         ["run", "--service", "web", "--port", "9080", "--user", "no-such-user", "--", "/bin/true"], node: "n1")
       #expect(unknown.status == 1 && unknown.errors.contains("this host has no user 'no-such-user'"))

@@ -200,6 +200,8 @@ def test_apply_names_the_missing_right_and_is_audited(site):
     logs = list(pathlib.Path(site.directory).glob(".mesh/*/mesh-audit.log"))
     eventually(lambda: any("apply ServiceEntry bank/new" in log.read_text() for log in logs), "the refusal is audited")
     assert site.apply(*site.objects("bank")).returncode == 0, "stored objects can be applied unchanged"
+    assert "[MESH0040] (ServiceEntry bank/" in site.attempt("analyze", "-A").stdout
+    assert "/dev/null/not-in-fileRoots" not in site.attempt("status").stdout
 
 
 def test_a_link_does_not_lead_out_of_a_root(site):

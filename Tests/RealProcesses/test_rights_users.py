@@ -123,6 +123,7 @@ def test_a_grant_allows_nothing_else(host):
             "the permission to read": [("members",), ("get", "secrets"), ("dashboard",)],
             "the user who has registered it": [("withdraw", "job-v1")],
             "the account default": [("run", "--service", "web", "--version", "v2")],
+            "a command that the node runs": [("run", "--service", "web", "--version", "v2", "--port", "9433", "--health-exec", "true")],
             "port 9432": [("run", "--service", "web", "--version", "v2", "--service-account", "web", "--port", "9432", "--address", "127.0.0.1")],
         }
         for right, commands in acts.items():
@@ -130,6 +131,7 @@ def test_a_grant_allows_nothing_else(host):
                 code, said = host.ask(WEB, *command)
                 assert code == 1 and right in said, (command, said)
     eventually(lambda: all(act in host.denied(WEB) for act in ("/v1/token/create", "/v1/backup", "withdraw")), "the refusals are audited")
+    eventually(lambda: "a command that the node runs" in host.denied(WEB), "the refused health command is audited")
 
 
 def test_a_viewer_reads_all_but_secrets_and_changes_nothing(host):

@@ -55,6 +55,8 @@ import Testing
     symlink("../own.pem", "\(root)/shop/outside")
     symlink("\(root)/own.pem", "\(root)/shop/absolute")
     symlink("../own.pem", "\(root)/shop/named")
+    symlink("\(root)/shop/live", "\(root)/shop/current")
+    symlink("\(root)/shop", "\(root)/shop/top")
     let files = PathRoots(["\(root)/shop", "\(root)/shop/named", "\(root)/data"])
     func read(_ name: String, hardened: Bool = true) -> String {
       let roots = HostRoots(files: files, refusesOtherFiles: hardened)
@@ -63,6 +65,8 @@ import Testing
       } catch { return error.description }
     }
     #expect([read("shop/live/inside"), read("shop/named"), read("own.pem", hardened: false)] == ["shop", "text", "text"])
+    #expect([read("shop/current/inside"), read("shop/top/ca.pem")] == ["shop", "shop"])
+    #expect(read("shop/top/outside").contains("leaves its root"))
     #expect([read("shop/outside"), read("shop/absolute", hardened: false)].allSatisfy { $0.contains("leaves its root") })
     #expect([read("own.pem"), read("shop/../own.pem")].allSatisfy { $0.contains("none of the fileRoots") })
     #expect(read("shop/live").hasSuffix("is not a regular file") && read("data/pki/key.pem").contains("data directory"))

@@ -16,12 +16,13 @@ struct AnalysisSource {
       (try? MeshObject.decode(canonical: stored.bytes))?.yaml
     }
     let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
+    let closed = await node.snapshots.confinedFeed.findings
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,
       credentialProblems: credentialProblems(),
       reachablePorts: reachable.ports, sharedAccounts: await node.sharedAccounts(), missing: reachable.missing,
-      teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames))
+      teamFindings: TeamNamespaces(node: node).findings(in: node.cluster.view.control.rights.teamNames) + closed)
   }
 
   /// Workloads as Pods, and the Services that they imply, as YAML.

@@ -44,7 +44,8 @@ struct ObjectFindings {
 
   private static func finding(about use: HostUse, of key: ObjectKey, _ rules: HostConfinement) -> HardeningFinding? {
     func found(_ effect: HardeningFinding.Effect, _ more: String = "") -> HardeningFinding {
-      HardeningFinding(effect, subject: key.description, reason: use.act + more, remedy: use.grant(in: key.namespace))
+      HardeningFinding(
+        effect, subject: key.description, reason: use.act + more, remedy: use.rewriting ?? use.grant(in: key.namespace))
     }
     guard rules.allow(use, in: key.namespace) else { return found(.stops) }
     switch use.kind {

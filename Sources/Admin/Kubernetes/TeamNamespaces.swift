@@ -52,7 +52,7 @@ struct TeamNamespaces {
       stored.object.hostUses.first { feed.rules.allow($0, in: key.namespace) && !confining.allow($0, in: key.namespace) }.map {
         Finding(
           severity: .error, code: Finding.Code.hostAccess, object: key.description, reason: $0.act,
-          hint: "add \($0.grant(in: key.namespace)) to the cluster files")
+          hint: $0.rewriting ?? "add \($0.grant(in: key.namespace)) to the cluster files")
       }
     }
   }

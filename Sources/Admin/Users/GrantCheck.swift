@@ -93,7 +93,7 @@ struct GrantCheck {
     return nil
   }
 
-  private func denial(_ act: String, needs right: String, _ remedy: String) -> DeniedAct {
+  func denial(_ act: String, needs right: String, _ remedy: String) -> DeniedAct {
     DeniedAct(.user(uid: peer.user), mayNot: act, needs: right, remedy: remedy, process: peer.process)
   }
 }

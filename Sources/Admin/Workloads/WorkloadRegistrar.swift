@@ -71,6 +71,13 @@ struct WorkloadRegistrar {
   /// Nothing of the node is looked at, or told, before the user's grants are.
   private func granted(_ body: WorkloadRequest, by check: GrantCheck) throws -> WorkloadRegistration {
     try body.checkTexts(isReturning: false)
+    // A node that is not root's would call it invalid, which is not audited.
+    guard body.healthCommand == nil else {
+      throw node.refuse(
+        check.denial(
+          "register a workload with a command that the node runs", needs: "the permission to administer",
+          "ask by --health-path or --health-grpc"))
+    }
     var asked = try WorkloadRegistration(body, nodeAddress: node.settings.address, from: check.peer)
     asked.access.isGranted = true
     if let port = asked.outboundPort, !check.keeps(outboundPort: port) { asked.outboundPort = nil }

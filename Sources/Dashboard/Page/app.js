@@ -56,7 +56,7 @@ function frame(content) {
   const { now, place: { view: at } } = state, tab = at === 'service' ? 'services' : at
   return [
     h('header', { key: 'top' },
-      h('a', { class: 'cluster', href: '#map' }, h('b', null, now?.cluster || ' '), h('span', null, now ? `seen from ${now.node}` : ' ')),
+      h('a', { class: 'cluster', href: '#map' }, h('b', null, now?.cluster || ' '), h('span', null, now ? `${now.isReadOnly ? 'read-only, ' : ''}seen from ${now.node}` : ' ')),
       h('nav', { 'aria-label': 'Views' }, tabs.map(([id, name]) => h('a', { key: id, href: `#${id}`, 'aria-current': id === tab ? 'page' : null }, name))),
       finder(), h('button', { class: 'live', type: 'button', 'aria-pressed': String(state.paused), 'aria-label': 'Pause', title: 'Stop or go on with new numbers',
         onclick: () => { state.paused = !state.paused; redraw() } }, state.paused ? 'Paused' : 'Live')),

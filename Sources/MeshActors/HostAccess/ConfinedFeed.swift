@@ -15,11 +15,18 @@ public struct ConfinedFeed: Sendable {
 
   init(_ grants: HostGrants) { rules = HostConfinement(grants) }
 
-  var findings: [Finding] {
+  public var findings: [Finding] {
     closed.sorted { $0.key < $1.key }.map { key, use in
-      Finding(
+      let remedy = use.rewriting.map { ": \($0)" } ?? " until this node's cluster file has \(use.grant(in: key.namespace))"
+      var finding = Finding(
         severity: .warning, code: Finding.Code.hostAccess, object: key.description, path: use.path,
-        reason: "\(use.act); calls through it fail until this node's cluster file has \(use.grant(in: key.namespace))")
+        reason: "\(use.act); calls through it fail\(remedy)")
+      switch objects[key]?.object.spec {
+      case .serviceEntry(let entry)?: finding.hosts = entry.hosts
+      case .destinationRule(let rule)?: finding.hosts = [rule.host]
+      default: break
+      }
+      return finding
     }
   }
 

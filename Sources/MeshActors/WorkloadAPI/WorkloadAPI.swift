@@ -88,6 +88,10 @@ public struct WorkloadAPI: Sendable {
 
   private func caller(_ call: GRPCExchange) async throws(Refusal) -> Credentials {
     guard let account = try await account(of: call.peer) else {
+      snapshots.denied(
+        DeniedAct(
+          .user(uid: call.peer.user), mayNot: "use the Workload API", needs: "a process of a workload",
+          process: call.peer.process))
       throw Refusal(
         .permissionDenied, "process \(call.peer.process) belongs to no workload of this node; start it with: mesh-node run")
     }

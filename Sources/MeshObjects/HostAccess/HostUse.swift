@@ -13,6 +13,9 @@ public struct HostUse: Sendable, Hashable {
     case anyAddress
   }
 
+  /// Stands for a refused file: none can lie below a device.
+  public static let closedFile = "/dev/null/not-in-fileRoots"
+
   public let kind: Kind
   /// The path, address or name.
   public let target: String
@@ -39,6 +42,11 @@ public struct HostUse: Sendable, Hashable {
     case .localPort: "leads calls to the port \(shown) of a node's host"
     case .anyAddress: "lets callers choose the address, also a local one"
     }
+  }
+
+  /// The remedy for a path that no root can allow.
+  public var rewriting: String? {
+    kind == .file || kind == .socket ? PathRoots.problem(of: target, mayBeAbstract: kind == .socket) : nil
   }
 
   /// The entry of the cluster file that allows just this.
@@ -100,7 +108,8 @@ extension HostConfinement {
           severity: current[object.key]?.object == object ? .warning : .error, code: Finding.Code.hostAccess,
           source: place?.source ?? "", position: place?.document.position(of: use.path), object: object.key.description,
           path: use.path, reason: "\(use.act); \(whose) that needs \(use.right)",
-          hint: "\(instead)have \(use.grant(in: namespace)) added to the cluster file of every node (\(node) lacks it)")
+          hint: use.rewriting
+            ?? "\(instead)have \(use.grant(in: namespace)) added to the cluster file of every node (\(node) lacks it)")
       }
     }
     return Array(

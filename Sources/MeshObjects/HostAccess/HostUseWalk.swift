@@ -41,8 +41,6 @@ extension ObjectKind {
 /// The one list of the fields by which objects reach a host. Paths of access logs are not among them: the node takes only their last
 /// component, in a folder of its own.
 private struct HostUseWalk {
-  /// No file can lie below a device.
-  private static let noFile = "/dev/null/not-in-fileRoots"
   private static let noSocket = "unix:///dev/null/not-granted"
   private static let socketScheme = "unix://"
 
@@ -133,7 +131,7 @@ private struct HostUseWalk {
     tls = written
   }
 
-  private func file(_ name: String, at path: FieldPath) -> String { refuses(.file, name, at: path) ? Self.noFile : name }
+  private func file(_ name: String, at path: FieldPath) -> String { refuses(.file, name, at: path) ? HostUse.closedFile : name }
 
   // MARK: Code
 
@@ -143,7 +141,7 @@ private struct HostUseWalk {
     case .lua: if refuses(.script, "", at: path) { filter.withholding = "its namespace is not in scriptNamespaces" }
     case .wasm(var plugin) where plugin.module.scheme == "file":
       guard refuses(.file, plugin.module.location, at: path) else { break }
-      plugin.module.url = "file://\(Self.noFile)"
+      plugin.module.url = "file://\(HostUse.closedFile)"
       (filter.code, filter.withholding) = (.wasm(plugin), "its module lies below none of the fileRoots")
     case .wasm, .processor: break
     }

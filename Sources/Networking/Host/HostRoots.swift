@@ -74,15 +74,25 @@ public struct HostRoots: Sendable, Equatable {
     guard let rest = place?.rest, !rest.isEmpty else { return root }
     defer { close(root) }
     let result = cl_locate_beneath(root, rest)
-    guard result == -ENOSYS || result == -EPERM else { return try SystemError.check(result, "find \(path)") }
     // Linux before 5.6 has no `openat2`, and systemd's `RestrictSUIDSGID` takes it away: then the found file says where it lies.
+    let isMissing = result == -ENOSYS || result == -EPERM
+    // `openat2` refuses every absolute link, also one that stays inside.
+    guard isMissing || result == -EXDEV else { return try SystemError.check(result, "find \(path)") }
     let found = openat(root, rest, pathOnly | O_CLOEXEC)
-    guard found >= 0 else { throw .last("find \(path)") }
-    if let top = realPath(of: root), realPath(of: found)?.utf8.starts(with: (top == "/" ? top : top + "/").utf8) == true {
-      return found
-    }
+    guard found >= 0 else { throw SystemError("find \(path)", code: isMissing ? errno : EXDEV) }
+    let inside = relativePath(of: found, below: root)
+    if isMissing, inside != nil { return found }
     close(found)
-    throw SystemError("find \(path)", code: EXDEV)
+    guard let inside else { throw SystemError("find \(path)", code: EXDEV) }
+    // That name is only a hint, which a link into another mount namespace could forge: the kernel judges it again.
+    return try SystemError.check(cl_locate_beneath(root, inside), "find \(path)")
+  }
+
+  private static func relativePath(of descriptor: Int32, below root: Int32) -> String? {
+    guard let top = realPath(of: root), let real = realPath(of: descriptor) else { return nil }
+    if real.utf8.elementsEqual(top.utf8) { return "." }
+    let prefix = (top == "/" ? top : top + "/").utf8
+    return real.utf8.starts(with: prefix) ? String(decoding: real.utf8.dropFirst(prefix.count), as: UTF8.self) : nil
   }
 
   static func realPath(of descriptor: Int32) -> String? {

@@ -35,6 +35,9 @@ extension NodeRuntime {
     if let group = file.viewerGroup, getgrnam(group) == nil {
       log.warning("viewerGroup: this host has no group '\(group)'; create it, and reload: groupadd --system \(group)")
     }
+    let directory = SocketDirectory(of: node, in: file)
+    directory.open()
+    if let obstacle = directory.obstacle { log.warning(obstacle) }
     let path = file.registrationSocketPath(of: node)
     do {
       let listener = try Listener(on: .unix(path: path))

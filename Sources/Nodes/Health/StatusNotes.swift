@@ -2,6 +2,7 @@ import Cluster
 import Consensus
 import Membership
 import MeshActors
+import MeshObjects
 import Primitives
 import Proxy
 import SnapshotModel
@@ -47,6 +48,7 @@ struct StatusNotes {
       notes.append(
         "this node is slow to answer (health score \(view.localHealthScore)); it waits longer before it suspects others")
     }
+    if let obstacle = SocketDirectory(of: node.node, in: node.file).obstacle { notes.append(obstacle) }
     if let warning = OpenFiles.warning { notes.append(warning) }
     if let trouble = node.parts.audit?.trouble { notes.append(trouble) }
     notes += await node.certificateNotes(at: node.parts.clock.seconds)
@@ -60,6 +62,7 @@ struct StatusNotes {
       notes.append(
         "the join secret of \(others.joined(separator: ", ")) is another one: the file has to be the same on all hosts")
     }
-    return notes
+    // The finding about the object names the real file.
+    return notes.filter { !$0.contains(HostUse.closedFile) }
   }
 }

@@ -1,0 +1,38 @@
+import Glibc
+
+/// The directory beside the data directory, through which users with a grant and viewers reach the registration socket.
+struct SocketDirectory {
+  /// nil when the cluster file names no such users.
+  private let path: String?
+
+  init(of node: ClusterFile.Node, in file: ClusterFile) {
+    guard !file.workloadUsers.isEmpty || file.viewerGroup != nil,
+      let resolved = realpath(file.dataDirectory(of: node) + "/..", nil)
+    else {
+      path = nil
+      return
+    }
+    path = String(cString: resolved)
+    free(resolved)
+  }
+
+  /// Lets all users pass through `.mesh`, which `init` makes, and list nothing. Other directories are the administrator's to open.
+  func open() {
+    var status = stat()
+    guard let path, path.hasSuffix("/.mesh"), stat(path, &status) == 0, status.st_mode & 0o077 == 0 else { return }
+    chmod(path, status.st_mode & 0o7777 | 0o011)
+  }
+
+  /// Names a directory on the way that only its owner can pass, with the remedy.
+  var obstacle: String? {
+    var rest = path ?? ""
+    while let slash = rest.lastIndex(of: "/") {
+      var status = stat()
+      if stat(rest, &status) == 0, status.st_mode & 0o011 == 0 {
+        return "workloadUsers and viewerGroup cannot reach this node: \(rest) is closed to them; open it: chmod go+x \(rest)"
+      }
+      rest = String(rest[..<slash])
+    }
+    return nil
+  }
+}
