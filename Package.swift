@@ -200,7 +200,8 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(name: "FuzzTests", dependencies: ["FuzzTargets", "MeshObjects", "Primitives"], swiftSettings: strict),
     .testTarget(
-      name: "KubernetesAPITests", dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "Primitives", "Protobuf"],
+      name: "KubernetesAPITests",
+      dependencies: ["KubernetesAPI", "Consensus", "HTTPCodec", "MeshObjects", "Primitives", "Protobuf"],
       swiftSettings: strict),
     .testTarget(
       name: "MembershipTests", dependencies: ["Membership", "Primitives", "Simulation"], exclude: ["Scenarios"],

@@ -60,7 +60,7 @@ struct GatewayCompiler {
           : secureListeners(listener, at: place, &cache, pool: &pool, findings: &findings)
         continue
       }
-      let table = table(listener, at: place, &cache, pool: &pool, findings: &findings)
+      let table = table(listener, among: listener.servers, at: place, &cache, pool: &pool, findings: &findings)
       let redirects = listener.servers.filter { $0.server.tls?.httpsRedirect == true }.flatMap { item in
         item.server.hosts.map { ServerHost($0, namespace: item.gateway.namespace).host }
       }
@@ -151,21 +151,28 @@ struct GatewayCompiler {
   }
 
   func table(
-    _ listener: Listener, at opened: GatewayPlace, _ cache: inout VirtualHostCache, pool: inout ClusterPool,
+    _ listener: Listener, among all: [Listener.Item], at opened: GatewayPlace, _ cache: inout VirtualHostCache,
+    pool: inout ClusterPool,
     findings: inout [Finding]
   ) -> RouteTable {
     let port = opened.port
     var rules: [String: [VirtualServiceIndex.Entry]] = [:]
-    let servers = listener.servers.map(ServerHosts.init)
+    let servers = listener.servers.map { ServerHosts($0, among: all, teams: settings.teams) }
+    let isDivided = servers.contains { !$0.withheld.isEmpty }
     for entry in delta?.edited ?? entries(on: listener.gateways) {
-      for host in hosts(of: entry, on: servers) { rules[host, default: []].append(entry) }
+      let own = hosts(of: entry, on: servers)
+      // A withheld host gets a virtual host even without routes, or its requests would fall to the team's wildcard.
+      for host in isDivided ? Array(Set(own + withheld(from: entry, within: own, on: servers))) : own {
+        rules[host, default: []].append(entry)
+      }
     }
     // Every rule set sees the port it was written for: the number in the Gateway.
     let written = listener.servers.first?.server.port ?? port
     let place = RouteCompiler.Place(client: client, gateways: Set(listener.gateways), port: written)
     let names = listener.kind == .http ? "" : listener.servers.map(\.server.portName).joined(separator: ",")
-    let scope = "\(opened.name) \(written) \(listener.gateways.joined(separator: ",")) \(names)"
-    let site = TableSite(port: port, scope: scope, place: place)
+    let division = isDivided ? all.map { " \($0.gateway) \($0.server.hosts)" }.joined() : ""
+    let scope = "\(opened.name) \(written) \(listener.gateways.joined(separator: ",")) \(names)\(division)"
+    let site = TableSite(port: port, scope: scope, place: place, divided: isDivided ? servers : nil)
     if let delta {
       for host in cache.hosts(dependingOn: delta.invalidated) where rules[host] == nil { rules[host] = [] }
       let revised = revise(site, edited: rules, &cache, &pool)
@@ -182,6 +189,8 @@ struct GatewayCompiler {
     let port: UInt16
     let scope: String
     let place: RouteCompiler.Place
+    /// The servers, where they withhold a part of a team's wildcard.
+    let divided: [ServerHosts]?
   }
 
   private func virtualHost(
@@ -189,11 +198,12 @@ struct GatewayCompiler {
     _ pool: inout ClusterPool
   ) -> CachedVirtualHost {
     let place = site.place
+    let routing = site.divided.map { servers in entries.filter { hosts(of: $0, on: servers).contains(host) } } ?? entries
     return cache.virtualHost(
       host, port: site.port, domains: [host], scope: site.scope, rules: entries, client: client, pool: &pool,
-      queries: { entries.flatMap { compiler.queries($0.http, at: place) } },
+      queries: { routing.flatMap { compiler.queries($0.http, at: place) } },
       compile: { [compiler] answers in
-        Self.catchAllsLast(entries.flatMap { compiler.routes($0.http, at: place) { answers[$0] } })
+        Self.catchAllsLast(routing.flatMap { compiler.routes($0.http, at: place) { answers[$0] } })
       })
   }
 
@@ -229,11 +239,18 @@ struct GatewayCompiler {
     let gateway: String
     let namespace: String
     let hosts: [ServerHost]
+    /// The parts of teams' wildcards that the port's servers give to others.
+    private(set) var withheld: [ServerHost: [String]] = [:]
 
-    init(_ item: Listener.Item) {
+    init(_ item: Listener.Item, among all: [Listener.Item] = [], teams: Set<String> = []) {
       gateway = "\(item.gateway.namespace)/\(item.gateway.name)"
       namespace = item.gateway.namespace
       hosts = item.server.hosts.map { ServerHost($0, namespace: item.gateway.namespace) }
+      for grant in hosts where grant.host.hasPrefix("*") && grant.namespace.map(teams.contains) == true {
+        let named = all.flatMap { other in other.server.hosts.map { ServerHost($0, namespace: other.gateway.namespace) } }
+        let parts = TeamReach.withheld(from: grant.host, by: named.filter { $0.namespace != grant.namespace }.map(\.host))
+        if !parts.isEmpty { withheld[grant] = parts }
+      }
     }
   }
 
@@ -253,18 +270,30 @@ struct GatewayCompiler {
     entry.isOfTeam && (server.namespace != entry.key.namespace || workload.namespace != entry.key.namespace)
   }
 
-  private func hosts(of entry: VirtualServiceIndex.Entry, _ server: ServerHosts) -> [String] {
-    server.hosts.flatMap { host -> [String] in
-      guard host.admits(entry.key.namespace, byName: isGuest(entry, at: server)) else { return [] }
-      return entry.hosts.compactMap { HostName.narrower($0, host.host) }
+  /// - Parameter wanted: in place of the rules' own hosts.
+  private func hosts(of entry: VirtualServiceIndex.Entry, _ server: ServerHosts, wanted: [String]? = nil) -> [String] {
+    let isGuest = isGuest(entry, at: server)
+    return server.hosts.flatMap { host -> [String] in
+      guard host.admits(entry.key.namespace, byName: isGuest) else { return [] }
+      let common = (wanted ?? entry.hosts).compactMap { HostName.narrower($0, host.host) }
+      guard isGuest, let withheld = server.withheld[host] else { return common }
+      return common.filter { name in !withheld.contains { HostName.covers($0, name) } }
     }
+  }
+
+  private func withheld(from entry: VirtualServiceIndex.Entry, within own: [String], on servers: [ServerHosts]) -> [String] {
+    let guested = servers.filter { isGuest(entry, at: $0) && isBound(entry, to: $0) }
+    let parts = guested.flatMap(\.withheld).filter { $0.key.namespace == entry.key.namespace }.flatMap(\.value)
+    return parts.filter { part in own.contains { HostName.covers($0, part) } }
   }
 
   /// Whether a rule set names the gateway and is seen by it.
   func isBound(_ entry: VirtualServiceIndex.Entry, to item: Listener.Item) -> Bool { isBound(entry, to: ServerHosts(item)) }
 
-  /// The hosts that a rule set and a server have in common.
-  func boundHosts(_ entry: VirtualServiceIndex.Entry, _ item: Listener.Item) -> [String] { hosts(of: entry, ServerHosts(item)) }
+  /// The hosts that a rule set and a server have in common. The server name has chosen among the port's servers already.
+  func boundHosts(_ entry: VirtualServiceIndex.Entry, _ item: Listener.Item, wanted: [String]? = nil) -> [String] {
+    hosts(of: entry, ServerHosts(item, among: [item], teams: settings.teams), wanted: wanted)
+  }
 
   /// Alternatives that match everything move to the end, in their order; each alternative counts for itself.
   private static func catchAllsLast(_ routes: [Route]) -> [Route] {
@@ -284,9 +313,9 @@ struct GatewayCompiler {
 }
 
 /// A host of a Gateway server: `host`, or `namespace/host` that only rules of that namespace may use.
-struct ServerHost {
+struct ServerHost: Hashable {
   let host: String
-  private let namespace: String?
+  let namespace: String?
 
   init(_ written: String, namespace own: String) {
     let parts = written.lowercased().split(separator: "/", maxSplits: 1).map(String.init)

@@ -27,7 +27,9 @@ extension GatewayCompiler {
       }
       guard !names.isEmpty, let role = role(of: item, at: place, pool: &pool, findings: &findings) else { continue }
       var one = self.listener(item, at: place, role: role)
-      if case .https = role { one.table = table(alone(item), at: place, &cache, pool: &pool, findings: &findings) }
+      if case .https = role {
+        one.table = table(alone(item), among: listener.servers, at: place, &cache, pool: &pool, findings: &findings)
+      }
       one.serverNames = names.map { ServerNamePattern($0) }
       result.append(one)
     }
@@ -121,7 +123,9 @@ extension GatewayCompiler {
   private func serverNames(_ item: Listener.Item, pool: inout ClusterPool) -> [ServerNameRoute] {
     var routes: [ServerNameRoute] = []
     for entry in entries(on: alone(item).gateways) where isBound(entry, to: item) {
-      routes += opaque.serverNames(entry, at: place(item), within: boundHosts(entry, item), pool: &pool)
+      routes += opaque.serverNames(entry, at: place(item), within: boundHosts(entry, item), pool: &pool).filter {
+        !entry.isOfTeam || !boundHosts(entry, item, wanted: [$0.pattern.text]).isEmpty
+      }
     }
     return TCPRouteCompiler.sorted(routes)
   }

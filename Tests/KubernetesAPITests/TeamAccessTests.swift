@@ -1,3 +1,4 @@
+import MeshObjects
 import Primitives
 import Testing
 
@@ -27,6 +28,14 @@ import Testing
     #expect(Verb.allCases.filter { user.denial(of: $0, on: namespaces, ObjectName(name: "shop")) == nil } == [.get])
     user.meshNamespaces = ["shop"]
     #expect(user.denial(of: .get, on: try resource("Service"), ObjectName(namespace: "shop", name: "x")) != nil)
+  }
+
+  @Test func `a team sees no findings about other namespaces' objects`() throws {
+    let user = try #require(APIUser(try record()))
+    let findings = ["VirtualService shop/a", "VirtualService bank/b"].flatMap { object in
+      [Finding.Severity.warning, .error].map { Finding(severity: $0, code: "", object: object, reason: "") }
+    }
+    #expect(user.visible(findings).map(\.object) == ["VirtualService shop/a", "VirtualService shop/a", ""])
   }
 
   @Test func `a canary of a hardened cluster reads the mesh's namespaces, and writes the others`() throws {

@@ -121,6 +121,56 @@ import Testing
     #expect(try Self.effect(of: text, teams: ["shop"]) != Self.effect(of: "", teams: []))
   }
 
+  private static func divided(_ servers: [String]) -> String {
+    servers.enumerated().map { position, hosts in
+      object(
+        .gateway, named: "g\(position)", in: "istio-system",
+        "selector: {istio: ingressgateway}, servers: [{port: {number: 83, name: h, protocol: HTTP}, hosts: [\(hosts)]}]")
+    }.joined()
+  }
+
+  @Test(arguments: [
+    ["shop/*.a.test, bank/bank.a.test"], ["shop/*.a.test", "bank/bank.a.test"], ["shop/*.a.test, bank.a.test"],
+  ])
+  func `a team's wildcard leaves out a host that the port names for others`(servers: [String]) throws {
+    for (host, isRefused) in [("bank.a.test", true), ("'*.a.test'", false)] {
+      let text = Self.divided(servers) + Self.rules(host, at: "istio-system/g0")
+      #expect(try Self.findings(text) == (isRefused ? [.error] : []))
+      for teams in [[], ["shop"]] as [Set<String>] {
+        let table = try #require(Self.compile(text, teams: teams).gateways.first { $0.port == 83 }?.table)
+        #expect(table.routes("bank.a.test", 83).isEmpty == !teams.isEmpty)
+        #expect(table.routes("www.a.test", 83).isEmpty == isRefused)
+      }
+    }
+  }
+
+  @Test(arguments: [("bank.a.test", true), ("www.a.test", false)])
+  func `a team's wildcard listener leaves out the host of another listener`(host: String, isRefused: Bool) throws {
+    let listeners = [("shop", "'*.a.test'"), ("bank", "bank.a.test")].map { name, host in
+      "{name: \(name), port: 83, protocol: HTTP, hostname: \(host), allowedRoutes: {namespaces: {from: Selector, "
+        + "selector: {matchLabels: {kubernetes.io/metadata.name: \(name)}}}}}"
+    }
+    let spec = "gatewayClassName: istio, listeners: [\(listeners.joined(separator: ", "))]"
+    let text = Self.object(.kubernetesGateway, in: "istio-system", spec) + Self.route("name: x, namespace: istio-system", host)
+    #expect(try Self.findings(text) == (isRefused ? [.error] : []))
+  }
+
+  @Test func `findings tell a team no names of other namespaces`() throws {
+    let stored = Fixture.stored(Self.object(.service, named: "ledger", in: "bank", Self.ports))
+    let change = Fixture.changeSet(Self.object(.destinationRule, "host: ledger"))
+    var settings = ReferenceRules.Settings()
+    for teams in [[], ["shop"]] as [Set<String>] {
+      settings.teams = teams
+      #expect("\(Plan(applying: change, to: stored, settings: settings).findings)".contains(Self.ledger) == teams.isEmpty)
+    }
+    let said = Finding(
+      severity: .warning, code: "", object: "DestinationRule shop/x", reason: "bank/a,shop/x and bank/b: HTTP/2")
+    let index = ConfigurationIndex(stored, domain: settings.domain)
+    #expect(
+      TeamRules.withoutOthersNames([said], of: change.objects, in: index, settings).map(\.reason)
+        == ["(of another namespace),shop/x and (of another namespace): HTTP/2"])
+  }
+
   @Test func `a team's own workloads follow its rules for any host`() throws {
     let snapshot = try Self.compile(Self.rules(Self.ledger), teams: ["shop"], with: [Fixture.workload(nil, namespace: "shop")])
     let own = try #require(snapshot.localWorkloads.firstIndex { snapshot.workloads[$0.workload].namespace == "shop" })

@@ -1,5 +1,7 @@
+import Cluster
 import MeshActors
 import MeshObjects
+import Networking
 import Primitives
 import SnapshotModel
 import Transport
@@ -53,6 +55,9 @@ struct ConfigurationChanges {
       throw AdminFailure(code: .tooLarge, message: "\(error.message): apply it in several parts")
     }
     guard reply.isAccepted else {
+      if !change.isDryRun, let client, let denied = reply.denial(of: .user(uid: client.credentials.user)) {
+        node.cluster.denied(denied)
+      }
       let isStrict = if case .apply(_, isStrict: true) = change.operation { true } else { false }
       let counts = [Finding.Severity.error, .warning].compactMap { level -> String? in
         let count = reply.findings.filter { $0.severity == level }.count

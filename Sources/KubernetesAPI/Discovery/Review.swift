@@ -1,3 +1,4 @@
+import MeshObjects
 import Primitives
 
 /// The questions of `kubectl auth can-i` and `kubectl auth whoami`.
@@ -14,7 +15,7 @@ enum Review: String {
     case .rules:
       let place = ObjectName(namespace: spec.string(at: "namespace"), name: "")
       let rules = catalog.resources.compactMap { resource -> JSONValue? in
-        let verbs = resource.verbs.filter { user.denial(of: $0, on: resource, place) == nil }.map(\.rawValue)
+        let verbs = resource.verbs.filter { Self.denial(of: $0, on: resource, place, user) == nil }.map(\.rawValue)
         if verbs.isEmpty { return nil }
         return ["verbs": .strings(verbs), "apiGroups": [.string(resource.group)], "resources": [.string(resource.plural)]]
       }
@@ -26,6 +27,13 @@ enum Review: String {
         "userInfo": ["username": .string(user.name), "groups": ["mesh-node:\(user.role.rawValue)", "system:authenticated"]]
       ]
     }
+  }
+
+  /// Validation refuses a team every Ingress that a controller would serve.
+  private static func denial(of verb: Verb, on resource: Resource, _ object: ObjectName, _ user: APIUser) -> String? {
+    if let denial = user.denial(of: verb, on: resource, object) { return denial.reason }
+    guard user.isTeam, resource.configurationKind == .ingress, [.create, .update, .patch].contains(verb) else { return nil }
+    return "an Ingress takes any host of the shared gateway; a team writes a VirtualService or an HTTPRoute"
   }
 
   private static func denial(of spec: JSONValue, _ user: APIUser, _ catalog: Catalog) -> String? {
@@ -43,7 +51,7 @@ enum Review: String {
       let served = subresource.isEmpty ? resource.verbs : isStatus ? Resource.statusVerbs : []
       for verb in verbs {
         guard served.contains(verb) else { return "mesh-node does not offer this for \(resource.qualifiedName)" }
-        if let denial = user.denial(of: verb, on: resource, object) { return denial.reason }
+        if let reason = denial(of: verb, on: resource, object, user) { return reason }
       }
     }
     return nil

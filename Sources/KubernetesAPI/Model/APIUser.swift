@@ -53,6 +53,18 @@ public struct APIUser: Hashable, Sendable {
     !meshNamespaces.contains(namespace) && (!isTeam || namespaces.contains(namespace))
   }
 
+  /// A change can break objects of other namespaces. A team learns only that these refuse it.
+  func visible(_ findings: [Finding]) -> [Finding] {
+    findings.compactMap { finding in
+      let parts = (finding.object.split(separator: " ").last ?? "").split(separator: "/")
+      guard isTeam, parts.count == 2, !namespaces.contains(String(parts[0])) else { return finding }
+      guard finding.severity == .error else { return nil }
+      return Finding(
+        severity: .error, code: finding.code, reason: "an object of another namespace stands in the way",
+        hint: "ask an administrator")
+    }
+  }
+
   struct Denial: Equatable {
     /// The missing one, for the audit log.
     let right: String

@@ -220,16 +220,14 @@ struct ObjectWriter {
     }
     let change = try transaction.change(author: "\(user.name) at node \(node.cluster.local.name)", isDryRun: isDryRun)
     let reply = try await node.configuration.submit(change, deadline: .now + KubernetesLimits.writeTimeout)
+    let findings = user.visible(reply.findings)
     guard reply.isAccepted || reply.findings.contains(where: { $0.code == Finding.Code.conflict }) else {
-      let errors = reply.findings.filter { $0.severity == .error }
-      if let first = errors.first(where: { $0.code == Finding.Code.beyondTeam }) {
-        node.cluster.denied(
-          DeniedAct(.kubernetesUser(user.name), mayNot: "write \(first.object)", needs: "a namespace that is no team's"))
-      }
+      let errors = findings.filter { $0.severity == .error }
+      if let denied = reply.denial(of: .kubernetesUser(user.name)) { node.cluster.denied(denied) }
       throw StatusError.invalid(
         resource, name.name, errors.map { .init(field: $0.path.description, message: "\($0.text) [\($0.code)]") })
     }
-    warnings += reply.findings.filter { $0.severity == .warning || $0.code == Finding.Code.notEnforced }.map {
+    warnings += findings.filter { $0.severity == .warning || $0.code == Finding.Code.notEnforced }.map {
       "\($0.code) \($0.object) \($0.path): \($0.text)"
     }
     if reply.isAccepted, isDryRun { return true }

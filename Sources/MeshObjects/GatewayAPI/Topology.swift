@@ -354,7 +354,7 @@ extension GatewayAPI {
       guard !allowed.isEmpty else {
         return Condition("Accepted", false, "NotAllowedByListeners", "no listener takes this kind from this namespace")
       }
-      let shared = allowed.map { (listener: $0, hostnames: Self.shared(listeners[$0].spec.hostname, route.common.hostnames)) }
+      let shared = allowed.map { (listener: $0, hostnames: hostnames(of: route, at: listeners[$0])) }
         .filter { !$0.hostnames.isEmpty }
       guard !shared.isEmpty else {
         return Condition("Accepted", false, "NoMatchingListenerHostname", "no listener serves the route's hostnames")
@@ -364,6 +364,14 @@ extension GatewayAPI {
         attachments.append(Attachment(route: index, listener: item.listener, hostnames: item.hostnames))
       }
       return .accepted
+    }
+
+    private func hostnames(of route: Route, at listener: ServedListener) -> [String] {
+      guard teams.contains(route.key.namespace), listener.gateway.namespace != route.key.namespace else {
+        return Self.shared(listener.spec.hostname, route.common.hostnames)
+      }
+      let all = listenersOnPort[PortPlace(gateway: listener.gateway, port: listener.spec.port)] ?? []
+      return listener.spec.hostnames(forTeam: route, among: all.map { listeners[$0].spec })
     }
 
     private func allows(_ listener: ServedListener, _ route: Route) -> Bool {

@@ -44,6 +44,11 @@ package struct TeamReach {
     destinations.first { !owns($0.host) }.map { resolved($0.host) }
   }
 
+  /// The parts of a team's wildcard at a shared gateway that stay with others, since the port names them more specifically.
+  package static func withheld(from grant: String, by others: [String]) -> [String] {
+    others.filter { $0 != grant && HostName.covers(grant, $0) }
+  }
+
   /// Whether only the team may see a Service. An alias would lead others elsewhere; a headless one takes calls to its hosts' addresses.
   package func keepsPrivate(_ service: KubernetesService) -> Bool {
     service.isHeadless || service.externalName.map { !$0.utf8.contains(0x2E) || !owns($0) } ?? false
@@ -81,6 +86,17 @@ extension GatewayAPI.NamespaceSelection {
     guard case .selector(let selector) = self else { return false }
     return selector.labels[Self.nameLabel] == namespace
       || selector.expressions.contains { $0.key == Self.nameLabel && $0.operation == .isIn && $0.values.contains(namespace) }
+  }
+}
+
+extension GatewayAPI.Listener {
+  /// The hostnames that a team's route gets here, among the other listeners of the Gateway.
+  func hostnames(forTeam route: GatewayAPI.Topology.Route, among all: [GatewayAPI.Listener]) -> [String] {
+    let others = all.filter { $0.port == port && !$0.allowedNamespaces.names(route.key.namespace) }
+    let withheld = TeamReach.withheld(from: hostname ?? "*", by: others.compactMap(\.hostname))
+    return GatewayAPI.Topology.shared(hostname, route.common.hostnames).filter { host in
+      !withheld.contains { HostName.covers($0, host) }
+    }
   }
 }
 

@@ -64,14 +64,36 @@ extension TeamRules {
       case .gateway(let gateway)? = index[ObjectKey(kind: .gateway, namespace: parts[0], name: parts[1])]?.object.spec
     else { return [] }
     let prefix = "\(namespace)/"
-    let granted = gateway.servers.flatMap(\.hosts).map { $0.lowercased() }.filter { $0.hasPrefix(prefix) }
-      .map { String($0.dropFirst(prefix.count)) }
+    let granted = gateway.servers.flatMap { server in
+      server.hosts.map { $0.lowercased() }.filter { $0.hasPrefix(prefix) }.map {
+        written -> (host: String, withheld: [String]) in
+        let host = String(written.dropFirst(prefix.count))
+        return (
+          host, host.hasPrefix("*") ? TeamReach.withheld(from: host, by: otherHosts(at: server.port, beside: gateway)) : []
+        )
+      }
+    }
+    func isGranted(_ host: String) -> Bool {
+      granted.contains { HostName.overlap($0.host, host) && !$0.withheld.contains { HostName.covers($0, host) } }
+    }
     return hosts.map { HostName.resolve($0, namespace: namespace, domain: settings.domain) }
-      .filter { host in !granted.contains { HostName.overlap($0, host) } }.prefix(1).map { host in
+      .filter { !isGranted($0) }.prefix(1).map { host in
         refusal(
           .spec / "hosts", "route \(host) at the Gateway \(name)",
           hint: "the Gateway's owner gives it the host by '\(prefix)\(host)' among the hosts of a server")
       }
+  }
+
+  /// The hosts of a port that are not the team's, in all Gateways that share a gateway with this one.
+  private func otherHosts(at port: UInt16, beside gateway: Gateway) -> [String] {
+    let sites = settings.gatewaySites.filter { Labels.match(gateway.selector, $0.labels) }
+    return index.keys.filter { $0.kind == .gateway && !settings.teams.contains($0.namespace) }.flatMap { key -> [String] in
+      guard case .gateway(let other)? = index[key]?.object.spec,
+        other.selector == gateway.selector || sites.contains(where: { Labels.match(other.selector, $0.labels) })
+      else { return [] }
+      let written = other.servers.filter { $0.port == port }.flatMap(\.hosts).map { $0.lowercased() }
+      return written.filter { !$0.hasPrefix("\(namespace)/") }.map { String($0.split(separator: "/").last ?? "") }
+    }
   }
 
   private var listenerAdvice: String {
@@ -92,7 +114,7 @@ extension TeamRules {
       }
       let isGranted = listeners.contains {
         $0.allowedNamespaces.names(namespace) && parent.sectionName ?? $0.name == $0.name
-          && !GatewayAPI.Topology.shared($0.hostname, route.common.hostnames).isEmpty
+          && !$0.hostnames(forTeam: route, among: listeners).isEmpty
       }
       return isGranted ? nil : refusal(path, "take these hosts of \(place)/\(parent.name)", hint: "it needs \(listenerAdvice)")
     }

@@ -62,8 +62,9 @@ public struct Plan: Sendable {
       let found =
         GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
         + TeamRules.findings(of: changeSet.objects, in: next, settings) { changeSet.places[$0] }
-      return found + copied.findings(after: changeSet, in: next)
-        + ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
+      let analyzed = ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
+      let all = found + copied.findings(after: changeSet, in: next) + analyzed
+      return TeamRules.withoutOthersNames(all, of: changeSet.objects, in: next, settings)
     }
   }
 

@@ -93,6 +93,8 @@ struct References {
   /// Registered hosts by their first label, likewise.
   private var namesakes: [Substring: [String]]?
   private var subsetsByHost: [String: [String]] = [:]
+  /// Of the object at hand, if it is a team's.
+  private var team: TeamReach?
 
   init(_ settings: ReferenceRules.Settings, _ index: ConfigurationIndex) {
     self.settings = settings
@@ -100,6 +102,7 @@ struct References {
   }
 
   mutating func problems(of object: MeshObject, in index: ConfigurationIndex) -> [Problem] {
+    team = TeamReach(object.key.namespace, among: settings.teams, domain: settings.domain)
     let foreign = (tenants?.foreignHosts(of: object, in: index) ?? []).map { item in
       Problem(
         severity: .error, code: Finding.Code.foreignHost, path: item.path,
@@ -189,8 +192,11 @@ struct References {
 
   /// `did you mean 'reviews.shop.svc.cluster.local'? `, or nothing.
   mutating func suggestion(for host: String, _ index: ConfigurationIndex) -> String {
-    (nearest(to: host, index) ?? namesake(of: host, index)).map { "did you mean '\($0)'? " } ?? ""
+    (nearest(to: host, index) ?? namesake(of: host, index)).flatMap { mayDescribe($0) ? "did you mean '\($0)'? " : nil } ?? ""
   }
+
+  /// Hints tell a team only of its own services.
+  private func mayDescribe(_ host: String) -> Bool { team?.owns(host) ?? true }
 
   /// The service of the same name in another namespace.
   private mutating func namesake(of host: String, _ index: ConfigurationIndex) -> String? {
@@ -292,8 +298,8 @@ struct References {
     let host = HostName.resolve(destination.host, namespace: namespace, domain: settings.domain)
     guard isKnown(host, index) else { return [unknown(host, Finding.Code.referenceNotFound, path / "host", index)] }
     guard let subset = destination.subset else { return [] }
-    let defined = subsets(of: host, index)
-    if defined.contains(subset) { return [] }
+    if subsets(of: host, index).contains(subset) { return [] }
+    let defined = mayDescribe(host) ? subsets(of: host, index) : []
     let candidates = defined.count <= ConfigLimits.hintCandidatesMax ? defined : []
     let nearest = Spelling.nearest(to: subset, among: candidates).map { "did you mean '\($0)'? " }
     let others = defined.isEmpty ? "" : "its subsets are \(Self.listed(defined)); "
@@ -334,7 +340,7 @@ struct References {
     return [
       Problem(
         severity: .warning, code: Finding.Code.referenceNotFound, path: path, reason: "\(host) has no port \(port)",
-        hint: "its ports are \(all); requests get \(status)")
+        hint: (mayDescribe(host) ? "its ports are \(all); " : "") + "requests get \(status)")
     ]
   }
 

@@ -137,6 +137,8 @@ extension NodeRecovery.Restored {
       let list = unopenedSecrets.joined(separator: ", ")
       lines.append("not readable, as the join secret differs (see --former-secret); apply again: \(list)")
     }
-    return lines + ["not restored: authorities, tokens, gossip keys, roles; make new tokens once the cluster runs"]
+    return lines + [
+      "not restored: authorities, tokens, kubeconfigs, gossip keys, roles; make new tokens and kubeconfigs once the cluster runs"
+    ]
   }
 }
