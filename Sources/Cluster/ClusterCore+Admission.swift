@@ -36,6 +36,28 @@ extension ClusterCore {
     if newcomers.joins[node] != nil { vouch(join) }
   }
 
+  /// A control node, or anybody while this node has no log.
+  func speaksForCluster(_ node: NodeName) -> Bool {
+    let state = raft.state
+    if state.trust.anchors.isEmpty { return state.revision.number == 0 }
+    return state.trust.anchors.contains { $0.node == node } && state.posture(of: node) != .gone && !state.rights.isWorker(node)
+  }
+
+  /// One control node may lag behind the log, so its refusal counts only while no other has a link to this node.
+  func refused(by node: NodeName, _ code: LinkRejection, _ text: String) {
+    guard LinkRefusal.deniesMembership(code), speaksForCluster(node), !linkedNodes.contains(where: speaksForCluster),
+      !raft.isLeader, exclusion != text
+    else { return }
+    exclusion = text
+    publish(.members)
+  }
+
+  func auditRefusedToken(of node: NodeName, _ text: String) {
+    // A newcomer refuses with the same code a peer that does not know its token.
+    guard raft.state.trust.anchors.contains(where: { $0.node == local.name }) else { return }
+    denied(DeniedAct(.node(node), mayNot: "join the cluster", needs: "a valid join token: \(text)"))
+  }
+
   /// Lets the frames of newcomers pass that the log has admitted, and ends the links of those whose name went to another node.
   func settleJoins() {
     for (node, join) in newcomers.joins {

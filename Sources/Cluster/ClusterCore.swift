@@ -51,6 +51,8 @@ final class ClusterCore: TurnHandler {
   var linkedNodes: Set<NodeName> = []
   /// Nodes that belong to another cluster of this one's name.
   var foreignNodes: Set<NodeName> = []
+  /// The refusal that keeps this node out of the cluster.
+  var exclusion: String?
   var newcomers = Newcomers()
   var authorityKey: PrivateKey?
   private(set) var isStopped = false
@@ -160,6 +162,10 @@ final class ClusterCore: TurnHandler {
     switch event {
     case .up(let node, let incarnation, let trust, _):
       linkedNodes.insert(node)
+      if exclusion != nil, speaksForCluster(node) {
+        exclusion = nil
+        publish(.members)
+      }
       if case .laterMember(let version) = trust { newcomers.laterMembers[node] = version }
       if foreignNodes.remove(node) != nil { membership.exclude(foreignNodes) }
       membership.feed(.linkUp(node, incarnation: incarnation))
@@ -179,6 +185,8 @@ final class ClusterCore: TurnHandler {
     case .clockDiffers(let node, let seconds): noteClock(of: node, lead: seconds)
     case .refused(.wrongCluster, _, let node?, _, _): partFromForeign(node)
     case .introduced(let node, _, _): newcomers.introduced.insert(node)
+    case .refused(let code, true, let node?, _, let text): refused(by: node, code, text)
+    case .refused(.tokenRefused, false, let node?, _, let text): auditRefusedToken(of: node, text)
     case .refused, .failed: break
     }
   }
@@ -399,6 +407,6 @@ extension ClusterCore {
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
         clockLeads: clockLeads.filter { member in membership.members.contains { $0.name == member.key && $0.state.isLive } },
         foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
-        dialled: peers.seeds), change)
+        dialled: peers.seeds, exclusion: raft.isLeader ? nil : exclusion), change)
   }
 }

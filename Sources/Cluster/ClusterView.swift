@@ -22,9 +22,12 @@ public struct ClusterView: Sendable {
   public var failure: String?
   /// The nodes that this one keeps links to, the likeliest address of each first.
   public var dialled: [Seed] = []
+  /// The refusal that keeps this node out of the cluster, with its remedy.
+  public var exclusion: String?
 
-  /// What to say when this node is alone because it has begun a cluster by itself.
+  /// What to say when this node is alone because the cluster refuses it, or because it has begun a cluster by itself.
   public var apart: String? {
+    if let exclusion { return "this node is no member of the cluster: \(exclusion)" }
     guard !foreignNodes.isEmpty, !members.contains(where: { $0.state.isLive && $0.name != raft.local }) else { return nil }
     return """
       \(foreignNodes.map(\.string).joined(separator: ", ")) and this node have each begun a cluster of their own; \
@@ -60,7 +63,7 @@ public struct ClusterView: Sendable {
   }
 
   /// What to say when nothing can be decided.
-  public var noQuorum: MeshError { Self.noQuorum(raft, members) }
+  public var noQuorum: MeshError { exclusion.map { MeshError(.noQuorum, $0) } ?? Self.noQuorum(raft, members) }
 
   static func quorum(_ raft: RaftStatus, _ members: [Member]) -> (isReachable: Bool, missing: [NodeName]) {
     let voters = raft.configuration.voters
@@ -70,6 +73,9 @@ public struct ClusterView: Sendable {
 
   static func noQuorum(_ raft: RaftStatus, _ members: [Member]) -> MeshError {
     let voters = raft.configuration.voters
+    if voters.isEmpty {
+      return MeshError(.noQuorum, "no quorum: this node has not joined yet, and knows no voter. Nothing was changed.")
+    }
     let missing = quorum(raft, members).missing
     let words = missing.map { name in
       let state = members.first { $0.name == name }?.state

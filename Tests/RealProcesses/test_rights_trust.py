@@ -191,14 +191,18 @@ def test_workloads_of_a_worker_node_call_and_are_called(cluster):
     eventually(lambda: cluster.web("http://vault.bank:9001/") == cluster.web("http://api.shop:9002/") == 200, "calls work")
     cluster.command("gateway", "add", "edge", "-n", "shop", "--port", "8443", node="w1")
     assert cluster.edge() == cluster.shown
+    eventually(lambda: [line.split()[:2] for line in cluster.command("top", "--once", "-A").splitlines()].count(["edge", "shop"]) == 1,
+               "top lists the gateway once")
     for node in cluster.workers:
-        eventually(lambda node=node: (status := cluster.status(node))["ready"] and not status["notes"], f"{node} has nothing to complain of")
+        eventually(lambda node=node: (status := cluster.status(node))["ready"] and len(status["notes"]) == 1
+                   and "istio-ingressgateway does not run" in status["notes"][0], f"{node} complains of its default gateway alone")
         assert not cluster.status(node).get("notEnforced")
 
 
 def test_it_refuses_workloads_and_gateways_outside_its_grant(cluster):
     for line in ("run -n bank --service vault", "run -n mail --service in --service-account in", "gateway add other -n bank --port 8444"):
         assert "mesh-node grant w1 --allow" in cluster.command(*line.split(), node="w1", check=False)
+    assert "--allow bank instead" in cluster.command("gateway", "add", "other", "-n", "bank", node="w1", check=False)
     assert "istio-ingressgateway" not in cluster.command("workloads", node="w1")
 
 

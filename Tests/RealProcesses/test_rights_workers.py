@@ -63,12 +63,17 @@ class Site(Mesh):
     def refuses(self, node, token, words):
         self.begin(node, token)
         eventually(lambda: words in self.log(node, 50), f"{node} is told: {words}")
+        eventually(lambda: words in " ".join(self.get(node, "status")["notes"]), f"the status of {node} says: {words}")
         self.stop(node)
 
     def files(self, node):
         for path in pathlib.Path(self.folders[node]).rglob("*"):
             with contextlib.suppress(OSError):
                 yield path.name, path.read_bytes()
+
+    def has_audited(self, node, *parts):
+        logs = pathlib.Path(self.folders[node]).rglob(f"{node}/mesh-audit.log")
+        return any(all(part in line for part in parts) for log in logs for line in log.read_text().splitlines())
 
     def call(self):
         """From a workload of w2 to one of w1."""
@@ -122,6 +127,7 @@ def test_workers_keep_their_traffic_without_control_nodes_and_over_a_restart(sit
     site.stop("n1")
     for words in (["token", "create"], ["grant", "w1", "--allow", "bank"], ["forget", "w2"], ["drain", "w2"], ["rotate-join-secret"]):
         assert "run the command on a control node" in site.attempt("w1", *words).stderr
+    eventually(lambda: site.has_audited("w1", '"action":"make join tokens"', f'"uid":{os.getuid()}'), "w1 audits the user")
     for node in ("w1", "w2"):
         site.stop(node)
         site.resume(node)
@@ -136,10 +142,15 @@ def test_a_name_keeps_its_class(site):
     before, control_token = secret.read_bytes(), site.token()
     assert "shut out" in site.do("n1", "forget", "--force", "w2")
     assert secret.read_bytes() == before
+    eventually(lambda: not site.get("w2", "status")["ready"], "w2 is not ready", 60)
+    notes = " ".join(site.get("w2", "status")["notes"])
+    assert "is no member" in notes and "token create --worker" in notes and "copy the join secret" not in notes
+    assert "forget n1" not in site.attempt("w2", "check").stdout
     site.stop("w2")
     site.refuses("w2", control_token, "never becomes a control node")
     bound = site.token("--worker", "--allow", "shop", "--node", "w2")
     site.refuses("w3", bound, "for a node of another name")
+    eventually(lambda: site.has_audited("n1", '"action":"join the cluster"', '"from_node":"w3"'), "n1 audits the refused token")
     site.begin("w2", bound)
     site.follows("w2", "n1")
 

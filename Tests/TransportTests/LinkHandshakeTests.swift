@@ -265,6 +265,22 @@ private func refusal(_ effects: [LinkHandshake.Effect]) -> LinkHandshake.Refusal
     }
   }
 
+  @Test("a peer at a member's address has a say on membership only after it has proved itself", arguments: [false, true])
+  func verdictOfImpostor(greets: Bool) throws {
+    let (caller, host) = (Sides.Side(dialled: "host"), Sides.Side(name: "host", isTrusted: true))
+    var handshake = try Sides.make(caller, role: .client, peer: host)
+    let hello = try Sides.make(host, role: .server, peer: caller).hello
+    if greets { _ = handshake.receive(hello) { _ in nil } }
+    let reject = Frame(
+      kind: .reject, lane: .urgent, body: LinkNotice(code: LinkRejection.declined.rawValue, text: "shut out").body)
+    let effects = handshake.receive(reject) { _ in nil }
+    guard case .refused(let code, _) = effects.first else {
+      Issue.record("the refusal was not taken")
+      return
+    }
+    #expect(code == (greets ? .declined : .untrustedCertificate))
+  }
+
   @Test("words from a peer that would forge log lines are not taken over") func forgedWords() throws {
     var sides = try Sides(caller: .init(), host: .init(name: "host"))
     let notice = LinkNotice(code: 3, text: "fine\nn9 was refused")

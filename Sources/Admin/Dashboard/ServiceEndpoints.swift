@@ -54,6 +54,8 @@ struct ServiceEndpoints {
         CallParty(.gateway, namespace: row.row.namespace.string, name: row.row.name.string)
       })
     {
+      // A gateway with ports is a service of its name as well.
+      services.removeAll { $0.party == party }
       add(
         party,
         rows.map { placed in

@@ -1,4 +1,5 @@
 import Cluster
+import MeshActors
 import Primitives
 
 /// Refuses on a worker node the commands that the control nodes would refuse it: at once, and also while none of them is reachable.
@@ -34,7 +35,7 @@ enum WorkerNodeRefusal {
     let denied = DeniedAct(
       .node(node.name), mayNot: act, needs: "the rights of a control node",
       remedy: "\(node.name) is a worker node, so run the command on a control node" + example)
-    node.cluster.denied(denied)
+    node.cluster.localRefusal(denied)
     throw AdminFailure(code: .forbidden, message: denied.description)
   }
 }

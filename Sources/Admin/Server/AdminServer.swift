@@ -18,10 +18,10 @@ public struct AdminServer: Sendable {
   public func answer(_ request: HTTPRequest, _ exchange: HTTPExchange, permissions: Set<AdminPermission>) async {
     do {
       let handler = try handler(for: request, from: exchange.peer, permissions)
-      try WorkerNodeRefusal.check(handler, on: node)
       let call = AdminCall(node: node, request: request, exchange: exchange, permissions: permissions)
+      let asker = RemoteDecision.Asker(uid: exchange.peer?.user, process: exchange.peer?.process) { call.client?.person }
+      try RemoteDecision.$asker.withValue(asker) { try WorkerNodeRefusal.check(handler, on: node) }
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
-      let asker = RemoteDecision.Asker { call.client?.person }
       let answered = try await RemoteDecision.$asker.withValue(asker) { try await handler.run(call) }
       guard var response = answered else { return }
       if let action = handler.auditedAction { audit(action, call, response) }

@@ -20,7 +20,13 @@ public struct RemoteDecision: Sendable {
   /// Looks up a person's name, which can take time. A type of its own, since a task-local function crashes when Swift 6.3 optimises.
   public struct Asker: Sendable {
     private let name: @Sendable () -> String?
-    public init(name: @escaping @Sendable () -> String?) { self.name = name }
+    let uid: UInt32?
+    let process: Int32?
+
+    public init(uid: UInt32? = nil, process: Int32? = nil, name: @escaping @Sendable () -> String?) {
+      (self.uid, self.process, self.name) = (uid, process, name)
+    }
+
     public func callAsFunction() -> String? { name() }
   }
 

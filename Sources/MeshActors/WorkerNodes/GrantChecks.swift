@@ -24,7 +24,14 @@ extension ClusterRuntime {
   /// - Parameter node: nil for this one.
   nonisolated func checkGrant(of node: NodeName? = nil, namespace: DNSLabel, account: DNSLabel) throws(MeshError) {
     if let denial = view.control.rights.denial(toHost: namespace, account: account, on: node ?? local.name) {
-      throw refusal(denial)
+      throw node == nil ? localRefusal(denial) : refusal(denial)
     }
+  }
+
+  /// Refuses an act of this node itself. The audit log names the local user who asked for it.
+  @discardableResult public nonisolated func localRefusal(_ denial: DeniedAct) -> MeshError {
+    guard let asker = RemoteDecision.asker, let uid = asker.uid else { return refusal(denial) }
+    let audited = DeniedAct(.user(uid: uid), mayNot: denial.act, needs: denial.right, process: asker.process)
+    return MeshError(refusal(audited).code, denial.description)
   }
 }

@@ -80,13 +80,21 @@ public actor LocalGateways {
   }
 
   private var denials: [String: DeniedAct] {
-    let rights = cluster.view.control.rights
     var denials: [String: DeniedAct] = [:]
     for gateway in defined {
       guard let row = try? row(of: gateway, .healthy) else { continue }
-      denials[gateway.key] = rights.denial(toHost: row.namespace, account: row.serviceAccount, on: cluster.local.name)
+      denials[gateway.key] = denial(of: row)
     }
     return denials
+  }
+
+  private func denial(of row: WorkloadRow) -> DeniedAct? {
+    cluster.view.control.rights.denial(toHost: row.namespace, account: row.serviceAccount, on: cluster.local.name).map {
+      DeniedAct(
+        $0.asker, mayNot: $0.act, needs: $0.right,
+        remedy: "\($0.remedy); if the gateway uses a Secret, as for TLS, end that command with --allow \(row.namespace) instead"
+      )
+    }
   }
 
   /// Starts and stops gateways as the grant of this worker node says.
@@ -102,16 +110,13 @@ public actor LocalGateways {
     try await publishAll()
   }
 
-  /// For `status`. The default gateway is left out: nobody has asked for it.
-  public var notes: [String] {
-    withheld.filter { $0.key != GatewayDefinition.nodeDefault.key }.map { "the gateway \($0.key) does not run: \($0.value)" }
-      .sorted()
-  }
+  /// For `status`.
+  public var notes: [String] { withheld.map { "the gateway \($0.key) does not run: \($0.value)" }.sorted() }
 
   /// Adds a gateway, or changes the one of its name. Returns when its ports are open.
   public func add(_ gateway: GatewayDefinition) async throws {
     let wanted = try row(of: gateway, .healthy)
-    try cluster.checkGrant(namespace: wanted.namespace, account: wanted.serviceAccount)
+    if let denial = denial(of: wanted) { throw cluster.localRefusal(denial) }
     for address in gateway.addresses where !Self.isOfThisHost(address) {
       throw MeshError(
         .conflict, "the host of \(cluster.local.name) has no address \(address); give it one with: ip address add")

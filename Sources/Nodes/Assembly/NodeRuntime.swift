@@ -116,7 +116,8 @@ actor NodeRuntime {
   }
 
   private static func follow(_ events: AsyncStream<LinkEvent>, _ cluster: ClusterRuntime, _ log: LinkLog) async {
-    for await event in events {
+    for await reported in events {
+      let event = LinkRefusal.advised(reported, isWorker: cluster.isWorker)
       await cluster.received(event)
       await log.note(event)
     }

@@ -15,7 +15,7 @@ struct StatusNotes {
   func all() async -> [String] {
     let view = node.cluster.view
     var notes: [String] = []
-    if !view.quorum.isReachable { notes.append(view.noQuorum.message) }
+    if !view.quorum.isReachable, view.exclusion == nil { notes.append(view.noQuorum.message) }
     if let trouble = await node.identities.trouble { notes.append(trouble) }
     for bundle in await node.bundles.statuses {
       if let trouble = bundle.trouble { notes.append("the SPIFFE bundle of \(bundle.source): \(trouble)") }

@@ -133,11 +133,19 @@ struct LinkHandshake {
     case .reject:
       isOver = true
       guard let notice = try? LinkNotice(parsing: frame.body) else { return [.fail("it sent a refusal that cannot be read")] }
-      return [.refused(LinkRejection(rawValue: notice.code) ?? .declined, notice.text)]
+      let code = LinkRejection(rawValue: notice.code) ?? .declined
+      let isVerdict = [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .declined, .tokenRefused].contains(code)
+      return [.refused(isVerdict && mayBeImpostor ? .untrustedCertificate : code, notice.text)]
     default:
       isOver = true
       return [.fail("it sent \(frame.kind) before the handshake was finished")]
     }
+  }
+
+  /// The peer has proved nothing, so its word on membership does not count. A newcomer knows no member, and has to take any word.
+  private var mayBeImpostor: Bool {
+    guard let peer else { return true }
+    return peer.trust == .ownToken && (local.membership?.bundle.version ?? 0) > 0
   }
 
   private mutating func reject(_ refusal: Refusal) -> [Effect] {

@@ -8,6 +8,8 @@ enum NodeChecks {
 
   static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
     let status = try client.call(AdminAPI.status)
+    // To such a node all others look dead, and the remedies for that would do harm.
+    if status.notes.contains(where: { $0.hasPrefix("this node is no member") }) { return [readiness(status)] + notes(status) }
     let others = try client.call(AdminAPI.members).filter { !$0.isLocal }
     let peers = others.map {
       NetworkChecks.Peer(name: $0.name, address: node.peerAddress($0.address, second: $0.secondAddress))

@@ -30,7 +30,9 @@ extension Command {
     let secretPath = try ClusterFile.load(arguments).joinSecretPath
     let hasSecret = access(secretPath, F_OK) == 0 || errno == EACCES
     let advice = "keep it away from the cluster's hosts, with a copy of \(secretPath): its Secrets open with that alone"
-    if !hasSecret {
+    if !hasSecret, (try? client.call(AdminAPI.status))?.allow != nil {
+      Terminal.errorLine("the Secrets of this backup open with the join secret alone: keep a copy of it from a control node")
+    } else if !hasSecret {
       Terminal.errorLine(
         "warning: the Secrets of this backup open with the join secret alone, and \(secretPath) is missing; "
           + "if you have no copy, run mesh-node rotate-join-secret on a control node and take another backup")

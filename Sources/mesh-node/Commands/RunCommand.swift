@@ -121,7 +121,7 @@ extension Command {
     guard let name else {
       if geteuid() == 0 {
         Terminal.errorLine(
-          "warning: \(program) runs as root and can read the keys and the join secret of this host's node; "
+          "warning: \(program) runs as root and can read the keys and secrets of this host's node; "
             + "give it a user of its own: --user NAME")
       }
       return nil

@@ -1,0 +1,25 @@
+import Networking
+import Primitives
+import Transport
+
+/// A peer's word that this node is no member of the cluster.
+public enum LinkRefusal {
+  static func deniesMembership(_ code: LinkRejection) -> Bool {
+    [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .declined, .tokenRefused].contains(code)
+  }
+
+  /// The event with a remedy that keeps the class of the refused node, which the refusing node may not know.
+  ///
+  /// - Parameter isWorker: this node is known to be a worker node.
+  public static func advised(_ event: LinkEvent, isWorker: Bool) -> LinkEvent {
+    guard case .refused(let code, let byPeer, let node, let address, var text) = event else { return event }
+    let (command, options) = ("mesh-node token create", "--worker --allow NAMESPACE")
+    if byPeer, isWorker, code == .joinSecretMissing || text.contains("copy the join secret") {
+      text =
+        "\(node?.string ?? "\(address)") refused this node: it was forgotten or shut out, "
+        + "and comes back with a new token only: \(command)"
+    }
+    if text.hasSuffix(command) { text += byPeer && isWorker ? " \(options)" : " (for a worker node with \(options))" }
+    return .refused(code, byPeer: byPeer, node: node, address: address, text: text)
+  }
+}
