@@ -81,6 +81,10 @@ bench-capture: build tools ## captured requests beside http_proxy, and DNS answe
 	@scripts/install-tools dnsperf nginx wrk
 	$(call python) Tests/RealProcesses/capture_bench.py $(RELEASE)/mesh-node
 
+bench-user-check: build ## the CPU that a hardened node spends on finding a client's user
+	@scripts/install-tools nginx wrk
+	$(call python) Tests/RealProcesses/user_check_bench.py $(RELEASE)/mesh-node
+
 xds: $(BUILT) ## Envoy and grpcio as members of the mesh, and Envoy's answers beside a node's
 	$(call rings,xds gateway_api xds_authorization --envoy)
 
