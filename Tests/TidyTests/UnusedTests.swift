@@ -18,6 +18,7 @@ import Testing
     ],
     "Actor and SerialExecutor": ["unownedExecutor", "isIsolatingCurrentContext"],
     "Sequence": ["underestimatedCount"],
+    "a value that is called": ["callAsFunction"],
   ]
 
   /// Name → why it stays.
