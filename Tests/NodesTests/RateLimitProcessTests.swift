@@ -70,6 +70,14 @@ extension ProcessTests {
     func `a rate-limit service decides as long as it runs`() throws {
       let python = try #require(PythonPeer.withGRPC)
       let cluster = try start()
+      // An instance that never gets ready takes nothing from the mesh's own limits.
+      try cluster.run(
+        as: "unready", on: "n2",
+        [
+          "--service", "ratelimit", "--name", "unready", "--port", "9303", "--service-port", "8081", "--protocol", "grpc",
+          "--health-delay", "1h",
+        ], command: ["sleep", "infinity"])
+      try eventually("the instance to be listed") { try cluster.command(["workloads"], node: "n1").output.contains("unready") }
       try cluster.run(
         as: "ratelimit", on: "n2",
         ["--service", "ratelimit", "--port", "9302", "--service-port", "8081", "--protocol", "grpc", "--stop-timeout", "3s"],

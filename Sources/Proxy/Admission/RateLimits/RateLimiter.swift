@@ -114,7 +114,8 @@ final class RateLimiter {
 
   private func hasInstances(of service: CalledService?, for local: Int, in state: ServingState) -> Bool {
     guard let service, let cluster = state.snapshot.localWorkloads[local].calledServices[service] else { return false }
-    return !state.snapshot.clusters[cluster].endpoints.isEmpty
+    // An orderly start or stop is no failure of the service.
+    return state.snapshot.clusters[cluster].endpoints.contains { $0.health != .starting && $0.health != .leaving }
   }
 
   /// Takes one request from each of its budgets, or from none: a client that is over its own limit uses up nothing of what is there for
