@@ -55,6 +55,14 @@ struct IssuerRuleTests {
     #expect(!IssuerRule.isConcerned(byChangeFrom: nil, to: .tombstone(deletedAtMilliseconds: 1)))
   }
 
+  @Test func `forget waits for a slow node that is called dead meanwhile, and not for one that was dead before`() throws {
+    let (slow, dead) = (try NodeName("slow"), try NodeName("dead"))
+    var wait = RenewalWait()
+    #expect(wait.lagging(toRenew: [slow, dead], live: [slow]) == [slow])
+    #expect(wait.lagging(toRenew: [slow, dead], live: []) == [slow])
+    #expect(wait.lagging(toRenew: [dead], live: [slow]) == [])
+  }
+
   @Test func `while its authority is renewed a node goes on issuing`() throws {
     let anchors = try anchors(["n1", "n2", "n1"])
     #expect(IssuerRule.issuers(anchors: anchors, bundleVersions: [2, 2]).count == 2)

@@ -149,10 +149,13 @@ struct NodeMembership {
   /// Waits until certificates are replaced that were signed by a node which is about to be forgotten. Returns the nodes that lag.
   private func renewal(within limit: Duration) async -> [NodeName] {
     let deadline = ContinuousClock.now + limit
-    while ContinuousClock.now < deadline, !Task.isCancelled, !cluster.view.nodesToRenew.isEmpty {
+    var wait = RenewalWait()
+    while true {
+      let view = cluster.view
+      let lagging = wait.lagging(toRenew: view.nodesToRenew, live: view.members.filter(\.state.isLive).map(\.name))
+      if lagging.isEmpty || ContinuousClock.now >= deadline || Task.isCancelled { return lagging }
       try? await Task.sleep(for: .milliseconds(25))
     }
-    return cluster.view.nodesToRenew
   }
 
   func transferRole(_ request: TransferRequest) async throws -> [String: String] {

@@ -58,15 +58,11 @@ extension ClusterView {
     return Set(leaving.compactMap { try? Certificate(der: $0.certificate).subject })
   }
 
-  /// Live nodes with a certificate of such an authority.
+  /// Nodes with a certificate of such an authority, alive or not.
   public var nodesToRenew: [NodeName] {
     let leaving = leavingAuthorities
     guard !leaving.isEmpty else { return [] }
-    let live = Set(members.filter(\.state.isLive).map(\.name))
-    return registry.nodes.filter { node in
-      guard live.contains(node.owner), control.posture(of: node.owner) != .gone else { return false }
-      return IssuerRule.dependsOn(leaving, node.row)
-    }.map(\.owner)
+    return registry.nodes.filter { control.posture(of: $0.owner) != .gone && IssuerRule.dependsOn(leaving, $0.row) }.map(\.owner)
   }
 
   /// Authorities in the trust bundle that the certificate-authority role may remove.
