@@ -62,7 +62,8 @@ extension ClusterView {
   public var nodesToRenew: [NodeName] {
     let leaving = leavingAuthorities
     guard !leaving.isEmpty else { return [] }
-    return registry.nodes.filter { control.posture(of: $0.owner) != .gone && IssuerRule.dependsOn(leaving, $0.row) }.map(\.owner)
+    return registry.nodes.filter { control.posture(of: $0.owner) != .gone && IssuerRule.dependsOn(leaving, $0.row) }.map(
+      \.owner)
   }
 
   /// Authorities in the trust bundle that the certificate-authority role may remove.
