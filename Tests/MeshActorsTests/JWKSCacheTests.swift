@@ -71,6 +71,26 @@ import Testing
     for item in later.news { #expect("\(item)".contains("cannot be fetched, the last good one holds")) }
   }
 
+  @Test func `settling waits for discovery and keys, and for no second attempt`() async throws {
+    defer { remove() }
+    let server = try Self.provider()
+    let loop = try EventLoop(name: "client")
+    try loop.start()
+    defer { loop.stop() }
+    let holdings = Mutex(JWKSCache.Holdings())
+    let cache = JWKSCache(
+      client: HTTPClient(loop: loop) { _, answer in answer([]) }, allowedHosts: ["127.0.0.1"], directory: directory, seed: 1,
+      unixSeconds: { Int64(time(nil)) }, tell: { _ in },
+      changed: { new in holdings.withLock { if new.version > $0.version { $0 = new } } })
+    let issuer = TokenRule.KeySource.discovery(issuer: "http://\(server.address)")
+    let sources = [issuer, .url("http://\(server.address)/redirected")]
+    await cache.want(sources.map { TokenRule(issuer: "a", keys: $0, fetchTime: .seconds(30)) })
+    #expect(await cache.settle())
+    #expect(holdings.withLock { Array($0.sets.keys) } == [issuer])
+    await cache.close()
+    server.stop()
+  }
+
   /// The server is this test's own; nothing reaches it.
   @Test func `nothing inside is asked, unless its host is allowed`() async throws {
     let server = try Self.provider()

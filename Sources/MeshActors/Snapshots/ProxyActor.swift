@@ -14,10 +14,13 @@ public distributed actor ProxyActor: MeshActor {
   private let publisher: SnapshotPublisher
   private let traffic: TrafficRecorder
   private let secrets: SecretBorrower?
+  private let keySets: JWKSCache
 
   public init(
-    publisher: SnapshotPublisher, traffic: TrafficRecorder, secrets: SecretBorrower? = nil, actorSystem: SocketActorSystem
+    publisher: SnapshotPublisher, traffic: TrafficRecorder, secrets: SecretBorrower? = nil, keySets: JWKSCache,
+    actorSystem: SocketActorSystem
   ) {
+    self.keySets = keySets
     self.secrets = secrets
     self.publisher = publisher
     self.traffic = traffic
@@ -28,6 +31,9 @@ public distributed actor ProxyActor: MeshActor {
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
     let served = try await publisher.awaitServing(revision: revision)
     if await secrets?.settle() == true { await publisher.refresh() }
+    // Until its key set is there, a new rule refuses valid tokens.
+    await keySets.follow(publisher)
+    if await keySets.settle() { await publisher.refresh() }
     return served
   }
 

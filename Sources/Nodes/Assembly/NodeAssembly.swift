@@ -113,12 +113,12 @@ extension NodeParts {
   /// The actors that other nodes call. The system holds them weakly.
   func actors(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ traffic: TrafficRecorder,
-    _ secrets: SecretBorrower, borrowingFor proxy: ProxyRuntime
+    _ secrets: SecretBorrower, _ keySets: JWKSCache, borrowingFor proxy: ProxyRuntime
   ) -> [any MeshActor] {
     let wallSeconds: @Sendable () -> Int64 = { [clock] in clock.seconds }
     let decided: RemoteDecision.Report = { [audit] in audit?.note($0) }
     return [
-      ProxyActor(publisher: snapshots, traffic: traffic, secrets: secrets, actorSystem: system),
+      ProxyActor(publisher: snapshots, traffic: traffic, secrets: secrets, keySets: keySets, actorSystem: system),
       CredentialActor(cluster: cluster, snapshots: snapshots, authority: authority, clock: clock, actorSystem: system),
       ConfigActor(
         cluster: cluster, domain: file.domain, isolatesTenants: file.configuration.isolatesTenants, nodePorts: file.nodePorts,

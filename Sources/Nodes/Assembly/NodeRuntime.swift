@@ -94,8 +94,9 @@ actor NodeRuntime {
     modules = parts.modules(system, cluster, for: proxy, on: loop)
     borrowedSecrets = SecretBorrower(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
+    keySets = parts.keySets(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     actors =
-      parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, borrowingFor: proxy) + [
+      parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
         ModuleActor(loader: modules, actorSystem: system)
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
@@ -104,7 +105,6 @@ actor NodeRuntime {
     discovery = DiscoveryController(cluster: cluster, system: system)
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
-    keySets = parts.keySets(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
@@ -140,7 +140,7 @@ actor NodeRuntime {
     do {
       await snapshots.refresh()
       await followBundles()
-      await followKeySets()
+      await keySets.follow(snapshots)
       await modules.want(snapshots.modules)
       judgeAdmissions()
       await cluster.prepare(authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [])
@@ -155,7 +155,7 @@ actor NodeRuntime {
     // A lower priority than the tasks that answer commands, which do not wait for this compilation.
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
-    tasks.append(Task { for await _ in self.snapshots.keyServers.changes.stream { await self.followKeySets() } })
+    tasks.append(Task { for await _ in self.snapshots.keyServers.changes.stream { await self.keySets.follow(self.snapshots) } })
     tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.refreshNow(source) } })
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
@@ -234,7 +234,7 @@ actor NodeRuntime {
       }
       if change.contains(.objects) {
         await followBundles()
-        await followKeySets()
+        await keySets.follow(snapshots)
         await modules.want(snapshots.modules)
       }
       if !change.isDisjoint(with: [.objects, .registry, .roles, .addresses]) { allocationWakeups.continuation.yield() }
@@ -248,12 +248,6 @@ actor NodeRuntime {
   private func followBundles() async {
     guard let snapshot = await snapshots.serving?.snapshot, snapshot.revision > 0 else { return }
     await bundles.want(snapshot.settings.workloadTLS.authorities.bundleURLs)
-  }
-
-  /// Fetches the keys by which workloads and gateways verify tokens.
-  private func followKeySets() async {
-    guard let serving = await snapshots.serving, serving.snapshot.revision > 0 else { return }
-    await keySets.want(serving.tokenRules, servers: snapshots.keyServers.all, revision: serving.snapshot.revision)
   }
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.

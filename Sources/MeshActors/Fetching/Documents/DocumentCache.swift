@@ -68,6 +68,9 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
 
   func awaits(_ attempt: UInt64) -> Bool { entries.values.contains { $0.attempt == attempt } }
 
+  /// The attempts at documents that have neither been fetched nor failed yet.
+  var firstAttempts: [UInt64] { entries.values.filter { $0.content == nil && $0.failures == 0 }.compactMap(\.attempt) }
+
   // MARK: Events
 
   /// Replaces the set of wanted documents.

@@ -57,6 +57,17 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   /// Called when a document is known to be outdated.
   func refreshNow(_ source: DocumentSource) async { await carryOut(cache.refreshNow(source, at: moment)) }
 
+  /// Returns when each new document has been fetched and handed on, or has failed once. False where there are no contents.
+  func settle() async -> Bool {
+    while !isClosed, !Task.isCancelled, let question = cache.firstAttempts.compactMap({ questions[$0] }).first {
+      await question.value
+    }
+    let contents = cache.contents
+    // The attempt that ended last may still be handing them on.
+    if !contents.isEmpty { await changed(contents, version) }
+    return !contents.isEmpty
+  }
+
   func close() {
     isClosed = true
     alarm?.cancel()

@@ -82,6 +82,19 @@ public struct JWKSCache: Sendable {
     await documents.want(sources, conditions: conditions)
   }
 
+  /// Fetches the keys by which the served workloads and gateways verify tokens.
+  public func follow(_ snapshots: SnapshotPublisher) async {
+    var followed: UInt64 = 0
+    // Callers overtake each other, and one with an older revision must not have the last word.
+    while let serving = await snapshots.serving, serving.snapshot.revision != followed {
+      followed = serving.snapshot.revision
+      await want(serving.tokenRules, servers: snapshots.keyServers.all, revision: followed)
+    }
+  }
+
+  /// Returns when each new key set has been fetched and handed on, or has failed once. False where there are no key sets.
+  func settle() async -> Bool { await documents.settle() }
+
   /// Asks for a key set early that did not have the key of some token. Anybody can send such a token, so this is done once a minute.
   public func refreshNow(_ source: TokenRule.KeySource) async {
     if let source = DocumentSource(source) { await documents.refreshNow(source) }
