@@ -57,7 +57,7 @@ extension ProcessTests {
       try cluster.end("n2")
       try #require(rename(cluster.dataDirectory("n2"), "\(cluster.dataDirectory("n2"))-lost") == 0)
       try apply("meanwhile", cluster, at: "n4")
-      try eventually("n2 to be dead") { try cluster.state(of: "n2", at: "n1") == "dead" }
+      try eventually("n2 to be dead") { try cluster.state(of: "n2", at: "n5") == "dead" }
       let forgotten = try cluster.command(["forget", "n2"], node: "n5")
       #expect(forgotten.status == 0, "\(forgotten)")
       try eventually("another node to have its vote") {

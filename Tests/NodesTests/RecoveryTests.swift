@@ -76,7 +76,7 @@ extension ProcessTests {
         do { try apply("alone", cluster) } catch { return false }
         return true
       }
-      try eventually("n2 is dead or unknown") { try cluster.state(of: "n2", at: "n1") != "alive" }
+      try eventually("n2 is dead or unknown") { try !["alive", "suspect"].contains(cluster.state(of: "n2", at: "n1")) }
       _ = try output(["forget", "n2"], cluster)
       try cluster.start("n2")
       try eventually("n2 has what was written") {
