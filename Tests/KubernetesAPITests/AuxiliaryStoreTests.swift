@@ -38,6 +38,24 @@ import Testing
     #expect(state.auxiliary.records.isEmpty)
   }
 
+  @Test mutating func `the mesh's own records are found by kind, also in a restored state`() throws {
+    let (served, kept) = (MeshRecords.Kind.served("Weight"), MeshRecords.Kind.kept("Order"))
+    func write(_ kind: MeshRecords.Kind, _ content: [UInt8]?) throws -> Bool {
+      var records = AuxiliaryChange()
+      if let content { records.puts = [ObjectPut(key: kind.key(name: "a"), bytes: content)] }
+      if content == nil { records.deletes = [kind.key(name: "a")] }
+      let (before, index) = (state.auxiliary.mesh, state.applied.index.next)
+      let change = ObjectTransaction(
+        puts: [], id: TransactionID(high: 0, low: index.number), epoch: RoleEpoch(0), author: "test", auxiliary: records)
+      _ = try state.apply(
+        LogEntry(index: index, term: Term(1), payload: .command(ControlCommand.configuration(change).encoded())))
+      #expect(try ControlState(restoring: state.snapshot()).auxiliary.mesh == state.auxiliary.mesh)
+      return state.auxiliary.mesh.hasOtherServedRecords(than: before)
+    }
+    #expect(try [write(kept, [1]), write(served, [1]), write(served, [1]), write(served, nil)] == [false, true, false, true])
+    #expect(state.auxiliary.mesh[kept].values.map(\.bytes) == [[1]] && state.auxiliary.mesh[served].isEmpty)
+  }
+
   @Test mutating func `a failed precondition writes neither object nor record`() throws {
     try write(object: 1, record: 1, on: 0)
     #expect(try write(object: 2, record: 2, on: 0).outcome == .conflict(revision: LogIndex(1)))

@@ -1,7 +1,7 @@
 import Primitives
 
-/// Replicated records that do not configure the mesh: leases, events and custom resources of the Kubernetes API, and the
-/// Kubernetes metadata of configuration objects. Writing them makes no configuration revision and compiles nothing.
+/// Replicated records that do not configure the mesh: leases, events and custom resources of the Kubernetes API, the
+/// Kubernetes metadata of configuration objects, and `MeshRecords`. Writing them makes no configuration revision.
 ///
 /// A record with the key of a configuration object is deleted with that object.
 public struct AuxiliaryStore: Sendable, Equatable {
@@ -9,6 +9,8 @@ public struct AuxiliaryStore: Sendable, Equatable {
   public static let commandVersion: UInt16 = 3
 
   public private(set) var records = ObjectTable()
+  /// An index of `records`.
+  public private(set) var mesh = MeshRecords()
   /// The last entry that changed a record; zero in a cluster that never had one.
   public private(set) var revision = LogIndex.zero
   /// Oldest first; complete for all entries after `compacted`.
@@ -41,6 +43,7 @@ public struct AuxiliaryStore: Sendable, Equatable {
     let old = records[key]
     guard old?.bytes != content else { return }
     records[key] = content.map { ObjectRecord(bytes: $0, created: old?.created ?? index, version: index) }
+    mesh.set(key, to: records[key])
     bytes += Self.cost(key, content) - Self.cost(key, old?.bytes)
     revision = index
     remember(Write(index: index, key: key, before: old))
@@ -86,6 +89,7 @@ extension AuxiliaryStore {
       let key = try RecordKey(from: &reader)
       let record = try Self.record(from: &reader)
       records[key] = record
+      mesh.set(key, to: record)
       bytes += Self.cost(key, record.bytes)
     }
     for _ in 0..<(try reader.count(max: ControlLimits.auxiliaryWritesMax)) {

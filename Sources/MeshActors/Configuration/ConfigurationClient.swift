@@ -21,6 +21,15 @@ public struct ConfigurationClient: Sendable {
     try await RemoteCall.$trace.withValue(RemoteCall.trace ?? .begun()) { try await submitTraced(change, deadline: deadline) }
   }
 
+  /// Writes auxiliary records in one entry, and returns when this node has them. False when a precondition no longer holds.
+  public func write(_ records: AuxiliaryChange, author: String, deadline: ContinuousClock.Instant) async throws -> Bool {
+    var change = ConfigChange(.apply([], isStrict: false), author: author)
+    change.auxiliary = records
+    let reply = try await submit(change, deadline: deadline)
+    try await reachDecided(deadline: deadline, includingAuxiliary: true)
+    return reply.isAccepted
+  }
+
   private func submitTraced(_ change: ConfigChange, deadline: ContinuousClock.Instant) async throws -> ConfigReply {
     var last: MeshError?
     let started = ContinuousClock.now

@@ -225,9 +225,10 @@ actor NodeRuntime {
       let isNew = startedAt.duration(to: .now) < .seconds(30)
       let events = ClusterEvents.between(before, view, isNew: isNew, at: parts.clock.milliseconds())
       if !events.isEmpty { await ownTraffic.note(events) }
+      let hasServedRecords = view.control.auxiliary.mesh.hasOtherServedRecords(than: before.control.auxiliary.mesh)
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if !change.isDisjoint(with: [.objects, .members, .trust, .addresses]) {
+      if hasServedRecords || !change.isDisjoint(with: [.objects, .members, .trust, .addresses]) {
         await snapshots.refresh()
       } else if change.contains(.registry) {
         await snapshots.registryChanged()
