@@ -130,6 +130,9 @@ bench-changes: build ## the cost of a change at up to 10,000 services, and the t
 dual-stack: $(BUILT) ## nodes on IPv6-only and dual-stack hosts (root)
 	$(call rings,dual_stack ipv6_only)
 
+moving-address: $(BUILT) ## how long a moving address is silent after each fault, beside keepalived (root): TRIALS=20
+	$(call rings,moving_address_figures) $(if $(TRIALS),--trials=$(TRIALS))
+
 bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1, ONLY=name, OUTPUT=json, WRITE=file
 	$(compile) -c release --static-swift-stdlib --product bench-actors
 	$(call python) Tests/BenchActors/bench.py $(RELEASE)/bench-actors $(if $(QUICK),--quick) $(if $(ONLY),--only "$(ONLY)") \

@@ -108,6 +108,20 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the TCP connections to {{ $labels.destination_service }} fail"
           action: mesh-node top
+      - alert: MeshMovingAddressUnusable
+        expr: max by (cluster, address) (mesh_moving_address_usable) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node can serve the moving address {{ $labels.address }}"
+          action: mesh-node status
+      - alert: MeshMovingAddressWithoutStandby
+        expr: max by (cluster, address) (mesh_moving_address_standby) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No other node could take the moving address {{ $labels.address }}"
+          action: mesh-node status
       - alert: MeshFilterFails
         expr: sum by (workload_namespace, workload, filter) (rate(mesh_filter_failures_total[5m])) > 0
         for: 5m

@@ -146,6 +146,8 @@ public actor ClusterRuntime {
 
   public func publish(workload: WorkloadRow) throws { try core.publish(workload: workload) }
 
+  public func publish(addresses: [AddressStance]) throws { try core.registry.publish(addresses: addresses) }
+
   public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }
 
   /// Voids the rows of this node's previous process that have not been written again.

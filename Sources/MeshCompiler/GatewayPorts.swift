@@ -103,6 +103,7 @@ struct GatewayPorts {
 
 extension GatewayListener {
   fileprivate func isGiven(to gateway: WorkloadRecord, at addresses: [String]) -> Bool {
+    if isAtMovingAddress { return true }
     if !addresses.isEmpty { return bind.map(addresses.contains) ?? true }
     return (bind == nil || NodePorts.isEveryAddress(bind)) && gateway.ports.contains { $0.port == port }
   }

@@ -151,6 +151,7 @@ extension SnapshotCompiler {
     case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,
       .referenceGrant, .backendTLSPolicy, .namespace:
       changed.insert(.gatewayAPI)
+    case .ipAddressPool, .l2Advertisement: changed.insert(.gatewayAPI)
     case .configMap: changed.formUnion(key == GatewayScope.key ? [.gateways] : [.gatewayAPI, .policies])
     // Ingresses are compiled as the objects that they are made into.
     case .workloadGroup, .serviceAccount, .ingress, .ingressClass: break

@@ -204,6 +204,7 @@ public struct SnapshotCompiler: Sendable {
 
   /// Ports that gateways of this node leave to others, as compiled last.
   public var displacedPorts: [DisplacedPort] { routes.displacedPorts }
+  public var movingAddresses: [MovingAddress] { gatewayAPI?.movingAddresses ?? [] }
 
   /// Who may call the workload `<namespace>/<name>@<node>`, whatever node that is.
   ///

@@ -45,6 +45,8 @@ public struct GatewayListener: Sendable {
   public var server = ""
   /// The address to open, or `unix://` with a path; nil: the node's address.
   public var bind: String?
+  /// `bind` is an address that moves between nodes.
+  public var isAtMovingAddress = false
   public var place: GatewayPlace { GatewayPlace(port: port, bind: bind) }
   /// Every connection begins with a PROXY header; one without is closed.
   public var expectsProxyProtocol = false

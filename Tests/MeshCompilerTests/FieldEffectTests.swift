@@ -46,6 +46,7 @@ import Testing
     "ServiceEntry, WorkloadEntry, WorkloadGroup": ["ServiceEntry", "WorkloadEntry"], "Sidecar": ["Sidecar"],
     "ProxyConfig and EnvoyFilter": ["ProxyConfig", "EnvoyFilter", "ConfigMap"], "MeshConfig": ["MeshConfig"],
     "Gateway API": ObjectKind.allCases.filter { $0.group == GatewayAPI.group }.map(\.rawValue),
+    "MetalLB": ["IPAddressPool", "L2Advertisement"],
     "Kubernetes": ["Service", "Endpoints", "EndpointSlice", "Ingress", "IngressClass"],
     "Security": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"], "Telemetry": ["Telemetry"],
     "Extensions": ["WasmPlugin", "TrafficExtension"],

@@ -46,7 +46,7 @@ struct FieldScene {
       try Fixture.workload(nil, namespace: "istio-system", labels: ["istio": "ingressgateway"], isGateway: true),
     ])
     let (snapshot, findings) = compiler.compile(revision: 1, registryVersion: 1)
-    return (fingerprint(of: (snapshot, compiler.namesToResolve)), findings)
+    return (fingerprint(of: (snapshot, compiler.namesToResolve, compiler.movingAddresses)), findings)
   }
 }
 

@@ -68,6 +68,7 @@ STAGES = [
     ring("worker-nodes", "rights_workers", "rights_trust"),
     Stage("conformance", "clock", ["scripts/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dual-stack", "dual_stack", "ipv6_only"),
+    ring("moving-address", "moving_address"),
     ring("dashboard"),
     # These judge how long failures last, and make load of their own.
     ring("chaos", "history", "chaos", lanes=2),

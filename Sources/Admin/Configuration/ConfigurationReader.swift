@@ -77,7 +77,8 @@ struct ConfigurationReader {
       GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: node.settings.domain,
         address: node.settings.address, secondAddress: node.settings.secondAddress,
-        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot), teams: control.rights.teamNames,
+        fleet: node.cluster.view.fleet(seenFrom: node.name, snapshot, node.snapshots.movingAddresses),
+        teams: control.rights.teamNames,
         after: times, at: node.clock.seconds)
     }
   }

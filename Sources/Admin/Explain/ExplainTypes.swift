@@ -51,6 +51,8 @@ public struct ExplainAnswer: Codable, Sendable {
   public var notes: [String]
   /// The identity that the request was explained for, where one was asked for; nil from nodes of earlier versions.
   public var caller: String?
+  /// Who holds the gateway's address, where that moves.
+  public var movingAddress: String?
 }
 
 /// The request that `explain` is asked about, as the parser of real requests reads it.

@@ -3,6 +3,7 @@ import HTTPCodec
 import Inspection
 import Membership
 import MeshActors
+import MeshObjects
 import Primitives
 import SnapshotModel
 import Traffic
@@ -31,8 +32,10 @@ struct RequestExplainer {
     if target.isOpaque { return try await ConnectionExplainer(node: node).explain(request, target, snapshot) }
     var explanation: Explanation
     let caller: ExplainCaller
+    var moving: String?
     if let port = request.gatewayPort {
       let gateway = try gateway(port, at: request.gatewayAddress, for: target, snapshot)
+      moving = gateway.isAtMovingAddress ? gateway.bind : nil
       let entrance = await place(
         "the gateway", gateway.access(for: target.head, isHTTPS: target.isHTTPS), target.call(from: nil, to: "", port: port))
       let (head, claims) = entrance.admitted
@@ -46,7 +49,9 @@ struct RequestExplainer {
       explanation = Explanation(target.head, to: target.connection, byTables: caller.sender.outbound, snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
-    return await answer(request, target, explanation, from: caller, snapshot)
+    var found = await answer(request, target, explanation, from: caller, snapshot)
+    found.movingAddress = node.snapshots.movingAddresses.holdings(in: node.cluster.view).first { $0.address == moving }?.text
+    return found
   }
 
   /// Adds the policies of the receivers to the explanation of the route.

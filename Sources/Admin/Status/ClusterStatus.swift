@@ -92,6 +92,7 @@ struct ClusterStatus {
       links: await links(), notEnforced: serving?.notEnforced ?? [],
       openGuards: await node.snapshots.openGuards(beside: view.control.auxiliary).map(\.text),
       xdsClients: await node.xds.status,
+      movingAddresses: node.snapshots.movingAddresses.holdings(in: view),
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
       hardened: view.control.rights.isHardened
     )

@@ -1,4 +1,5 @@
 import EnvoyAPI
+import MeshObjects
 
 /// One row of `mesh-node members`.
 public struct MemberInfo: Codable, Sendable, Hashable {
@@ -69,6 +70,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var openGuards: [String]?
   /// nil from nodes that serve no xDS.
   public var xdsClients: [XDSClientStatus]?
+  /// nil from nodes that know none.
+  public var movingAddresses: [AddressHolding]?
   /// As in `MemberInfo`.
   public var nodeClass: String?
   public var allow: [String]?

@@ -65,6 +65,12 @@ final class RegistryDriver: TimerHandler {
     }
   }
 
+  func publish(addresses: [AddressStance]) throws(PublishError) {
+    try attempt { (registry, now, effects) throws(PublishError) in
+      try registry.publish(addresses: addresses, sign: sign, at: now, into: &effects)
+    }
+  }
+
   func withdraw(namespace: DNSLabel, name: DNSLabel, deletedAtMilliseconds: UInt64) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
       _ = try registry.withdraw(

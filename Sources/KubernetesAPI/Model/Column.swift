@@ -72,6 +72,8 @@ extension Column {
     case .kubernetesGateway:
       [Column("Class", ".spec.gatewayClassName"), Column("Address", ".status.addresses[*].value"), condition("Programmed")]
     case .httpRoute, .grpcRoute: [Column("Hostnames", ".spec.hostnames")]
+    case .ipAddressPool: [Column("Addresses", ".spec.addresses")]
+    case .l2Advertisement: [Column("IPAddressPools", ".spec.ipAddressPools"), Column("Interfaces", ".spec.interfaces")]
     case .service: service
     case .namespace: [Column("Status", ".status.phase")]
     case .secret: [Column("Type", ".type"), dataCount]

@@ -13,6 +13,7 @@ struct MeshState: Sendable {
   /// It follows `cluster` by the time that compiling takes.
   var snapshot: MeshSnapshot?
   let secrets: SecretSeal
+  let movingAddresses: MovingAddresses
   /// Seconds since 1970.
   let now: Int64
 
@@ -22,6 +23,7 @@ struct MeshState: Sendable {
     cluster = node.cluster.view
     self.snapshot = snapshot
     secrets = node.cluster.secrets
+    movingAddresses = node.snapshots.movingAddresses
     now = node.clock.seconds
   }
 

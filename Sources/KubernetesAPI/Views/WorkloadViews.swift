@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import MeshObjects
 import Primitives
 import SnapshotModel
 
@@ -30,11 +31,7 @@ extension MeshState {
     var info: JSONValue = ["operatingSystem": "linux"]
     for field in Self.unknownNodeInfo { info[at: field] = "" }
     return cluster.members.map { member in
-      let locality = Locality(parsing: member.locality)
-      let labels = [
-        "kubernetes.io/hostname": member.name.string, "topology.kubernetes.io/region": locality.region,
-        "topology.kubernetes.io/zone": locality.zone, "topology.istio.io/subzone": locality.subzone,
-      ]
+      let labels = Locality(parsing: member.locality).labels(ofNode: member.name)
       let status: JSONValue = [
         "conditions": Self.conditions("Ready", member.state.isLive, reason: member.state.description), "nodeInfo": info,
         "addresses": .array(member.hosts.all.map { .stringMap(["type": "InternalIP", "address": $0]) }),

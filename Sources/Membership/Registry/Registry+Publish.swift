@@ -24,6 +24,14 @@ extension Registry {
     push([try write(.workload(workload), key: key, sign: sign, at: now)], into: &effects)
   }
 
+  /// Publishes this node's stances on all moving addresses.
+  public mutating func publish(
+    addresses: [AddressStance], sign: Sign, at now: Instant, into effects: inout [Effect]
+  ) throws(PublishError) {
+    guard owners[owner]?.node != nil else { throw .nodeRowMissing }
+    push([try write(.addresses(addresses), key: .addresses(owner), sign: sign, at: now)], into: &effects)
+  }
+
   /// Replaces a workload of this node by a tombstone; false when there is none.
   @discardableResult
   public mutating func withdraw(

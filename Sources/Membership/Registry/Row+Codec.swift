@@ -24,6 +24,9 @@ extension Row {
     case .workload(let row):
       writer.uint8(0)
       row.encode(into: &writer)
+    case .addresses(let stances):
+      writer.uint8(0)
+      AddressStance.encode(stances, into: &writer)
     case .opaque(let bytes):
       writer.uint8(0)
       writer.raw(bytes)
@@ -64,6 +67,7 @@ extension Row {
       guard let row = try? WorkloadRow(decoding: body), row.namespace.string == key.namespace, row.name.string == key.name
       else { return .opaque(Array(body)) }
       return .workload(row)
+    case .addresses: return (try? AddressStance.decode(body)).map(Content.addresses) ?? .opaque(Array(body))
     default: return .opaque(Array(body))
     }
   }

@@ -28,6 +28,8 @@ public struct RowKind: RawRepresentable, Hashable, Comparable, Sendable {
   /// Facts about the owner, and the certificates its other rows are verified with. Exactly one row, sorted first.
   public static let node = RowKind(rawValue: 1)
   public static let workload = RowKind(rawValue: 2)
+  /// The owner's stances on moving addresses. At most one row.
+  public static let addresses = RowKind(rawValue: 3)
 
   public static func < (a: RowKind, b: RowKind) -> Bool { a.rawValue < b.rawValue }
 }
@@ -49,6 +51,7 @@ public struct RowKey: Hashable, Comparable, Sendable {
   }
 
   public static func node(_ owner: NodeName) -> RowKey { RowKey(owner: owner, kind: .node, namespace: "", name: "") }
+  static func addresses(_ owner: NodeName) -> RowKey { RowKey(owner: owner, kind: .addresses, namespace: "", name: "") }
   public static func workload(_ owner: NodeName, namespace: DNSLabel, name: DNSLabel) -> RowKey {
     RowKey(owner: owner, kind: .workload, namespace: namespace.string, name: name.string)
   }
@@ -76,6 +79,7 @@ public struct Row: Hashable, Sendable {
   public enum Content: Hashable, Sendable {
     case node(NodeRow)
     case workload(WorkloadRow)
+    case addresses([AddressStance])
     /// Withdrawn at that wall-clock time (milliseconds since 1970, for people; nothing is decided by it).
     case tombstone(deletedAtMilliseconds: UInt64)
     /// Of a kind or form this version does not know: carried to others, shown to nobody.

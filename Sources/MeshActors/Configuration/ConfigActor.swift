@@ -246,6 +246,7 @@ public distributed actor ConfigActor: MeshActor {
     }
     settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }
     settings.nodePorts = nodePorts
+    for member in view.members { for host in member.hosts.all { settings.nodeAddresses[host] = member.name.string } }
     settings.nodePorts?.outboundCount = workloads.values.max() ?? 0
     registered = (view.registry.changeMark, settings)
     return settings

@@ -54,6 +54,7 @@ public actor SnapshotPublisher {
   private var bundles = SPIFFEBundleCache.Holdings()
   private var keySets = JWKSCache.Holdings()
   public nonisolated let keyServers = KeyServers()
+  public nonisolated let movingAddresses = MovingAddresses()
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public private(set) var trustedDomains: TrustedDomains?
   private var outboundPorts: [WorkloadKey: UInt16] = [:]
@@ -334,6 +335,7 @@ public actor SnapshotPublisher {
     let plan = ListenerPlan(
       snapshot, host: host, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort, forwards: forwards,
       captures: captures, hostCaptures: hostCaptures)
+    movingAddresses.expect(compiler.movingAddresses)
     let result = await runtime.publish(
       ProxyState(
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
@@ -352,6 +354,7 @@ public actor SnapshotPublisher {
       report(unopened, Set(listeners.filter { $0.error == nil }.map { "\($0.listener.address)" }))
     }
     if !failed.isEmpty { reopenLater() }
+    movingAddresses.use(compiler.movingAddresses, servedBy: listeners)
     served = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
       notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,

@@ -211,12 +211,14 @@ extension ClusterView {
   }
 
   /// The gateways that can serve, for the status of the Gateway API's objects.
-  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?) -> GatewayAPI.Fleet {
+  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?, _ moving: MovingAddresses) -> GatewayAPI.Fleet {
     let byNode = Dictionary(grouping: gateways, by: \.node)
     func rank(_ node: NodeName) -> Int { node == local ? 0 : byNode[node]?.first?.health == .healthy ? 1 : 2 }
     let nodes = byNode.sorted { (rank($0.key), $0.key.string) < (rank($1.key), $1.key.string) }
-    return GatewayAPI.Fleet(
+    var fleet = GatewayAPI.Fleet(
       nodes: nodes.map { $0.value.map { GatewaySite($0, hosts: $0.nodeAddresses) } },
       absentHosts: snapshot?.names.absentGatewayHosts ?? [])
+    fleet.holdings = moving.holdings(in: self)
+    return fleet
   }
 }

@@ -23,6 +23,10 @@ extension GatewayAPI {
       return topology.placements[listener.gateway]?.port(listener.spec.port, at: site) ?? listener.spec.port
     }
 
+    private func movingAddresses(_ index: Int) -> [String] {
+      topology.placements[topology.listeners[index].gateway]?.moving ?? []
+    }
+
     /// The listeners of a port by the address that is opened for them; nil: all of the gateway's. Where it has several, a Gateway
     /// that asks for one is not reachable at the others.
     private func byAddress(_ indices: [Int]) -> [(bind: String?, indices: [Int])] {
@@ -34,7 +38,9 @@ extension GatewayAPI {
         }
         return (address, here)
       }
-      return places.allSatisfy { $0.indices == indices } ? [(nil, indices)] : places
+      let moving = indices.flatMap(movingAddresses).removingRepeats().filter { !site.addresses.contains($0) }
+      return (places.allSatisfy { $0.indices == indices } ? [(nil, indices)] : places)
+        + moving.map { address in (address, indices.filter { movingAddresses($0).contains(address) }) }
     }
 
     /// - Parameter owner: what a port is for already; nil when it is free.
@@ -59,6 +65,7 @@ extension GatewayAPI {
         for (bind, indices) in byAddress(here.filter { !excess.contains($0) }) {
           for var listener in listeners(indices, port: port, &findings, destination) {
             listener.bind = bind
+            listener.isAtMovingAddress = indices.contains { movingAddresses($0).contains(bind ?? "") }
             result.append(listener)
           }
         }

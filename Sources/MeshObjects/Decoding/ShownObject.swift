@@ -105,6 +105,7 @@ extension ObjectKind {
       .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .referenceGrant, .backendTLSPolicy, .service,
       .serviceAccount, .namespace, .secret, .configMap, .endpoints, .endpointSlice, .ingressClass:
       true
+    case .ipAddressPool, .l2Advertisement: false
     case .workloadGroup, .proxyConfig, .envoyFilter, .peerAuthentication, .authorizationPolicy, .requestAuthentication,
       .telemetry, .wasmPlugin, .trafficExtension, .ingress, .udpRoute:
       false

@@ -7,6 +7,7 @@ extension GatewayAPI {
     let nodes: [[GatewaySite]]
     /// Names of services whose workloads were a Gateway's own gateways, and are all down.
     let absentHosts: Set<String>
+    public var holdings: [AddressHolding] = []
 
     public init(nodes: [[GatewaySite]], absentHosts: Set<String> = []) {
       self.nodes = nodes
@@ -72,7 +73,7 @@ extension GatewayAPI {
         }
         var here: [ObjectKey: [String]] = [:]
         for (key, placement) in topology.placements where placement.isServed(by: site, hasOwnGateways: owning.contains(key)) {
-          here[key] = site.addresses.filter { placement.addresses.isEmpty || placement.addresses.contains($0) }
+          here[key] = placement.addresses(at: site)
         }
         for (index, listener) in topology.listeners.enumerated() where listener.isServed {
           guard let addresses = here[listener.gateway], let placement = topology.placements[listener.gateway] else { continue }

@@ -7,6 +7,8 @@ extension GatewayAPI {
     package let gateway: ObjectKey
     /// The IP addresses that it asks for; empty: any.
     package let addresses: [String]
+    /// Those of them that move between nodes, by leave of an IPAddressPool.
+    package internal(set) var moving: [String] = []
     /// The Services that addresses of type Hostname name (Istio, manual deployment), with their objects where those exist.
     let services: [(key: ObjectKey, spec: KubernetesService?)]
     /// The name that Istio gives the workload and its Service.
@@ -84,7 +86,7 @@ extension GatewayAPI {
 
     /// - Parameter hasOwnGateways: then no other gateway stands in, whatever its addresses name.
     package func isServed(by site: GatewaySite, hasOwnGateways: Bool) -> Bool {
-      guard addresses.isEmpty || site.addresses.contains(where: addresses.contains) else { return false }
+      guard addresses.isEmpty || !self.addresses(at: site).isEmpty else { return false }
       if isOfTeam, site.namespace != gateway.namespace { return false }
       if let name = site.labels[GatewayLabels.gatewayName] {
         return name == gateway.name && site.namespace == gateway.namespace
@@ -99,6 +101,12 @@ extension GatewayAPI {
       return GatewayLabels.addresses(site.labels).contains(where: addresses.contains)
     }
 
+    /// The addresses at which a workload would listen for it. An Envoy holds none that moves.
+    func addresses(at site: GatewaySite) -> [String] {
+      let own = site.addresses.filter { addresses.isEmpty || addresses.contains($0) }
+      return moving.isEmpty || XDSRole(labels: site.labels) != nil ? own : own + moving.filter { !own.contains($0) }
+    }
+
     /// The port that a workload opens for a listener.
     package func port(_ number: UInt16, at site: GatewaySite) -> UInt16 {
       for case (let key, let spec?) in services {
@@ -110,6 +118,7 @@ extension GatewayAPI {
     /// The gateway that would serve it.
     func definition(for listeners: [Listener]) -> GatewayDefinition {
       let ports = Set(listeners.map(\.port)).sorted().map { GatewayDefinition.Port($0) }
+      let addresses = self.addresses.filter { !moving.contains($0) }
       if let (key, spec) = services.first {
         return GatewayDefinition(
           name: key.name, namespace: key.namespace, labels: spec?.selector ?? [:], addresses: addresses, ports: ports)

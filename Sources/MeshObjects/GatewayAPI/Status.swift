@@ -30,6 +30,7 @@ extension GatewayAPI {
       var writer = StatusWriter(
         topology: topology, ownAddresses: own, usable: Set(fleet?.nodes.joined().flatMap(\.addresses) ?? own),
         occupancy: fleet.map { Occupancy(topology, $0, objects: ordered, domain: domain) },
+        holdings: fleet?.holdings,
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
       byKey = writer.all()
@@ -47,6 +48,7 @@ private struct StatusWriter {
   /// The addresses of all gateways.
   let usable: Set<String>
   let occupancy: GatewayAPI.Occupancy?
+  let holdings: [AddressHolding]?
   let stamps: [ObjectKey: ObjectStamp]
   var clock: GatewayAPI.ConditionClock
 
@@ -67,6 +69,8 @@ private struct StatusWriter {
     let sets = topology.listenerSets.filter { $0.gateway == key && topology.acceptance(of: $0.key).isTrue }.map(\.key)
     let isServed = ([key] + sets).contains(where: isProgrammed)
     let asked = spec.askedAddresses
+    let moving = topology.placements[key]?.moving ?? []
+    let usable = usable.union(moving)
     let missing = asked.filter { !usable.contains($0) }
     let programmed =
       if !accepted.isTrue {
@@ -75,6 +79,8 @@ private struct StatusWriter {
         Condition("Programmed", false, "AddressNotUsable", "no gateway has \(missing.joined(separator: ", "))")
       } else if let occupancy, occupancy.addresses[key] == nil {
         Condition("Programmed", false, "AddressNotAssigned", "no gateway serves it; see: mesh-node gateway list")
+      } else if isServed, !moving.isEmpty, let holdings {
+        Condition.programmed(at: moving, holdings)
       } else {
         isServed ? Condition.programmed : Condition("Programmed", false, "Invalid", "no listener is served")
       }

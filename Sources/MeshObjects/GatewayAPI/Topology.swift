@@ -75,6 +75,8 @@ extension GatewayAPI {
     package private(set) var gateways: [(key: ObjectKey, gateway: Gateway)] = []
     package private(set) var placements: [ObjectKey: Placement] = [:]
     package private(set) var created: [ObjectKey: UInt64] = [:]
+    /// Those of the oldest Gateway first.
+    package private(set) var movingAddresses: [MovingAddress] = []
     /// A Gateway's own listeners, then those of its ListenerSets.
     package private(set) var listeners: [ServedListener] = []
     /// Oldest first, then by name.
@@ -139,15 +141,18 @@ extension GatewayAPI {
           names.remove(stored.key.name)
         }
       }
+      let pools = AddressPools(among: objects, teams: teams)
+      func find(_ key: ObjectKey) -> MeshObject? { objects.first { $0.key == key }?.object }
       for stored in objects {
         guard case .kubernetesGateway(let gateway) = stored.object.spec, names.contains(gateway.className) else { continue }
         gateways.append((stored.key, gateway))
-        placements[stored.key] = Placement(gateway, stored.key, of: stored.object) { key in
-          objects.first { $0.key == key }?.object
-        }
-        placements[stored.key]?.isOfTeam = teams.contains(stored.key.namespace)
+        var placement = Placement(gateway, stored.key, of: stored.object, among: find)
+        placement.isOfTeam = teams.contains(stored.key.namespace)
+        placement.moving = pools.moving(of: placement, among: find)
+        placements[stored.key] = placement
         created[stored.key] = stored.created
       }
+      movingAddresses = pools.addresses(of: gateways.compactMap { placements[$0.key] })
     }
 
     /// Why a Gateway is not accepted whatever its listeners are.

@@ -119,7 +119,7 @@ struct DocumentDecoder {
     let guards = UnenforcedGuard.check(DocumentTree(document), spec, into: &report)
     if guards.isEmpty, case .envoyFilter(let filter) = spec {
       IdlePatches(of: filter).report(into: &report)
-    } else if guards.isEmpty, let consequence = Enforcement.consequence(of: spec, kind) {
+    } else if guards.isEmpty, let consequence = Enforcement.consequence(of: spec, key) {
       report.notEnforced(.root.field("kind"), "\(kind.documentKind): \(consequence)")
     }
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
@@ -178,6 +178,8 @@ struct DocumentDecoder {
       return decode { (fields: GatewayAPI.ConnectionRoute.PlainFields) in .connectionRoute(fields.value) }
     case .referenceGrant: return decode(MeshObject.Spec.referenceGrant)
     case .backendTLSPolicy: return decode(MeshObject.Spec.backendTLSPolicy)
+    case .ipAddressPool: return decode(MeshObject.Spec.ipAddressPool)
+    case .l2Advertisement: return decode(MeshObject.Spec.l2Advertisement)
     case .service: return decode(MeshObject.Spec.service)
     case .serviceAccount: return .serviceAccount
     case .namespace: return .namespace
@@ -247,5 +249,5 @@ extension MeshObject {
   public var isEnforced: Bool { notEnforced == nil && unenforcedGuards.isEmpty && !PolicyRules.isDryRun(meta) }
 
   /// What does not happen although the object is accepted; nil when the mesh acts on it.
-  public var notEnforced: String? { Enforcement.consequence(of: spec, key.kind) }
+  public var notEnforced: String? { Enforcement.consequence(of: spec, key) }
 }

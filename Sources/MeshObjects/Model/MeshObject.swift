@@ -66,6 +66,8 @@ public struct MeshObject: Hashable, Sendable {
     case connectionRoute(GatewayAPI.ConnectionRoute)
     case referenceGrant(GatewayAPI.ReferenceGrant)
     case backendTLSPolicy(GatewayAPI.BackendTLSPolicy)
+    case ipAddressPool(IPAddressPool)
+    case l2Advertisement(L2Advertisement)
     case service(KubernetesService)
     case serviceAccount
     case namespace

@@ -31,6 +31,9 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   case referenceGrant = "ReferenceGrant"
   case backendTLSPolicy = "BackendTLSPolicy"
 
+  case ipAddressPool = "IPAddressPool"
+  case l2Advertisement = "L2Advertisement"
+
   case service = "Service"
   case serviceAccount = "ServiceAccount"
   case namespace = "Namespace"
@@ -67,6 +70,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,
       .referenceGrant, .backendTLSPolicy:
       "gateway.networking.k8s.io"
+    case .ipAddressPool, .l2Advertisement: "metallb.io"
     case .endpointSlice: "discovery.k8s.io"
     case .ingress, .ingressClass: "networking.k8s.io"
     case .service, .serviceAccount, .namespace, .secret, .configMap, .endpoints: ""
@@ -87,6 +91,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .grpcRoute, .tlsRoute, .backendTLSPolicy: ["v1", "v1alpha3", "v1alpha2"]
     case .listenerSet: ["v1", "v1alpha1"]
     case .tcpRoute, .udpRoute: ["v1", "v1alpha2"]
+    case .ipAddressPool, .l2Advertisement: ["v1beta1"]
     case .endpointSlice: ["v1", "v1beta1"]
     case .ingress, .ingressClass: ["v1"]
     case .service, .serviceAccount, .namespace, .secret, .configMap, .endpoints: ["v1"]
@@ -145,6 +150,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .referenceGrant: ["refgrant"]
     case .backendTLSPolicy: ["btlspolicy"]
     case .listenerSet: ["lset"]
+    case .ipAddressPool, .l2Advertisement: []
     case .service: ["svc"]
     case .serviceAccount: ["sa"]
     case .namespace: ["ns"]

@@ -10,10 +10,14 @@ extension TeamRules {
       return problems(at: sites, ports: gateway.servers.map(\.port), .spec / "selector", adding: "NAME")
         + (isBound ? [refusal(.spec / "servers", "choose addresses of a host", hint: "leave out bind")] : [])
     case .kubernetesGateway(let gateway) where !object.isWaypoint:
-      let placement = GatewayAPI.Placement(gateway, object.key, in: index)
+      let placement = GatewayAPI.Placement(gateway, object.key, in: index, teams: settings.teams)
       let hasOwn = settings.gatewaySites.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
       let sites = settings.gatewaySites.filter { placement.isServed(by: $0, hasOwnGateways: hasOwn) }
-      return problems(at: sites, ports: gateway.listeners.map(\.port), .spec, adding: "--for \(object.key.name)")
+      // All ports of an address that a pool gives the team are its own.
+      let ports = !placement.moving.isEmpty && placement.moving == placement.addresses ? [] : gateway.listeners.map(\.port)
+      return problems(at: sites, ports: ports, .spec, adding: "--for \(object.key.name)")
+    case .ipAddressPool, .l2Advertisement:
+      return [refusal(.root, "move addresses of the hosts", hint: "an administrator writes it in \(IPAddressPool.namespace)")]
     case .listenerSet(let set) where set.parent.namespace ?? namespace != namespace:
       return [refusal(.spec / "parentRef", "add listeners to a shared gateway", hint: "have its owner add \(listenerAdvice)")]
     case .ingress(let ingress) where ingress.className != nil:

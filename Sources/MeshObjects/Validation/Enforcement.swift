@@ -1,14 +1,16 @@
 /// What becomes of objects that are kept although nothing acts on them yet.
 enum Enforcement {
   /// nil when the mesh acts on such an object.
-  static func consequence(of spec: MeshObject.Spec, _ kind: ObjectKind) -> String? {
+  static func consequence(of spec: MeshObject.Spec, _ key: ObjectKey) -> String? {
     switch spec {
     case .envoyFilter(let filter): IdlePatches(of: filter).summary
-    case .connectionRoute where kind == .udpRoute: "UDP is not carried"
+    case .connectionRoute where key.kind == .udpRoute: "UDP is not carried"
     case .proxyConfig:
       "a node has one proxy, set by its command line; only Lua scripts and resource detectors read environmentVariables"
     case .ingress(let ingress): ingress.className == nil ? "it names no class: write ingressClassName: istio" : nil
     case .workloadGroup: "workloads take it with mesh-node run --group"
+    case .ipAddressPool, .l2Advertisement:
+      key.namespace == IPAddressPool.namespace ? nil : "it counts only in the namespace \(IPAddressPool.namespace)"
     default: nil
     }
   }

@@ -26,11 +26,11 @@ extension References {
 
   /// Of the Gateway API's.
   func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
-    let placement = GatewayAPI.Placement(gateway, key, in: index)
+    let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
     let unmet = placement.findings.map {
       Problem(severity: $0.severity, code: $0.code, path: $0.path, reason: $0.reason, hint: $0.hint)
     }
-    return unplaced(gateway, placement, index) + unmet
+    return unplaced(gateway, placement, index) + unmet + withheldAddresses(of: placement, index)
       + gateway.listeners.enumerated().flatMap { position, listener -> [Problem] in
         guard let tls = listener.tls, !tls.isPassthrough else { return [] }
         let path = (FieldPath.spec / "listeners")[position] / "tls" / "certificateRefs"

@@ -16,6 +16,8 @@ public enum ReferenceRules {
     public var teams: Set<String> = []
     /// Ports that no Gateway may open; nil: nobody says.
     public var nodePorts: NodePorts?
+    /// The names of the nodes by their addresses.
+    public var nodeAddresses: [String: String] = [:]
     /// Workloads that open the ports of Gateways, each kind once; empty: none is known yet.
     public var gateways: [Workload] = []
     /// The same on each node, as Gateways of the Gateway API choose among them.
@@ -139,6 +141,8 @@ struct References {
         + (foreign.map { [$0] } ?? missingParameters(of: object, index) + problems(of: gateway, object.key, index))
     case .gatewayClass: return missingParameters(of: object, index)
     case .listenerSet(let set): return taken(by: set.listeners)
+    case .ipAddressPool(let pool): return problems(of: pool)
+    case .l2Advertisement(let advertisement): return problems(of: advertisement, object.key, index)
     default: return []
     }
   }

@@ -151,7 +151,10 @@ extension Socket {
     guard let result = address.withSockaddr({ Glibc.bind(descriptor, $0, $1) }) else {
       throw SystemError("bind \(address)", code: ENAMETOOLONG)
     }
-    if result < 0 { throw .last("bind \(address)") }
+    guard result < 0 else { return }
+    let error = SystemError.last("bind \(address)")
+    guard error.code == EADDRNOTAVAIL, AbsentAddresses.permit(descriptor, toBind: address) else { throw error }
+    if address.withSockaddr({ Glibc.bind(descriptor, $0, $1) }) != 0 { throw .last("bind \(address)") }
   }
 
   static func address(

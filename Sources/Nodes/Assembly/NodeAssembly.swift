@@ -233,7 +233,7 @@ extension NodeParts {
 }
 
 extension NodeLog {
-  fileprivate func note(_ news: DocumentNews) {
+  func note(_ news: DocumentNews) {
     switch news {
     case .good(let text): info(text)
     case .bad(let text): warning(text)

@@ -31,6 +31,7 @@ actor NodeRuntime {
   nonisolated let discovery: DiscoveryController
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
+  nonisolated let addressKeeper: AddressKeeper
   nonisolated let identities: CertificateManager
   nonisolated let borrowedSecrets: SecretBorrower
   nonisolated let configuration: ConfigurationClient
@@ -109,6 +110,7 @@ actor NodeRuntime {
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
+    addressKeeper = AddressKeeper(cluster: cluster, addresses: snapshots.movingAddresses, proxy: proxy, loop: loop)
     xds = XDSServer(
       workloads: workloads, identities: identities, snapshots: snapshots, traffic: ownTraffic, nodeAddress: node.address)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
@@ -168,6 +170,7 @@ actor NodeRuntime {
     tasks.append(Task { await self.watchTLSFiles() })
     tasks.append(Task { await MetricsPush(node: self).run() })
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
+    await startAddressKeeper()
     tasks.append(Task { await self.followGrant() })
     tasks.append(Task { await self.lastKnown.run() })
     tasks.append(Task { await self.dropLeftovers() })
@@ -319,6 +322,7 @@ actor NodeRuntime {
   ///
   /// - Parameter wanted: how long requests may take to finish; nil: `terminationDrainDuration`, which is 5 s in Istio.
   func stop(drain wanted: Duration?) async {
+    await addressKeeper.leave()
     isStopping = true
     let written = await snapshots.serving?.snapshot.settings.proxy.terminationDrain
     let drain = wanted ?? written ?? .seconds(5)
@@ -328,6 +332,7 @@ actor NodeRuntime {
     await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
+    await addressKeeper.close()
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
     await snapshots.close()
     await workloads.close()

@@ -59,6 +59,8 @@ public struct ClusterFile: Sendable {
   public var insecureRegistries: [String] = []
   /// nil: the usual places.
   public var wasmtimeLibrary: String?
+  /// The program that moves an address in a cloud; nil: ARP and neighbour discovery do.
+  public var addressHook: String?
   /// True in the file of a node that joined with a token: the other nodes in it are only whom it asks first.
   public var hasJoined = false
   /// Whether nodes write down who calls their workloads, and for what.
@@ -119,6 +121,7 @@ public struct ClusterFile: Sendable {
     beginsHardened = try object.optionalBool("hardened") ?? false
     insecureRegistries = try object.optionalStrings("insecureRegistries") ?? []
     wasmtimeLibrary = try object.optionalString("wasmtimeLibrary")
+    addressHook = try object.optionalString("addressHook")
     if let text = try object.optionalString("accessLog") { accessLog = text }
     auditLog = try object.optionalString("auditLog")
     adminGroup = try object.optionalString("adminGroup")

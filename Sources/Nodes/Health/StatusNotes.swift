@@ -56,6 +56,7 @@ struct StatusNotes {
       notes.append("no member has given this node the key of the Secrets yet: what needs a Secret is not served")
     }
     notes += await node.gateways.notes + node.borrowedSecrets.notes + node.upkeepNotes
+    notes += node.snapshots.movingAddresses.notes(in: view)
     let check = view.control.identity?.secret.check ?? node.cluster.secrets.check
     let others = view.nodesWithAnotherSecret(than: check).map(\.string)
     if !others.isEmpty {

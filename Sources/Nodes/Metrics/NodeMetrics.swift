@@ -20,6 +20,7 @@ struct NodeMetrics {
       certificates(await node.certificates), await node.ownTraffic.refusalMetric(),
     ]
       + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
+      + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
   }
 
   /// Numbers of the node itself, beside Istio's of its traffic.

@@ -86,7 +86,8 @@ struct NodePlacement: Sendable {
 
   private func place(_ wanted: String, now current: String) -> String {
     guard let lost = IPAddress(wanted), !lost.isLoopback else { return wanted }
-    let own = ClusterFile.interfaceAddresses
+    let moving = AbsentAddresses.inForce.map(\.description)
+    let own = ClusterFile.interfaceAddresses.filter { $0 == wanted || !moving.contains($0) }
     if own.contains(wanted) || Self.canBind(lost) { return wanted }
     if own.contains(current) { return current }
     let peers = file.nodes.filter { $0.name != written.name }.flatMap(\.ipAddresses)

@@ -1,10 +1,12 @@
 import Admin
+import MeshObjects
 import Nodes
 import Primitives
 
 /// Checks of a running node, by the answers of its admin socket.
 enum NodeChecks {
   private static let netAdminCapability: UInt64 = 1 << 12
+  private static let netRawCapability: UInt64 = 1 << 13
 
   static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
     let status = try client.call(AdminAPI.status)
@@ -14,7 +16,9 @@ enum NodeChecks {
     let peers = others.map {
       NetworkChecks.Peer(name: $0.name, address: node.peerAddress($0.address, second: $0.secondAddress))
     }
-    var results = [readiness(status), leader(status), version(status), capabilities(client)].compactMap(\.self)
+    let mask = capabilityMask(client)
+    var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
+    results += movingAddresses(status, capabilities: mask)
     results += notes(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results += membership(others) + versions(of: others, comparedTo: status.version, client)
     return ClusterChecks.added(to: results, client, status) + NetworkChecks.reachability(of: peers, ports, severity: .error)
@@ -66,11 +70,37 @@ enum NodeChecks {
     return lines?.first { $0.hasPrefix(key) }.map { String($0.dropFirst(key.count)).filter { !"\"'".contains($0) } }
   }
 
-  private static func capabilities(_ client: AdminClient) -> CheckResult? {
+  private static func capabilityMask(_ client: AdminClient) -> UInt64? {
     guard let process = try? client.call(AdminAPI.process).process,
-      let line = HostFile.lines("/proc/\(process)/status")?.first(where: { $0.hasPrefix("CapEff:") }),
-      let mask = line.split(whereSeparator: \.isWhitespace).last.flatMap({ UInt64($0, radix: 16) })
+      let line = HostFile.lines("/proc/\(process)/status")?.first(where: { $0.hasPrefix("CapEff:") })
     else { return nil }
+    return line.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0, radix: 16) }
+  }
+
+  private static func movingAddresses(_ status: NodeStatus, capabilities mask: UInt64?) -> [CheckResult] {
+    (status.movingAddresses ?? []).compactMap { holding in
+      if let own = holding.obstacles.first(where: { $0.hasPrefix("\(status.node): ") }) {
+        let needed = netAdminCapability | netRawCapability
+        let lacksRights = own.contains("CAP_NET")
+        let grant = mask.map { $0 & needed == needed } == true ? "" : "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW and "
+        return .warning(
+          lacksRights ? .rights : .node, "\(holding.address) cannot move to \(own)",
+          why: "this node does not stand in for its holder",
+          fix: lacksRights
+            ? "run it as the package does, with \(grant)AF_PACKET among RestrictAddressFamilies" : "see: mesh-node status")
+      }
+      // A problem is among the node's notes.
+      guard holding.holder != nil, holding.problem == nil else { return nil }
+      guard holding.standby.isEmpty else {
+        return .ok(.node, "\(holding.text); standby: \(holding.standby.joined(separator: ", "))")
+      }
+      return .warning(
+        .node, "\(holding.text), and no other node can take it", why: "it fails with that host",
+        fix: "run its gateway on a second host of the same link")
+    }
+  }
+
+  private static func capabilities(_ mask: UInt64) -> CheckResult {
     if mask & netAdminCapability != 0 { return .ok(.rights, "the node has CAP_NET_ADMIN") }
     return .warning(
       .rights, "the node lacks CAP_NET_ADMIN", why: "it cannot capture the services of this host",

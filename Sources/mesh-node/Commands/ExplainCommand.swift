@@ -52,6 +52,7 @@ extension Command {
     }
     try show(answer, as: arguments.format) { answer in
       answer.text.split(separator: "\n").map { Terminal.clean(String($0)) }
+        + (answer.movingAddress.map { ["address       \(Terminal.clean($0))"] } ?? [])
         + answer.notes.map { "not in force  \(Terminal.clean($0))" }
     }
     return .done

@@ -30,6 +30,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case gossip
   case pairGossip = "pair-gossip"
   case registry
+  case addressStances = "address-stances"
+  case neighbourPacket = "neighbour-packet"
+  case interfaceList = "interface-list"
   case raft
   case catchUp = "catch-up"
   case controlCommands = "control-commands"
@@ -93,6 +96,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .gossip: fuzzGossip(bytes)
     case .pairGossip: fuzzPairGossip(bytes)
     case .registry: fuzzRegistry(bytes)
+    case .addressStances: fuzzAddressStances(bytes)
+    case .neighbourPacket: fuzzNeighbourPacket(bytes)
+    case .interfaceList: fuzzInterfaceList(bytes)
     case .raft: fuzzRaft(bytes)
     case .catchUp: fuzzCatchUp(bytes)
     case .controlCommands: fuzzControlCommands(bytes)

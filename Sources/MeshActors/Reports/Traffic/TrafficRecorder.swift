@@ -26,6 +26,7 @@ public actor TrafficRecorder {
   private var certificateNotes: [CertificateNote] = []
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
   private var crashWatch: CrashWatch?
+  private var addressProblems: @Sendable () -> [String] = { [] }
   private var storageTrouble: @Sendable () -> String? = { nil }
 
   public init(proxy: ProxyRuntime, capture: HostCapture, clock: WallClock) {
@@ -54,6 +55,7 @@ public actor TrafficRecorder {
   public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
   public func use(_ crashWatch: CrashWatch?) { self.crashWatch = crashWatch }
+  public func use(addressProblems: @escaping @Sendable () -> [String]) { self.addressProblems = addressProblems }
   public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
 
   /// Counts calls that did not pass this node's workers.
@@ -142,7 +144,7 @@ public actor TrafficRecorder {
     let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
     if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent {
-      let problems = await (crashWatch?.reasonsNotReady ?? []) + proxy.filterProblems()
+      let problems = await (crashWatch?.reasonsNotReady ?? []) + addressProblems() + proxy.filterProblems()
       report.problems = Array(problems.prefix(Self.problemsMax))
       addRecent(to: &report, question)
     }

@@ -6,7 +6,7 @@ package struct SecretUses: Sendable {
   /// The kinds that name Secrets, and those that decide whom such an object is for.
   package static let kinds: Set<ObjectKind> = [
     .gateway, .destinationRule, .wasmPlugin, .trafficExtension, .ingress, .ingressClass, .gatewayClass, .kubernetesGateway,
-    .listenerSet, .referenceGrant, .backendTLSPolicy, .service, .namespace, .configMap,
+    .listenerSet, .referenceGrant, .backendTLSPolicy, .service, .namespace, .configMap, .ipAddressPool,
   ]
 
   /// Secrets with the CA certificates by which every caller verifies a service.

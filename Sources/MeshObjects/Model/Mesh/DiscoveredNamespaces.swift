@@ -19,7 +19,7 @@ public struct DiscoveredNamespaces: Sendable {
   /// Objects without namespace are always seen.
   package func contains(_ key: ObjectKey) -> Bool {
     selectors.isEmpty || key.namespace.isEmpty || key == MeshConfiguration.key || key == GatewayScope.key
-      || contains(key.namespace)
+      || key.kind == .ipAddressPool || key.kind == .l2Advertisement || contains(key.namespace)
   }
 
   /// Takes the labels of a namespace, nil when it has no object any more. True when it is seen now and was not, or the reverse.

@@ -1,0 +1,332 @@
+import Primitives
+
+/// Decides on one node whether it holds one moving address. It needs no quorum: gossip says when to look, and the link says whether the
+/// address is free.
+///
+/// A holder keeps the address until it dies, drains or meets a higher claim. Without a live holder, the first candidate probes, and
+/// takes the address when nobody answers. The address has a short life in the kernel, so a holder that stops running stops answering.
+public struct AddressElection: Sendable {
+  public enum Fitness: Hashable, Sendable {
+    case ready
+    /// Holds the address only while no other node is ready.
+    case reserve(String)
+    /// The node stops: it takes nothing, and keeps the address only while no other node would.
+    case leaving
+    case unable(String)
+  }
+
+  public struct Peer: Hashable, Sendable {
+    public let name: NodeName
+    public let state: MemberState
+    public let stance: AddressStance
+
+    public init(name: NodeName, state: MemberState, stance: AddressStance) {
+      self.name = name
+      self.state = state
+      self.stance = stance
+    }
+  }
+
+  public struct Situation: Hashable, Sendable {
+    public var fitness: Fitness
+    public var peers: [Peer]
+    public var hardware: [UInt8]
+    /// The kernel has the address from an earlier process of this node.
+    public var isInherited: Bool = false
+    /// The rows of the other nodes have had time to arrive since this process began.
+    public var isInformed: Bool = true
+
+    public init(fitness: Fitness, peers: [Peer], hardware: [UInt8]) {
+      self.fitness = fitness
+      self.peers = peers
+      self.hardware = hardware
+    }
+  }
+
+  /// To be carried out in order, and before `stance` is published.
+  public enum Effect: Hashable, Sendable {
+    case add(life: Duration)
+    case remove
+    case send(NeighbourPacket.Kind)
+    /// Where a hook moves the address, these are its calls.
+    case acquired(claim: UInt64, because: String)
+    case released(claim: UInt64, because: String)
+  }
+
+  private struct Tenure {
+    var claim: UInt64
+    var renewedAt: Instant
+    var announcements: [Instant] = []
+    var defendedAt: Instant?
+    /// The lower claims that were answered already.
+    var beaten: [NodeName: UInt64] = [:]
+    /// Until then the link is probed for a holder that gossip cannot tell of.
+    var watchesUntil: Instant = .zero
+    var stranger: (hardware: [UInt8], heardAt: Instant)?
+  }
+
+  private struct Inquiry {
+    let since: Instant
+    var nextAt: Instant
+    var unanswered: Int = 0
+    var answeredBy: [UInt8]?
+  }
+
+  private let address: [UInt8]
+  private let local: NodeName
+  /// False in a cloud, whose network ignores ARP.
+  private let asksLink: Bool
+  private var situation: Situation = Situation(fitness: .unable(""), peers: [], hardware: [])
+  private var tenure: Tenure?
+  private var inquiry: Inquiry?
+  private var highestClaim: UInt64 = 0
+  /// The holder that was last seen alive, and when.
+  private var predecessor: (name: NodeName, seenAt: Instant)?
+  private var heir: NodeName?
+  private var mayInherit: Bool = true
+  private var isReloading: Bool = false
+  private var steppedAt: Instant
+
+  public init(address: [UInt8], local: NodeName, asksLink: Bool, at now: Instant) {
+    self.address = address
+    self.local = local
+    self.asksLink = asksLink
+    steppedAt = now
+  }
+
+  // MARK: Looking
+
+  public var holds: Bool { tenure != nil }
+
+  /// When `update` is due at the latest.
+  public var nextDeadline: Instant {
+    guard let tenure else { return inquiry?.nextAt ?? steppedAt + ElectionLimits.renewal }
+    return min(tenure.renewedAt + ElectionLimits.renewal, tenure.announcements.first ?? .distantFuture)
+  }
+
+  public var stance: AddressStance {
+    var stance = AddressStance(address: address, phase: .unable, claim: tenure?.claim ?? highestClaim)
+    stance.hardware = situation.hardware
+    stance.heir = heir
+    if let tenure {
+      stance.phase = isReloading ? .reloading : .holding
+      if let stranger = tenure.stranger { stance.report(words(for: stranger.hardware)) }
+      return stance
+    }
+    switch isReloading ? .leaving : situation.fitness {
+    case .ready: stance.phase = .ready
+    case .reserve: stance.phase = .reserve
+    case .leaving: stance.report("it stops or reloads")
+    case .unable(let reason): stance.report(reason)
+    }
+    if let inquiry, let other = inquiry.answeredBy, steppedAt - inquiry.since >= ElectionLimits.patience {
+      stance.report(words(for: other))
+    }
+    return stance
+  }
+
+  private func peer(at hardware: [UInt8]) -> Peer? { situation.peers.first { $0.stance.hardware == hardware } }
+
+  private func words(for hardware: [UInt8]) -> String {
+    if let peer = peer(at: hardware) { return "\(peer.name) answers for it, but its gossip does not arrive" }
+    let text = hardware.map { hexString([$0]) }.joined(separator: ":")
+    return "a stranger answers for it (\(text)); take it from that host, or choose another address"
+  }
+
+  /// Candidates in the order in which they take the address. The hash spreads several addresses over the nodes.
+  private func first(of candidates: [(name: NodeName, isReady: Bool)]) -> NodeName? {
+    func rank(_ candidate: (name: NodeName, isReady: Bool)) -> (Int, UInt64, NodeName) {
+      var mixer = SeededGenerator(seed: FNV1a.hash(address + candidate.name.string.utf8))
+      return (candidate.isReady ? 0 : 1, mixer.next(), candidate.name)
+    }
+    return candidates.min { rank($0) < rank($1) }?.name
+  }
+
+  private func beats(_ rival: Peer, with claim: UInt64) -> Bool {
+    claim == rival.stance.claim ? local < rival.name : claim > rival.stance.claim
+  }
+
+  // MARK: Inputs
+
+  public mutating func update(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
+    if now - steppedAt > ElectionLimits.stall { (inquiry, predecessor) = (nil, nil) }
+    steppedAt = now
+    if !situation.hardware.isEmpty, situation.hardware != self.situation.hardware {
+      giveUp(because: "its interface has changed", into: &effects)
+      inquiry = nil
+    }
+    self.situation = situation
+    highestClaim = situation.peers.reduce(highestClaim) { max($0, $1.stance.claim) }
+    if let tenure, now - tenure.renewedAt >= (isReloading ? ElectionLimits.lifeInReload : ElectionLimits.life) {
+      giveUp(because: "the node has not run for longer than the address lives", into: &effects)
+    }
+    if holds, !isReloading { review(at: now, into: &effects) }
+    if holds { keep(at: now, into: &effects) } else if !isReloading { seek(at: now, into: &effects) }
+  }
+
+  /// Takes a packet of another host about this address.
+  public mutating func heard(
+    _ kind: NeighbourPacket.Kind, from hardware: [UInt8], at now: Instant, into effects: inout [Effect]
+  ) {
+    guard let tenure else {
+      // Of two candidates that cannot see each other's rows and probe at once, the lower hardware address goes on.
+      guard let asked = inquiry, kind == .claim || hardware.lexicographicallyPrecedes(situation.hardware) else { return }
+      inquiry?.unanswered = 0
+      guard kind == .claim else { return }
+      inquiry?.answeredBy = hardware
+      if now - asked.since >= ElectionLimits.patience { inquiry?.nextAt = now + ElectionLimits.renewal }
+      return
+    }
+    guard kind == .claim else { return }
+    guard let rival = peer(at: hardware) else {
+      self.tenure?.stranger = (hardware, now)
+      return defend(notWithin: ElectionLimits.strangerDefenceGap, at: now, into: &effects)
+    }
+    // A node whose row has no claim yet has made it after that row, and so above the claims that it knew.
+    if rival.stance.holds, beats(rival, with: tenure.claim) {
+      defend(notWithin: ElectionLimits.defenceGap, at: now, into: &effects)
+    } else {
+      giveUp(because: "\(rival.name) answers for it with a later claim", into: &effects)
+    }
+  }
+
+  /// From here on the address is only kept, with a longer life, for the process that follows.
+  public mutating func beginReload(at now: Instant, into effects: inout [Effect]) {
+    update(situation, at: now, into: &effects)
+    (isReloading, inquiry) = (true, nil)
+    guard holds else { return }
+    tenure?.renewedAt = now
+    effects.append(.add(life: ElectionLimits.lifeInReload))
+  }
+
+  public mutating func giveUp(because reason: String, into effects: inout [Effect]) {
+    guard let ended = tenure else { return }
+    tenure = nil
+    effects += [.remove, .released(claim: ended.claim, because: reason)]
+  }
+
+  // MARK: Holding
+
+  private mutating func review(at now: Instant, into effects: inout [Effect]) {
+    for rival in situation.peers where rival.state.isLive && rival.stance.holds {
+      guard let tenure else { return }
+      guard beats(rival, with: tenure.claim) else { return giveUp(because: "\(rival.name) has a higher claim", into: &effects) }
+      guard self.tenure?.beaten.updateValue(rival.stance.claim, forKey: rival.name) != rival.stance.claim else { continue }
+      if asksLink {
+        defend(notWithin: .zero, at: now, into: &effects)
+      } else {
+        // The rival may have been the last to call its hook.
+        let claim = nextClaim()
+        self.tenure?.claim = claim
+        effects.append(.acquired(claim: claim, because: "\(rival.name) has claimed it, too"))
+      }
+    }
+    var heirs = situation.peers.filter { $0.state == .alive && $0.stance.isCandidate }
+    let reason: String
+    var mayStay = true
+    switch situation.fitness {
+    case .ready: return
+    case .reserve(let why): (reason, heirs) = (why, heirs.filter { $0.stance.phase == .ready })
+    case .leaving: reason = "the node stops"
+    case .unable(let why): (reason, mayStay) = (why, false)
+    }
+    if heirs.isEmpty, mayStay { return }
+    heir = first(of: heirs.map { ($0.name, $0.stance.phase == .ready) })
+    predecessor = (local, now)
+    giveUp(because: reason, into: &effects)
+  }
+
+  private mutating func keep(at now: Instant, into effects: inout [Effect]) {
+    guard var kept = tenure else { return }
+    if situation.peers.contains(where: { $0.state != .alive && $0.stance.phase != .unable }) {
+      kept.watchesUntil = now + ElectionLimits.watchAfterReturn
+    }
+    if now - kept.renewedAt >= ElectionLimits.renewal {
+      kept.renewedAt = now
+      effects.append(.add(life: isReloading ? ElectionLimits.lifeInReload : ElectionLimits.life))
+      if asksLink, now < kept.watchesUntil { effects.append(.send(.probe)) }
+    }
+    if let due = kept.announcements.first, due <= now {
+      kept.announcements.removeAll { $0 <= now }
+      effects.append(.send(.claim))
+    }
+    if let stranger = kept.stranger, now - stranger.heardAt >= ElectionLimits.strangerMemory { kept.stranger = nil }
+    tenure = kept
+  }
+
+  private mutating func defend(notWithin gap: Duration, at now: Instant, into effects: inout [Effect]) {
+    if let last = tenure?.defendedAt, now - last < gap { return }
+    tenure?.defendedAt = now
+    announce(at: now, into: &effects)
+  }
+
+  private mutating func announce(at now: Instant, into effects: inout [Effect]) {
+    tenure?.announcements = ElectionLimits.announcementDelays.map { now + $0 }
+    effects.append(.send(.claim))
+  }
+
+  // MARK: Waiting
+
+  private mutating func seek(at now: Instant, into effects: inout [Effect]) {
+    let holder = situation.peers.first { $0.state.isLive && $0.stance.holds }
+    var isCandidate = situation.fitness == .ready
+    if case .reserve = situation.fitness { isCandidate = true }
+    if exchange(&mayInherit, with: false), situation.isInherited {
+      if isCandidate, holder == nil { return take(because: "the previous process held it", at: now, into: &effects) }
+      effects.append(.remove)
+    }
+    if let holder {
+      (predecessor, heir, inquiry) = ((holder.name, now), nil, nil)
+      return
+    }
+    let former = situation.peers.first { $0.name == predecessor?.name }
+    // The holder has removed the address before it wrote this, and has named one node alone.
+    if isCandidate, isHandoverFresh, let former, former.stance.heir == local {
+      return take(because: "\(former.name) has handed it over", at: now, into: &effects)
+    }
+    guard isCandidate, isFirst(after: former), !awaitsReload(of: former, at: now) else {
+      inquiry = nil
+      return
+    }
+    var asking = inquiry ?? Inquiry(since: now, nextAt: now)
+    if now >= asking.nextAt {
+      let hasGathered = situation.isInformed && (former != nil || now - asking.since >= ElectionLimits.gathering)
+      if asksLink ? asking.unanswered >= ElectionLimits.probes : hasGathered {
+        let reason = former.map { $0.state.isLive ? "\($0.name) has given it up" : "\($0.name) is \($0.state)" }
+        return take(because: reason ?? "nobody held it", at: now, into: &effects)
+      }
+      asking.unanswered += 1
+      asking.nextAt = now + ElectionLimits.probeGap
+      if asksLink { effects.append(.send(.probe)) }
+    }
+    inquiry = asking
+  }
+
+  private var isHandoverFresh: Bool { predecessor.map { steppedAt - $0.seenAt < ElectionLimits.stall } ?? false }
+
+  private func isFirst(after former: Peer?) -> Bool {
+    let others = situation.peers.filter { $0.state.isLive && $0.stance.isCandidate }
+    // An heir has a moment to take the address before the usual order holds.
+    if isHandoverFresh, others.contains(where: { $0.name == former?.stance.heir ?? heir }) { return false }
+    return first(of: others.map { ($0.name, $0.stance.phase == .ready) } + [(local, situation.fitness == .ready)]) == local
+  }
+
+  /// Only the link could tell a reload from a death.
+  private func awaitsReload(of former: Peer?, at now: Instant) -> Bool {
+    guard !asksLink, former?.stance.phase == .reloading, let predecessor else { return false }
+    return now - predecessor.seenAt < ElectionLimits.lifeInReload
+  }
+
+  private mutating func nextClaim() -> UInt64 {
+    highestClaim = min(highestClaim + 1, ElectionLimits.claimMax)
+    return highestClaim
+  }
+
+  private mutating func take(because reason: String, at now: Instant, into effects: inout [Effect]) {
+    let claim = nextClaim()
+    (inquiry, predecessor, heir) = (nil, nil, nil)
+    tenure = Tenure(claim: claim, renewedAt: now)
+    effects += [.add(life: ElectionLimits.life), .acquired(claim: claim, because: reason)]
+    if asksLink { announce(at: now, into: &effects) }
+  }
+}

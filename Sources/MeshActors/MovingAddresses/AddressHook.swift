@@ -1,0 +1,56 @@
+import Networking
+import Primitives
+
+/// Calls the program of `addressHook` for one address, one call at a time. Only the newest wish counts: a claim that is over before
+/// its turn is not acquired any more.
+actor AddressHook {
+  enum Verb: String { case acquire, release }
+  typealias Settled = @Sendable (_ claim: UInt64, _ failure: String?) async -> Void
+
+  private let program: String
+  private let address: IPAddress
+  private nonisolated let loop: EventLoop
+  nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  /// Hears the outcome of each attempt.
+  private let settled: Settled
+  private var calls: Task<Void, Never>?
+  private var pending: Int = 0
+
+  init(program: String, address: IPAddress, loop: EventLoop, settled: @escaping Settled) {
+    self.program = program
+    self.address = address
+    self.loop = loop
+    self.settled = settled
+  }
+
+  var isIdle: Bool { pending == 0 }
+
+  func call(_ verb: Verb, claim: UInt64) {
+    let earlier = calls
+    earlier?.cancel()
+    pending += 1
+    calls = Task {
+      await earlier?.value
+      await run(verb, claim)
+      pending -= 1
+    }
+  }
+
+  /// Ends the retries; a call that runs goes on.
+  func cancel() { calls?.cancel() }
+
+  private func run(_ verb: Verb, _ claim: UInt64) async {
+    var check = HealthCheck()
+    check.timeout = KeeperLimits.hookTime
+    var backoff = KeeperLimits.hookBackoff
+    var attempts = 0
+    while !Task.isCancelled {
+      let verdict = await CommandProbe.probe([program, verb.rawValue, "\(address)", "\(claim)"], check, on: loop)
+      guard case .unhealthy(let reason) = verdict else { return await settled(claim, nil) }
+      await settled(claim, "the hook's \(verb.rawValue) failed: \(reason)")
+      attempts += 1
+      if verb == .release, attempts == KeeperLimits.releaseAttempts { return }
+      try? await Task.sleep(for: backoff.next())
+    }
+  }
+}

@@ -1,0 +1,398 @@
+import Cluster
+import Consensus
+import Glibc
+import Membership
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+
+/// Drives this node's `AddressElection`s: feeds them rows, interfaces and packets, and carries out what they decide.
+///
+/// It runs on the control loop, so that an address is removed and the row that says so is sent in one turn. Without a moving address
+/// it has no timer and no socket.
+public actor AddressKeeper {
+  /// The node around the keeper.
+  public struct Surroundings: Sendable {
+    /// The program of `addressHook`.
+    let hook: String?
+    let reasonsNotReady: @Sendable () async -> [String]
+    let tell: @Sendable (DocumentNews) -> Void
+    let acquired: @Sendable (_ address: String, _ claim: UInt64, _ reason: String) -> Void
+
+    public init(
+      hook: String?, reasonsNotReady: @escaping @Sendable () async -> [String],
+      tell: @escaping @Sendable (DocumentNews) -> Void,
+      acquired: @escaping @Sendable (_ address: String, _ claim: UInt64, _ reason: String) -> Void
+    ) {
+      self.hook = hook
+      self.reasonsNotReady = reasonsNotReady
+      self.tell = tell
+      self.acquired = acquired
+    }
+  }
+
+  private final class Post {
+    var entry: MovingAddresses.Entry
+    var election: AddressElection
+    var situation = AddressElection.Situation(fitness: .unable(""), peers: [], hardware: [])
+    var interface: HostInterface?
+    /// The interface that the address was added to.
+    var addedTo: UInt32?
+    var refusal: (reason: String, until: Instant)?
+    var hook: AddressHook?
+    /// Why the cloud may not lead the address here yet.
+    var hookTrouble: String?
+    var toldProblem: String = ""
+
+    init(_ entry: MovingAddresses.Entry, _ election: AddressElection) {
+      self.entry = entry
+      self.election = election
+    }
+
+    var portKey: LinkPort.Key? { interface.map { LinkPort.Key(interface: $0.index, isV6: entry.address.isV6) } }
+  }
+
+  private enum Mode { case waiting, running, leaving, reloading, closed }
+
+  private let cluster: ClusterRuntime
+  private let addresses: MovingAddresses
+  private let proxy: ProxyRuntime
+  private nonisolated let loop: EventLoop
+  public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+
+  private var surroundings: Surroundings?
+  private var mode: Mode = .waiting
+  private var posts: [Post] = []
+  private var ports: [LinkPort.Key: LinkPort] = [:]
+  private var routes: RouteSocket?
+  private var interfaces: [HostInterface] = []
+  /// Why this host can hold no address at all.
+  private var hostObstacle: String?
+  private var reasonNotReady: String?
+  private var workersAskedAt: Instant?
+  private var informedAt: Instant = .distantFuture
+  private var published: [AddressStance] = []
+  private var timer: TimerToken?
+  private var follower: Task<Void, Never>?
+  /// Run while there are moving addresses.
+  private var watchers: [Task<Void, Never>] = []
+
+  public init(cluster: ClusterRuntime, addresses: MovingAddresses, proxy: ProxyRuntime, loop: EventLoop) {
+    self.cluster = cluster
+    self.addresses = addresses
+    self.proxy = proxy
+    self.loop = loop
+  }
+
+  // MARK: Life
+
+  /// When the node accepts on its listeners.
+  public func start(in surroundings: Surroundings) {
+    guard mode == .waiting else { return }
+    (self.surroundings, mode) = (surroundings, .running)
+    informedAt = EventLoop.monotonicNow() + KeeperLimits.informationWait
+    follower = Task { for await _ in addresses.changes.stream { takeEntries() } }
+  }
+
+  /// Hands over the addresses that another node can take. The others are kept until `close`.
+  public func leave() {
+    guard mode == .running else { return }
+    mode = .leaving
+    assess()
+  }
+
+  /// Lengthens the life of the addresses for the next process, and renews them until `endReload`.
+  public func beginReload() {
+    guard mode == .running else { return }
+    for post in posts { act(on: post) { election, now, effects in election.beginReload(at: now, into: &effects) } }
+    publish()
+    mode = .reloading
+  }
+
+  /// Leaves the addresses to the next process.
+  public func endReload() {
+    for post in posts { post.hook?.assumeIsolated { $0.cancel() } }
+    shutDown()
+  }
+
+  /// Removes the addresses that are left, and returns when the hook has heard of it.
+  public func close() async {
+    for post in posts { act(on: post) { election, _, effects in election.giveUp(because: "the node stops", into: &effects) } }
+    publish()
+    let hooks = posts.compactMap(\.hook)
+    shutDown()
+    let deadline = ContinuousClock.now + KeeperLimits.hookWaitAtStop
+    for hook in hooks {
+      while await !hook.isIdle, ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(20)) }
+    }
+  }
+
+  private func shutDown() {
+    (mode, posts) = (.closed, [])
+    follower?.cancel()
+    rest()
+  }
+
+  private func rest() {
+    for task in exchange(&watchers, with: []) { task.cancel() }
+    for port in exchange(&ports, with: [:]).values { port.close() }
+    if let timer = timer.take() { loop.cancel(timer) }
+    (routes, interfaces) = (nil, [])
+  }
+
+  // MARK: Inputs
+
+  private func takeEntries() {
+    guard mode == .running else { return }
+    var known = Dictionary(posts.map { ($0.entry.address, $0) }) { first, _ in first }
+    var hasNew = false
+    posts = addresses.entries.filter { $0.openPorts > 0 || $0.portFailure != nil }.map { entry in
+      if let post = known.removeValue(forKey: entry.address) {
+        post.entry = entry
+        return post
+      }
+      hasNew = true
+      let asksLink = surroundings?.hook == nil
+      return Post(
+        entry, AddressElection(address: entry.address.bytes, local: cluster.local.name, asksLink: asksLink, at: loop.now))
+    }
+    for post in known.values {
+      act(on: post) { election, _, effects in election.giveUp(because: "no gateway here serves it any more", into: &effects) }
+    }
+    guard !posts.isEmpty else {
+      publish()
+      return rest()
+    }
+    if hasNew { surveyHost() }
+    if watchers.isEmpty {
+      watchers = [
+        Task { for await _ in cluster.changes(of: [.members, .registry, .trust]) { assess() } },
+        Task { await watchHost() }, Task { await watchNode() },
+      ]
+    }
+    assess()
+  }
+
+  private func watchHost() async {
+    while (try? await Task.sleep(for: KeeperLimits.surveyInterval)) != nil, !posts.isEmpty {
+      surveyHost()
+      assess()
+    }
+  }
+
+  /// Apart from `watchHost`, which has to go on while a worker is stuck.
+  private func watchNode() async {
+    repeat {
+      workersAskedAt = EventLoop.monotonicNow()
+      _ = await proxy.openConnections()
+      workersAskedAt = nil
+      reasonNotReady = await surroundings?.reasonsNotReady().first
+    } while (try? await Task.sleep(for: KeeperLimits.surveyInterval)) != nil
+  }
+
+  private func surveyHost() {
+    do throws(SystemError) {
+      if routes == nil {
+        routes = try RouteSocket()
+        hostObstacle = routes?.mayChangeAddresses == true ? nil : "the node lacks CAP_NET_ADMIN; see: mesh-node check"
+      }
+      interfaces = try routes?.interfaces() ?? []
+    } catch {
+      // A dump that failed leaves the interfaces as they were seen last.
+      if routes == nil { hostObstacle = "\(error)" }
+    }
+  }
+
+  /// Gives each election its situation.
+  private func assess() {
+    guard !posts.isEmpty else { return }
+    // In a reload the cluster's view stands still, and the node is stopping.
+    if mode != .reloading {
+      let view = cluster.view
+      let rows = AddressRows(view)
+      for post in posts {
+        let fitness = fitness(of: post, view, rows)
+        let peers = rows.peers(for: post.entry).filter { $0.name != cluster.local.name }
+        post.situation = AddressElection.Situation(fitness: fitness, peers: peers, hardware: post.interface?.hardware ?? [])
+        post.situation.isInherited = inheritedInterface(of: post) != nil
+        post.situation.isInformed = view.registry.hasSynchronised || loop.now >= informedAt
+      }
+      let used = Set(posts.compactMap(\.portKey))
+      for key in ports.keys where !used.contains(key) { ports.removeValue(forKey: key)?.close() }
+    }
+    step()
+  }
+
+  private func inheritedInterface(of post: Post) -> UInt32? {
+    let bytes = post.entry.address.bytes
+    return interfaces.first { $0.addresses.contains { $0.isTransient && $0.block.address == bytes } }?.index
+  }
+
+  /// Also chooses the interface, and opens its port.
+  private func fitness(of post: Post, _ view: ClusterView, _ rows: AddressRows) -> AddressElection.Fitness {
+    let (local, entry, now) = (cluster.local, post.entry, EventLoop.monotonicNow())
+    if mode == .leaving { return .leaving }
+    post.interface = nil
+    if let hostObstacle { return .unable(hostObstacle) }
+    guard let names = entry.definition.interfaces(onNode: local.name, at: local.locality) else {
+      return .unable("no L2Advertisement of its pool selects this node")
+    }
+    guard rows.admits(local.name, to: entry.definition) else {
+      return .unable("this worker node runs no granted gateway in the Gateway's namespace or in istio-system")
+    }
+    if let member = view.members.first(where: { $0.hosts.all.contains(entry.definition.address) }) {
+      return .unable("it is the address of node \(member.name)")
+    }
+    do throws(InterfaceChoice.Obstacle) {
+      let own = surroundings?.hook == nil ? nil : IPAddress(local.address.host)
+      post.interface = try InterfaceChoice.interface(for: entry.address, named: names, among: interfaces, orThatOf: own)
+    } catch { return .unable(error.reason) }
+    if let obstacle = openPort(for: post) { return .unable(obstacle) }
+    if let refusal = post.refusal, now < refusal.until { return .unable(refusal.reason) }
+    if let asked = workersAskedAt, now - asked > KeeperLimits.workerSilence { return .unable("its workers do not run") }
+    if let failure = entry.portFailure { return entry.openPorts == 0 ? .unable(failure) : .reserve(failure) }
+    if view.control.posture(of: local.name) != .active { return .reserve("the node drains") }
+    return reasonNotReady.map { .reserve($0) } ?? .ready
+  }
+
+  /// Returns why it cannot be opened.
+  private func openPort(for post: Post) -> String? {
+    guard surroundings?.hook == nil, let key = post.portKey, ports[key] == nil else { return nil }
+    do throws(SystemError) {
+      ports[key] = try LinkPort(key, loop: loop) { [weak self] in self?.assumeIsolated { $0.portBecameReadable() } }
+      return nil
+    } catch {
+      let isDenied = error.code == EPERM || error.code == EAFNOSUPPORT
+      return isDenied ? "the node lacks CAP_NET_RAW or AF_PACKET; see: mesh-node check" : "\(error)"
+    }
+  }
+
+  private func portBecameReadable() {
+    let (hasNews, isDrained) = readPorts()
+    if hasNews || !isDrained { step() }
+  }
+
+  private func readPorts() -> (hasNews: Bool, isDrained: Bool) {
+    var (hasNews, isDrained) = (false, true)
+    for (key, port) in ports {
+      let received = port.receive()
+      isDrained = isDrained && received.isDrained
+      for (packet, sender) in received.packets {
+        // A second interface of this host on the same link answers for all of the host's addresses.
+        guard let address = IPAddress(bytes: packet.address),
+          let post = posts.first(where: { $0.entry.address == address && $0.portKey == key }),
+          !interfaces.contains(where: { $0.hardware == sender })
+        else { continue }
+        hasNews = true
+        act(on: post) { election, now, effects in election.heard(packet.kind, from: sender, at: now, into: &effects) }
+      }
+    }
+    return (hasNews, isDrained)
+  }
+
+  private func step() {
+    // An answer that waits in a socket is no silence.
+    let isDrained = readPorts().isDrained
+    for post in posts {
+      let situation = post.situation
+      act(on: post) { election, now, effects in election.update(situation, at: now, into: &effects) }
+    }
+    publish()
+    if let timer = timer.take() { loop.cancel(timer) }
+    guard let next = posts.map(\.election.nextDeadline).min() else { return }
+    timer = loop.schedule(after: isDrained ? max(.zero, next - loop.now) : .milliseconds(1)) { [weak self] in
+      self?.assumeIsolated { keeper in
+        keeper.timer = nil
+        keeper.step()
+      }
+    }
+  }
+
+  // MARK: Effects
+
+  private func act(on post: Post, _ decide: (inout AddressElection, Instant, inout [AddressElection.Effect]) -> Void) {
+    var effects: [AddressElection.Effect] = []
+    decide(&post.election, EventLoop.monotonicNow(), &effects)
+    do throws(SystemError) {
+      for effect in effects { try perform(effect, for: post) }
+    } catch {
+      post.refusal = ("\(error)", EventLoop.monotonicNow() + KeeperLimits.pauseAfterFailure)
+      post.situation.fitness = .unable("\(error)")
+      let situation = post.situation
+      guard mode != .reloading else { return }
+      // An election that is unable neither adds nor probes, so this ends.
+      act(on: post) { election, now, effects in election.update(situation, at: now, into: &effects) }
+    }
+  }
+
+  private func perform(_ effect: AddressElection.Effect, for post: Post) throws(SystemError) {
+    let address = post.entry.address
+    switch effect {
+    case .add(let life):
+      guard let index = post.interface?.index else { return }
+      if let other = post.addedTo, other != index { try? routes?.remove(address, from: other) }
+      post.addedTo = index
+      try routes?.add(address, to: index, life: life)
+    case .remove:
+      // It may have expired, or gone with its interface.
+      if let index = post.addedTo.take() ?? inheritedInterface(of: post) { try? routes?.remove(address, from: index) }
+    case .send(let kind):
+      guard let key = post.portKey, let hardware = post.interface?.hardware else { return }
+      do throws(SystemError) { try ports[key]?.send(NeighbourPacket(kind, of: address.bytes), from: hardware) } catch {
+        // A probe that was never sent must not count as unanswered. A holder's packets are repeated.
+        if !post.election.holds, kind == .probe { throw error }
+      }
+    case .acquired(let claim, let reason):
+      surroundings?.tell(.good("this node holds \(address) on \(post.interface?.name ?? "?") with claim \(claim): \(reason)"))
+      surroundings?.acquired("\(address)", claim, reason)
+      callHook(.acquire, claim, for: post)
+    case .released(let claim, let reason):
+      surroundings?.tell(.good("this node has given up \(address): \(reason)"))
+      callHook(.release, claim, for: post)
+    }
+  }
+
+  private func callHook(_ verb: AddressHook.Verb, _ claim: UInt64, for post: Post) {
+    guard let program = surroundings?.hook else { return }
+    let address = post.entry.address
+    let hook =
+      post.hook
+      ?? AddressHook(program: program, address: address, loop: loop) { [weak self] claim, failure in
+        await self?.hookSettled(address, claim, failure)
+      }
+    post.hook = hook
+    post.hookTrouble = verb == .acquire ? Self.hookRuns : nil
+    hook.assumeIsolated { $0.call(verb, claim: claim) }
+  }
+
+  private static let hookRuns: String = "the hook's acquire has not ended yet"
+
+  private func hookSettled(_ address: IPAddress, _ claim: UInt64, _ failure: String?) {
+    guard let post = posts.first(where: { $0.entry.address == address }), post.election.holds,
+      post.election.stance.claim == claim
+    else {
+      if let failure { surroundings?.tell(.bad("the moving address \(address): \(failure)")) }
+      return
+    }
+    post.hookTrouble = failure
+    publish()
+  }
+
+  private func publish() {
+    guard mode == .running || mode == .leaving else { return }
+    let stances = posts.map { post -> AddressStance in
+      var stance = post.election.stance
+      if stance.holds, let trouble = post.hookTrouble { stance.report(trouble) }
+      if exchange(&post.toldProblem, with: stance.problem) != stance.problem, ![Self.hookRuns, ""].contains(stance.problem),
+        post.situation.fitness != .leaving
+      {
+        surroundings?.tell(.bad("the moving address \(post.entry.address): \(stance.problem)"))
+      }
+      return stance
+    }
+    guard stances != published else { return }
+    // A row that could not be written is tried again with the next step.
+    if cluster.assumeIsolated({ (try? $0.publish(addresses: stances)) != nil }) { published = stances }
+  }
+}

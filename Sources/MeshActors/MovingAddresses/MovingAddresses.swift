@@ -1,0 +1,114 @@
+import Cluster
+import Consensus
+import Membership
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Synchronization
+
+/// The moving addresses of the snapshot that is served, and who holds them by the rows of the cluster.
+public final class MovingAddresses: Sendable {
+  struct Entry: Sendable {
+    let definition: MovingAddress
+    let address: IPAddress
+    /// This node's listeners there.
+    var openPorts: Int = 0
+    var portFailure: String?
+  }
+
+  private struct State {
+    var entries: [Entry] = []
+    /// Beyond the limit.
+    var excess: [MovingAddress] = []
+  }
+
+  private let state: Mutex<State> = Mutex(State())
+  /// Yields after each snapshot that has moving addresses or has lost them, for one reader.
+  let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+  var entries: [Entry] { state.withLock { $0.entries } }
+
+  /// Before the listeners of a snapshot are opened.
+  func expect(_ addresses: [MovingAddress]) { AbsentAddresses.inForce = Set(addresses.compactMap { IPAddress($0.address) }) }
+
+  func use(_ addresses: [MovingAddress], servedBy listeners: [ListenerStatus]) {
+    let entries = addresses.prefix(ElectionLimits.addressesMax).compactMap { definition -> Entry? in
+      guard let address = IPAddress(definition.address) else { return nil }
+      let own = listeners.filter { $0.listener.address.ip == address }
+      return Entry(
+        definition: definition, address: address, openPorts: own.count { $0.error == nil },
+        portFailure: own.compactMap(\.error).first?.description)
+    }
+    let excess = Array(addresses.dropFirst(ElectionLimits.addressesMax))
+    let before = state.withLock { exchange(&$0, with: State(entries: entries, excess: excess)) }
+    if !entries.isEmpty || !before.entries.isEmpty { changes.continuation.yield() }
+  }
+
+  public func holdings(in view: ClusterView) -> [AddressHolding] {
+    let (entries, excess) = state.withLock { ($0.entries, $0.excess) }
+    if entries.isEmpty { return [] }
+    let rows = AddressRows(view)
+    return entries.map { Self.holding($0.definition, among: rows.peers(for: $0)) }
+      + excess.map { definition in
+        var holding = AddressHolding(address: definition.address, gateways: definition.gateways)
+        holding.problem = "a cluster has at most \(ElectionLimits.addressesMax) moving addresses; let Gateways share one"
+        return holding
+      }
+  }
+
+  /// For `status` and the dashboard.
+  public func notes(in view: ClusterView) -> [String] { holdings(in: view).filter { $0.problem != nil }.map(\.text) }
+
+  private static func holding(_ definition: MovingAddress, among all: [AddressElection.Peer]) -> AddressHolding {
+    func words(_ peer: AddressElection.Peer) -> String { "\(peer.name): \(peer.stance.problem)" }
+    var holding = AddressHolding(address: definition.address, gateways: definition.gateways)
+    let live = all.filter(\.state.isLive)
+    let standby = live.filter(\.stance.isCandidate)
+    holding.standby = standby.map(\.name.string)
+    holding.obstacles = live.filter { $0.stance.phase == .unable }.map(words)
+    if let holder = live.filter(\.stance.holds).max(by: { ($0.stance.claim, $1.name) < ($1.stance.claim, $0.name) }) {
+      (holding.holder, holding.claim) = (holder.name.string, holder.stance.claim)
+      holding.problem = holder.stance.problem.isEmpty ? nil : holder.stance.problem
+    } else if let asking = standby.first(where: { !$0.stance.problem.isEmpty }) {
+      holding.problem = asking.stance.problem
+    } else if standby.isEmpty, !all.contains(where: { $0.stance.phase == .reloading }) {
+      holding.problem = holding.obstacles.first ?? "no live gateway serves it; see: mesh-node gateway list"
+    }
+    return holding
+  }
+}
+
+/// The stances of the nodes, as far as they are believed.
+struct AddressRows {
+  private let view: ClusterView
+  private let rows: [(owner: NodeName, stances: [AddressStance])]
+  /// The gateways that the registry shows, and so those within the grants of worker nodes.
+  private let gateways: [NodeName: [WorkloadRecord]]
+
+  init(_ view: ClusterView) {
+    self.view = view
+    rows = view.registry.addressStances
+    gateways = view.registry.classes == nil ? [:] : Dictionary(grouping: view.gateways, by: \.node)
+  }
+
+  /// Whether the node's class lets it hold the address.
+  func admits(_ node: NodeName, to definition: MovingAddress) -> Bool {
+    guard let classes = view.registry.classes, !classes.controlNodes.contains(node) else { return true }
+    let locality = view.member(node)?.locality ?? ""
+    return definition.interfaces(onNode: node, at: locality) != nil
+      && definition.mayBeHeld(byWorkerWith: (gateways[node] ?? []).map { GatewaySite($0, hosts: $0.nodeAddresses) })
+  }
+
+  /// This node is among them.
+  func peers(for entry: MovingAddresses.Entry) -> [AddressElection.Peer] {
+    let bytes = entry.address.bytes
+    return rows.compactMap { owner, stances in
+      guard let stance = stances.first(where: { $0.address == bytes }),
+        stance.phase == .unable && owner == view.raft.local || admits(owner, to: entry.definition)
+      else { return nil }
+      return AddressElection.Peer(name: owner, state: view.member(owner)?.state ?? .dead, stance: stance)
+    }
+  }
+}

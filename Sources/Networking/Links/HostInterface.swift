@@ -1,0 +1,62 @@
+import Primitives
+
+/// A network interface of this host, as rtnetlink(7) lists it.
+public struct HostInterface: Hashable, Sendable {
+  public struct Address: Hashable, Sendable {
+    public let block: AddressBlock
+    /// A single address that is deprecated and expires, as `RouteSocket.add` makes it.
+    public let isTransient: Bool
+  }
+
+  public let index: UInt32
+  public let name: String
+  /// Empty unless it is an Ethernet interface that speaks ARP.
+  public let hardware: [UInt8]
+  /// It is up, and has a carrier.
+  public let isRunning: Bool
+  public var addresses: [Address] = []
+
+  // From linux/rtnetlink.h, if_link.h, if_addr.h, if.h and if_arp.h.
+  static let newLink: UInt16 = 16
+  static let newAddress: UInt16 = 20
+  static let (peerAttribute, localAttribute, lifeAttribute, flagsAttribute): (UInt16, UInt16, UInt16, UInt16) = (1, 2, 6, 8)
+  private static let (hardwareAttribute, nameAttribute): (UInt16, UInt16) = (1, 3)
+  private static let (upWithCarrier, withoutARP): (UInt32, UInt32) = (0x1_0001, 0x80)
+  private static let ethernet: UInt16 = 1
+
+  /// The interfaces in a dump of links that is followed by one of addresses. Malformed messages are left out.
+  public static func all(in dump: [UInt8]) -> [HostInterface] {
+    var interfaces: [UInt32: HostInterface] = [:]
+    for (type, _, body) in RouteSocket.messages(in: dump[...]) {
+      if type == newLink, let interface = HostInterface(link: body) {
+        interfaces[interface.index] = interface
+      } else if type == newAddress, let address = address(body) {
+        interfaces[Netlink.long(body.dropFirst(4))]?.addresses.append(address)
+      }
+    }
+    return interfaces.values.sorted { $0.index < $1.index }
+  }
+
+  /// `ifinfomsg` and its attributes.
+  private init?(link body: ArraySlice<UInt8>) {
+    guard body.count >= 16, let text = Netlink.value(at: [Self.nameAttribute], in: body.dropFirst(16)) else { return nil }
+    let flags = Netlink.long(body.dropFirst(8))
+    let bytes = Netlink.value(at: [Self.hardwareAttribute], in: body.dropFirst(16)) ?? []
+    let speaksARP = Netlink.word(body.dropFirst(2)) == Self.ethernet && flags & Self.withoutARP == 0 && bytes.count == 6
+    index = Netlink.long(body.dropFirst(4))
+    name = String(decoding: text.prefix { $0 != 0 }, as: UTF8.self)
+    hardware = speaksARP ? Array(bytes) : []
+    isRunning = flags & Self.upWithCarrier == Self.upWithCarrier
+  }
+
+  /// `ifaddrmsg` and its attributes.
+  private static func address(_ body: ArraySlice<UInt8>) -> Address? {
+    let attributes = body.dropFirst(8)
+    guard let bytes = Netlink.value(at: [localAttribute], in: attributes) ?? Netlink.value(at: [peerAttribute], in: attributes),
+      let text = AddressForm.text(of: Array(bytes)), let block = AddressBlock("\(text)/\(body[body.startIndex + 1])")
+    else { return nil }
+    let life = Netlink.value(at: [lifeAttribute], in: attributes) ?? []
+    let expires = life.count >= 8 && Netlink.long(life) == 0 && Netlink.long(life.dropFirst(4)) != .max
+    return Address(block: block, isTransient: expires && block.bits == bytes.count * 8)
+  }
+}

@@ -1,0 +1,92 @@
+import Glibc
+import Primitives
+
+/// Lists this host's interfaces, and adds and removes their addresses, by rtnetlink(7). For one thread.
+public final class RouteSocket {
+  private let descriptor: Int32
+  private var sequence: UInt32 = 0
+
+  // From linux/netlink.h, rtnetlink.h and if_addr.h.
+  private static let (failure, done, getLinks, deleteAddress, getAddresses): (UInt16, UInt16, UInt16, UInt16, UInt16) = (
+    2, 3, 18, 21, 22
+  )
+  private static let (dump, acknowledge, createOrReplace): (UInt16, UInt16, UInt16) = (0x301, 0x5, 0x505)
+  private static let (withoutDAD, withoutRoute): (UInt32, UInt32) = (0x2, 0x200)
+  private static let headerBytes: Int = 16
+  /// The kernel fills no more in one part of a dump.
+  private static let partBytesMax: Int = 32_768
+
+  public init() throws(SystemError) {
+    descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    if descriptor < 0 { throw .last("open a netlink socket") }
+  }
+
+  deinit { close(descriptor) }
+
+  public func interfaces() throws(SystemError) -> [HostInterface] {
+    let links = try ask(Self.getLinks, Self.dump, [UInt8](repeating: 0, count: 16), to: "list the interfaces")
+    let addresses = try ask(Self.getAddresses, Self.dump, [UInt8](repeating: 0, count: 8), to: "list the addresses")
+    return HostInterface.all(in: links + addresses)
+  }
+
+  /// Whether this process has CAP_NET_ADMIN here. The kernel checks that before it finds that no interface has the number 0.
+  public var mayChangeAddresses: Bool {
+    do throws(SystemError) { try remove(.loopback, from: 0) } catch { return error.code != EPERM }
+    return true
+  }
+
+  /// Adds an address that the kernel removes after `life`, or renews it. It is deprecated, so that the host makes no calls from it,
+  /// and skips duplicate address detection, during which it would not answer.
+  public func add(_ address: IPAddress, to interface: UInt32, life: Duration) throws(SystemError) {
+    let seconds = Netlink.bytes(UInt32(0)) + Netlink.bytes(UInt32(life.components.seconds)) + Netlink.bytes(UInt64(0))
+    var body = Self.body(address, interface) + Netlink.attribute(HostInterface.lifeAttribute, seconds)
+    if address.isV6 {
+      body += Netlink.attribute(HostInterface.flagsAttribute, Netlink.bytes(Self.withoutDAD | Self.withoutRoute))
+    }
+    _ = try ask(HostInterface.newAddress, Self.createOrReplace, body, to: "add \(address)")
+  }
+
+  public func remove(_ address: IPAddress, from interface: UInt32) throws(SystemError) {
+    _ = try ask(Self.deleteAddress, Self.acknowledge, Self.body(address, interface), to: "remove \(address)")
+  }
+
+  private static func body(_ address: IPAddress, _ interface: UInt32) -> [UInt8] {
+    let bytes = address.bytes
+    let head: [UInt8] = [UInt8(address.isV6 ? AF_INET6 : AF_INET), UInt8(bytes.count * 8), 0, 0] + Netlink.bytes(interface)
+    return head + Netlink.attribute(HostInterface.localAttribute, bytes) + Netlink.attribute(HostInterface.peerAttribute, bytes)
+  }
+
+  /// The messages of the response. The kernel has responded when `send` returns, and goes on with a dump within each `recv`.
+  private func ask(_ type: UInt16, _ flags: UInt16, _ body: [UInt8], to operation: String) throws(SystemError) -> [UInt8] {
+    sequence &+= 1
+    var request = Netlink.bytes(UInt32(Self.headerBytes + body.count)) + Netlink.bytes(type) + Netlink.bytes(flags)
+    request += Netlink.bytes(sequence) + [0, 0, 0, 0] + body
+    guard send(descriptor, request, request.count, 0) == request.count else { throw .last(operation) }
+    var response: [UInt8] = []
+    var part = [UInt8](repeating: 0, count: Self.partBytesMax)
+    while true {
+      let count = recv(descriptor, &part, part.count, 0)
+      guard count >= 0 else { throw .last(operation) }
+      let messages = Self.messages(in: part[..<count])
+      guard messages.first?.sequence == sequence else { continue }
+      response += part[..<count]
+      guard let end = messages.first(where: { $0.type == Self.failure || $0.type == Self.done }) else { continue }
+      let code = end.body.count >= 4 ? Int32(bitPattern: Netlink.long(end.body)) : 0
+      if code < 0 { throw SystemError(operation, code: -code) }
+      return response
+    }
+  }
+
+  static func messages(in bytes: ArraySlice<UInt8>) -> [(type: UInt16, sequence: UInt32, body: ArraySlice<UInt8>)] {
+    var found: [(type: UInt16, sequence: UInt32, body: ArraySlice<UInt8>)] = []
+    var rest = bytes
+    while rest.count >= headerBytes {
+      let length = Int(Netlink.long(rest))
+      guard (headerBytes...rest.count).contains(length) else { break }
+      found.append(
+        (Netlink.word(rest.dropFirst(4)), Netlink.long(rest.dropFirst(8)), rest.prefix(length).dropFirst(headerBytes)))
+      rest = rest.dropFirst((length + 3) & ~3)
+    }
+    return found
+  }
+}
