@@ -1,0 +1,78 @@
+/// Requests, and those among them that failed.
+public struct Tally: Hashable, Sendable, Codable {
+  public var requests: UInt64
+  public var failures: UInt64
+
+  public init(requests: UInt64 = 0, failures: UInt64 = 0) {
+    self.requests = requests
+    self.failures = failures
+  }
+
+  public mutating func add(_ other: Tally) {
+    requests &+= other.requests
+    failures &+= other.failures
+  }
+
+  /// `3 of 120`
+  public var failedText: String { "\(failures) of \(requests)" }
+}
+
+/// Decides whether a candidate, such as a canary, fails more often than its baseline and than a limit.
+///
+/// It is a sequential test (CUSUM): each closed step adds the log-likelihood ratio of "the candidate is `r` times worse" to a sum
+/// that never falls below 0. A fixed limit for each interval is a lottery at few requests; these sums wait for evidence instead.
+public struct Judge: Hashable, Sendable, Codable {
+  /// The most that one step adds, so that one hiccup takes nothing back. Below it the judge has no objection.
+  public static let stepDoubtMax: Double = 1.75
+  /// Four bad steps.
+  public static let takeBackDoubt: Double = 7
+  /// The share of requests that may fail unless a release says otherwise.
+  public static let defaultLimit: Double = 0.01
+  /// The alternatives that are tested: so many times the failures.
+  private static let ratios: [Double] = [2, 10, 100]
+
+  private struct Sums: Hashable, Sendable, Codable {
+    /// Evidence that the candidate is worse than the baseline.
+    var worse: Double = 0
+    /// Evidence that the candidate is worse than the limit.
+    var over: Double = 0
+  }
+
+  private var sums: [Sums] = ratios.map { _ in Sums() }
+  /// All steps so far.
+  public private(set) var candidate: Tally = Tally()
+  public private(set) var baseline: Tally = Tally()
+
+  public init() {}
+
+  /// Takes one closed step.
+  ///
+  /// - Parameter limit: the share of requests that may fail, from 0 to 1.
+  public mutating func observe(candidate: Tally, baseline: Tally, limit: Double = Judge.defaultLimit) {
+    self.candidate.add(candidate)
+    self.baseline.add(baseline)
+    // A TCP connection may fail in a later step than it was opened in.
+    let (failed, othersFailed) = (Double(candidate.failures), Double(baseline.failures))
+    let (requests, others) = (max(Double(candidate.requests), failed), max(Double(baseline.requests), othersFailed))
+    guard requests > 0 else { return }
+    let share = requests / (requests + others)
+    for (index, ratio) in zip(sums.indices, Self.ratios) {
+      let evidence = failed * Self.logarithm(ratio)
+      let worse = evidence - (failed + othersFailed) * Self.logarithm(1 - share + ratio * share)
+      let over = evidence - requests * limit * (ratio - 1)
+      sums[index].worse = max(0, sums[index].worse + min(Self.stepDoubtMax, worse))
+      sums[index].over = max(0, sums[index].over + min(Self.stepDoubtMax, over))
+    }
+  }
+
+  /// High only if the candidate is worse than both baseline and limit: an outage that hits both sides is no fault of a release.
+  public var doubt: Double { min(sums.map(\.worse).max() ?? 0, sums.map(\.over).max() ?? 0) }
+
+  /// The natural logarithm of a number from 1 on. Basic arithmetic alone gives the same bits on every host, which libm does not
+  /// promise, and a successor has to reach the sums of its predecessor.
+  private static func logarithm(_ value: Double) -> Double {
+    let ratio = (value.significand - 1) / (value.significand + 1)
+    let series = stride(from: 33.0, through: 1, by: -2).reduce(0) { $0 * ratio * ratio + 1 / $1 }
+    return Double(value.exponent) * 0.693_147_180_559_945_3 + 2 * ratio * series
+  }
+}

@@ -1,0 +1,41 @@
+/// What the judge makes of a candidate so far, and why.
+public struct Verdict: Hashable, Sendable {
+  public enum Decision: Hashable, Sendable {
+    case goOn, wait, takeBack
+  }
+
+  /// The names of the two sides and of a failure, for the sentence.
+  public struct Words: Sendable {
+    var candidate: String
+    var baseline: String
+    var failed: String
+
+    /// For example `v2`, `v1` and `took more than 500 ms`.
+    public init(candidate: String, baseline: String, failed: String = "failed") {
+      self.candidate = candidate
+      self.baseline = baseline
+      self.failed = failed
+    }
+  }
+
+  public var decision: Decision
+  /// Without a capital and a full stop: `212 of 212 requests failed on v2, 0 of 1900 on v1`.
+  public var sentence: String
+
+  public init(_ decision: Decision, _ sentence: String) {
+    self.decision = decision
+    self.sentence = sentence
+  }
+}
+
+extension Judge {
+  /// - Parameter needed: the requests that the candidate must have had before it may go on.
+  public func verdict(needing needed: UInt64, _ words: Verdict.Words) -> Verdict {
+    let counts =
+      "\(candidate.failedText) requests \(words.failed) on \(words.candidate), \(baseline.failedText) on \(words.baseline)"
+    if doubt >= Self.takeBackDoubt { return Verdict(.takeBack, counts) }
+    if doubt >= Self.stepDoubtMax { return Verdict(.wait, "in doubt: \(counts)") }
+    if candidate.requests < needed { return Verdict(.wait, "\(candidate.requests) of \(needed) requests") }
+    return Verdict(.goOn, counts)
+  }
+}
