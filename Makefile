@@ -148,6 +148,9 @@ rolling: build ## restart workloads 1,000 and nodes 30 times under load and coun
 reload: $(BUILT) ## replace the processes of two nodes under load, also by programs that fail
 	$(call rings,reload)
 
+trials: $(BUILT) ## trials of the configuration on ten nodes, without a majority, and beside an older version: BESIDE=PROGRAM
+	$(call rings,trials trials_long -s $(if $(BESIDE),--beside=$(BESIDE)))
+
 upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
 	$(call rings,upgrade healing -s $(if $(FROM),--from="$(FROM)"))
 

@@ -93,6 +93,7 @@ let package = Package(
     .target(
       name: "Inspection", dependencies: ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
       swiftSettings: pure + small),
+    .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
 
     .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec", "CNGHTTP2"], swiftSettings: strict),
 
@@ -123,7 +124,7 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
-        "Capture", "Cluster", "Proxy", "CLinux",
+        "Capture", "Cluster", "Proxy", "CLinux", "Trials",
       ], swiftSettings: strict + small),
     .target(
       name: "EnvoyAPI",
@@ -144,14 +145,14 @@ let package = Package(
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials",
       ], swiftSettings: strict + small),
     .target(
       name: "Nodes",
       dependencies: [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "Proxy", "MeshActors", "CLinux",
-        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin",
+        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -208,6 +209,9 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "ConsensusTests", dependencies: ["Consensus", "Primitives", "Simulation"], exclude: ["Scenarios"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
       swiftSettings: strict),
     .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
@@ -275,7 +279,7 @@ let package = Package(
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
-  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture",
+  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

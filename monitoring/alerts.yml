@@ -122,6 +122,12 @@ groups:
         annotations:
           summary: "No other node could take the moving address {{ $labels.address }}"
           action: mesh-node status
+      - alert: MeshTrialDropped
+        expr: max by (cluster) (increase(mesh_trials_total{outcome="dropped"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A change of the configuration was tried and dropped
+          action: mesh-node trial list
       - alert: MeshFilterFails
         expr: sum by (workload_namespace, workload, filter) (rate(mesh_filter_failures_total[5m])) > 0
         for: 5m

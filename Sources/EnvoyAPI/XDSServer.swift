@@ -80,10 +80,10 @@ public actor XDSServer {
   }
 
   private func inputs() async -> ResourceInputs? {
-    guard let snapshot = await snapshots.serving?.snapshot else { return nil }
+    guard let serving = await snapshots.serving else { return nil }
     return ResourceInputs(
-      snapshot: snapshot, nodeAddress: nodeAddress, identities: await identities.holdings.workloads,
-      trusted: await snapshots.trustedDomains, keySets: await snapshots.allKeySets)
+      snapshot: serving.snapshot, nodeAddress: nodeAddress, identities: await identities.holdings.workloads,
+      trusted: await snapshots.trustedDomains, keySets: await snapshots.allKeySets, trial: serving.trial)
   }
 
   /// The certificate files for the workload that a process has registered.

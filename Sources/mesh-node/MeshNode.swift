@@ -12,7 +12,7 @@ struct MeshNode {
     .bootstrap, .join,
     .initialize, .start, .demo, .run, .exec, .adopt, .attach, .detach, .withdraw, .grantUser,
     .dashboard, .members, .roles, .services, .workloads, .status, .top, .edges, .config, .certificates, .explain, .tap,
-    .apply, .get, .edit, .delete, .export, .history, .rollback, .analyze, .describe, .policy, .allow, .kubeconfig,
+    .apply, .get, .edit, .delete, .export, .history, .rollback, .trial, .analyze, .describe, .policy, .allow, .kubeconfig,
     .gateway, .token, .grant, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority, .harden,
     .backup, .restore, .recoverQuorum, .reload, .check,
     .leave, .diagnose, .version, .completion,

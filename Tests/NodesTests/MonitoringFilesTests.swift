@@ -54,6 +54,7 @@ struct MonitoringFilesTests {
             - {series: 'mesh_refusals_total{source="web",destination="db",reason="denied"}', values: '0+1x20'}
             - {series: 'mesh_refusals_total{source="batch",destination="db",reason="denied"}', values: '4x20'}
             - {series: 'mesh_refusals_total{source="unknown",destination="edge",reason="no_route"}', values: '0+9x20'}
+            - {series: 'mesh_trials_total{cluster="c",node="n1",outcome="dropped"}', values: '2x10 3x10'}
           alert_rule_test:
             - eval_time: 15m
               alertname: MeshRefusesCalls
@@ -80,6 +81,12 @@ struct MonitoringFilesTests {
               exp_alerts:
                 - exp_labels: {severity: warning, node: n2}
                   exp_annotations: {summary: The clock of n2 differs from Prometheus' by 1h 0m 0s, action: timedatectl}
+            - {eval_time: 8m, alertname: MeshTrialDropped, exp_alerts: []}
+            - eval_time: 15m
+              alertname: MeshTrialDropped
+              exp_alerts:
+                - exp_labels: {severity: warning, cluster: c}
+                  exp_annotations: {summary: A change of the configuration was tried and dropped, action: mesh-node trial list}
             - {eval_time: 4m, alertname: MeshNodeDown, exp_alerts: []}
             - eval_time: 8m
               alertname: MeshNodeDown

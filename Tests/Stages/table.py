@@ -18,7 +18,7 @@ POOLS = {
 PROGRAM = ".build/release/mesh-node"
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
 CONFIGURATION = r"^(MeshObjects|MeshCompiler|SnapshotModel|KubernetesAPI|EnvoyAPI|Tidy)Tests\."
-PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|Filter|Traffic|Membership|Consensus)Tests\."
+PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|Filter|Traffic|Membership|Consensus|Trials)Tests\."
 SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus)Tests\."
                r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation)Tests/")
 PROCESSES = r"^(Nodes|Conformance)Tests\."
@@ -62,6 +62,7 @@ STAGES = [
     ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),
     ring("filters", "filters", "filters_host", "filters_scripts"),
     ring("reload"),
+    ring("trials"),
     ring("task-pages", "task_pages", "gateways"),
     ring("kubernetes"),
     ring("rights", "rights_users", "rights_teams", "rights_harden"),

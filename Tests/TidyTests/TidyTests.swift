@@ -16,7 +16,7 @@ import Testing
 
   static let pureTargets: Set<String> = [
     "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-    "Traffic", "Inspection", "Simulation",
+    "Traffic", "Inspection", "Trials", "Simulation",
   ]
 
   static let bans: [Ban] = [
@@ -115,6 +115,7 @@ import Testing
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
     ("Inspection", ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
+    ("Trials", ["Primitives", "Telemetry", "Consensus", "Inspection"]),
     ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
     ("Networking", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization"]),
     ("Transport", ["Primitives", "Networking", "CLinux", "Glibc", "Synchronization", "Distributed"]),
@@ -137,7 +138,7 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
-        "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch",
+        "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials",
       ]
     ),
     (
@@ -160,7 +161,7 @@ import Testing
       [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials",
       ]
     ),
     (
@@ -168,7 +169,7 @@ import Testing
       [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
-        "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin",
+        "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials",
       ]
     ),
     (
@@ -190,7 +191,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
-        "FoundationEssentials", "TestSupport", "Dispatch", "Capture",
+        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),

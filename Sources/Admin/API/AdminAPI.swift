@@ -30,6 +30,9 @@ public enum AdminAPI {
   public static let apply = Route<ApplyRequest, ApplyReport>("POST", "/v1/apply", .administer)
   public static let delete = Route<DeleteRequest, ApplyReport>("POST", "/v1/delete", .administer)
   public static let rollback = Route<RollbackRequest, ApplyReport>("POST", "/v1/rollback", .administer)
+  public static let trials = Route<NoBody, [TrialInfo]>("GET", "/v1/trials", .read)
+  public static let beginTrial = Route<TrialRequest, TrialReport>("POST", "/v1/trials", .administer)
+  public static let abortTrial = Route<NoBody, TrialInfo>("POST", "/v1/trials/abort", .administer)
 
   // MARK: The proxy and its requests
 

@@ -45,7 +45,8 @@ struct ConfigurationChanges {
 
   var author: String { "\(client.map { "\($0.person) at " } ?? "")node \(node.name)" }
 
-  func change(_ change: ConfigChange, wait: Bool, milliseconds: Int) async throws -> ApplyReport {
+  /// - Parameter auditsDenial: also of a dry run.
+  func change(_ change: ConfigChange, wait: Bool, milliseconds: Int, auditsDenial: Bool = false) async throws -> ApplyReport {
     let started = ContinuousClock.now
     let deadline = started + .milliseconds(max(1, min(milliseconds, 600_000)))
     let access = await AccessChange.of(change, on: node)
@@ -55,7 +56,7 @@ struct ConfigurationChanges {
       throw AdminFailure(code: .tooLarge, message: "\(error.message): apply it in several parts")
     }
     guard reply.isAccepted else {
-      if !change.isDryRun, let client, let denied = reply.denial(of: .user(uid: client.credentials.user)) {
+      if !change.isDryRun || auditsDenial, let client, let denied = reply.denial(of: .user(uid: client.credentials.user)) {
         node.cluster.denied(denied)
       }
       let isStrict = if case .apply(_, isStrict: true) = change.operation { true } else { false }

@@ -64,8 +64,9 @@ struct RequestExplainer {
     explanation.add(places.map(\.place))
     if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
+    let trial = await TrialDesk(node: node).note()
     return ExplainAnswer(
-      text: explanation.text, explanation: explanation,
+      text: explanation.text + (trial.map { "trial         \($0)\n" } ?? ""), explanation: explanation,
       notes: await node.notes(about: host),
       caller: request.caller == nil ? nil : "\(caller.identity)")
   }

@@ -8,6 +8,8 @@ enum WorkerNodeRefusal {
     AdminAPI.apply.path: "change the configuration",
     AdminAPI.delete.path: "change the configuration",
     AdminAPI.rollback.path: "change the configuration",
+    AdminAPI.beginTrial.path: "change the configuration",
+    AdminAPI.abortTrial.path: "abort a trial",
     AdminAPI.allow.path: "change the configuration",
     AdminAPI.forgetService.path: "forget a service",
     AdminAPI.createToken.path: "make join tokens",

@@ -29,6 +29,9 @@ extension AdminHandler {
     AdminHandler(AdminAPI.apply) { try await ConfigurationChanges(node: $0.node, client: $0.client).apply($1) },
     AdminHandler(AdminAPI.delete) { try await ConfigurationChanges(node: $0.node, client: $0.client).delete($1) },
     AdminHandler(AdminAPI.rollback) { try await ConfigurationChanges(node: $0.node, client: $0.client).rollback($1) },
+    AdminHandler(AdminAPI.trials) { await TrialDesk(node: $0.node).list($0.query) },
+    AdminHandler(AdminAPI.beginTrial) { try await TrialDesk(node: $0.node, client: $0.client).begin($1) },
+    AdminHandler(AdminAPI.abortTrial) { try await TrialDesk(node: $0.node, client: $0.client).abort() },
   ]
 
   private static let requests: [AdminHandler] = [

@@ -60,7 +60,7 @@ function frame(content) {
       h('nav', { 'aria-label': 'Views' }, tabs.map(([id, name]) => h('a', { key: id, href: `#${id}`, 'aria-current': id === tab ? 'page' : null }, name))),
       finder(), h('button', { class: 'live', type: 'button', 'aria-pressed': String(state.paused), 'aria-label': 'Pause', title: 'Stop or go on with new numbers',
         onclick: () => { state.paused = !state.paused; redraw() } }, state.paused ? 'Paused' : 'Live')),
-    h('div', { key: 'verdict', class: 'holder' }, verdict()),
+    h('div', { key: 'verdict', class: 'holder' }, verdict(), now?.trial ? h('p', { class: 'trial', title: now.trial }, now.trial) : null),
     h('main', { key: 'main', id: 'main', class: `${(state.shown || state.place).view} ${state.lost ? 'stale' : ''}` }, content),
     h('p', { key: 'told', class: 'told', role: 'status' }, state.lost ? '' : now ? now.problems[0]?.text || 'Nothing is wrong' : ''),
   ]

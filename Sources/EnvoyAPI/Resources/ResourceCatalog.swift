@@ -11,6 +11,8 @@ struct ResourceInputs: Sendable {
   var identities: [AccountKey: WorkloadIdentity] = [:]
   var trusted: TrustedDomains?
   var keySets: [TokenRule.KeySource: JSONWebKeySet] = [:]
+  /// A trial changes the objects without another revision.
+  var trial: UInt64?
 
   /// Authorities of other trust domains are left out: clients would let them name members of this one.
   func credentials(of account: AccountKey) -> WorkloadCredentials? {
@@ -30,7 +32,7 @@ final class ResourceCatalog {
 
   init(_ inputs: ResourceInputs, after old: ResourceCatalog?) {
     self.inputs = inputs
-    shared = SharedResources(inputs.snapshot, after: old?.shared)
+    shared = SharedResources(inputs.snapshot, after: old?.inputs.trial == inputs.trial ? old?.shared : nil)
   }
 
   /// nil while the snapshot has no such workload with an xDS role and a certificate.

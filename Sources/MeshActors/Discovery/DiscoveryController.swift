@@ -32,6 +32,14 @@ public actor DiscoveryController {
     if !expired.isEmpty { _ = try await cluster.propose(.freeAddresses(Array(expired), epoch: epoch)) }
   }
 
+  /// For a snapshot with a change on trial, which must neither give nor take the addresses that all nodes share.
+  public func settleAddresses(ofRegistrationsIn snapshot: MeshSnapshot) async throws {
+    let registered = Set(snapshot.services.filter { $0.origin == .registration }.map(\.host))
+    let allocations = cluster.view.control.freeAddresses(for: snapshot.hostsAwaitingAddress.filter(registered.contains))
+    guard !allocations.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
+    _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch))
+  }
+
   /// Asks every live node for its digest and returns those that have differed for longer than `gracePeriod`.
   public func nodesOutOfStep(gracePeriod: Duration) async -> [NodeName] {
     guard await cluster.epoch(of: .discovery) != nil else { return [] }

@@ -54,11 +54,12 @@ public final class CrashWatch: Sendable {
 
   // MARK: Called by SnapshotPublisher
 
-  func roundBegan(with control: ControlState) {
+  /// - Parameter isTrial: a death then blames no revision, since the restart ends the trial.
+  func roundBegan(with control: ControlState, isTrial: Bool = false) {
     cl_use_signal_stack()
     state.withLock { state in
       (state.roundAge, state.roundFilter) = (.zero, nil)
-      let revision = control.revision.number
+      let revision = isTrial ? 0 : control.revision.number
       guard revision != state.revision else { return }
       let followsOn = (1..<max(1, revision)).contains(state.revision)
       state.previous = followsOn ? state.revision : control.revisions.all.last?.previous.number ?? max(1, revision) - 1
@@ -103,6 +104,7 @@ public final class CrashWatch: Sendable {
 
   private func stuckReason(_ state: State) -> String? {
     guard state.isStuck else { return nil }
+    if state.revision == 0 { return "the compiler is stuck at a change on trial; restart the node, and it leaves that out" }
     let remedy =
       state.own?.kind == .stuck ? "; kill the node and start it again, and it leaves out what that revision has changed" : ""
     return "the compiler is stuck at revision \(state.revision), so no further change is served\(remedy)"

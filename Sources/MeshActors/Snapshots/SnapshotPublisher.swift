@@ -31,6 +31,8 @@ public actor SnapshotPublisher {
     /// Ports of applications that other hosts reach only through this node.
     public var capturedPorts: [UInt16]
     public var isHardened = false
+    /// The number of the trial whose change is in the snapshot.
+    public var trial: UInt64?
   }
 
   public typealias Report = @Sendable (_ unopened: [UnopenedPort], _ open: Set<String>) -> Void
@@ -75,6 +77,7 @@ public actor SnapshotPublisher {
   private var served: Serving? { didSet { published.withLock { [served] in $0 = served } } }
   public nonisolated let crashWatch: CrashWatch?
   private var safeFeed: SafeFeed
+  private var trialFeed: TrialFeed
   public private(set) var confinedFeed: ConfinedFeed
   /// Yields after each new `serving`, for one reader.
   public nonisolated let publications = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -104,6 +107,7 @@ public actor SnapshotPublisher {
   ) {
     self.crashWatch = crashWatch
     safeFeed = SafeFeed(crashWatch?.safeStart)
+    trialFeed = TrialFeed(cluster.local)
     confinedFeed = ConfinedFeed(layout.hostGrants)
     self.report = report
     self.hostCapture = hostCapture
@@ -318,7 +322,8 @@ public actor SnapshotPublisher {
     let hostCaptures = hostCaptures
     let view = cluster.view
     let control = controlToServe(view)
-    crashWatch?.roundBegan(with: control)
+    trialFeed.follow(control, at: EventLoop.monotonicNow())
+    crashWatch?.roundBegan(with: control, isTrial: trialFeed.served != nil)
     feed(control, view.control.rights)
     HostRoots.inForce = confinedFeed.rules.roots
     feed(view)
@@ -358,7 +363,8 @@ public actor SnapshotPublisher {
     served = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
       notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,
-      capturedPorts: hostCaptures.values.flatMap(\.inboundPorts), isHardened: confinedFeed.rules.isHardened)
+      capturedPorts: hostCaptures.values.flatMap(\.inboundPorts), isHardened: confinedFeed.rules.isHardened,
+      trial: trialFeed.served)
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     keyServers.use(compiler.keyServers)
     publications.continuation.yield()
@@ -401,7 +407,8 @@ public actor SnapshotPublisher {
       allocated = control.addresses
       compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
-    switch confinedFeed.confine(safeFeed.change(to: control, &decoded, secrets: cluster.secrets), under: rights) {
+    let stored = safeFeed.change(to: control, &decoded, secrets: cluster.secrets)
+    switch confinedFeed.confine(trialFeed.overlay(stored, on: decoded), under: rights) {
     case .everything(let objects): compiler.replace(objects: objects)
     case .some(let gone, let put):
       for key in gone { compiler.remove(key) }

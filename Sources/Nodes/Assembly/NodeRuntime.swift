@@ -161,6 +161,7 @@ actor NodeRuntime {
     tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.refreshNow(source) } })
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
+    tasks.append(Task { await TrialDuties(node: self).run() })
     tasks.append(Task { await self.catchingUp.run(self.configuration) })
     await kubernetes.openIfWanted(on: self)
     tasks.append(Task { await self.watchRegistry() })
@@ -257,8 +258,9 @@ actor NodeRuntime {
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
   private func allocateAddresses() async {
     for await _ in allocationWakeups.stream {
-      guard let snapshot = await snapshots.serving?.snapshot else { continue }
-      do { try await discovery.settleAddresses(of: snapshot) } catch { log.warning("allocating service addresses: \(error)") }
+      guard let serving = await snapshots.serving else { continue }
+      let settle = serving.trial == nil ? discovery.settleAddresses(of:) : discovery.settleAddresses(ofRegistrationsIn:)
+      do { try await settle(serving.snapshot) } catch { log.warning("allocating service addresses: \(error)") }
     }
   }
 

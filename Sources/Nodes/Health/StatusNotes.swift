@@ -24,6 +24,7 @@ struct StatusNotes {
       if let trouble = keySet.trouble { notes.append("the key set of \(keySet.source): \(trouble)") }
     }
     notes += await node.modules.problems + node.proxy.filterProblems()
+    notes += await TrialDuties(node: node).notes()
     let lagging = await node.outOfStep
     if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }
     for (name, seconds) in view.clockLeads.sorted(by: { $0.key < $1.key }) {

@@ -16,10 +16,11 @@ struct NodeMetrics {
 
   func families() async -> [MetricFamily] {
     let statistics = await node.proxy.statistics()
+    let trials = await TrialDuties(node: node).metrics()
     return own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
       certificates(await node.certificates), await node.ownTraffic.refusalMetric(),
     ]
-      + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
+      + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
       + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
   }
 

@@ -18,6 +18,7 @@ extension Command {
       examples:
         mesh-node apply -f routes.yaml --wait
         mesh-node apply -f config/ --dry-run
+        mesh-node apply -f policies.yaml --trial 2m
         cat routes.yaml | mesh-node apply -f -
       """,
     options: [
@@ -29,7 +30,7 @@ extension Command {
       .flag("dry-run", "validate and show what would change, without changing it"),
       .flag("strict", "refuse the change for a warning as for an error"),
       timeoutOption, namespaceOption,
-    ]
+    ] + trialOptions
   ) { arguments in
     let timeout = try arguments.duration("timeout", default: .seconds(10))
     let request = ApplyRequest(
@@ -37,6 +38,9 @@ extension Command {
       dryRun: arguments.flag("dry-run"),
       strict: arguments.flag("strict"), wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
       namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: arguments.value("namespace") != nil)
+    if trialOptions.contains(where: { arguments.value($0.name) != nil }) {
+      return try await TrialFollower.apply(request, arguments)
+    }
     let report = try AdminClient(arguments).call(AdminAPI.apply, request, timeout: timeout + .seconds(5))
     return try conclude(report, as: arguments.format, dryRun: request.dryRun, waited: request.wait)
   }

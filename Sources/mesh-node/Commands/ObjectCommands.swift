@@ -84,6 +84,9 @@ extension Command {
       }
       return table.lines
     }
+    // A trial that was not promoted has left no revision. An older node knows no trials.
+    let trials = (try? AdminClient(arguments).call(AdminAPI.trials))?.filter { $0.revision == nil } ?? []
+    if try arguments.format == .table, !trials.isEmpty { for line in [""] + trialLines(trials) { Terminal.line(line) } }
     return .done
   }
 

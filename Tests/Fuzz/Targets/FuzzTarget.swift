@@ -41,6 +41,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case remoteValues = "remote-values"
   case borrowedSecrets = "borrowed-secrets"
   case rightsText = "rights-text"
+  case trial
   case xdsRequests = "xds-requests"
   case xdsAccessLogs = "xds-access-logs"
   case workloadAPI = "workload-api"
@@ -107,6 +108,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .remoteValues: fuzzRemoteValues(bytes)
     case .borrowedSecrets: fuzzBorrowedSecrets(bytes)
     case .rightsText: fuzzRightsText(bytes)
+    case .trial: fuzzTrial(bytes)
     case .xdsRequests: fuzzXDSRequests(bytes)
     case .xdsAccessLogs: fuzzXDSAccessLogs(bytes)
     case .workloadAPI: fuzzWorkloadAPI(bytes)

@@ -30,6 +30,8 @@ struct MeshNow: Encodable {
   var rate: Double
   /// The session may change nothing.
   var isReadOnly: Bool
+  /// A trial of the configuration that runs, or was just dropped.
+  var trial: String?
 }
 
 /// Shows the map of services and the traffic between them, all from one moment.
@@ -48,7 +50,7 @@ struct MapPanel {
       },
       services: overview.graph.services.count { $0.party.kind == .service },
       nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate),
-      isReadOnly: isReadOnly)
+      isReadOnly: isReadOnly, trial: TrialDesk(node: node).news)
   }
 
   /// `services`: namespace, name, `service`, `gateway` or `outside`, versions, and for the address of a node's host that node.

@@ -5,6 +5,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
+import Trials
 
 /// Keeps who called whom from this node in the last 15 minutes, by what the workers count anyway, and what happened in the cluster.
 public actor TrafficRecorder {
@@ -18,6 +19,8 @@ public actor TrafficRecorder {
   /// By worker, the flows by their numbers.
   private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
   private var refusals = RefusalHistory()
+  nonisolated let trialCounts: TrialCounts = TrialCounts()
+  private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
@@ -56,11 +59,13 @@ public actor TrafficRecorder {
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
   public func use(_ crashWatch: CrashWatch?) { self.crashWatch = crashWatch }
   public func use(addressProblems: @escaping @Sendable () -> [String]) { self.addressProblems = addressProblems }
+  public func use(trialAnswers: @escaping @Sendable (TrialQuestion) async -> TrialAnswer) { self.trialAnswers = trialAnswers }
   public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
 
   /// Counts calls that did not pass this node's workers.
   public func count(_ reported: [ReportedCall]) {
     for call in reported {
+      trialCounts.count(call)
       switch call.side {
       case .sent(let sent):
         let fault = call.numbers.failures > 0 ? CallFault(flags: call.flags, status: call.status) : nil
@@ -71,6 +76,13 @@ public actor TrafficRecorder {
   }
 
   // MARK: Reading
+
+  /// Takes all that the workers have counted until now.
+  func catchUp() async {
+    readAt = nil
+    await read()
+    await readRefusals()
+  }
 
   /// Concurrent callers share one reading.
   private func read() async {
@@ -100,6 +112,7 @@ public actor TrafficRecorder {
         workers[worker].flows += reading.flowLabels.dropFirst(known).map(names.flow)
       }
       for change in changes { add(change, workers[worker].flows[change.flow]) }
+      trialCounts.count(changes, of: reading, workers[worker].flows)
     }
     if !isLate { advance(to: step) }
   }
@@ -110,6 +123,7 @@ public actor TrafficRecorder {
   private func readRefusals() async {
     let counts = await RefusalCounts(of: proxy.takeRefusals(), resets: capture.takeStrictResets(), in: proxy.snapshot)
     refusals.add(counts, at: clock.milliseconds())
+    trialCounts.with { $0.count(counts, at: $1) }
   }
 
   private func add(_ change: MetricsReader.Change, _ flow: TrafficNames.Flow) {
@@ -155,6 +169,7 @@ public actor TrafficRecorder {
     if wantsReceived { report.received = receivedRequests(of: question.workloads.map(Set.init)) }
     if let id = question.history { report.history = history(of: id) }
     if let id = question.rules { report.rules = proxy.snapshot?.rules(of: id) }
+    if let asked = question.trial { report.trial = await trialAnswers?(asked) }
     if question.certificates { report.certificates = await certificates() }
     return report
   }

@@ -1,4 +1,5 @@
 import Inspection
+import Trials
 
 /// A query for a node's traffic. Parts that are not wanted cost nothing.
 public struct TrafficQuestion: Sendable, Codable {
@@ -17,6 +18,7 @@ public struct TrafficQuestion: Sendable, Codable {
   public var certificates = false
   /// They also come with `recent`.
   public var refusals: Bool?
+  public var trial: TrialQuestion?
 
   public init() {}
 }
@@ -33,6 +35,7 @@ public struct TrafficReport: Sendable, Codable {
   public var ejected: [MeshHealth.Facts.EjectedEndpoint]?
   public var missing: [MeshHealth.Facts.MissingDestination]?
   public var refusals: [RecentRefusal]?
+  public var trial: TrialAnswer?
   /// Certificates that end soon.
   public var certificateNotes: [CertificateNote]?
   /// The reason why the node cannot store changes.

@@ -1,0 +1,74 @@
+import Cluster
+import Consensus
+import Membership
+import MeshObjects
+import Primitives
+import SnapshotModel
+import Transport
+import Trials
+
+/// Makes a trial of a validated change: refuses what cannot be tried, and asks all nodes for the traffic that it concerns.
+public struct TrialPlanner: Sendable {
+  private let cluster: ClusterRuntime
+  private let system: SocketActorSystem
+  private let snapshots: SnapshotPublisher
+
+  public init(cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher) {
+    (self.cluster, self.system, self.snapshots) = (cluster, system, snapshots)
+  }
+
+  /// Why a trial has to wait. An older node would neither count for it nor, as the leader, judge it.
+  public var obstacle: String? {
+    let view = cluster.view
+    let older = view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter { view.member($0)?.state.isLive == true }
+    guard !older.isEmpty else { return nil }
+    return "the version of \(older.map(\.string).joined(separator: ", ")) knows no trials; upgrade every node"
+  }
+
+  /// - Parameter changed: the objects that differ from those of `control`.
+  public func plan(_ changed: [MeshObject], seconds: Int, on named: [NodeName], over control: ControlState) async throws
+    -> Trial
+  {
+    guard changed.count <= TrialLimits.objectsMax, changed.reduce(0, { $0 + $1.canonical.count }) <= TrialLimits.objectBytesMax
+    else {
+      throw MeshError(
+        .tooLarge,
+        "a trial changes at most \(TrialLimits.objectsMax) objects with \(TrialLimits.objectBytesMax >> 10) KiB in all")
+    }
+    var decoded = await snapshots.decoded
+    let stored = decoded.objects(of: control, secrets: cluster.secrets).map(\.object)
+    let keys = Set(changed.map(\.key))
+    let replaced = stored.filter { keys.contains($0.key) }
+    for object in changed {
+      guard let reason = Self.refusal(of: object, replacing: replaced.first { $0.key == object.key }) else { continue }
+      throw MeshError(.invalid, "\(object.key) cannot be tried: \(reason); apply it by itself first")
+    }
+    let view = cluster.view
+    let reach = TrialReach(
+      workloads: view.registry.workloads(live: []).map(\.row), stored: stored,
+      rootNamespace: await snapshots.confinedFeed.rules.rootNamespace)
+    let scope = reach.scope(of: changed + replaced)
+    let questions = Dictionary(uniqueKeysWithValues: view.aliveNodes.map { ($0, TrialQuestion(about: scope)) })
+    let answers = await ProxyFanOut(cluster: cluster, system: system).ask(questions, under: control.rights)
+    do throws(TrialSelection.Refusal) {
+      return Trial(
+        number: TrialRecords(control).nextNumber, seconds: seconds,
+        on: try TrialSelection(named: named, among: answers, control),
+        scope: scope,
+        objects: changed.map { Trial.Object(ObjectPut(key: RecordKey($0.key), bytes: $0.canonical), over: control) })
+    } catch { throw MeshError(.invalid, error.reason) }
+  }
+
+  /// What all nodes have to agree on cannot be tried on some.
+  private static func refusal(of object: MeshObject, replacing old: MeshObject?) -> String? {
+    if object.key.kind == .secret { return "keys and authorities cannot differ between nodes" }
+    if object.key.kind.documentKind == "Canary" { return "it judges releases on all nodes by itself" }
+    guard object.key.kind == .configMap else { return nil }
+    guard object.key == MeshConfiguration.key else { return "ConfigMaps hold authorities and budgets that all nodes share" }
+    let (before, after) = (MeshConfiguration.of(old), MeshConfiguration.of(object))
+    let keepsTrust =
+      before?.trustDomain == after?.trustDomain && before?.trustDomainAliases ?? [] == after?.trustDomainAliases ?? []
+      && before?.caCertificates ?? [] == after?.caCertificates ?? []
+    return keepsTrust ? nil : "trustDomain, trustDomainAliases and caCertificates cannot differ between nodes"
+  }
+}

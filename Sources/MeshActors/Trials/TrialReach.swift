@@ -1,0 +1,90 @@
+import Membership
+import MeshObjects
+import Primitives
+import Trials
+
+/// Finds the calls that an object concerns: callers for routes, the called for policies, gateways for Gateways.
+///
+/// It reads the few fields that the kinds share from their canonical form. Where it cannot tell, it takes in more calls.
+struct TrialReach {
+  private typealias Pattern = TrialScope.Pattern
+  private static let json: JSONValue.Limits = JSONValue.Limits(bytes: 1 << 20, depth: 128, values: 1 << 20)
+
+  let workloads: [WorkloadRow]
+  /// The whole configuration.
+  let stored: [MeshObject]
+  let rootNamespace: String
+
+  func scope(of objects: [MeshObject]) -> TrialScope { TrialScope(objects.flatMap(patterns)) }
+
+  private func patterns(of object: MeshObject) -> [Pattern] {
+    let spec = (try? JSONValue(parsing: object.canonical, limits: Self.json))?["spec"] ?? .null
+    let namespace = object.key.namespace
+    switch object.key.kind {
+    case .authorizationPolicy, .peerAuthentication, .requestAuthentication, .wasmPlugin, .trafficExtension, .telemetry:
+      return selected(by: spec, in: namespace)
+    case .envoyFilter:
+      return selected(by: spec, in: namespace) + [Pattern(.sent, from: namespace == rootNamespace ? "" : namespace)]
+    case .sidecar: return [Pattern(.sent, from: namespace == rootNamespace ? "" : namespace)]
+    case .gateway, .kubernetesGateway, .listenerSet, .gatewayClass, .ingress, .ingressClass: return [Pattern(.gateway)]
+    case .virtualService:
+      let gateways = spec["gateways"]?.array?.compactMap(\.string) ?? []
+      let sides = sides(mesh: gateways.isEmpty || gateways.contains("mesh"), gateways: gateways.contains { $0 != "mesh" })
+      let routes = ["http", "tcp", "tls"].flatMap { spec[$0]?.array ?? [] }.flatMap { $0["route"]?.array ?? [] }
+      return calls(at: sides, to: routes.compactMap { $0["destination"]?["host"]?.string }, in: namespace)
+    case .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute:
+      let kinds = spec["parentRefs"]?.array?.map { $0["kind"]?.string ?? "Gateway" } ?? []
+      let sides = sides(mesh: kinds.contains { $0.hasPrefix("Service") }, gateways: kinds.contains { !$0.hasPrefix("Service") })
+      let backends = (spec["rules"]?.array ?? []).flatMap { $0["backendRefs"]?.array ?? [] }
+      let hosts = backends.map { "\($0["name"]?.string ?? "*").\($0["namespace"]?.string ?? namespace).svc." }
+      return calls(at: sides, to: hosts, in: namespace)
+    case .destinationRule: return calls(at: [.sent, .gateway], to: [spec["host"]?.string ?? "*"], in: namespace)
+    case .serviceEntry:
+      return calls(at: [.sent, .gateway], to: spec["hosts"]?.array?.compactMap(\.string) ?? [], in: namespace)
+    case .service: return calls(at: [.sent, .gateway], to: [object.key.name], in: namespace)
+    default: return [Pattern(.sent), Pattern(.gateway)]
+    }
+  }
+
+  private func sides(mesh: Bool, gateways: Bool) -> [TrialPair.Side] { (mesh ? [.sent] : []) + (gateways ? [.gateway] : []) }
+
+  private func calls(at sides: [TrialPair.Side], to hosts: [String], in namespace: String) -> [Pattern] {
+    sides.flatMap { side in
+      (hosts.isEmpty ? ["*"] : hosts).map { host in
+        let labels = host.split(separator: ".").map(String.init)
+        if host.contains("*") { return Pattern(side) }
+        if labels.count == 1 { return Pattern(side, to: namespace, host) }
+        return labels.count > 2 && labels[2] == "svc" ? Pattern(side, to: labels[1], labels[0]) : Pattern(side, host)
+      }
+    }
+  }
+
+  /// The calls to the workloads that a policy selects, and those through the gateways among them.
+  private func selected(by spec: JSONValue, in namespace: String) -> [Pattern] {
+    let scope = namespace == rootNamespace ? "" : namespace
+    let targets = (spec["targetRefs"]?.array ?? []) + [spec["targetRef"]].compactMap(\.self)
+    guard targets.isEmpty else {
+      return targets.map { target in
+        switch target["kind"]?.string {
+        case "Service": Pattern(.received, to: namespace, target["name"]?.string ?? "")
+        case "ServiceEntry": Pattern(.sent)
+        default: Pattern(.gateway)
+        }
+      }
+    }
+    guard case .object(let wanted)? = spec["selector"]?["matchLabels"] ?? spec["workloadSelector"]?["labels"], !wanted.isEmpty
+    else {
+      return [Pattern(.received, to: scope), Pattern(.gateway, from: scope)]
+    }
+    return workloads.filter { scope.isEmpty || $0.namespace.string == scope }.flatMap { row -> [Pattern] in
+      let (own, labels) = (row.namespace.string, Dictionary(row.labels.map { ($0.key, $0.value) }) { first, _ in first })
+      guard wanted.allSatisfy({ labels[$0.key] == $0.value.string }) else { return [] }
+      if row.isGateway { return [Pattern(.gateway, from: own)] }
+      let services = stored.filter { object in
+        guard object.key.namespace == own, case .service(let service) = object.spec else { return false }
+        return !service.selector.isEmpty && service.selector.allSatisfy { labels[$0.key] == $0.value }
+      }
+      return (["\(row.service)", "\(row.name)"] + services.map(\.key.name)).map { Pattern(.received, to: own, $0) }
+    }
+  }
+}

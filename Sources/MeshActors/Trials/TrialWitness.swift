@@ -1,0 +1,67 @@
+import Cluster
+import Consensus
+import Networking
+import Primitives
+import Trials
+
+/// Every node's part in a trial: it counts the steps, answers the judge, and goes back by its own clock.
+public struct TrialWitness: Sendable {
+  private let cluster: ClusterRuntime
+  private let snapshots: SnapshotPublisher
+  private let traffic: TrafficRecorder
+  private let trouble: @Sendable () async -> String?
+  private let follow: @Sendable () async -> Void
+
+  /// - Parameters:
+  ///   - trouble: why the node is not ready.
+  ///   - follow: fetches the key sets and modules that a new snapshot names.
+  public init(
+    cluster: ClusterRuntime, snapshots: SnapshotPublisher, traffic: TrafficRecorder,
+    trouble: @escaping @Sendable () async -> String?, follow: @escaping @Sendable () async -> Void
+  ) {
+    (self.cluster, self.snapshots, self.traffic, self.trouble, self.follow) = (cluster, snapshots, traffic, trouble, follow)
+  }
+
+  public func answer(_ question: TrialQuestion) async -> TrialAnswer {
+    if question.isBeforeTrial { await traffic.catchUp() }
+    // The ledger begins after the change is served. Read in the other order, a node that has just begun would seem to have ended.
+    var answer = traffic.trialCounts.with { ledger, now in ledger.answer(to: question, at: now) }
+    answer.add(life: cluster.local.incarnation, served: await snapshots.serving?.trial, trouble: await trouble())
+    return answer
+  }
+
+  /// Takes part in a trial until it is cancelled at the trial's end.
+  public func attend(_ trial: Trial) async {
+    let (node, counts) = (cluster.local.name, traffic.trialCounts)
+    guard trial.lives[node] == cluster.local.incarnation || trial.baseline[node] != nil else { return }
+    let isTrialNode = trial.lives[node] != nil
+    await traffic.catchUp()
+    if isTrialNode { await snapshots.refresh() }
+    counts.with { $0.attend(trial, on: node, at: $1) }
+    let deadline = ContinuousClock.now + .seconds(trial.seconds) + TrialLimits.grace
+    if isTrialNode { await follow() }
+    while !Task.isCancelled, let end = counts.with({ ledger, _ in ledger.nextStepEnd }) {
+      try? await Task.sleep(for: end - EventLoop.monotonicNow())
+      await traffic.catchUp()
+      counts.with { $0.closeSteps(at: $1) }
+    }
+    if isTrialNode {
+      try? await Task.sleep(until: deadline)
+      await goBack(from: trial)
+    }
+    // A successor of the judge may still ask for the steps.
+    while !Task.isCancelled { try? await Task.sleep(for: .seconds(3_600)) }
+    counts.with { ledger, _ in ledger.leave() }
+  }
+
+  private func goBack(from trial: Trial) async {
+    await snapshots.refresh()
+    // The seat's clock stands still while the host sleeps.
+    while !Task.isCancelled, await snapshots.serving?.trial == trial.number {
+      try? await Task.sleep(for: .seconds(1))
+      await snapshots.refresh()
+    }
+    await follow()
+    await traffic.catchUp()
+  }
+}

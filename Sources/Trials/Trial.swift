@@ -1,0 +1,99 @@
+import Consensus
+import Primitives
+
+/// A validated change that some nodes serve for a while, as the log holds it beside the configuration.
+public struct Trial: Hashable, Sendable {
+  public struct Object: Hashable, Sendable {
+    public let key: RecordKey
+    /// Canonical.
+    public let bytes: [UInt8]
+    /// The version that it replaces; zero for a new object.
+    public let base: LogIndex
+
+    public init(_ put: ObjectPut, over control: ControlState) {
+      self.init(key: put.key, bytes: put.bytes, base: control.objects[put.key]?.version ?? .zero)
+    }
+
+    fileprivate init(key: RecordKey, bytes: [UInt8], base: LogIndex) { (self.key, self.bytes, self.base) = (key, bytes, base) }
+
+    /// `AuthorizationPolicy default/ratings`
+    public var name: String { "\(key.kind) \(key.namespace.isEmpty ? "" : key.namespace + "/")\(key.name)" }
+  }
+
+  public let number: UInt64
+  public let steps: Int
+  /// The trial nodes, each with the incarnation of its process: a later process does not serve the change.
+  public let lives: [NodeName: UInt64]
+  /// The nodes that they are compared with, each with its requests before the trial.
+  public let baseline: [NodeName: UInt64]
+  public let scope: TrialScope
+  public let objects: [Object]
+
+  /// - Parameter seconds: rounded up to whole steps.
+  public init(number: UInt64, seconds: Int, on selection: TrialSelection, scope: TrialScope, objects: [Object]) {
+    (self.number, self.scope, self.objects) = (number, scope, objects)
+    steps = (seconds + TrialLimits.stepSeconds - 1) / TrialLimits.stepSeconds
+    (lives, baseline) = (selection.lives, selection.baseline)
+  }
+
+  public var seconds: Int { steps * TrialLimits.stepSeconds }
+  public var nodes: [NodeName] { lives.keys.sorted() }
+
+  /// An object of the trial that somebody has written or deleted since it began.
+  func changedObject(in control: ControlState) -> Object? {
+    objects.first { control.objects[$0.key]?.version ?? .zero != $0.base }
+  }
+}
+
+extension Trial {
+  func encoded() -> [UInt8] {
+    var writer = ByteWriter()
+    writer.varint(number)
+    writer.count(steps)
+    for numbers in [lives, baseline] {
+      writer.count(numbers.count)
+      for (node, number) in numbers.sorted(by: { $0.key < $1.key }) {
+        writer.string(node.string)
+        writer.varint(number)
+      }
+    }
+    scope.encode(to: &writer)
+    writer.count(objects.count)
+    for object in objects {
+      for field in [object.key.group, object.key.kind, object.key.namespace, object.key.name] { writer.string(field) }
+      writer.lengthPrefixed(object.bytes)
+      writer.varint(object.base.number)
+    }
+    return writer.bytes
+  }
+
+  /// Ignores bytes behind the fields that it knows.
+  init(decoding bytes: [UInt8]) throws(ByteError) {
+    var reader = ByteReader(bytes)
+    number = try reader.varint()
+    steps = try reader.count(max: TrialLimits.seconds.upperBound / TrialLimits.stepSeconds)
+    lives = try Self.numbers(from: &reader, max: TrialLimits.nodesMax)
+    baseline = try Self.numbers(from: &reader, max: TrialLimits.baselineNodesMax)
+    scope = try TrialScope(from: &reader)
+    var objects: [Object] = []
+    for _ in 0..<(try reader.count(max: TrialLimits.objectsMax)) {
+      var fields: [String] = []
+      for _ in 0..<4 { fields.append(try reader.string(max: ControlLimits.keyFieldBytesMax)) }
+      let key = RecordKey(group: fields[0], kind: fields[1], namespace: fields[2], name: fields[3])
+      let canonical = Array(try reader.lengthPrefixed(max: TrialLimits.objectBytesMax))
+      objects.append(Object(key: key, bytes: canonical, base: LogIndex(try reader.varint())))
+    }
+    guard !lives.isEmpty else { throw .malformed }
+    self.objects = objects
+  }
+
+  private static func numbers(from reader: inout ByteReader, max: Int) throws(ByteError) -> [NodeName: UInt64] {
+    var numbers: [NodeName: UInt64] = [:]
+    for _ in 0..<(try reader.count(max: max)) {
+      let name = try reader.string(max: NodeName.bytesMax)
+      guard let node = try? NodeName(name) else { throw .malformed }
+      numbers[node] = try reader.varint()
+    }
+    return numbers
+  }
+}

@@ -1,0 +1,84 @@
+import Inspection
+import Primitives
+
+/// The judge's sums for each pair that the trial nodes have.
+struct TrialEvidence: Sendable {
+  typealias Tallies = [TrialPair: Tally]
+
+  private struct Case: Sendable {
+    var judge: Judge = Judge()
+    /// The steps in which the other nodes were the baseline.
+    var others: Tally = Tally()
+    /// The part of a failure that the past has not yet been given.
+    var owed: Double = 0
+  }
+
+  private let scope: TrialScope
+  private let past: Tallies
+  private var cases: [TrialPair: Case] = [:]
+  /// Of the pairs that the change concerns.
+  private(set) var candidate: Tally = Tally()
+  private(set) var baseline: Tally = Tally()
+
+  /// - Parameter past: of the trial nodes, before the trial.
+  init(scope: TrialScope, past: Tallies) { (self.scope, self.past) = (scope, Self.spread(past)) }
+
+  static func sum(_ counts: some Sequence<TrialAnswer.Count>) -> Tallies {
+    counts.reduce(into: [:]) { $0[$1.pair, default: Tally()].add($1.tally) }
+  }
+
+  /// Requests that reach no destination always fail, on every node. So they are judged as a share of all that their caller sends.
+  private static func spread(_ tallies: Tallies) -> Tallies {
+    var spread = tallies
+    for (pair, tally) in tallies where pair.side != .received && pair.called != TrialPair.nowhere {
+      spread[TrialPair(pair.side, from: pair.caller, to: TrialPair.nowhere), default: Tally()].requests &+= tally.requests
+    }
+    return spread
+  }
+
+  mutating func observe(trialNodes: Tallies, others: Tallies) {
+    for (pair, tally) in trialNodes where scope.contains(pair) { candidate.add(tally) }
+    for (pair, tally) in others where scope.contains(pair) { baseline.add(tally) }
+    let others = Self.spread(others)
+    for (pair, tally) in Self.spread(trialNodes) {
+      guard cases[pair] != nil || cases.count < 4 * TrialLimits.pairsMax else { continue }
+      var known = cases[pair] ?? Case()
+      // Beside far fewer requests, not even a pair that fails wholly looks worse.
+      if let theirs = others[pair], theirs.requests > tally.requests / 4 {
+        known.others.add(theirs)
+        known.judge.observe(candidate: tally, baseline: theirs)
+      } else {
+        let expected = Self.step(of: past[pair] ?? Tally(), beside: tally, owed: &known.owed)
+        known.judge.observe(candidate: tally, baseline: expected)
+      }
+      cases[pair] = known
+    }
+  }
+
+  /// The past as one step of a baseline nine times as large. A pair without a past has to keep the limit alone.
+  private static func step(of past: Tally, beside tally: Tally, owed: inout Double) -> Tally {
+    let requests = 9 * min(max(tally.requests, tally.failures), 1 << 40)
+    owed += Double(requests) * min(1, Double(past.failures) / Double(max(1, past.requests)))
+    let failures = owed.rounded(.down)
+    owed -= failures
+    return Tally(requests: requests, failures: UInt64(failures))
+  }
+
+  /// The pair with the highest doubt, where the judge has any objection.
+  func worst(on nodes: String) -> (doubt: Double, sentence: String)? {
+    let found = cases.filter { $0.value.judge.doubt >= Judge.stepDoubtMax }.max { a, b in
+      (a.value.judge.doubt, a.value.judge.candidate.failures, b.key) < (
+        b.value.judge.doubt, b.value.judge.candidate.failures, a.key
+      )
+    }
+    guard let (pair, known) = found else { return nil }
+    let comparison =
+      known.others.requests > 0
+      ? "\(known.others.failedText) on the other nodes"
+      : past[pair].map { "\($0.failedText) there before the trial" } ?? "and there was no such call before"
+    return (
+      known.judge.doubt,
+      "\(pair.text): \(known.judge.candidate.failedText) requests failed or were refused on \(nodes), \(comparison)"
+    )
+  }
+}

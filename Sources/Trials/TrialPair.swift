@@ -1,0 +1,108 @@
+import Inspection
+import Primitives
+import Telemetry
+
+/// A caller and a service, as one end of their calls counts them.
+public struct TrialPair: Hashable, Sendable, Codable, Comparable {
+  public typealias Party = RefusedCall.Party
+
+  public enum Side: UInt8, CaseIterable, Sendable, Codable {
+    /// At the node of the calling workload.
+    case sent
+    /// At a gateway, which is the caller.
+    case gateway
+    /// At the node of the called workload.
+    case received
+  }
+
+  /// In place of the service, for requests that ended before a route led to one.
+  public static let nowhere: Party = Party(name: "")
+
+  public let side: Side
+  public let caller: Party
+  public let called: Party
+
+  public init(_ side: Side, from caller: Party, to called: Party) {
+    (self.side, self.caller, self.called) = (side, caller, called)
+  }
+
+  public static func < (a: TrialPair, b: TrialPair) -> Bool {
+    (a.side.rawValue, a.caller.id, a.called.id) < (b.side.rawValue, b.caller.id, b.called.id)
+  }
+
+  var text: String {
+    called == Self.nowhere ? "\(caller.id) before any destination" : "\(caller.id) → \(called.id)"
+  }
+}
+
+extension RequestOutcome {
+  /// Whether a trial counts the call as failed: as `top` does, or with an answer that policies, routes and rate limits give.
+  ///
+  /// The status decides, whoever chose it: a new route may lead a trial node's calls to a policy of another node, and an
+  /// application's own 403 are as frequent in the baseline.
+  public var failsTrial: Bool {
+    isFailure || [401, 403, 429].contains(responseCode) || !flags.isDisjoint(with: [.noRouteFound, .rateLimited])
+      // PERMISSION_DENIED, RESOURCE_EXHAUSTED and UNAUTHENTICATED.
+      || [7, 8, 16].contains(grpcStatus ?? 0)
+  }
+}
+
+/// The calls that a change concerns. It chooses the trial nodes and says which requests count as evidence; all pairs are judged.
+public struct TrialScope: Hashable, Sendable {
+  /// An empty text matches any.
+  public struct Pattern: Hashable, Sendable, Codable {
+    let side: TrialPair.Side
+    let callerNamespace: String
+    let namespace: String
+    let name: String
+
+    public init(_ side: TrialPair.Side, from callerNamespace: String = "", to namespace: String = "", _ name: String = "") {
+      (self.side, self.callerNamespace, self.namespace, self.name) = (side, callerNamespace, namespace, name)
+    }
+
+    fileprivate var texts: [String] { [callerNamespace, namespace, name] }
+
+    func matches(_ pair: TrialPair) -> Bool {
+      guard side == pair.side, callerNamespace.isEmpty || callerNamespace == pair.caller.namespace else { return false }
+      // A route that answers by itself, or no longer matches, leads to no service.
+      return pair.called == TrialPair.nowhere
+        || (namespace.isEmpty || namespace == pair.called.namespace) && (name.isEmpty || name == pair.called.name)
+    }
+  }
+
+  /// Of a DNS name.
+  private static let textBytesMax: Int = 253
+
+  let patterns: [Pattern]
+
+  public init(_ all: some Sequence<Pattern>) {
+    let patterns = Set(all)
+    let fits =
+      patterns.count <= TrialLimits.patternsMax
+      && patterns.allSatisfy { $0.texts.allSatisfy { $0.utf8.count <= Self.textBytesMax } }
+    self.patterns = (fits ? patterns : Set(patterns.map { Pattern($0.side) })).sorted { a, b in
+      (a.side.rawValue, a.callerNamespace, a.namespace, a.name) < (b.side.rawValue, b.callerNamespace, b.namespace, b.name)
+    }
+  }
+
+  func contains(_ pair: TrialPair) -> Bool { patterns.contains { $0.matches(pair) } }
+
+  func encode(to writer: inout ByteWriter) {
+    writer.count(patterns.count)
+    for pattern in patterns {
+      writer.uint8(pattern.side.rawValue)
+      for text in pattern.texts { writer.string(text) }
+    }
+  }
+
+  init(from reader: inout ByteReader) throws(ByteError) {
+    var patterns: [Pattern] = []
+    for _ in 0..<(try reader.count(max: TrialLimits.patternsMax)) {
+      guard let side = TrialPair.Side(rawValue: try reader.uint8()) else { throw .malformed }
+      var texts: [String] = []
+      for _ in 0..<3 { texts.append(try reader.string(max: Self.textBytesMax)) }
+      patterns.append(Pattern(side, from: texts[0], to: texts[1], texts[2]))
+    }
+    self.init(patterns)
+  }
+}

@@ -1,0 +1,54 @@
+import Inspection
+import Telemetry
+
+/// A question to a node, before a trial or about one.
+public struct TrialQuestion: Hashable, Sendable, Codable {
+  /// Before a trial: asks for the recent requests in this scope.
+  var scope: [TrialScope.Pattern]?
+  /// During a trial: asks for its closed steps from `firstStep` on.
+  var number: UInt64?
+  var firstStep: Int = 0
+  var wantsPast: Bool = false
+
+  public init(about scope: TrialScope) { self.scope = scope.patterns }
+
+  public var isBeforeTrial: Bool { scope != nil }
+
+  init(trial: UInt64, from step: Int, wantsPast: Bool) { (number, firstStep, self.wantsPast) = (trial, step, wantsPast) }
+}
+
+public struct TrialAnswer: Hashable, Sendable, Codable {
+  struct Count: Hashable, Sendable, Codable {
+    let pair: TrialPair
+    let tally: Tally
+  }
+
+  /// The incarnation of the node's process.
+  private(set) var life: UInt64 = 0
+  /// The trial whose change the node serves.
+  private(set) var served: UInt64?
+  /// Why the node is not ready.
+  private(set) var trouble: String?
+  /// Recent requests in the scope, by side, and all recent requests.
+  var requests: [UInt64] = []
+  var allRequests: UInt64 = 0
+  /// Since the node began to count for the trial; nil where it has not.
+  var ageMilliseconds: UInt64?
+  var steps: [[Count]] = []
+  /// The last ten minutes before the trial.
+  var past: [Count]?
+
+  public mutating func add(life: UInt64, served: UInt64?, trouble: String?) {
+    (self.life, self.served, self.trouble) = (life, served, trouble)
+  }
+
+  /// A worker node's answer without its claims about calls between other namespaces.
+  public func confined(to namespaces: Set<String>) -> TrialAnswer {
+    func own(_ counts: [Count]) -> [Count] {
+      counts.filter { namespaces.contains(($0.pair.side == .received ? $0.pair.called : $0.pair.caller).namespace) }
+    }
+    var answer = self
+    (answer.steps, answer.past) = (steps.map(own), past.map(own))
+    return answer
+  }
+}

@@ -1,0 +1,26 @@
+import Consensus
+import Primitives
+
+/// Decides whether one process serves the change on trial. It needs no leader to go back to the configuration.
+public struct TrialSeat: Sendable {
+  private let node: NodeName
+  private let life: UInt64
+  private var beginning: LogIndex?
+  private var served: (trial: Trial, until: Instant)?
+
+  /// - Parameter life: the incarnation of the process.
+  public init(node: NodeName, life: UInt64) { (self.node, self.life) = (node, life) }
+
+  /// The trial to serve now. One that has been given up never comes back.
+  public mutating func trial(in control: ControlState, at now: Instant) -> Trial? {
+    let records = TrialRecords(control)
+    if records.beginning != beginning {
+      (beginning, served) = (records.beginning, nil)
+      if let trial = records.running, trial.lives[node] == life {
+        served = (trial, now + .seconds(trial.seconds) + TrialLimits.grace)
+      }
+    }
+    if let (trial, until) = served, now >= until || trial.changedObject(in: control) != nil { served = nil }
+    return served?.trial
+  }
+}

@@ -1,0 +1,144 @@
+import Admin
+import MeshObjects
+import Primitives
+
+extension Command {
+  static let trialOptions: [CommandOption] = [
+    .value("trial", "TIME", "serve the change on a few nodes for this time, then make it a revision or drop it"),
+    .value("trial-nodes", "NODE,...", "with --trial: these nodes (default: a tenth of those that the change concerns)"),
+  ]
+
+  static let trial = Command(
+    "trial", .configure, operands: "[status|list|abort]", summary: "show or abort the trial of a change (apply --trial)",
+    discussion: """
+      A trial goes on when its apply is interrupted. With --wait, the exit code is 0 for a promoted trial and 1 for any other.
+      examples:
+        mesh-node trial status --wait
+        mesh-node trial abort
+      """,
+    options: [.flag("wait", "with status: follow the trial until it ends")]
+  ) { arguments in
+    let (client, format) = (try AdminClient(arguments), try arguments.format)
+    switch arguments.operands {
+    case [], ["status"]:
+      guard let last = try client.call(AdminAPI.trials).last else {
+        throw CommandFailure("there has been no trial; begin one with: mesh-node apply --trial 2m -f FILE")
+      }
+      let trial = arguments.flag("wait") ? try await TrialFollower(client: client, format: format).follow(last) : last
+      try show(trial, as: format) { [$0.titleLine] + $0.outcomeLines }
+      return arguments.flag("wait") && trial.revision == nil ? .failed : .done
+    case ["list"] where !arguments.flag("wait"):
+      try show(client.call(AdminAPI.trials), as: format) { $0.isEmpty ? ["No trials yet."] : trialLines($0) }
+    case ["abort"] where !arguments.flag("wait"):
+      try show(client.call(AdminAPI.abortTrial, timeout: .seconds(15)), as: format) { $0.outcomeLines }
+    default: throw UsageError("say one of: trial status [--wait], trial list, trial abort")
+    }
+    return .done
+  }
+}
+
+func trialLines(_ trials: [TrialInfo]) -> [String] {
+  var table = Table("TRIAL", "OUTCOME", "BEGAN", "AUTHOR", "OBJECTS", "REASON")
+  for trial in trials { table.row("\(trial.number)", trial.phase, trial.began, trial.author, trial.objectsText, trial.reason) }
+  return table.lines
+}
+
+/// Begins a trial and follows it to its end.
+struct TrialFollower {
+  private static let pause: Duration = .milliseconds(250)
+  /// Beyond a trial's duration. Its nodes go back after 30 s, and no verdict comes later.
+  private static let patience: Duration = .seconds(45)
+
+  let client: AdminClient
+  let format: OutputFormat
+
+  /// `apply --trial`.
+  static func apply(_ change: ApplyRequest, _ arguments: Arguments) async throws -> ExitStatus {
+    guard arguments.value("trial") != nil else { throw UsageError("--trial-nodes needs --trial TIME") }
+    let duration = try arguments.duration("trial", default: .zero)
+    let nodes = arguments.allValues("trial-nodes").flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
+    let request = TrialRequest(change: change, seconds: Int(duration.inSeconds.rounded(.up)), nodes: nodes.map(String.init))
+    let follower = TrialFollower(client: try AdminClient(arguments), format: try arguments.format)
+    var report = try await follower.begin(request, within: try arguments.duration("timeout", default: duration))
+    report.change?.recordedCalls?.warn(isDryRun: true)
+    guard let begun = report.trial else {
+      try show(report, as: follower.format) { report in
+        (report.change.map { reportLines($0, dryRun: change.dryRun, waited: false) } ?? [])
+          + [report.nodes.isEmpty ? "nothing to try" : "would be tried on \(report.nodes.joined(separator: ", "))"]
+      }
+      return .done
+    }
+    for line in findingLines(report.change?.findings ?? []) { follower.tell(line) }
+    follower.tell(begun.titleLine)
+    follower.tell("it goes on after Ctrl-C; see: mesh-node trial status, or: mesh-node trial abort")
+    var trial = try await follower.follow(begun)
+    if change.wait, trial.revision != nil {
+      let all = try follower.client.call(AdminAPI.trials, query: "served=\(trial.number)", timeout: .seconds(15))
+      trial = all.first { $0.number == trial.number } ?? trial
+    }
+    report.trial = trial
+    try show(report, as: follower.format) { _ in trial.outcomeLines }
+    return trial.revision != nil && trial.lagging ?? [] == [] ? .done : .failed
+  }
+
+  /// Programs read one value from standard output.
+  private func tell(_ line: String) { if format == .table { Terminal.line(line) } else { Terminal.errorLine(line) } }
+
+  private func begin(_ request: TrialRequest, within patience: Duration) async throws -> TrialReport {
+    let deadline = ContinuousClock.now + patience
+    var told: String?
+    while true {
+      let report: TrialReport
+      do {
+        report = try client.call(
+          AdminAPI.beginTrial, request, timeout: .milliseconds(request.change.timeoutMilliseconds + 10_000))
+      } catch let failure as AdminFailure where failure.code == .notFound {
+        throw CommandFailure("node \(client.node) is of an earlier version, which knows no trials; nothing was changed")
+      }
+      guard let reason = report.waitsFor else { return report }
+      guard ContinuousClock.now < deadline else { throw CommandFailure("the trial has not begun: \(reason)") }
+      if reason != told { tell("waiting: \(Terminal.clean(reason))") }
+      told = reason
+      try await Task.sleep(for: Self.pause)
+    }
+  }
+
+  /// Tells each step. The node may restart meanwhile.
+  func follow(_ begun: TrialInfo) async throws -> TrialInfo {
+    let deadline = ContinuousClock.now + .seconds(begun.seconds - begun.judgedSeconds) + Self.patience
+    var trial = begun
+    while trial.isRunning {
+      guard ContinuousClock.now < deadline else {
+        throw CommandFailure(
+          "node \(client.node) knows of no verdict on trial \(trial.number). Without one, the trial nodes have gone back to the "
+            + "configuration by themselves; see: mesh-node status, mesh-node trial status")
+      }
+      try await Task.sleep(for: Self.pause)
+      guard let latest = (try? client.call(AdminAPI.trials))?.first(where: { $0.number == trial.number }) else { continue }
+      if latest.isRunning, latest.judgedSeconds >= trial.judgedSeconds, latest != trial { tell(latest.progressLine) }
+      trial = latest
+    }
+    return trial
+  }
+}
+
+extension TrialInfo {
+  fileprivate var objectsText: String { (objects.first ?? "") + (objectCount > 1 ? " and \(objectCount - 1) more" : "") }
+
+  fileprivate var titleLine: String {
+    Terminal.clean("trial \(number): \(objectsText) on \(nodes.joined(separator: ", ")) for \(seconds) s")
+  }
+
+  fileprivate var progressLine: String { "  \(judgedSeconds) of \(seconds) s: \(Terminal.clean(reason))" }
+
+  fileprivate var outcomeLines: [String] {
+    if isRunning { return [progressLine] }
+    let outcome = "\(Terminal.styled(phase, revision == nil ? .red : .green)): \(Terminal.clean(reason))"
+    guard let revision else {
+      let hint = reason.contains("failed or were refused") ? "; for the failed requests: mesh-node explain --latest" : ""
+      return [outcome, "the configuration is unchanged\(hint)"]
+    }
+    let late = (lagging ?? []).joined(separator: ", ")
+    return [outcome, "revision \(revision)"] + (late.isEmpty ? [] : [Terminal.styled("not yet served by \(late)", .yellow)])
+  }
+}

@@ -1,0 +1,118 @@
+"""The trials that take many nodes or minutes: `make trials`."""
+
+import sys
+import time
+
+import pytest
+from mesh import eventually
+from trial_scene import ALLOW_ALL, DENY_ALL, Scene, outcome, side_by_side  # noqa: F401
+
+STRICT = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: default}\nspec: {mtls: {mode: STRICT}}\n"
+DATABASE = """
+apiVersion: v1
+kind: Service
+metadata: {name: db}
+spec:
+  selector: {app: db}
+  ports: [{name: tcp, port: 9002}]
+"""
+# Accepts connections, and opens tunnels to its own service through the proxy.
+DATABASE_APP = """
+import os, socket, sys, threading, time, urllib.parse
+server = socket.create_server((sys.argv[1], 9002))
+def serve():
+    while True:
+        server.accept()[0].close()
+threading.Thread(target=serve, daemon=True).start()
+proxy = urllib.parse.urlsplit(os.environ["http_proxy"])
+while True:
+    try:
+        with socket.create_connection((proxy.hostname, proxy.port), 2) as tunnel:
+            tunnel.sendall(b"CONNECT db:9002 HTTP/1.1\\r\\nhost: db:9002\\r\\n\\r\\n")
+            tunnel.recv(1000)
+    except OSError:
+        pass
+    time.sleep(0.2)
+"""
+
+
+def nine_of_ten_nodes_never_serve_a_policy_that_denies_all(program, _):
+    with Scene(program, nodes=10) as scene:
+        scene.start_with_traffic()
+        revision, began = scene.json("status")["revision"], time.monotonic()
+        trial = outcome(scene.try_out(DENY_ALL, "--trial", "2m"), 1)
+        seconds = time.monotonic() - began
+        print(f"\nten nodes: dropped after {seconds:.1f} s: {trial['reason']}")
+        assert trial["phase"] == "dropped" and "failed or were refused" in trial["reason"] and seconds < 60
+        assert [node for node in scene.addresses if scene.metric(node, "mesh_refusals_total", "denied")] == trial["nodes"]
+        assert len(trial["nodes"]) == 1 and scene.json("status")["revision"] == revision
+
+
+def a_trial_node_goes_back_without_a_majority(program, _):
+    with Scene(program) as scene:
+        scene.start_with_traffic()
+        apply = scene.try_out(DENY_ALL, "--trial", "40s", "--trial-nodes", "n1")
+        scene.await_serving("n1")
+        began = time.monotonic()
+        scene.kill("n2")
+        scene.kill("n3")
+        scene.await_serving("n1", False, seconds=120)
+        seconds = time.monotonic() - began
+        print(f"\nno majority: a trial of 40 s ended on its node after {seconds:.1f} s")
+        assert seconds < 40 + 35
+        answered = ("istio_requests_total", 'reporter="destination"', 'response_code="200"')
+        before = scene.metric("n1", *answered)
+        eventually(lambda: scene.metric("n1", *answered) > before, "calls pass again")
+        assert "no verdict" in outcome(apply, 1)["told"]
+
+        scene.start_node("n2")
+        eventually(lambda: scene.json("trial", "status")["phase"] == "dropped", "the next leader ends the trial", 60)
+        assert "web" not in scene.command("get", "authorizationpolicies", check=False)
+
+
+def denied_connections_drop_a_trial(program, _):
+    with Scene(program, nodes=2) as scene:
+        scene.write_config("db.yaml", DATABASE)
+        scene.start()
+        for node, address in scene.addresses.items():
+            scene.run("db", 9002, [sys.executable, "-c", DATABASE_APP, address], node=node)
+        opened = ("istio_tcp_connections_opened_total", 'reporter="destination"')
+        eventually(lambda: all(scene.metric(node, *opened) > 5 for node in scene.addresses), "all nodes have connections", 120)
+        trial = outcome(scene.try_out(DENY_ALL, "--trial", "2m"), 1)
+        assert "→ default/db" in trial["reason"], trial
+
+
+def a_change_without_traffic_is_not_judged(program, _):
+    with Scene(program, nodes=1) as scene:
+        scene.start()
+        assert "would not be judged" in outcome(scene.try_out(STRICT, "--trial", "40s"), 1)["told"]
+        assert outcome(scene.try_out(STRICT, "--trial", "40s", "--trial-nodes", "n1"), 1)["reason"].startswith("not judged: 0 of 20")
+
+
+def an_older_node_makes_a_trial_wait(program, config):
+    older = config.getoption("--beside") or pytest.skip("needs a version without trials: BESIDE=PROGRAM")
+    with Scene(program) as scene:
+        scene.command("init")
+        for node in ("n1", "n2"):
+            scene.start_node(node)
+        scene.spawn("n3", [older, "start", "--config", scene.cluster_file, "--node", "n3", *scene.start_options])
+        eventually(lambda: all(scene.is_ready(node) for node in scene.addresses), "nodes are ready", 120)
+        eventually(lambda: scene.json("status")["members"]["alive"] == 3, "n1 knows all")
+        options = ("--trial", "5m", "--trial-nodes", "n1")
+        assert "n3 knows no trials" in outcome(scene.try_out(ALLOW_ALL, *options, "--timeout", "2s"), 1)["told"]
+        assert "earlier version" in outcome(scene.try_out(ALLOW_ALL, *options, node="n3"), 1)["told"]
+
+        apply = scene.try_out(ALLOW_ALL, *options)
+        assert apply.stderr.readline().startswith("waiting: the version of")
+        scene.kill("n3")
+        scene.start_node("n3")
+        scene.await_serving("n1")
+
+
+CASES = [nine_of_ten_nodes_never_serve_a_policy_that_denies_all, a_trial_node_goes_back_without_a_majority, denied_connections_drop_a_trial,
+         a_change_without_traffic_is_not_judged, an_older_node_makes_a_trial_wait]
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case.__name__)
+def test_trial(case, side_by_side):  # noqa: F811
+    side_by_side[case].result()

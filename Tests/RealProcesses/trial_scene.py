@@ -1,0 +1,98 @@
+"""A cluster for trials of the configuration: on every node an instance of `web`, which calls all instances."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import json
+import os
+import signal
+import subprocess
+import sys
+import urllib.request
+from collections.abc import Callable, Iterator
+
+import pytest
+from mesh import Mesh, eventually
+
+APPLICATION: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "trial_app.py")
+PORT: int = 9001
+
+
+def policy(rules: str, name: str = "web") -> str:
+    return f"apiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {{name: {name}}}\nspec: {{rules: {rules}}}\n"
+
+
+DENY_ALL: str = policy("[]")
+ALLOW_ALL: str = policy("[{}]")
+
+
+class Scene(Mesh):
+    def __init__(self, program: str, nodes: int = 3) -> None:
+        super().__init__(program, nodes, gateways=(), start_options=("--workers", "1"))
+        self.files: int = 0
+
+    def start_with_traffic(self) -> None:
+        self.start()
+        for node, address in self.addresses.items():
+            self.run("web", PORT, [sys.executable, APPLICATION, address, str(PORT)], node=node)
+        for side in ("source", "destination"):
+            wanted = ("istio_requests_total", f'reporter="{side}"', 'response_code="200"')
+            eventually(lambda wanted=wanted: all(self.metric(node, *wanted) for node in self.addresses), "all nodes have traffic", 120)
+
+    def metric(self, node: str, name: str, *labels: str) -> float:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        lines = direct.open(f"http://{self.addresses[node]}:15020/metrics", timeout=30).read().decode().splitlines()
+        own = [line for line in lines if line.startswith((name + " ", name + "{")) and all(label in line for label in labels)]
+        return sum(float(line.rsplit(" ", 1)[1]) for line in own)
+
+    def json(self, *arguments: str, node: str = "n1") -> dict | list:
+        return json.loads(self.command(*arguments, "-o", "json", node=node))
+
+    def file(self, text: str) -> str:
+        self.files += 1
+        path = f"{self.directory}/change-{self.files}.yaml"
+        with open(path, "w") as out:
+            out.write(text)
+        return path
+
+    def try_out(self, text: str, *options: str, node: str = "n1") -> subprocess.Popen:
+        """Starts `apply -o json`; `outcome` waits for it."""
+        arguments = [self.program, "apply", "-f", self.file(text), *options, "-o", "json", "--config", self.cluster_file, "--node", node]
+        self.processes[f"apply-{self.files}"] = process = subprocess.Popen(
+            arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=self.directory)
+        open(f"{self.directory}/apply-{self.files}.log", "w").close()
+        return process
+
+    def await_serving(self, node: str, serves: bool = True, seconds: int = 60) -> None:
+        eventually(lambda: self.metric(node, "mesh_trial_served") == serves, f"{node} serves the trial: {serves}", seconds)
+
+    def leader(self) -> str:
+        return eventually(lambda: self.json("status")["consensus"].get("leader"), "there is a leader")
+
+    def kill(self, node: str) -> None:
+        self.processes[node].send_signal(signal.SIGKILL)
+        self.processes[node].wait()
+
+    def audited(self) -> list[str]:
+        """The actions of the lines about trials in all audit logs, by time."""
+        lines = []
+        for folder, _, files in os.walk(self.directory):
+            for name in (name for name in files if name.startswith("audit")):
+                with open(f"{folder}/{name}") as log:
+                    lines += [json.loads(line) for line in log if '"event":"trial"' in line]
+        return [line["action"] for line in sorted(lines, key=lambda line: line["time"])]
+
+
+def outcome(process: subprocess.Popen, code: int) -> dict:
+    """The trial that `apply` has printed, with its standard error as `told`."""
+    output, errors = process.communicate(timeout=240)
+    assert process.returncode == code, output + errors
+    return {**(json.loads(output).get("trial", {}) if output else {}), "told": errors}
+
+
+@pytest.fixture(scope="module")
+def side_by_side(request: pytest.FixtureRequest, mesh_node: str) -> Iterator[dict[Callable, concurrent.futures.Future]]:
+    """Starts the chosen cases of a ring at once, since they mostly wait for steps of 10 s."""
+    cases = [item.callspec.params["case"] for item in request.session.items if item.module is request.module]
+    with concurrent.futures.ThreadPoolExecutor(len(cases)) as pool:
+        yield {case: pool.submit(case, mesh_node, request.config) for case in cases}
