@@ -59,10 +59,17 @@ public struct TrialPlanner: Sendable {
     } catch { throw MeshError(.invalid, error.reason) }
   }
 
+  private static func addresses(of object: MeshObject?) -> [GatewayAPI.Address] {
+    if case .kubernetesGateway(let gateway)? = object?.spec { gateway.addresses } else { [] }
+  }
+
   /// What all nodes have to agree on cannot be tried on some.
   private static func refusal(of object: MeshObject, replacing old: MeshObject?) -> String? {
     if object.key.kind == .secret { return "keys and authorities cannot differ between nodes" }
     if object.key.kind.documentKind == "Canary" { return "it judges releases on all nodes by itself" }
+    if [.ipAddressPool, .l2Advertisement].contains(object.key.kind) || addresses(of: object) != addresses(of: old) {
+      return "the nodes have to agree on who holds a Gateway's address"
+    }
     guard object.key.kind == .configMap else { return nil }
     guard object.key == MeshConfiguration.key else { return "ConfigMaps hold authorities and budgets that all nodes share" }
     let (before, after) = (MeshConfiguration.of(old), MeshConfiguration.of(object))

@@ -36,7 +36,7 @@ public struct TrialWitness: Sendable {
     guard trial.lives[node] == cluster.local.incarnation || trial.baseline[node] != nil else { return }
     let isTrialNode = trial.lives[node] != nil
     await traffic.catchUp()
-    if isTrialNode { await snapshots.refresh() }
+    if isTrialNode { await refresh() }
     counts.with { $0.attend(trial, on: node, at: $1) }
     let deadline = ContinuousClock.now + .seconds(trial.seconds) + TrialLimits.grace
     if isTrialNode { await follow() }
@@ -54,14 +54,17 @@ public struct TrialWitness: Sendable {
     counts.with { ledger, _ in ledger.leave() }
   }
 
+  /// In a task of its own: the end of a trial must not cancel a round of the compiler, which others wait for.
+  private func refresh() async { await Task { await snapshots.refresh() }.value }
+
   private func goBack(from trial: Trial) async {
-    await snapshots.refresh()
+    await refresh()
     // The seat's clock stands still while the host sleeps.
     while !Task.isCancelled, await snapshots.serving?.trial == trial.number {
       try? await Task.sleep(for: .seconds(1))
-      await snapshots.refresh()
+      await refresh()
     }
-    await follow()
+    await Task { await follow() }.value
     await traffic.catchUp()
   }
 }
