@@ -180,6 +180,7 @@ simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
 	$(compile) -c release --product simulate
 	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100))
 	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
+	$(RELEASE)/simulate releases $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 
 mutations: libraries ## show that the simulation catches deliberate faults
 	MESH_MUTATIONS=1 $(compile) -c release --product simulate --scratch-path .build/mutations

@@ -170,8 +170,8 @@ let package = Package(
 
     // Tests.
     .target(
-      name: "Simulation", dependencies: ["Primitives", "Membership", "Consensus"], path: "Tests/Simulation", swiftSettings: pure
-    ),
+      name: "Simulation", dependencies: ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"],
+      path: "Tests/Simulation", swiftSettings: pure),
     .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: strict),
     .executableTarget(name: "rolling", dependencies: ["TestSupport"], path: "Tests/Rolling", swiftSettings: strict),
     .executableTarget(

@@ -69,7 +69,7 @@ extension TrialStatus {
   }
 
   /// Ignores bytes behind the fields that it knows.
-  init(decoding record: ObjectRecord) throws(ByteError) {
+  package init(decoding record: ObjectRecord) throws(ByteError) {
     var reader = ByteReader(record.bytes)
     version = record.version
     number = try reader.varint()

@@ -31,13 +31,16 @@ struct Simulate {
     if words.first == "seed", let seed = numbers.first {
       exit(report(NodeRun(seed: seed, operators: operators(seed), tellsStory: true), isVerbose: true) ? 0 : 1)
     }
+    if words.first == "releases", let count = numbers.first, count > 0 {
+      exit(Releases.pass(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
+    }
     if words.first == "operator", let count = numbers.first, count > 0 {
       exit(operate(count, from: numbers.count > 1 ? numbers[1] : UInt64.random(in: 1...(1 << 40))) ? 0 : 1)
     }
     guard let count = numbers.first, count > 0 else {
       say(
         "usage: simulate SEEDS [FIRST] | simulate seed SEED | simulate raft SEEDS [FIRST] | simulate scale NODES | "
-          + "simulate fan-out NODES | simulate operator SEEDS [FIRST]"
+          + "simulate fan-out NODES | simulate operator|releases SEEDS [FIRST]"
       )
       exit(2)
     }

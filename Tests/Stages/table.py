@@ -19,8 +19,8 @@ PROGRAM = ".build/release/mesh-node"
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
 CONFIGURATION = r"^(MeshObjects|MeshCompiler|SnapshotModel|KubernetesAPI|EnvoyAPI|Tidy)Tests\."
 PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|Filter|Traffic|Membership|Consensus|Trials)Tests\."
-SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus)Tests\."
-               r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation)Tests/")
+SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus|Trials)Tests\."
+               r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation|ReleaseSimulation|TrialFigure)Tests/")
 PROCESSES = r"^(Nodes|Conformance)Tests\."
 
 

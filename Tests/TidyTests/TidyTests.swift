@@ -183,7 +183,7 @@ import Testing
       "BookinfoDemo",
       ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "Dispatch", "Glibc", "Synchronization", "FoundationEssentials"]
     ),
-    ("Simulation", ["Primitives", "Membership", "Consensus"]),
+    ("Simulation", ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"]),
     ("Simulate", ["Primitives", "Simulation", "Glibc"]),
     (
       "Fuzz",

@@ -1,0 +1,12 @@
+import Simulation
+import Testing
+
+@Suite struct ReleaseSimulationTests {
+  /// One seed for each pace of faults.
+  @Test(arguments: [3, 4, 5] as [UInt64])
+  func `trials and releases end once under faults, and all nodes agree`(_ seed: UInt64) {
+    let run = ReleaseRun(seed: seed, seconds: 100)
+    #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))")
+    #expect(["trials"].allSatisfy { word in run.outcomes.contains { $0.hasPrefix(word) } }, "\(run.outcomes)")
+  }
+}
