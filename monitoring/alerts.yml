@@ -146,6 +146,34 @@ groups:
         annotations:
           summary: "The mesh refuses calls from {{ $labels.source }} to {{ $labels.destination }} ({{ $labels.reason }})"
           action: mesh-node explain --latest
+      - alert: MeshUDPPortClosed
+        expr: mesh_udp_port_open == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open UDP {{ $labels.address }}"
+          action: mesh-node status
+      - alert: MeshDropsDatagrams
+        expr: sum by (destination_service, reason) (rate(mesh_udp_dropped_total{reason!="denied"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Datagrams to {{ $labels.destination_service }} are dropped ({{ $labels.reason }})"
+          action: mesh-node explain
+      - alert: MeshEvictsUDPFlows
+        expr: sum by (instance) (rate(mesh_udp_flows_evicted_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has all the UDP flows that it may have, and ends idle ones early"
+          action: mesh-node top
+      - alert: MeshSkipsCompression
+        expr: rate(mesh_responses_not_compressed_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sends responses uncompressed: slow clients hold the memory of its encoders"
+          action: mesh-node top
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

@@ -21,7 +21,7 @@ final class ClusterCompiler: Sendable {
   }
 
   func cluster(_ input: ClusterInput) -> Cluster {
-    let entry = input.entry
+    let entry = input.key.isUDP ? input.entry.overUDP : input.entry
     let port = entry.service.ports.firstIndex { $0.number == input.key.port } ?? 0
     let servicePort = entry.service.ports[port]
     let subset = input.key.subset.flatMap { input.rule?.subset($0) }
@@ -61,6 +61,7 @@ final class ClusterCompiler: Sendable {
       if case .int(let target)? = entry.targets[port] { cluster.targetPort = UInt16(clamping: target) }
     }
     for setting in input.key.patches { cluster.apply(setting) }
+    if input.key.isUDP { cluster.keepToUDP(pool: policies.connectionPool(nil)) }
     return cluster
   }
 

@@ -30,7 +30,7 @@ final class ClusterInput: ClusterSource {
     self.compiler = compiler
   }
 
-  var name: String { ClusterPool.name(host: entry.service.host, port: key.port, subset: key.subset) }
+  var name: String { ClusterPool.name(host: entry.service.host, port: key.port, subset: key.subset, isUDP: key.isUDP) }
 
   func moved(to service: Int?) -> ClusterInput {
     ClusterInput(

@@ -40,6 +40,7 @@ extension ClusterPool {
       let name = Self.name(host: query.host, port: query.port ?? query.listenerPort, subset: query.subset)
       return DestinationAnswer(cluster: nil, name: name)
     }
+    if query.isUDP { return udpDestination(service: service, port: query.listenerPort, client: client) }
     let ports = catalog.entries[service].service.ports
     let number = query.port ?? (ports.count == 1 ? ports[0].number : query.listenerPort)
     let name = Self.name(host: query.host, port: number, subset: query.subset)
@@ -47,6 +48,20 @@ extension ClusterPool {
       return DestinationAnswer(cluster: nil, name: name)
     }
     return DestinationAnswer(cluster: cluster(service: service, port: port, subset: query.subset, client: client), name: name)
+  }
+
+  /// No client requires the cluster of a UDP port. It is made for the routes that name it, again after each reconciliation.
+  private mutating func udpDestination(service: Int, port: UInt16, client: ClientScope) -> DestinationAnswer {
+    let entry = catalog.entries[service]
+    let name = Self.name(host: entry.service.host, port: port, subset: nil, isUDP: true)
+    guard entry.service.udpPorts.contains(where: { $0.number == port }) else {
+      return DestinationAnswer(cluster: nil, name: name)
+    }
+    let rule = rule(forService: service, client: client)
+    let key = Key(
+      service: entry.id, port: port, subset: nil, rule: rule?.name, clientLabels: client.labels, backendTLS: nil, isUDP: true)
+    return DestinationAnswer(
+      cluster: byKey[key] ?? add(DesiredCluster(key: key, rule: rule, client: client, service: service)), name: name)
   }
 
   private func isVisible(_ service: Int, to client: ClientScope) -> Bool {

@@ -48,7 +48,7 @@ extension ClusterPool {
     for desired in missing where byKey[desired.key] == nil {
       let like = byService[desired.key.service]?.first { index in
         guard stale.contains(index), let key = inputs[index]?.key else { return false }
-        return key.port == desired.key.port && key.subset == desired.key.subset
+        return key.port == desired.key.port && key.subset == desired.key.subset && !key.isUDP
       }
       guard let like else {
         _ = add(desired)

@@ -58,6 +58,7 @@ struct ClusterPool {
     let backendTLS: UpstreamTLS?
     /// Of the EnvoyFilters that select the client.
     var patches: [ClusterSetting] = []
+    var isUDP = false
 
     /// Few differ in the rest.
     func hash(into hasher: inout Hasher) {
@@ -90,7 +91,9 @@ struct ClusterPool {
   }
 
   /// Envoy's spelling of a destination.
-  static func name(host: String, port: UInt16, subset: String?) -> String { "outbound|\(port)|\(subset ?? "")|\(host)" }
+  static func name(host: String, port: UInt16, subset: String?, isUDP: Bool = false) -> String {
+    "outbound|\(port)\(isUDP ? "/udp" : "")|\(subset ?? "")|\(host)"
+  }
 
   func desired(
     _ service: Int, port: Int, _ subset: DestinationRule.Subset?, _ rule: DestinationRuleIndex.Merged?, _ client: ClientScope

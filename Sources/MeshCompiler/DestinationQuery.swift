@@ -10,6 +10,7 @@ struct DestinationQuery: Hashable {
   var listenerPort: UInt16
   /// A Sidecar that imports a VirtualService imports its destinations with it, though not under their own names.
   var isOfVirtualService = false
+  var isUDP = false
 }
 
 /// Where a destination leads; no cluster when the host, port or subset does not exist.

@@ -83,11 +83,12 @@ struct GatewayCompiler {
     let gatewayAPI = GatewayAPI.ListenerCompiler(
       topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning)
     let opened = Set(others.map(\.port))
-    let owner = { (port: UInt16) in
-      opened.contains(port) ? "a port of a Gateway of networking.istio.io" : settings.nodePorts?.owner(of: port)
+    let owner = { (port: UInt16, isUDP: Bool) in
+      !isUDP && opened.contains(port) ? "a port of a Gateway of networking.istio.io" : settings.nodePorts?.owner(of: port)
     }
     var listeners = gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
-      let query = DestinationQuery(host: target.host, subset: nil, port: target.port, listenerPort: target.port)
+      let query = DestinationQuery(
+        host: target.host, subset: nil, port: target.port, listenerPort: target.port, isUDP: target.isUDP)
       let answer = pool.destination(query, client: topology.scope(of: client, at: gateway))
       return (answer.cluster, answer.name)
     }

@@ -69,7 +69,7 @@ struct GatewayPorts {
   mutating func settle() {
     var holders: [GatewayPlace: Claim] = [:]
     for (place, claim) in claims.sorted(by: { $0.claim.rank < $1.claim.rank }) {
-      let places = (place.bind.map { [$0] } ?? hosts).map { GatewayPlace(port: place.port, bind: $0) }
+      let places = (place.bind.map { [$0] } ?? hosts).map { GatewayPlace(port: place.port, bind: $0, isUDP: place.isUDP) }
       if let taken = places.first(where: { holders[$0].map { $0.workload.key != claim.workload.key } ?? false }),
         let holder = holders[taken]
       {
@@ -109,7 +109,7 @@ extension GatewayListener {
   }
 
   /// Of its Gateways.
-  fileprivate var keys: [ObjectKey] {
+  var keys: [ObjectKey] {
     gateways.map { name in
       ObjectKey(
         kind: classes.isEmpty ? .gateway : .kubernetesGateway, namespace: String(name.prefix { $0 != "/" }),

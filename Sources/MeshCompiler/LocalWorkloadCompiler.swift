@@ -19,7 +19,8 @@ struct LocalWorkloadCompiler {
       let entry = workloads.entries[index]
       var record = entry.record
       if record.isNodeGateway { record.ports = [] }
-      let fronts = servicesBeforePorts(record)
+      let candidates = catalog.services(of: record)
+      let fronts = servicesBeforePorts(record, among: candidates)
       let behind = fronts.map(\.first)
       for (port, service) in behind.enumerated() {
         guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
@@ -34,6 +35,7 @@ struct LocalWorkloadCompiler {
       for (port, services) in zip(record.ports, fronts) where services.count > 1 {
         workload.sharedPorts[port.port] = services.map(\.service)
       }
+      workload.udpServices = catalog.udpServices(of: record, among: candidates)
       workload.servicePorts = behind.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }
@@ -54,9 +56,8 @@ struct LocalWorkloadCompiler {
   }
 
   /// The services, each with its port, that each port of a workload stands behind.
-  private func servicesBeforePorts(_ record: WorkloadRecord) -> [[(service: Int, port: UInt16)]] {
-    let candidates = catalog.services(of: record)
-    return record.ports.indices.map { port in
+  private func servicesBeforePorts(_ record: WorkloadRecord, among candidates: [Int]) -> [[(service: Int, port: UInt16)]] {
+    record.ports.indices.map { port in
       candidates.compactMap { index in
         let entry = catalog.entries[index]
         let found = entry.service.ports.indices.first { EndpointCompiler.target(of: entry, port: $0, in: record) == port }

@@ -17,6 +17,7 @@ extension ServiceCatalog {
           let spoken = ProtocolSelection.select(appProtocol: $0.appProtocol, name: $0.name, number: $0.port)
           return Service.Port(number: $0.port, name: $0.name, protocol: spoken)
         }, addresses: reach == nil ? service.clusterIPs : [])
+      compiled.udpPorts = service.ports.filter(\.isUDP).map(Service.UDPPort.init)
       compiled.isHeadless = service.isHeadless
       compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil
@@ -58,6 +59,9 @@ extension ServiceCatalog {
           number: $0.number, name: $0.name,
           protocol: ProtocolSelection.select(appProtocol: named, name: $0.name, number: $0.number))
       }, addresses: addresses.filter { !$0.utf8.contains(0x2F) }, isExternal: entry.location == .meshExternal)
+    service.udpPorts = entry.ports.filter { $0.protocol == "UDP" }.map {
+      Service.UDPPort(number: $0.number, name: $0.name, target: $0.targetPort)
+    }
     service.blocks = addresses.filter { $0.utf8.contains(0x2F) }.compactMap { AddressBlock($0) }
     service.isDualStack = true
     service.allocatesAddress = VirtualAddress.isAllocated(to: entry, host: host, stored.object.meta)

@@ -151,6 +151,7 @@ extension ServiceCatalog.Entry {
         service.ports.append(port)
         targets.append(target)
       }
+      service.udpPorts += part.service.udpPorts.filter { port in !service.udpPorts.contains { $0.number == port.number } }
       service.addresses += part.service.addresses.filter { !service.addresses.contains($0) }
       service.blocks += part.service.blocks.filter { !service.blocks.contains($0) }
       names += part.subjectAltNames.filter { !names.contains($0) }

@@ -138,7 +138,9 @@ extension SnapshotCompiler {
   }
 
   private mutating func markChanged(_ key: ObjectKey) {
+    if ResponsePolicyAttachments.kinds.contains(key.kind) { responses.isStale = true }
     switch key.kind {
+    case .backendTrafficPolicy: break
     case .virtualService: changedVirtualServices.insert(key)
     case .destinationRule: changedDestinationRules.insert(key)
     case .service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice: changedDefinitions.insert(key)

@@ -58,6 +58,7 @@ public struct SnapshotCompiler: Sendable {
   var patches: PatchIndex { routePatches.index }
   var filters = FilterCompiler()
   var dns = NameCompiler()
+  var responses = ResponsePolicyCompiler()
   /// nil while there is no object of the Gateway API.
   var gatewayAPI: GatewayAPI.Topology?
   var gatewayObjects: [StoredObject] = []
@@ -138,6 +139,9 @@ public struct SnapshotCompiler: Sendable {
     let listenerPatches = ListenerPatchCompiler(index: patches)
     var unshared = listenerPatches.apply(to: &own, &gateways, workloads)
     unshared += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
+    responses.apply(to: &gateways, &objects, gatewayAPI) { [own, settings] local in
+      GatewaySite(workloads.entries[own[local].workload].record, hosts: [settings.localAddress])
+    }
     var shared = settings.snapshot
     shared.meshHop = listenerPatches.meshHop
     shared.metricReceivers = telemetry.metricReceivers
@@ -159,7 +163,7 @@ public struct SnapshotCompiler: Sendable {
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
       + pool.destinationRules.findings + routes.findings + conflicts + access.findings
-    return (snapshot, Self.unique(found + routePatches.findings + unshared))
+    return (snapshot, Self.unique(found + routePatches.findings + responses.findings + unshared))
   }
 
   private mutating func updateRoutes(_ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation) {

@@ -113,6 +113,15 @@ public final class ProxyRuntime: Sendable {
   /// Why files that the served state names for TLS cannot be used, a sentence for each.
   public var tlsProblems: [String] { book.withLock { $0.serving }?.tls.problems ?? [] }
 
+  /// A sentence for each coding of a BackendTrafficPolicy whose library this host lacks.
+  public var compressionProblems: [String] {
+    let wanted = Set((snapshot?.gateways ?? []).flatMap { $0.responses?.compressors ?? [] })
+    return wanted.filter { !$0.isInstalled }.map {
+      "responses are not compressed by \($0.coding): its library is not installed"
+    }
+    .sorted()
+  }
+
   /// The files of certificates, keys and revocations that are other than when they were read, as they are now.
   public var changedTLSFiles: Set<FileStamp> {
     let read = book.withLock { $0.serving }?.tls.files ?? []
@@ -124,7 +133,8 @@ public final class ProxyRuntime: Sendable {
 
   /// Binds a socket for each accepting worker, all to the port that the first one got; a Unix socket on the first worker alone.
   private func open(_ listener: ProxyListener, noting shared: inout [SharedListener]) async -> ListenerStatus {
-    if let error = foreignPorts.refusal(of: listener, besides: book.withLock { $0.open }.values, at: EventLoop.monotonicNow()) {
+    let own = book.withLock { $0.open }.lazy.filter { $0.key.isUDP == listener.isUDP }.map(\.value)
+    if let error = foreignPorts.refusal(of: listener, besides: own, at: EventLoop.monotonicNow()) {
       return ListenerStatus(listener: listener, error: error)
     }
     if case .unix(let path) = listener.address {
@@ -259,7 +269,8 @@ public final class ProxyRuntime: Sendable {
       let underWay = worker.clientConnections.reduce(0) { $0 + $1.requestsUnderWay }
       return (
         counters: worker.counters, connections: worker.openConnections, underWay: underWay,
-        reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimiter.counts.metrics
+        reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimiter.counts.metrics,
+        features: UDPTally.metrics(of: worker.udpIfUsed?.allTallies ?? []) + worker.responseCounts.metrics
       )
     }
     var statistics = ProxyStatistics()
@@ -270,6 +281,7 @@ public final class ProxyRuntime: Sendable {
       statistics.readings.append(part.reading)
       statistics.dryRuns.append(part.dryRuns)
       statistics.rateLimits.append(part.limits)
+      statistics.features.append(part.features)
     }
     statistics.exports = ExportStatus.sums(exports.joined())
     statistics.filters = filterStores.metrics
@@ -389,11 +401,12 @@ public struct ProxyStatistics: Sendable {
   public var readings: [MetricsReading] = []
   fileprivate var dryRuns: [DryRunMetrics] = []
   fileprivate var rateLimits: [[MetricFamily]] = []
+  fileprivate var features: [[MetricFamily]] = []
   fileprivate var filters: [MetricFamily] = []
 
   /// Istio's standard metrics with the sums of all workers, made anew with each call, which takes milliseconds.
   public var metrics: [MetricFamily] {
     MetricsReading.families(readings) + MetricFamily.merged(dryRuns.map(\.snapshot))
-      + MetricFamily.merged(rateLimits) + filters
+      + MetricFamily.merged(rateLimits) + MetricFamily.merged(features) + filters
   }
 }

@@ -27,6 +27,8 @@ public struct Cluster: Sendable {
   public var targetPort: UInt16?
   /// With `originalDestination`: the client's authority or server name is resolved, whatever address it has called (DYNAMIC_DNS).
   public var resolvesRequestedName = false
+  /// Its port is one of the service's `udpPorts`.
+  public var isUDP = false
 
   /// The name that Istio's clients ask for in mutual TLS.
   public static func serverName(host: String, port: UInt16, subset: String?) -> String {

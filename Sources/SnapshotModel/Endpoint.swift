@@ -85,6 +85,9 @@ public struct Endpoint: Sendable, Hashable {
   }
 
   public struct MeshRoute: Sendable, Hashable {
+    /// In front of the server name of a UDP port.
+    public static let udpPrefix = "udp-"
+
     public var address: String
     public var port: UInt16
     public var serverName: String

@@ -4,16 +4,20 @@ import Primitives
 public struct GatewayPlace: Sendable, Hashable {
   public var port: UInt16
   public var bind: String?
+  /// UDP has port numbers of its own.
+  public var isUDP: Bool
 
-  public init(port: UInt16, bind: String? = nil) {
+  public init(port: UInt16, bind: String? = nil, isUDP: Bool = false) {
+    self.isUDP = isUDP
     self.port = port
     self.bind = bind
   }
 
   /// How the place is said to people: the socket, or the port, with its address where it is not the node's.
   public var name: String {
-    guard let bind else { return "\(port)" }
-    return bind.hasPrefix("unix://") ? bind : AddressForm.hostPort(bind, port)
+    let suffix = isUDP ? "/udp" : ""
+    guard let bind else { return "\(port)\(suffix)" }
+    return bind.hasPrefix("unix://") ? bind : AddressForm.hostPort(bind, port) + suffix
   }
 }
 
@@ -47,11 +51,13 @@ public struct GatewayListener: Sendable {
   public var bind: String?
   /// `bind` is an address that moves between nodes.
   public var isAtMovingAddress = false
-  public var place: GatewayPlace { GatewayPlace(port: port, bind: bind) }
+  public var place: GatewayPlace { GatewayPlace(port: port, bind: bind, isUDP: role.isUDP) }
   /// Every connection begins with a PROXY header; one without is closed.
   public var expectsProxyProtocol = false
   /// From the patches of EnvoyFilters, in their order.
   public var settings: [ListenerSetting] = []
+  /// Nil where no BackendTrafficPolicy bears on it.
+  public var responses: ResponsePolicyTable?
   /// Declared GRPC-WEB: what browsers speak is translated for whatever the routes lead to.
   public var translatesGRPCWeb = false
   /// Who may pass, whichever Gateway's route is taken.
@@ -83,12 +89,15 @@ extension GatewayListener {
     /// The mesh's mutual TLS goes on to a workload: clusters by their server name, `outbound_.PORT_.SUBSET_.HOST`.
     case autoPassthrough([String: ClusterIndex])
     case tcp([TCPRoute])
+    /// Flows of datagrams, which are routed like connections.
+    case udp([TCPRoute])
 
+    public var isUDP: Bool { if case .udp = self { true } else { false } }
     public var isHTTPS: Bool { if case .https = self { true } else { false } }
     /// Whether clients begin with a ClientHello.
     public var isTLS: Bool {
       switch self {
-      case .http, .tcp: false
+      case .http, .tcp, .udp: false
       case .https, .tls, .passthrough, .autoPassthrough: true
       }
     }

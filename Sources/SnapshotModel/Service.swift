@@ -9,6 +9,8 @@ public struct Service: Sendable, Hashable {
   public var namespace: String
   public var origin: Origin
   public var ports: [Port]
+  /// Only gateways send datagrams to them.
+  public var udpPorts: [UDPPort] = []
   /// Virtual addresses, when allocated or written.
   public var addresses: [String]
   /// Blocks of addresses that stand for it: connections meant for one of them are its own.
@@ -34,6 +36,16 @@ public struct Service: Sendable, Hashable {
       self.number = number
       self.name = name
       self.protocol = `protocol`
+    }
+  }
+  public struct UDPPort: Sendable, Hashable {
+    public var number: UInt16
+    public var name: String
+    /// The endpoints' port, by its number or by its name; neither: `number`.
+    public var target: UInt16?
+    public var targetName: String?
+    public init(number: UInt16, name: String, target: UInt16? = nil) {
+      (self.number, self.name, self.target) = (number, name, target)
     }
   }
   public init(

@@ -4,6 +4,7 @@ import SnapshotModel
 // An opaque connection has no method, path or status; its explanation leaves those empty.
 extension Explanation {
   public static let connectionMethod = "TCP"
+  public static let flowMethod = "UDP"
 
   /// Explains a workload's connection by the same functions that route it.
   public init(_ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, _ snapshot: MeshSnapshot) {
@@ -19,9 +20,10 @@ extension Explanation {
     policies.append(Policy(name: "protocol", value: "\(words) is routed and authorized request by request: ask for http://"))
   }
 
-  /// Explains a connection to a gateway's TCP server.
-  public init(_ request: TCPRequest, atGatewayBy routes: [TCPRoute], _ snapshot: MeshSnapshot) {
+  /// Explains a connection to a gateway's TCP server, or a flow to its UDP port.
+  public init(_ request: TCPRequest, atGatewayBy routes: [TCPRoute], isUDP: Bool = false, _ snapshot: MeshSnapshot) {
     self.init(request, by: TCPRouter.rule(among: routes, address: request.address), else: .notFound, snapshot)
+    if isUDP { method = Self.flowMethod }
   }
 
   private init(_ request: TCPRequest, by route: TCPRoute?, else fallback: RouteTable.Fallback, _ snapshot: MeshSnapshot) {

@@ -159,7 +159,17 @@ spec: {parentRefs: [{name: door}], rules: [{name: first, backendRefs: [{name: we
 apiVersion: gateway.networking.k8s.io/v1
 kind: UDPRoute
 metadata: {name: web}
-spec: {parentRefs: [{name: door}], rules: [{backendRefs: [{name: web, port: 53}]}]}
+spec: {parentRefs: [{name: datagrams}], rules: [{name: first, backendRefs: [{name: dns, port: 53, weight: 2}, {name: dns, port: 54}]}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: datagrams}
+spec: {gatewayClassName: istio, listeners: [{name: dns, port: 53, protocol: UDP}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: dns}
+spec: {selector: {app: web}, ports: [{name: a, port: 53, targetPort: 8080, protocol: UDP}, {name: b, port: 54, protocol: UDP}]}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: BackendTLSPolicy

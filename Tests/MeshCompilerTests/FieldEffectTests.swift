@@ -47,6 +47,7 @@ import Testing
     "ProxyConfig and EnvoyFilter": ["ProxyConfig", "EnvoyFilter", "ConfigMap"], "MeshConfig": ["MeshConfig"],
     "Gateway API": ObjectKind.allCases.filter { $0.group == GatewayAPI.group }.map(\.rawValue),
     "MetalLB": ["IPAddressPool", "L2Advertisement"],
+    "BackendTrafficPolicy": ["BackendTrafficPolicy"],
     "Kubernetes": ["Service", "Endpoints", "EndpointSlice", "Ingress", "IngressClass"],
     "Security": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"], "Telemetry": ["Telemetry"],
     "Extensions": ["WasmPlugin", "TrafficExtension"],

@@ -126,11 +126,10 @@ struct GatewayStatusConformanceTests {
     let cases = try #require(YAMLParser.parse(Array(try GatewayCases.text("cases.json").utf8)).documents.first).items
     var (passed, failed, skipped) = (0, 0, 0)
     for item in cases {
-      let features = item["features"]?.items.map(\.text) ?? []
       let checks = item["checks"]?.items ?? []
-      // Not implemented by Istio either, and the tests for implementations that cannot end TLS, or not beside passthrough.
+      // The tests for implementations that cannot end TLS, or not beside passthrough.
       let name = item.string("test")
-      if features.contains("SupportUDPRoute") || name.hasPrefix("TLSRouteListener") && name.hasSuffix("NotSupported") {
+      if name.hasPrefix("TLSRouteListener") && name.hasSuffix("NotSupported") {
         skipped += checks.count
         continue
       }
@@ -154,6 +153,7 @@ struct GatewayStatusConformanceTests {
     switch name {
     case "GatewayAndHTTPRoutesMustBeAccepted": return routesAccepted(check, .httpRoute, world)
     case "GatewayAndTCPRoutesMustBeAccepted": return routesAccepted(check, .tcpRoute, world)
+    case "GatewayAndUDPRoutesMustBeAccepted": return routesAccepted(check, .udpRoute, world)
     case "GatewayAndTLSRoutesMustBeAccepted": return routesAccepted(check, .tlsRoute, world)
     case "GatewayAndRoutesMustBeAccepted", "RoutesAndParentMustBeAccepted":
       return routesAccepted(check, ObjectKind(rawValue: check.string("routeType")) ?? .httpRoute, world)
@@ -163,8 +163,10 @@ struct GatewayStatusConformanceTests {
         "ResolvedRefs", world)
     case "HTTPRouteMustHaveCondition": return condition(check, .httpRoute, world)
     case "TCPRouteMustHaveCondition": return condition(check, .tcpRoute, world)
+    case "UDPRouteMustHaveCondition": return condition(check, .udpRoute, world)
     case "TLSRouteMustHaveCondition": return condition(check, .tlsRoute, world)
     case "HTTPRouteMustHaveParents": return parents(check, .httpRoute, world)
+    case "UDPRouteMustHaveParents": return parents(check, .udpRoute, world)
     case "TCPRouteMustHaveParents": return parents(check, .tcpRoute, world)
     case "HTTPRouteMustHaveNoAcceptedParents", "TLSRouteMustHaveNoAcceptedParents":
       let all =

@@ -89,7 +89,7 @@ struct Rendering {
 
   private static func text(_ role: GatewayListener.Role, _ snapshot: MeshSnapshot) -> [String] {
     switch role {
-    case .tcp(let routes): ["  tcp" + text(routes, snapshot)]
+    case .tcp(let routes), .udp(let routes): ["  tcp" + text(routes, snapshot)]
     case .tls(let tls, let routes): ["  \(tls)" + text(routes, snapshot)]
     case .passthrough(let names): names.map { "  \($0.pattern.text)" + text([$0.route], snapshot) }
     case .autoPassthrough(let clusters): clusters.map { "  \($0.key) \(snapshot.clusters[$0.value].name)" }.sorted()

@@ -27,6 +27,8 @@ def pytest_addoption(parser):
     add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot")
     add("--large", type=int, default=10_000_000_000, metavar="BYTES", help="clients: the size of the large bodies")
     add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls, a multiple of 20")
+    add("--questions", type=int, default=2000, help="udp: the number of DNS questions")
+    add("--stalled", type=int, default=50, help="error_pages: the number of clients that stall")
     add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")
 
 

@@ -124,6 +124,8 @@ class Runner:
             self.judge_grpc(case, *self.grpc(case))
         elif protocol in ("tcp", "tls"):
             self.judge_connection(case, self.connection(case))
+        elif protocol == "udp":
+            self.judge_datagram(case)
         else:
             raise ValueError(f"unknown protocol {protocol}")
 
@@ -415,6 +417,15 @@ class Runner:
             raise AssertionError(f"backend saw TLS: {echoed['isTLS']}")
         if case.get("Hostname") and (echoed.get("tls") or {}).get("serverName") != case["Hostname"]:
             raise AssertionError(f"backend saw {echoed.get('tls')}")
+
+    def judge_datagram(self, case):
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
+            client.settimeout(5)
+            client.connect((self.mesh.addresses["n1"], case["to"]["port"]))
+            client.send(b"hello")
+            echoed = json.loads(client.recv(65536))
+        if (echoed["request"], echoed["service"], echoed["namespace"]) != ("hello", case["Service"], case["Namespace"]):
+            raise AssertionError(f"the answer is {echoed}")
 
     def distribution(self, item):
         """Shares within 0.05 of the weights: after 500 answers, or after more where chance decides each of them."""

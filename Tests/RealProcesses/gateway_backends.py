@@ -236,6 +236,16 @@ class TCPEcho(socketserver.BaseRequestHandler):
                 self.request.sendall(json.dumps(answer).encode() + b"\n")
 
 
+class UDPEcho(socketserver.BaseRequestHandler):
+    pod = None
+
+    def handle(self):
+        datagram, server = self.request
+        answer = {"request": datagram.decode(), "namespace": self.pod.namespace, "pod": self.pod.name,
+                  "service": self.pod.environment.get("SERVICE_NAME", "")}
+        server.sendto(json.dumps(answer).encode(), self.client_address)
+
+
 def field(number, data):
     """A length-delimited field of a protocol buffer."""
     out, length = bytes([number << 3 | 2]), len(data)
@@ -287,7 +297,11 @@ class Backends:
             self.serve_grpc(pod, 3000)
             if "TLS_SERVER_CERT" in environment:
                 self.serve_grpc(pod, 8443, tls=True)
-        elif "UDP_ECHO_SERVER" not in environment and "echo" in container.get("image", ""):
+        elif "UDP_ECHO_SERVER" in environment:
+            server = socketserver.UDPServer((pod.address, 8080), type("Handler", (UDPEcho,), {"pod": pod}))
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            pod.servers.append(server)
+        elif "echo" in container.get("image", ""):
             self.serve(pod, 3000, Echo)
             self.serve(pod, 3001, H2CEcho)
             if "TLS_SERVER_CERT" in environment:

@@ -18,7 +18,6 @@ from gateway_api import Runner, filled
 
 UPSTREAM, OWN = needs.CONFORMANCE / "gateway-api", pathlib.Path(__file__).with_name("gateway-cases")
 SKIPPED_FEATURES = {
-    "SupportUDPRoute": "UDP is not served",
     "SupportGatewayInfrastructurePropagation": "a Gateway creates no objects here",
 }
 
@@ -59,6 +58,8 @@ def own(mesh_node, pytestconfig):
 
 
 def check(runner, test, case):
+    if case["protocol"] == "udp" and runner.client_options:
+        pytest.skip("only a node's own gateway serves UDP")
     runner.prepare(test, gateway_of(case))
     problem = runner.distribution(case) if "weights" in case else runner.check(case)
     assert problem is None, f"{problem}: {json.dumps(case)[:400]}"

@@ -65,6 +65,7 @@ STAGES = [
     ring("trials"),
     ring("task-pages", "task_pages", "gateways"),
     ring("kubernetes"),
+    ring("udp", "udp", "error_pages"),
     ring("rights", "rights_users", "rights_teams", "rights_harden"),
     ring("worker-nodes", "rights_workers", "rights_trust"),
     Stage("conformance", "clock", ["scripts/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),

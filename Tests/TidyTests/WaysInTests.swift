@@ -4,7 +4,9 @@ import Testing
 /// `WaysInTests` of the proxy, which sends a real call by each.
 @Suite struct WaysInTests {
   /// Ports that calls come by.
-  static let ports = ["outbound", "gateway", "meshInbound", "forward", "captured", "names", "capturedInbound", "sidecar"]
+  static let ports = [
+    "outbound", "gateway", "udpGateway", "meshInbound", "forward", "captured", "names", "capturedInbound", "sidecar",
+  ]
 
   /// The files that open connections for calls, each with the file that admits those calls first.
   static let callers = [

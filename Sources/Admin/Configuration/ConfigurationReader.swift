@@ -53,7 +53,7 @@ struct ConfigurationReader {
     let control = node.cluster.view.control
     let asked = Self.asked(filter, in: control)
     let form = query["form"].flatMap(ObjectForm.init)
-    let hasStatus = form != .row && asked.contains { $0.key.group == GatewayAPI.group }
+    let hasStatus = form != .row && asked.contains { GatewayAPI.Status.groups.contains($0.key.group) }
     let status = ObjectStatus(gateways: hasStatus ? await gatewayStatus() : nil, control: control)
     return asked.compactMap { StoredObjectInfo($0.key, $0.object, status, form: form) }
   }
@@ -66,7 +66,7 @@ struct ConfigurationReader {
   /// The status of Gateway API objects; nil where there are none.
   private func gatewayStatus() async -> GatewayAPI.Status? {
     let control = node.cluster.view.control
-    guard control.objects.keys.contains(where: { $0.group == GatewayAPI.group }) else { return nil }
+    guard control.objects.keys.contains(where: { GatewayAPI.Status.groups.contains($0.group) }) else { return nil }
     let objects = control.sortedObjects.compactMap { key, stored in
       (try? MeshObject(key, stored, openedBy: node.cluster.secrets)).map {
         StoredObject($0, created: stored.created.number)

@@ -61,7 +61,7 @@ struct ProxyConfigDump {
       let cluster = clusters.peek(index)
       return ClusterConfigInfo(
         host: cluster.host.isEmpty ? cluster.name : cluster.host, port: cluster.port, subset: cluster.subset ?? "",
-        direction: "outbound",
+        direction: cluster.isUDP ? "outbound-udp" : "outbound",
         discovery: RouteWords.discovery(cluster.discovery), loadBalancer: RouteWords.algorithm(cluster.loadBalancer.algorithm),
         tls: RouteWords.tls(cluster.tls), endpoints: cluster.endpoints.count, destinationRule: cluster.destinationRule ?? "",
         inUse: clusters.ifInUse(index) != nil)
@@ -91,6 +91,7 @@ extension ListenerInfo {
     switch status.listener.kind {
     case .outbound(let workload): self.init(kind: "outbound", address: address, detail: "calls of \(workload)", error: error)
     case .gateway: self.init(kind: "gateway", address: address, detail: "ingress", error: error)
+    case .udpGateway: self.init(kind: "gateway-udp", address: address, detail: "ingress by UDP", error: error)
     case .forward(let workload, let host, let port):
       self.init(kind: "forward", address: address, detail: "\(workload) to \(AddressForm.hostPort(host, port))", error: error)
     case .sidecar(let workload, _, _):

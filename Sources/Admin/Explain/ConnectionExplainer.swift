@@ -21,8 +21,8 @@ struct ConnectionExplainer {
     var explanation: Explanation
     let caller: ExplainCaller
     if let port = request.gatewayPort {
-      let (gateway, routes) = try server(at: port, of: request.gatewayAddress, snapshot)
-      explanation = Explanation(connection, atGatewayBy: routes, snapshot)
+      let (gateway, routes) = try server(at: port, of: request.gatewayAddress, isUDP: target.isUDP, snapshot)
+      explanation = Explanation(connection, atGatewayBy: routes, isUDP: target.isUDP, snapshot)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       let call = target.call(from: nil, to: "", port: port)
       explanation.add([Explanation.Place("the gateway", gateway.access, TokenKeys(), call, at: 0)], isBeforeRoutes: true)
@@ -35,15 +35,17 @@ struct ConnectionExplainer {
     return await RequestExplainer(node: node).answer(request, target, explanation, from: caller, snapshot)
   }
 
-  private func server(at port: UInt16, of address: String?, _ snapshot: MeshSnapshot) throws(AdminFailure) -> (
+  private func server(at port: UInt16, of address: String?, isUDP: Bool, _ snapshot: MeshSnapshot) throws(AdminFailure) -> (
     GatewayListener, [TCPRoute]
   ) {
-    for gateway in snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all) {
+    for gateway in snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all, isUDP: isUDP) {
+      if case .udp(let routes) = gateway.role { return (gateway, routes) }
       if case .tcp(let routes) = gateway.role { return (gateway, routes) }
     }
     throw AdminFailure(
       code: .notFound,
-      message: "node \(node.name) opens no gateway port \(port) of protocol TCP; see: mesh-node config listeners")
+      message:
+        "node \(node.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); see: mesh-node config listeners")
   }
 }
 

@@ -59,6 +59,7 @@ public struct ExplainAnswer: Codable, Sendable {
 struct ExplainTarget {
   var head: RequestHead
   let isHTTPS: Bool
+  let isUDP: Bool
   /// The mesh reads no request in it: TCP, or TLS that does not end at a gateway.
   let isOpaque: Bool
   /// In lower case, without port.
@@ -72,11 +73,17 @@ struct ExplainTarget {
       scheme = rest[..<end.lowerBound].lowercased()
       rest = rest[end.upperBound...]
     }
-    guard ["http", "https", "tcp"].contains(scheme) else {
-      throw AdminFailure(code: .invalid, message: "'\(scheme)' is not a scheme that the mesh knows: use http, https or tcp")
+    guard ["http", "https", "tcp", "udp"].contains(scheme) else {
+      throw AdminFailure(
+        code: .invalid, message: "'\(scheme)' is not a scheme that the mesh knows: use http, https, tcp or udp")
     }
     isHTTPS = scheme == "https"
-    isOpaque = scheme == "tcp" || isHTTPS && request.gatewayPort == nil
+    isUDP = scheme == "udp"
+    guard !isUDP || request.gatewayPort != nil else {
+      throw AdminFailure(
+        code: .invalid, message: "a workload's own UDP does not pass the mesh; for a gateway's port, add --gateway PORT")
+    }
+    isOpaque = scheme == "tcp" || isUDP || isHTTPS && request.gatewayPort == nil
     let authority = rest.prefix { $0 != "/" && $0 != "?" }
     var path = String(rest.dropFirst(authority.count))
     if !path.hasPrefix("/") { path = "/" + path }
@@ -95,7 +102,7 @@ struct ExplainTarget {
     }
     self.head = head
     host = String(decoding: head.headers.copy(head.host), as: UTF8.self).lowercased()
-    guard let port = head.port ?? (scheme == "tcp" ? request.gatewayPort : isHTTPS ? 443 : 80) else {
+    guard let port = head.port ?? (scheme == "tcp" || isUDP ? request.gatewayPort : isHTTPS ? 443 : 80) else {
       throw AdminFailure(code: .invalid, message: "say which port: tcp://\(host):PORT")
     }
     self.port = port

@@ -43,6 +43,7 @@ struct RequestExplainer {
       explanation = Explanation(target.head, isHTTPS: target.isHTTPS, at: gateway, snapshot, claims: claims)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       explanation.add([entrance], isBeforeRoutes: true)
+      explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
       caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
@@ -153,8 +154,8 @@ struct RequestExplainer {
 
 extension MeshSnapshot {
   /// The servers of one gateway on a port. Without an address, the gateway at the node's own comes first.
-  func gateways(on port: UInt16, at address: String?, hosts: [String]) -> [GatewayListener] {
-    let all = gateways.filter { $0.port == port }
+  func gateways(on port: UInt16, at address: String?, hosts: [String], isUDP: Bool = false) -> [GatewayListener] {
+    let all = gateways.filter { $0.port == port && $0.role.isUDP == isUDP }
     if let address { return all.filter { $0.bind.map { $0 == address } ?? hosts.contains(address) } }
     let chosen = all.first { $0.bind == nil } ?? all.first
     return all.filter { $0.localWorkload == chosen?.localWorkload }

@@ -60,10 +60,12 @@ struct GatewayDirectory {
     let own = snapshot.gateways.filter { snapshot.workloads[snapshot.localWorkloads[$0.localWorkload].workload].key == key }
     let wanted = Set(
       own.flatMap { listener in
-        listener.bind == nil ? node.settings.hosts.all.map { AddressForm.hostPort($0, listener.port) } : [listener.place.name]
+        (listener.bind.map { [$0] } ?? node.settings.hosts.all).map {
+          GatewayPlace(port: listener.port, bind: $0, isUDP: listener.role.isUDP).name
+        }
       })
     let closed = serving.unopened.filter { wanted.contains($0.address) || !before.contains($0) }
-    reply.open = wanted.subtracting(serving.listeners.filter { $0.error != nil }.map { "\($0.listener.address)" }).sorted()
+    reply.open = wanted.subtracting(serving.listeners.filter { $0.error != nil }.map(\.listener.name)).sorted()
     reply.problems = closed.map { "\($0.address) is not open for \($0.gateways.joined(separator: ", ")): \($0.reason)" }
     return reply
   }

@@ -52,9 +52,12 @@ extension EnvoyListeners {
     if !server.settings.isEmpty {
       translation.note("\(name) lacks the listener settings of EnvoyFilters and proxy.istio.io/config")
     }
+    if server.responses != nil { translation.note("\(name) lacks the compression and pages of BackendTrafficPolicies") }
     switch server.role {
     case .http: return [(["*"], requests(at: server, named: name, neighbours: []))]
     case .tcp(let routes): return [(["*"], connections(at: server, routes))]
+    // The compiler gives an Envoy none.
+    case .udp: return []
     case .https(let tls):
       let chain = requests(at: server, named: name, neighbours: neighbours)
       return [(names, secured(chain, tls, named: name, protocols: ["h2", "http/1.1"]))]

@@ -6,8 +6,11 @@ extension Explanation {
   /// Lines for a terminal: the request, each rule with its verdict, the split, the policies and the endpoints.
   public var text: String {
     var lines =
-      method == Self.connectionMethod && target.isEmpty
-      ? ["a connection to \(authority), port \(port)", "service       \(virtualHost ?? "none")"]
+      [Self.connectionMethod, Self.flowMethod].contains(method) && target.isEmpty
+      ? [
+        "\(method == Self.flowMethod ? "datagrams" : "a connection") to \(authority), port \(port)",
+        "service       \(virtualHost ?? "none")",
+      ]
       : ["\(method) \(target) for \(authority), port \(port)", "virtual host  \(virtualHost ?? "none")"]
     for rule in rules {
       let origin = rule.origin.map { " (\($0))" } ?? ""

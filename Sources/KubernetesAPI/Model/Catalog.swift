@@ -38,8 +38,8 @@ struct Catalog: Sendable {
     var resource = Resource(
       kind.group, kind.documentKind, .configuration(kind), isNamespaced: kind.isNamespaced, shortNames: kind.shortNames)
     resource.versions = kind.versions
-    if kind.group == GatewayAPI.group {
-      resource.categories = ["gateway-api"]
+    if GatewayAPI.Status.groups.contains(kind.group) {
+      resource.categories = [kind.group == GatewayAPI.group ? "gateway-api" : "envoy-gateway"]
       resource.hasStatusSubresource = kind != .referenceGrant
     } else if resource.isExtension {
       resource.categories = ["istio-io", kind.group.replacing(".", with: "-")]

@@ -18,7 +18,11 @@ struct CustomResourceDefinition {
   /// Such a definition is kept, because charts and installation guides bring it, and is not used.
   var isOfBuiltInKind: Bool {
     let (plural, kind) = (names.string(at: "plural"), names.string(at: "kind"))
-    return Catalog.builtIn.contains { $0.group == group && ($0.isExtension || $0.plural == plural || $0.kind == kind) }
+    // Of Envoy Gateway's kinds only some are built in.
+    let isWholeGroup = group != ObjectKind.backendTrafficPolicy.group
+    return Catalog.builtIn.contains {
+      $0.group == group && ($0.isExtension && isWholeGroup || $0.plural == plural || $0.kind == kind)
+    }
   }
 
   /// The part of the definition that has no effect.

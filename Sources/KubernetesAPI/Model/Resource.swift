@@ -67,7 +67,7 @@ struct Resource: Sendable {
   var isDefinition: Bool { view == .definitions }
   var isEvent: Bool { !isCustom && kind == "Event" }
   /// Whether a Kubernetes cluster has this kind by a CustomResourceDefinition.
-  var isExtension: Bool { isCustom || group.hasSuffix(".istio.io") || group == GatewayAPI.group }
+  var isExtension: Bool { isCustom || group.hasSuffix(".istio.io") || GatewayAPI.Status.groups.contains(group) }
 
   var verbs: [Verb] {
     switch storage {

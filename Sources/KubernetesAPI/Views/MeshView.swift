@@ -25,7 +25,8 @@ enum MeshView {
     case "ConfigMap": self = .rootCertificate
     case "CustomResourceDefinition": self = .definitions
     case "ServiceEntry": self = .serviceEntryStatus
-    case _ where resource.group == GatewayAPI.group && resource.hasStatusSubresource: self = .gatewayStatus
+    case _ where GatewayAPI.Status.groups.contains(resource.group) && resource.hasStatusSubresource && !resource.isCustom:
+      self = .gatewayStatus
     default: return nil
     }
   }

@@ -30,7 +30,9 @@ struct ListenerPlan {
     }
     var places: Set<GatewayPlace> = []
     for place in snapshot.gateways.map(\.place) where places.insert(place).inserted {
-      for host in place.bind.map({ [$0] }) ?? hosts { add(.gateway(port: place.port, bind: place.bind), place.port, on: host) }
+      let kind: ProxyListener.Kind =
+        place.isUDP ? .udpGateway(port: place.port, bind: place.bind) : .gateway(port: place.port, bind: place.bind)
+      for host in place.bind.map({ [$0] }) ?? hosts { add(kind, place.port, on: host) }
     }
     for workload in snapshot.localWorkloads {
       let facts = snapshot.workloads[workload.workload]
@@ -92,6 +94,7 @@ struct ListenerPlan {
 
   /// At the same place; or one at every address, where the other one's port is the node's own.
   private static func collide(_ a: ProxyListener, _ b: ProxyListener) -> Bool {
+    guard a.isUDP == b.isUDP else { return false }
     guard a.address != b.address else { return true }
     guard a.address.port != nil, a.kind.isTheNodes || b.kind.isTheNodes else { return false }
     return [a, b].contains { $0.address.ip?.isUnspecified == true }
@@ -102,7 +105,7 @@ extension ProxyListener.Kind {
   fileprivate var isTheNodes: Bool {
     switch self {
     case .meshInbound, .outbound: true
-    case .gateway, .forward, .sidecar, .captured, .names, .capturedInbound: false
+    case .gateway, .udpGateway, .forward, .sidecar, .captured, .names, .capturedInbound: false
     }
   }
 
@@ -114,7 +117,7 @@ extension ProxyListener.Kind {
     case .forward(let workload, _, _): "a forwarded port of \(workload)"
     case .captured(let workload), .names(let workload): "the port for captured calls of \(workload)"
     case .capturedInbound: "the port for captured inbound connections"
-    case .gateway: "a port of a Gateway"
+    case .gateway, .udpGateway: "a port of a Gateway"
     case .sidecar(let workload, _, _): "a port that the Sidecar of \(workload) opens"
     }
   }
@@ -131,11 +134,10 @@ public struct UnopenedPort: Codable, Sendable, Hashable {
 
   init?(_ status: ListenerStatus, _ snapshot: MeshSnapshot) {
     guard let error = status.error else { return nil }
-    address = "\(status.listener.address)"
+    address = status.listener.name
     reason = "\(error)"
     gateways = []
-    guard case .gateway(let port, let bind) = status.listener.kind else { return }
-    let place = GatewayPlace(port: port, bind: bind)
+    guard let place = status.listener.gatewayPlace else { return }
     gateways = Set(snapshot.gateways.filter { $0.place == place }.flatMap(\.gateways)).sorted()
   }
 }

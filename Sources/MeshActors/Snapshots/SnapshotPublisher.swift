@@ -356,7 +356,7 @@ public actor SnapshotPublisher {
     let failed = listeners.compactMap { UnopenedPort($0, snapshot) }
     let unopened = failed + displaced
     if unopened != served?.unopened ?? [] {
-      report(unopened, Set(listeners.filter { $0.error == nil }.map { "\($0.listener.address)" }))
+      report(unopened, Set(listeners.filter { $0.error == nil }.map(\.listener.name)))
     }
     if !failed.isEmpty { reopenLater() }
     movingAddresses.use(compiler.movingAddresses, servedBy: listeners)

@@ -45,15 +45,22 @@ extension GatewayAPI {
 
     /// - Parameter owner: what a port is for already; nil when it is free.
     func compile(
-      ownedBy owner: (UInt16) -> String?, findings: inout [Finding], _ destination: HTTPRouteCompiler.GatewayDestination
+      ownedBy owner: (UInt16, _ isUDP: Bool) -> String?, findings: inout [Finding],
+      _ destination: HTTPRouteCompiler.GatewayDestination
     ) -> [GatewayListener] {
       let served = topology.listeners.indices.filter {
         serves(topology.listeners[$0].gateway) && topology.listeners[$0].isServed
       }
       var result: [GatewayListener] = []
-      let ports = Dictionary(grouping: served, by: openedPort).sorted { $0.key < $1.key }
-      for (port, here) in ports {
-        if let owner = owner(port) {
+      let ports = Dictionary(grouping: served) { GatewayPlace(port: openedPort($0), isUDP: topology.listeners[$0].spec.isUDP) }
+        .sorted { ($0.key.port, $0.key.name) < ($1.key.port, $1.key.name) }
+      for (place, here) in ports {
+        let port = place.port
+        if place.isUDP, XDSRole(labels: site.labels) != nil {
+          for index in here { findings.append(conflict(index, "port \(port) is UDP, which only a node's own gateway serves")) }
+          continue
+        }
+        if let owner = owner(port, place.isUDP) {
           for index in here { findings.append(conflict(index, "port \(port) is \(owner)")) }
           continue
         }
@@ -96,6 +103,12 @@ extension GatewayAPI {
       if kind == "TCP" {
         let routes = connectionRoutes(of: [first], destination)
         return [listener(first, role: .tcp(routes))]
+      }
+      if kind == "UDP" {
+        for index in same.dropFirst() {
+          findings.append(conflict(index, "UDP port \(port) is one of \(topology.listeners[first].gateway)"))
+        }
+        return [listener(first, role: .udp(connectionRoutes(of: [first], destination)))]
       }
       return secureListeners(same, port: port, &findings, destination)
     }

@@ -107,7 +107,7 @@ extension ObjectKind {
       true
     case .ipAddressPool, .l2Advertisement: false
     case .workloadGroup, .proxyConfig, .envoyFilter, .peerAuthentication, .authorizationPolicy, .requestAuthentication,
-      .telemetry, .wasmPlugin, .trafficExtension, .ingress, .udpRoute:
+      .telemetry, .wasmPlugin, .trafficExtension, .ingress, .udpRoute, .backendTrafficPolicy:
       false
     }
   }

@@ -36,6 +36,7 @@ public enum GatewayAPI {
     /// Lower case; nil: every host.
     public var hostname: String?
     public var port: UInt16
+    package var isUDP: Bool { `protocol` == "UDP" }
     /// HTTP, HTTPS, TLS, TCP, UDP or an implementation's own.
     public var `protocol`: String
     public var tls: ListenerTLS?

@@ -59,8 +59,10 @@ extension GatewayAPI {
       for (position, site) in sites.enumerated() {
         // An Envoy opens its ports on an address of its own.
         let suffix = XDSRole(labels: site.labels) == nil ? "" : " \(position)"
-        func add(_ claim: Claim, _ port: UInt16, at addresses: [String]) {
-          for address in addresses { claims[GatewayPlace(port: port, bind: address + suffix), default: []].append(claim) }
+        func add(_ claim: Claim, _ port: UInt16, at addresses: [String], isUDP: Bool = false) {
+          for address in addresses {
+            claims[GatewayPlace(port: port, bind: address + suffix, isUDP: isUDP), default: []].append(claim)
+          }
         }
         for stored in others {
           guard case .gateway(let gateway) = stored.object.spec,
@@ -76,10 +78,14 @@ extension GatewayAPI {
           here[key] = placement.addresses(at: site)
         }
         for (index, listener) in topology.listeners.enumerated() where listener.isServed {
+          if listener.spec.isUDP, !suffix.isEmpty {
+            obstacles[index] = "only a node's own gateway serves UDP"
+            continue
+          }
           guard let addresses = here[listener.gateway], let placement = topology.placements[listener.gateway] else { continue }
           let created = topology.created[listener.gateway] ?? 0
           let claim = Claim(site: position, gateway: listener.gateway, created: created, listener: index)
-          add(claim, placement.port(listener.spec.port, at: site), at: addresses)
+          add(claim, placement.port(listener.spec.port, at: site), at: addresses, isUDP: listener.spec.isUDP)
         }
         served.merge(here) { first, more in first + more.filter { !first.contains($0) } }
       }
@@ -107,7 +113,8 @@ extension GatewayAPI {
       guard let one = first.listener, let other = second.listener else { return second.listener != nil }
       let (a, b) = (topology.listeners[one].spec, topology.listeners[other].spec)
       let transport = Topology.transport(a)
-      return transport != Topology.transport(b) || transport == "TCP" || transport == "TLS" && a.hostname == b.hostname
+      return transport != Topology.transport(b) || transport == "TCP" || a.isUDP
+        || transport == "TLS" && a.hostname == b.hostname
     }
   }
 }

@@ -8,11 +8,13 @@ extension GatewayAPI {
       /// Fully qualified.
       package let host: String
       package let port: UInt16
+      package var isUDP = false
     }
 
     private let domain: String
     /// Ports by fully qualified host; those of a team's ServiceEntry, which count only for its own routes, by `namespace/host`.
     private var ports: [String: Set<UInt16>] = [:]
+    private var udpPorts: [String: Set<UInt16>] = [:]
     /// ServiceEntry hosts by `namespace/name`.
     private var entries: [String: [String]] = [:]
     private var secrets: [String: Secret] = [:]
@@ -26,6 +28,7 @@ extension GatewayAPI {
         let isPrivate = service.origin == .serviceEntry && teams.contains(service.namespace)
         let name = isPrivate ? "\(service.namespace)/\(service.host)" : service.host
         ports[name, default: []].formUnion(service.ports.map(\.number))
+        if !service.udpPorts.isEmpty { udpPorts[name, default: []].formUnion(service.udpPorts.map(\.number)) }
       }
       for stored in objects {
         let key = stored.key
@@ -99,15 +102,18 @@ extension GatewayAPI {
           message:
             "\(reference.kind) \(target)/\(reference.name) is in another namespace and no ReferenceGrant there permits it")
       }
-      guard let known = knownPorts(of: host, from: route.namespace) else {
+      guard var known = knownPorts(of: host, from: route.namespace) else {
         throw ReferenceProblem(reason: "BackendNotFound", message: "\(reference.kind) \(target)/\(reference.name) is not found")
       }
+      let isUDP = route.kind == .udpRoute
+      if isUDP { known = udpPorts["\(route.namespace)/\(host)"] ?? udpPorts[host] ?? [] }
       let port = reference.port ?? (known.count == 1 ? known.first : nil)
       guard let port, known.contains(port) else {
         throw ReferenceProblem(
-          reason: "BackendNotFound", message: "\(reference.kind) \(target)/\(reference.name) has no such port")
+          reason: "BackendNotFound",
+          message: "\(reference.kind) \(target)/\(reference.name) has no such port\(isUDP ? " with protocol: UDP" : "")")
       }
-      return Target(host: host, port: port)
+      return Target(host: host, port: port, isUDP: isUDP)
     }
 
     /// Hosts of a mesh parent: a Service, or a ServiceEntry.

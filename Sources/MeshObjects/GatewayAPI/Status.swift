@@ -9,6 +9,9 @@ extension GatewayAPI {
     /// Since when each condition is what it is: pass it to the next status.
     public let times: ConditionTimes
 
+    /// The API groups whose objects get a status.
+    public static let groups: Set<String> = [GatewayAPI.group, ObjectKind.backendTrafficPolicy.group]
+
     /// The status of one object; nil when this mesh has nothing to say about it.
     public func status(of key: ObjectKey) -> YAMLNode? { byKey[key] }
 
@@ -33,7 +36,7 @@ extension GatewayAPI {
         holdings: fleet?.holdings,
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
-      byKey = writer.all()
+      byKey = writer.all().merging(writer.status(of: ResponsePolicyAttachments(ordered))) { first, _ in first }
       self.times = writer.clock.times
     }
   }
@@ -194,6 +197,24 @@ private struct StatusWriter {
       ])
     }
     return .map([("ancestors", .list(list))])
+  }
+
+  /// One ancestor for each Gateway of a policy's targets, with the first problem that the policy has there.
+  mutating func status(of attachments: ResponsePolicyAttachments) -> [ObjectKey: YAMLNode] {
+    var result: [ObjectKey: YAMLNode] = [:]
+    for (policy, outcomes) in Dictionary(grouping: attachments.outcomes, by: \.policy) {
+      let list = Set(outcomes.flatMap(\.ancestors)).sorted().map { key in
+        let ancestor = GatewayAPI.ObjectReference(group: key.kind.group, kind: key.kind.documentKind, name: key.name)
+        let accepted = outcomes.first { $0.ancestors.contains(key) && !$0.accepted.isTrue }?.accepted ?? .accepted
+        return YAMLNode.map([
+          ("ancestorRef", Self.reference(ancestor, own: key.namespace)),
+          ("conditions", conditions([accepted], of: policy, at: key.description)),
+          ("controllerName", .text(GatewayAPI.controllerName)),
+        ])
+      }
+      result[policy] = .map([("ancestors", .list(list))])
+    }
+    return result
   }
 
   /// - Parameter place: which part of the object's status they belong to.

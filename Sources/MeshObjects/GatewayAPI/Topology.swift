@@ -59,7 +59,7 @@ extension GatewayAPI {
       package let common: RouteParents
       /// HTTPRoute and GRPCRoute.
       package let rules: [HTTPRule]
-      /// TLSRoute and TCPRoute.
+      /// TLSRoute, TCPRoute and UDPRoute.
       package let connectionRules: [ConnectionRule]
 
       /// Its backends, and the services that its filters call.
@@ -103,6 +103,9 @@ extension GatewayAPI {
     private struct PortPlace: Hashable {
       let gateway: ObjectKey
       let port: UInt16
+      let isUDP: Bool
+
+      init(of listener: ServedListener) { (gateway, port, isUDP) = (listener.gateway, listener.spec.port, listener.spec.isUDP) }
     }
 
     /// - Parameter objects: oldest first.
@@ -205,7 +208,7 @@ extension GatewayAPI {
       for spec in written { add(spec, owner: owner, gateway: gateway) }
       ownListeners[owner] = own
       for index in own {
-        listenersOnPort[PortPlace(gateway: gateway.key, port: listeners[index].spec.port), default: []].append(index)
+        listenersOnPort[PortPlace(of: listeners[index]), default: []].append(index)
       }
       // Those of an object before keep the port; among what is left none is preferred.
       for rivals in [0..<own.lowerBound, own] {
@@ -276,6 +279,7 @@ extension GatewayAPI {
       case "HTTP", "HTTPS": names = ["HTTPRoute", "GRPCRoute"]
       case "TLS": names = tls?.isPassthrough == true ? ["TLSRoute"] : ["TLSRoute", "TCPRoute"]
       case "TCP": names = ["TCPRoute"]
+      case "UDP": names = ["UDPRoute"]
       default: names = []
       }
       return names.map { RouteKind(group: GatewayAPI.group, kind: $0) }
@@ -288,7 +292,7 @@ extension GatewayAPI {
         !listener.conflicted.isTrue && listener.accepted.reason != "UnsupportedProtocol"
       }
       guard isAmongThem(own) else { return nil }
-      let place = PortPlace(gateway: own.gateway, port: own.spec.port)
+      let place = PortPlace(of: own)
       let rivals = (listenersOnPort[place] ?? []).filter { other in
         other != index && rivals.contains(other) && isAmongThem(listeners[other])
       }.map { listeners[$0].spec }
@@ -375,7 +379,7 @@ extension GatewayAPI {
       guard teams.contains(route.key.namespace), listener.gateway.namespace != route.key.namespace else {
         return Self.shared(listener.spec.hostname, route.common.hostnames)
       }
-      let all = listenersOnPort[PortPlace(gateway: listener.gateway, port: listener.spec.port)] ?? []
+      let all = listenersOnPort[PortPlace(of: listener)] ?? []
       return listener.spec.hostnames(forTeam: route, among: all.map { listeners[$0].spec })
     }
 
@@ -400,7 +404,7 @@ extension GatewayAPI {
       guard isMesh else { return nil }
       let route = routes[index]
       guard route.key.kind != .udpRoute else {
-        return Condition("Accepted", false, "UnsupportedValue", "UDP is not carried")
+        return Condition("Accepted", false, "UnsupportedValue", "the mesh carries UDP only from gateways: name a Gateway")
       }
       guard let hosts = references.meshHosts(parent, from: route.key.namespace) else {
         return Condition("Accepted", false, "NoMatchingParent", "\(parent.kind) \(parent.name) is not found")

@@ -57,6 +57,10 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
     var found = AnnotationGuards.guards(in: document["metadata"]["annotations"], at: .annotations)
     switch spec {
     case .envoyFilter(let filter): found += PatchGuards.guards(in: document["spec"], of: filter)
+    case .backendTrafficPolicy:
+      if let (subject, replacement) = PatchGuards.restriction(in: document["spec"]["faultInjection"]) {
+        found.append(UnenforcedGuard(subject, at: .spec / "faultInjection", use: replacement))
+      }
     case .service: found += FieldGuards.sourceRanges(in: document["spec"])
     case .configMap(let map): found += GatewayAPI.Infrastructure.guards(in: map)
     case .kubernetesGateway, .listenerSet: found += FieldGuards.gatewayGuards(in: document["spec"])

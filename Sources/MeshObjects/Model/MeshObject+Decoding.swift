@@ -180,6 +180,7 @@ struct DocumentDecoder {
     case .backendTLSPolicy: return decode(MeshObject.Spec.backendTLSPolicy)
     case .ipAddressPool: return decode(MeshObject.Spec.ipAddressPool)
     case .l2Advertisement: return decode(MeshObject.Spec.l2Advertisement)
+    case .backendTrafficPolicy: return decode(MeshObject.Spec.backendTrafficPolicy)
     case .service: return decode(MeshObject.Spec.service)
     case .serviceAccount: return .serviceAccount
     case .namespace: return .namespace

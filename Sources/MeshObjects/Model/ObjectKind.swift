@@ -30,6 +30,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   case udpRoute = "UDPRoute"
   case referenceGrant = "ReferenceGrant"
   case backendTLSPolicy = "BackendTLSPolicy"
+  case backendTrafficPolicy = "BackendTrafficPolicy"
 
   case ipAddressPool = "IPAddressPool"
   case l2Advertisement = "L2Advertisement"
@@ -71,6 +72,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
       .referenceGrant, .backendTLSPolicy:
       "gateway.networking.k8s.io"
     case .ipAddressPool, .l2Advertisement: "metallb.io"
+    case .backendTrafficPolicy: "gateway.envoyproxy.io"
     case .endpointSlice: "discovery.k8s.io"
     case .ingress, .ingressClass: "networking.k8s.io"
     case .service, .serviceAccount, .namespace, .secret, .configMap, .endpoints: ""
@@ -89,6 +91,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .wasmPlugin, .trafficExtension: ["v1alpha1"]
     case .gatewayClass, .kubernetesGateway, .httpRoute, .referenceGrant: ["v1", "v1beta1", "v1alpha2"]
     case .grpcRoute, .tlsRoute, .backendTLSPolicy: ["v1", "v1alpha3", "v1alpha2"]
+    case .backendTrafficPolicy: ["v1alpha1"]
     case .listenerSet: ["v1", "v1alpha1"]
     case .tcpRoute, .udpRoute: ["v1", "v1alpha2"]
     case .ipAddressPool, .l2Advertisement: ["v1beta1"]
@@ -149,6 +152,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .kubernetesGateway: ["gtw"]
     case .referenceGrant: ["refgrant"]
     case .backendTLSPolicy: ["btlspolicy"]
+    case .backendTrafficPolicy: ["btp"]
     case .listenerSet: ["lset"]
     case .ipAddressPool, .l2Advertisement: []
     case .service: ["svc"]

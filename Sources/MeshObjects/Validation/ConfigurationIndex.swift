@@ -172,7 +172,7 @@ public struct ConfigurationIndex: Sendable {
       return [.object(key), .waypoint(namespace: key.namespace, account: key.name)]
     case .kubernetesGateway(let gateway): return [.object(key)] + gateway.listeners.map { .port($0.port) }
     case .listenerSet(let set): return set.listeners.map { .port($0.port) }
-    case .gatewayClass: return [.object(key)]
+    case .gatewayClass, .httpRoute, .grpcRoute: return [.object(key)]
     case .telemetry, .sidecar: return [.scope(key.kind, key.namespace)]
     case .authorizationPolicy(let policy) where policy.action == .custom: return [.customPolicies, .policies(key.namespace)]
     case .authorizationPolicy, .peerAuthentication, .requestAuthentication: return [.policies(key.namespace)]
@@ -216,6 +216,7 @@ public struct ConfigurationIndex: Sendable {
     case .httpRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
     case .grpcRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
     case .connectionRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
+    case .backendTrafficPolicy(let policy): return policy.references(from: key.namespace).map { .object($0) }
     case .ingress(let ingress):
       let backends = [ingress.defaultBackend] + ingress.rules.flatMap(\.paths).map(\.backend)
       return backends.compactMap { $0 }.map { .host("\($0.service).\(key.namespace).svc.\(domain)") }

@@ -4,7 +4,10 @@ enum Enforcement {
   static func consequence(of spec: MeshObject.Spec, _ key: ObjectKey) -> String? {
     switch spec {
     case .envoyFilter(let filter): IdlePatches(of: filter).summary
-    case .connectionRoute where key.kind == .udpRoute: "UDP is not carried"
+    case .connectionRoute(let route) where key.kind == .udpRoute:
+      route.common.parents.contains { $0.group == GatewayAPI.group } ? nil : "the mesh carries UDP only from gateways"
+    case .backendTrafficPolicy(let policy):
+      policy.compressors == nil && policy.overrides == nil ? "only compressor and responseOverride have an effect" : nil
     case .proxyConfig:
       "a node has one proxy, set by its command line; only Lua scripts and resource detectors read environmentVariables"
     case .ingress(let ingress): ingress.className == nil ? "it names no class: write ingressClassName: istio" : nil

@@ -143,6 +143,7 @@ struct References {
     case .listenerSet(let set): return taken(by: set.listeners)
     case .ipAddressPool(let pool): return problems(of: pool)
     case .l2Advertisement(let advertisement): return problems(of: advertisement, object.key, index)
+    case .backendTrafficPolicy(let policy): return problems(of: policy, object.key, index)
     default: return []
     }
   }
@@ -330,7 +331,10 @@ struct References {
           found.append(unknown(host, Finding.Code.referenceNotFound, path / "name", index, status: 500))
           continue
         }
-        if let port = backend.reference.port { found += missing(port, of: host, path / "port", index, status: 500) }
+        guard let port = backend.reference.port else { continue }
+        found +=
+          object.key.kind == .udpRoute
+          ? missing(udpPort: port, of: host, path / "port", index) : missing(port, of: host, path / "port", index, status: 500)
       }
     }
     return found

@@ -15,7 +15,7 @@ enum UnattachedRoute {
       parents.filter { $0.kind == "Gateway" }.map {
         ObjectKey(kind: .kubernetesGateway, namespace: $0.namespace ?? namespace, name: $0.name)
       })
-    guard !gateways.isEmpty, route.key.kind != .udpRoute else { return [] }
+    guard !gateways.isEmpty else { return [] }
     let classes = gateways.compactMap { index[$0]?.object.classKey }
     let keys = gateways.union(classes).union([
       route.key, AdoptedClasses.key, ObjectKey(kind: .namespace, namespace: "", name: namespace),

@@ -1,5 +1,7 @@
 /// Bounds of the event loop and of sockets.
 public enum SocketLimits {
+  /// Asked for as the receive queue of a UDP port: a burst of some thousand small datagrams while its worker is busy.
+  static let datagramQueueBytes: Int32 = 2 << 20
   /// Events taken from the kernel in one turn of a loop; more wait for the next turn, so timers and jobs are not starved.
   public static let loopEventsPerTurn = 256
   /// Posted jobs run in one turn of a loop, so a flood of posts does not starve sockets and timers.

@@ -125,7 +125,7 @@ extension MeshSnapshot {
       let tls: ServerTLS
       switch listener.role {
       case .https(let server), .tls(let server, _): tls = server
-      case .http, .passthrough, .autoPassthrough, .tcp: return []
+      case .http, .passthrough, .autoPassthrough, .tcp, .udp: return []
       }
       let shown = tls.sources.flatMap { source -> [HeldCertificate] in
         switch source {

@@ -23,7 +23,8 @@ extension NodeRuntime {
       if serving.snapshot.revision == 0, view.raft.leader == nil {
         reasons.append("no configuration is known and the voters have no leader")
       }
-      for listener in serving.listeners {
+      // Earlier versions left UDP listeners closed, so another program may have the port: an upgrade must not stop at that.
+      for listener in serving.listeners where !listener.listener.isUDP {
         if let error = listener.error { reasons.append("a listener could not be opened: \(error)") }
       }
       if let failure = view.failure { reasons.append(failure) }

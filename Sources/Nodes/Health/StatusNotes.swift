@@ -25,6 +25,10 @@ struct StatusNotes {
     }
     notes += await node.modules.problems + node.proxy.filterProblems()
     notes += await TrialDuties(node: node).notes()
+    if let serving = await node.snapshots.serving {
+      notes += serving.unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
+      notes += node.proxy.compressionProblems
+    }
     let lagging = await node.outOfStep
     if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }
     for (name, seconds) in view.clockLeads.sorted(by: { $0.key < $1.key }) {

@@ -18,7 +18,7 @@ struct NodeMetrics {
     let statistics = await node.proxy.statistics()
     let trials = await TrialDuties(node: node).metrics()
     return own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
-      certificates(await node.certificates), await node.ownTraffic.refusalMetric(),
+      certificates(await node.certificates), await node.ownTraffic.refusalMetric(), await udpPorts(),
     ]
       + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
       + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
@@ -110,6 +110,14 @@ struct NodeMetrics {
         \.dropped),
       family("mesh_telemetry_failed_total", "Spans, log records and series that a receiver has refused.", \.refused),
     ]
+  }
+
+  /// Unlike other ports, these do not decide about `mesh_node_ready`.
+  private func udpPorts() async -> MetricFamily {
+    let ports = await node.snapshots.serving?.listeners.filter(\.listener.isUDP) ?? []
+    return gauge(
+      "mesh_udp_port_open", "1 while a gateway's UDP port is open.", ["address"],
+      ports.map { (["\($0.listener.address)"], $0.error == nil ? 1 : 0) })
   }
 
   private func certificates(_ held: [HeldCertificate]) -> MetricFamily {

@@ -50,6 +50,8 @@ struct InboundTargets: Sendable {
   private(set) var byPort: [UInt16: InboundTarget] = [:]
   var isEmpty: Bool { byAddress.isEmpty }
   private let byName: ByteTable<InboundTarget>
+  /// The ports that take datagrams, by server names of their own.
+  private(set) var udp: [[UInt8]: InboundTarget] = [:]
   /// Server names on the mesh port, and the local workload that each is of.
   let names: [(key: [UInt8], value: Int)]
 
@@ -71,6 +73,11 @@ struct InboundTargets: Sendable {
         target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)
         byWorkload[index].append(target)
         named.append((Self.serverName(port.port, facts), target))
+        if let services = workload.udpServices[port.port] {
+          var datagrams = target.overUDP
+          (datagrams.service, datagrams.isAmbiguous) = (services.first, services.count > 1)
+          udp[Array(Endpoint.MeshRoute.udpPrefix.utf8) + Self.serverName(port.port, facts)] = datagrams
+        }
         let place = target.cluster.flatMap { snapshot.inbound[$0].endpoints.first }
         for (address, port) in [(workload.address, port.port), (place?.address ?? "", place?.port ?? 0)] {
           guard let place = SocketAddress(endpoint: address, port: port) else { continue }
@@ -80,7 +87,8 @@ struct InboundTargets: Sendable {
       }
     }
     byName = ByteTable(named)
-    names = named.map { ($0.key, $0.value.localWorkload) }
+    let datagrams = udp.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    names = (named + datagrams).map { ($0.key, $0.value.localWorkload) }
   }
 
   static func serverName(_ port: UInt16, _ facts: WorkloadFacts) -> [UInt8] {

@@ -13,11 +13,12 @@ extension ManagedRequest {
       if let via = manager.patches.via { response.headers.append(element: via, to: Names.via) }
       if manager.patches.returnsRequestID { exchange.tellRequestID(&response.headers) }
     }
-    let offered = (callee?.filters.compressors ?? []) + ownFilters.compressors
+    gatewayResponse?.replace(&response)
+    let offered = (callee?.filters.compressors ?? []) + ownFilters.compressors + (gatewayResponse?.compressors ?? [])
     if !offered.isEmpty {
       compression = CompressionFilter(
         for: &response, among: offered, accepted: accepted, answering: exchange.head.method,
-        budget: exchange.worker.overload.encoders)
+        budget: exchange.worker.overload.encoders, counts: &exchange.worker.responseCounts)
     }
     if let compression { BuiltinFilterChain.add(nextToClient: compression, to: &exchange.routing.builtins) }
     if exchange.manager.patches.capitalisesResponses, !exchange.caller.isHTTP2 { response.headers.capitaliseNames() }

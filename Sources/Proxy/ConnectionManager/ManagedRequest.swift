@@ -14,6 +14,8 @@ final class ManagedRequest: TimerHandler {
   var callee: (manager: ConnectionManager, target: InboundTarget, filters: RouteFilters)?
   let accepted: AcceptEncoding
   var compression: CompressionFilter?
+  /// Only at a listener with BackendTrafficPolicies.
+  let gatewayResponse: GatewayResponse?
   let buffer: RequestBuffer
   private var hasBegunAttempt = false
   private var requestTimer = TimerToken.none
@@ -24,6 +26,7 @@ final class ManagedRequest: TimerHandler {
   init(_ exchange: Exchange) {
     self.exchange = exchange
     buffer = RequestBuffer(of: exchange)
+    gatewayResponse = GatewayResponse(of: exchange)
     accepted = AcceptEncoding(Names.acceptEncoding.map { exchange.head.headers.joined($0) } ?? [])
   }
 
@@ -209,6 +212,7 @@ final class ManagedRequest: TimerHandler {
   func end() {
     for timer in [requestTimer, streamTimer] where timer != .none { exchange.worker.loop.cancel(timer) }
     compression?.close()
+    gatewayResponse?.end()
     buffer.cancel()
   }
 }

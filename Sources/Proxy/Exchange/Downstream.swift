@@ -63,6 +63,8 @@ protocol ClientConnection: AnyObject {
   var evictableSince: Instant? { get }
   /// Requests that have begun and are not answered whole.
   var requestsUnderWay: Int { get }
+  /// It carries datagrams.
+  var isFlow: Bool { get }
   /// The listener goes: what is under way is finished, and the client told to connect elsewhere.
   func drain()
   func close()

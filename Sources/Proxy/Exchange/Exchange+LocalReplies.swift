@@ -30,6 +30,7 @@ extension Exchange {
     let close = answer.closes || mustCloseAfter || !client.requestIsComplete && !caller.isHTTP2
     var response = ResponseHead()
     let body = render(answer, into: &response)
+    if let own = managed?.gatewayResponse, !answer.closes, own.redirects(response, isLocal: true) { return }
     if let filters, filters.takesReply { return filters.reply(response, body: body, closing: close) }
     send(&response, closing: close, to: client)
     info.responseBodyBytes = UInt64(body.count)

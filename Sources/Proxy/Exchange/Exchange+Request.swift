@@ -39,7 +39,11 @@ extension Exchange {
         return true
       }
       guard let peer = caller.peer, let target = peer.target(in: state) else {
-        reply(.notProcessed)
+        if let peer = caller.peer, let port = state.inboundTargets.udp[peer.serverName] {
+          ConnectUDP.accept(self, to: port, from: meshSource(of: peer))
+        } else {
+          reply(.notProcessed)
+        }
         return false
       }
       peers.inbound = state.hasSharedServices ? state.target(target, for: head) : target

@@ -37,6 +37,7 @@ extension Exchange: UpstreamObserver {
     let isNotProcessed = attempt.isMesh && response.headers.contains(.notProcessed)
     if isNotProcessed || response.status >= 400 || routing.overrides != nil || response.headers.contains(.grpcStatus) {
       if tryAgain(after: isNotProcessed ? .notProcessed : .response(attemptResponse(response))) { return }
+      managed?.gatewayResponse?.isAnsweredByMesh = isNotProcessed
     }
     passOn(&response)
   }
@@ -67,6 +68,7 @@ extension Exchange: UpstreamObserver {
     }
     info.closesAfter = mustCloseAfter
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
+    if let managed, managed.gatewayResponse?.redirects(response, isLocal: false) == true { return }
     if let filters { return filters.respond(response) }
     send(&response, closing: info.closesAfter, to: client)
   }
@@ -187,6 +189,7 @@ extension Exchange: UpstreamObserver {
       attemptFailed(failure)
     case .responding:
       if makeWayForReply() { return reply(failure.error) }
+      if managed?.gatewayResponse?.isReplaced == true { return endResponse(trailers: nil) }
       // Part of the answer is out: it must be seen as cut.
       if grpc?.isJudgedLater == true { settleAttempt(status: 0) }
       let isReset = failure.reason == .reset

@@ -84,7 +84,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     }
     self.stream = stream
     requestIsWhole = ends
-    isTunnel = head.method == .connect
+    isTunnel = head.method == .connect || head.wantsUpgrade && observer is UpstreamTunnel
     asksForTunnel = isTunnel || head.wantsUpgrade
     connection.streamOpened()
   }

@@ -120,7 +120,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
         unnamed: state.tls.unnamedInbound(at: caller.localAddress.ip))
     case .forward(_, let host, let number): forward(host, number)
     case .outbound: serveHTTP()
-    case .captured, .capturedInbound, .names: close()
+    case .captured, .capturedInbound, .names, .udpGateway: close()
     case .sidecar: serveOwn()
     case .gateway:
       guard let servers else { return close() }

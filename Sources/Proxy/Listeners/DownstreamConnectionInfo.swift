@@ -61,6 +61,8 @@ final class DownstreamConnectionInfo {
   var use: ConnectionUse?
   /// Of a connection whose requests name their own ports, where patches bear on this node.
   var lastCalledPort: UInt16?
+  /// Set just while a `GatewayResponse` begins the request that fetches its page.
+  var redirectStatus: UInt16?
 
   private var madeCache: DownstreamCache?
 
@@ -121,10 +123,8 @@ extension DownstreamConnectionInfo {
   /// The gateway listener that requests go by, an index into the snapshot's; nil when there is none any more.
   func gateway(in state: ServingState) -> Int? {
     if let known = lastGateway, known.generation == state.generation { return known.index }
-    guard case .gateway(let number, let bind) = port.listener.kind else { return nil }
-    let index = state.snapshot.gateways.firstIndex {
-      $0.port == number && $0.bind == bind && (server.isEmpty || $0.server == server)
-    }
+    guard let place = port.listener.gatewayPlace else { return nil }
+    let index = state.snapshot.gateways.firstIndex { $0.place == place && (server.isEmpty || $0.server == server) }
     lastGateway = (state.generation, index)
     return index
   }

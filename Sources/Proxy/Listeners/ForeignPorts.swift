@@ -12,6 +12,8 @@ public final class ForeignPorts: Sendable {
     var report: Report = { _ in }
     /// When another program was last seen there.
     var taken: [SocketAddress: Instant] = [:]
+    /// The same for UDP, which is not remembered over a restart.
+    var takenUDP: [SocketAddress: Instant] = [:]
     var reported: Set<SocketAddress> = []
     var wanted: Set<SocketAddress> = []
     /// When this node closed a listener, by port.
@@ -39,19 +41,22 @@ public final class ForeignPorts: Sendable {
   /// - Parameter own: where this node listens.
   func refusal(of listener: ProxyListener, besides own: some Sequence<SocketAddress>, at now: Instant) -> SystemError? {
     let address = listener.address
-    guard listener.isOfConfiguration, let port = address.port, port != 0 else { return nil }
+    guard listener.isOfConfiguration || listener.isUDP, let port = address.port, port != 0 else { return nil }
+    let taken = listener.isUDP ? \State.takenUDP : \State.taken
     return state.withLock { state in
       // Listeners of one node may overlap, and the probe cannot tell them from others.
       let mayBeOwn =
         state.closed[port].map { now - $0 < Self.closingTime } == true
         || own.contains { $0.port == port && ($0.ip?.isUnspecified == true || address.ip?.isUnspecified == true) }
       // Workers bind with SO_REUSEPORT, which would share the port with a program of the same user that sets it, too.
-      do throws(SystemError) { if !mayBeOwn { try Listener.checkAvailable(address) } } catch {
-        if error.code == EADDRINUSE { state.taken[address] = now }
+      do throws(SystemError) {
+        if !mayBeOwn { try listener.isUDP ? DatagramSocket.checkAvailable(address) : Listener.checkAvailable(address) }
+      } catch {
+        if error.code == EADDRINUSE { state[keyPath: taken][address] = now }
         return error
       }
-      guard let seen = state.taken[address], now - seen < state.wait else {
-        state.taken[address] = nil
+      guard let seen = state[keyPath: taken][address], now - seen < state.wait else {
+        state[keyPath: taken][address] = nil
         return nil
       }
       return SystemError(
@@ -75,6 +80,7 @@ public final class ForeignPorts: Sendable {
       let wanted = Set(listeners.lazy.filter(\.isOfConfiguration).map(\.address))
       for address in state.wanted.subtracting(wanted) { state.taken[address] = nil }
       state.wanted = wanted
+      state.takenUDP = state.takenUDP.filter { taken in listeners.contains { $0.isUDP && $0.address == taken.key } }
       let taken = Set(state.taken.keys)
       if taken != state.reported { state.report(taken) }
       state.reported = taken
@@ -83,11 +89,11 @@ public final class ForeignPorts: Sendable {
 }
 
 extension ProxyListener {
-  /// A user has chosen its port, which is none of those that are set aside for the node.
+  /// A user has chosen its TCP port, which is none of those that are set aside for the node.
   fileprivate var isOfConfiguration: Bool {
     switch kind {
     case .gateway, .sidecar, .forward: true
-    case .meshInbound, .outbound, .captured, .names, .capturedInbound: false
+    case .udpGateway, .meshInbound, .outbound, .captured, .names, .capturedInbound: false
     }
   }
 }

@@ -238,7 +238,7 @@ extension GatewayListener.Role {
   fileprivate var terminated: ServerTLS? {
     switch self {
     case .https(let tls), .tls(let tls, _): tls
-    case .http, .passthrough, .autoPassthrough, .tcp: nil
+    case .http, .passthrough, .autoPassthrough, .tcp, .udp: nil
     }
   }
 }

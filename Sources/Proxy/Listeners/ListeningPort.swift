@@ -8,6 +8,8 @@ import Traffic
 final class ListeningPort: EventHandler, TimerHandler {
   let listener: ProxyListener
   let isGateway: Bool
+  /// Its socket is that of a `UDPListener`.
+  let isUDP: Bool
   let isMeshInbound: Bool
   /// A Sidecar opens it.
   let isOwn: Bool
@@ -30,7 +32,7 @@ final class ListeningPort: EventHandler, TimerHandler {
   var lendsIdentity: Bool {
     switch listener.kind {
     case .outbound, .forward, .captured, .names: true
-    case .gateway, .meshInbound, .capturedInbound: false
+    case .gateway, .udpGateway, .meshInbound, .capturedInbound: false
     case .sidecar: own?.table != nil
     }
   }
@@ -61,7 +63,8 @@ final class ListeningPort: EventHandler, TimerHandler {
     isOnAnyAddress = address.ip == .any || address.ip == .v6(high: 0, low: 0)
     self.socket = consume socket
     self.listener = listener
-    if case .gateway = listener.kind { isGateway = true } else { isGateway = false }
+    isGateway = listener.gatewayPlace != nil
+    isUDP = listener.isUDP
     isCapturedInbound = listener.kind == .capturedInbound
     isInContainer = listener.address.isInPrivateNetwork
     isMeshInbound = listener.kind == .meshInbound
@@ -97,8 +100,8 @@ final class ListeningPort: EventHandler, TimerHandler {
         demandsMutualTLS = state.policies[localWorkload]?.demandsMutualTLS(onPort: own.port) ?? false
       }
       isPlainHTTP = own?.isPlainHTTP == true && !demandsMutualTLS
-    case .gateway(let port, let bind):
-      let place = GatewayPlace(port: port, bind: bind)
+    case .gateway(let port, let bind), .udpGateway(let port, let bind):
+      let place = GatewayPlace(port: port, bind: bind, isUDP: isUDP)
       guard let index = state.snapshot.gateways.firstIndex(where: { $0.place == place }) else { return }
       gateway = index
       localWorkload = state.snapshot.gateways[index].localWorkload

@@ -35,7 +35,7 @@ extension ProxyListener.Kind {
   public var lendingWorkload: String? {
     switch self {
     case .outbound(let key), .forward(let key, _, _), .sidecar(let key, _, _): key
-    case .gateway, .meshInbound, .captured, .names, .capturedInbound: nil
+    case .gateway, .udpGateway, .meshInbound, .captured, .names, .capturedInbound: nil
     }
   }
 }

@@ -11,7 +11,7 @@ extension ProxyListener {
   func acceptingWorkers(of workers: Int, inherited: Int) -> [Int] {
     let count =
       switch kind {
-      case .meshInbound, .gateway, .capturedInbound: workers
+      case .meshInbound, .gateway, .udpGateway, .capturedInbound: workers
       case .outbound, .forward, .captured, .names, .sidecar: max(Self.workloadSockets, inherited)
       }
     guard count < workers else { return Array(0..<workers) }

@@ -1,6 +1,7 @@
 import Networking
 import Primitives
 import Synchronization
+import Traffic
 
 /// Keeps the node alive when there is more to do than it can hold: says from what point on new connections and new requests
 /// are turned away. One for all workers; a request looks at one number.
@@ -61,6 +62,7 @@ final class OverloadManager: Sendable {
   // MARK: Budgets
 
   let encoders = ByteBudget(CompressionLimits.encoderBytes)
+  let waitingDatagrams = ByteBudget(UDPLimits.waitingBytesOfNode)
   /// Request bodies that are kept for another attempt.
   let keptBodies = ByteBudget(ProxyLimits.keptBodiesBytes)
   /// Long bodies that wait for an authorizer or in a filter.

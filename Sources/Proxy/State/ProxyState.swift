@@ -43,6 +43,8 @@ public struct ProxyListener: Sendable, Hashable {
     case outbound(workload: String)
     /// A port or Unix socket of this node's gateway workload, as `GatewayListener.place` names it.
     case gateway(port: UInt16, bind: String? = nil)
+    /// A UDP port of this node's gateway workload.
+    case udpGateway(port: UInt16, bind: String? = nil)
     /// The mesh port: mTLS, the destination workload chosen by server name.
     case meshInbound
     /// A port of one local workload whose connections are for a host and port of the mesh, whatever they speak.
@@ -62,6 +64,18 @@ public struct ProxyListener: Sendable, Hashable {
 
   /// The kernel would not spread what comes there, or there is too little.
   var isOfOneWorker: Bool { if case .names = kind { true } else { address.ip == nil } }
+
+  public var isUDP: Bool { if case .udpGateway = kind { true } else { false } }
+  /// The address as it is said to people.
+  public var name: String { isUDP ? "\(address)/udp" : "\(address)" }
+
+  /// Nil for a port that is no gateway's.
+  public var gatewayPlace: GatewayPlace? {
+    switch kind {
+    case .gateway(let port, let bind), .udpGateway(let port, let bind): GatewayPlace(port: port, bind: bind, isUDP: isUDP)
+    default: nil
+    }
+  }
 
   public init(_ kind: Kind, on address: SocketAddress) {
     self.kind = kind

@@ -98,6 +98,8 @@ final class TunnelEnd: TCPEnd {
   private var hasEnded = false
   private var isAccepted = false
   private var hasEndedWriting = false
+  /// A field of the response that accepts the stream.
+  var announcement: HeaderLine?
 
   init(_ exchange: Exchange, _ client: any Downstream) {
     self.exchange = exchange
@@ -174,6 +176,7 @@ final class TunnelEnd: TCPEnd {
     isAccepted = true
     var response = ResponseHead()
     response.begin(status: 200, framing: .untilClose)
+    if let announcement { response.headers.add(announcement) }
     _ = client.respond(response, closing: false)
     client.beginTunnel()
     client.flush()

@@ -20,7 +20,7 @@ extension TCPForwarding: ConnectionSubject {
   /// False when the workload has refused the connection, or a step has paused it.
   func enter(_ target: InboundTarget, by addressed: AddressedCall? = nil) -> Bool {
     leaveWorkload()
-    return admit(to: target, by: addressed)
+    return admit(to: isFlow ? target.overUDP : target, by: addressed)
   }
 
   /// Connects to an endpoint that is no workload of this node, or to the address that the client has asked for.

@@ -17,7 +17,7 @@ extension TCPForwarding: FilteredConnection {
       let port = routeInput.request.port
       let gateways = snapshot.gateways.filter { $0.localWorkload == local && $0.port == port }.flatMap(\.gateways)
       var selected = SelectedFilters(from: local, port: port, passing: gateways, in: state, isNetwork: true)
-      filters = selected.start(through: .admitted, on: worker)
+      filters = start(&selected)
     }
     guard let target = inboundAdmission?.target, let own = inboundAdmission?.point(in: state).state else { return filters }
     // The application might understand as a request what the proxy does not, and its HTTP filters would not have seen it.
@@ -27,6 +27,13 @@ extension TCPForwarding: FilteredConnection {
       return [UnavailableFilter(.close, Admission.Refusal(status: 403, details: "filters_need_http"))]
     }
     var selected = SelectedFilters(at: target, in: own, isNetwork: true)
-    return filters + selected.start(through: .admitted, on: worker)
+    return filters + start(&selected)
+  }
+
+  /// Network filters are written for streams. Datagrams pass none of them, and so no guard among them.
+  private func start(_ selected: inout SelectedFilters) -> [StreamFilter] {
+    guard isFlow else { return selected.start(through: .admitted, on: worker) }
+    guard selected.entries.contains(where: \.isGuard) else { return [] }
+    return [UnavailableFilter(.close, Admission.Refusal(status: 403, details: UDPFlow.refusedByFilter))]
   }
 }

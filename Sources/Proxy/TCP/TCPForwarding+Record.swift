@@ -99,7 +99,7 @@ extension TCPForwarding: AccessLogTexts {
   }
 
   var clusterName: String {
-    if case .inbound(let target) = routeInput.way { return "inbound|\(target.port)||" }
+    if case .inbound(let target) = routeInput.way { return "inbound|\(target.port)\(isFlow ? "/udp" : "")||" }
     if case .noCluster(let name) = plan { return name }
     return plan == .blackHole ? "BlackHoleCluster" : cluster?.name ?? ""
   }

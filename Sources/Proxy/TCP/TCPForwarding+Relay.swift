@@ -38,7 +38,9 @@ extension TCPForwarding {
     switch ending {
     case .finished: break
     case .clientFailed: flags.insert(.downstreamConnectionTermination)
-    case .serverFailed: flags.insert(.upstreamRemoteReset)
+    case .serverFailed:
+      flags.insert(.upstreamRemoteReset)
+      if isFlow { flowFailed() }
     }
     finish()
   }

@@ -36,6 +36,7 @@ extension TCPForwarding {
   }
 
   private var idleLimit: Duration? {
+    if isFlow { return nil }
     let limit = patchedIdleLimit ?? limit(\.tcpIdleTimeout) ?? .seconds(3600)
     return limit > .zero ? limit : nil
   }

@@ -286,6 +286,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
     cancel(&timer)
+    if isFlow, (server as? UpstreamTunnel)?.wasNotProcessed == true { tried.removeLast(min(1, tried.count)) }
     server?.close(abortively: true)
     server = nil
     worker.counters.upstreamConnectFailures += 1
@@ -327,6 +328,11 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     isCounted = false
     clusterState.load.closedConnection()
     worker.connectionQueues.wakeNext(of: clusterState.load)
+  }
+
+  /// UDP has no handshake: only the answer to a datagram shows that nothing listens.
+  func flowFailed() {
+    if let ticket { clusterState?.balancer.report(.connectFailed, ticket, now: now) }
   }
 
   func release() {
@@ -379,13 +385,15 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func process() {}
   /// A workload that leaves is waited for; once it is gone, so are its connections. Those that are no longer allowed end at once.
   func adopt(_ new: ServingState) {
+    routeInput.flow?.adopt(new)
     guard phase != .connecting, let reason = reasonToEnd(in: new) else { return }
     termination = reason
     close()
   }
 
   /// An opaque connection cannot be told to come back elsewhere: it goes on until its ends are done.
-  func drain() {}
+  func drain() { routeInput.flow?.linger() }
+  var isFlow: Bool { routeInput.flow != nil }
 
   func close() {
     guard phase != .closed else { return }
@@ -412,5 +420,6 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     client.close(abortively: false)
     server?.close(abortively: false)
     worker.remove(self)
+    routeInput.flow?.forwardingEnded()
   }
 }

@@ -24,4 +24,6 @@ struct TCPRouteInput {
   var isForServerName = false
   /// The client's mutual TLS has to end at the mesh port of the endpoint's node (`AutoPassthrough`).
   var isAutoPassthrough = false
+  /// Set where its bytes are the capsules of a UDP flow.
+  var flow: UDPFlow?
 }

@@ -18,6 +18,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   private var hasEnded = false
   private var hasEndedWriting = false
   private var failure: Int32 = 0
+  /// It failed only because its connection was ending, as at a reload: another one to the same node may do.
+  private(set) var wasNotProcessed = false
   let addressText: String
 
   init(_ head: RequestHead, to address: SocketAddress, for observer: any TCPConnectObserver) {
@@ -46,7 +48,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamResponded(_ head: inout ResponseHead) {
     let waiting = connecting
     connecting = nil
-    guard head.status / 100 == 2 else {
+    // The 200 of an extended CONNECT is read as 101.
+    guard head.status / 100 == 2 || head.status == 101 else {
       // Nothing was handed to the application, so another endpoint may be tried.
       upstream?.cancel()
       upstream = nil
@@ -74,6 +77,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamFailed(_ failure: UpstreamFailure) {
     upstream = nil
     self.failure = ECONNRESET
+    wasNotProcessed = failure.reason == .notProcessed || failure.isStale
     if let waiting = connecting {
       connecting = nil
       if case .connect(let reason) = failure.reason { return waiting.connectFailed(reason) }

@@ -12,6 +12,13 @@ extension UpstreamConnector {
     if target.key.security == .mesh, let endpoint = forwarding.endpoint {
       return try openTunnel(target, to: address, endpoint, state, for: forwarding)
     }
+    if let flow = forwarding.routeInput.flow {
+      // A private network hands out stream sockets only.
+      guard address.ip != nil, !address.isInPrivateNetwork, !worker.udp.leadsBack(to: address),
+        let end = try? UDPServerEnd(of: flow, to: address, worker, for: forwarding)
+      else { throw .unreachable }
+      return end
+    }
     let stream = try upstreamStream(
       to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive)
     let end = SocketEnd(connecting: stream, address: address, loop: worker.loop, for: forwarding)
@@ -31,7 +38,7 @@ extension UpstreamConnector {
     for forwarding: TCPForwarding
   ) throws(ProxyError.ConnectFailure) -> any TCPEnd {
     let source = forwarding.routeInput.source.map { Array(state.snapshot.workloads[$0].key.utf8) }
-    var head = try endpoint.connectRequest(from: source, forwardedFor: forwarding.caller.addressText)
+    var head = try endpoint.connectRequest(from: source, forwardedFor: forwarding.caller.addressText, isUDP: forwarding.isFlow)
     if let service = forwarding.cluster?.service, let line = state.serviceLines[service] { head.headers.set(line) }
     let tunnel = UpstreamTunnel(head, to: address, for: forwarding)
     let limit = forwarding.cluster?.connectionPool.connectTimeout ?? state.snapshot.settings.connectTimeout
@@ -76,12 +83,14 @@ extension UpstreamConnector {
 
 extension Endpoint {
   fileprivate func connectRequest(
-    from source: [UInt8]?, forwardedFor client: String
+    from source: [UInt8]?, forwardedFor client: String, isUDP: Bool = false
   ) throws(ProxyError.ConnectFailure) -> RequestHead {
     let host = IPAddress(address)?.isV6 == true ? "[\(address)]" : address
-    guard let head = RequestHead.connect(to: "\(host):\(port)", source: source, forwardedFor: client) else {
-      throw .unreachable
-    }
+    let head =
+      isUDP
+      ? ConnectUDP.request(to: self, source: source, forwardedFor: client)
+      : RequestHead.connect(to: "\(host):\(port)", source: source, forwardedFor: client)
+    guard let head else { throw .unreachable }
     return head
   }
 }

@@ -21,6 +21,8 @@ final class Worker: TurnHandler {
 
   private(set) var ports: [ProxyListener: ListeningPort] = [:]
   private var names: [ProxyListener: NameServer] = [:]
+  /// Made with the first UDP port or flow.
+  private(set) var udpIfUsed: UDPFlows?
   private var synQueues: [ProxyListener: SYNQueueReader] = [:]
   /// Shared by all workers.
   let held: HeldConnections
@@ -55,6 +57,7 @@ final class Worker: TurnHandler {
   var kept = KeptRequests()
   var refusalCounts = RefusalCounts()
   var counters = ProxyCounters()
+  var responseCounts = ResponseCounts()
   var random: SeededGenerator
   var tokens = TokenVerifier()
   var servedRoutes = ServedRoutes()
@@ -78,6 +81,11 @@ final class Worker: TurnHandler {
   var refusals: RefusalRecorder { RefusalRecorder(worker: self) }
   var spans: SpanFactory { SpanFactory(worker: self) }
   var connector: UpstreamConnector { UpstreamConnector(worker: self) }
+  var udp: UDPFlows {
+    let flows = udpIfUsed ?? UDPFlows(of: self)
+    udpIfUsed = flows
+    return flows
+  }
 
   init(
     loop: EventLoop, index: Int, state: ServingState, resolver: Resolver, overload: OverloadManager, budgets: RateLimitBudgets,
@@ -144,6 +152,12 @@ final class Worker: TurnHandler {
       names[listener] = try NameServer(for: workload, at: address, self)
       return address
     }
+    if listener.isUDP {
+      let datagrams = try UDPListener(listener, at: address, balance: balance, self)
+      (udp.listeners[listener], ports[listener]) = (datagrams, datagrams.port)
+      datagrams.port.resolve(in: state)
+      return datagrams.port.address
+    }
     let socket = try Listener(on: address, reusePort: true)
     let bound = socket.address
     let port = ListeningPort(socket, at: bound, for: listener, balance: balance, worker: self)
@@ -166,6 +180,7 @@ final class Worker: TurnHandler {
   func close(_ listener: ProxyListener) {
     synQueues.removeValue(forKey: listener)?.close()
     names.removeValue(forKey: listener)?.close()
+    udpIfUsed?.listeners.removeValue(forKey: listener)?.close()
     guard let port = ports.removeValue(forKey: listener) else { return }
     port.drain()
     for connection in connections.values where connection.caller.port === port {
@@ -192,7 +207,7 @@ final class Worker: TurnHandler {
   func leadsBack(to address: SocketAddress, from port: ListeningPort) -> Bool {
     ports.values.contains { own in
       own.address.port == address.port && (own.address.ip == address.ip || own.isOnAnyAddress)
-        && (port.isGateway || !own.isGateway)
+        && (port.isGateway || !own.isGateway) && own.isUDP == port.isUDP
     }
   }
 
@@ -300,13 +315,14 @@ final class Worker: TurnHandler {
   func add(_ connection: any ClientConnection) {
     connections[ObjectIdentifier(connection)] = connection
     connection.caller.port.began()
-    overload.began(from: connection.caller.address.ip)
+    // Flows have a limit of their own. Their sources can be forged, and must not use up a client's share of connections.
+    if !connection.isFlow { overload.began(from: connection.caller.address.ip) }
   }
 
   func remove(_ connection: any ClientConnection) {
     guard connections.removeValue(forKey: ObjectIdentifier(connection)) != nil else { return }
     connection.caller.port.ended()
-    overload.ended(from: connection.caller.address.ip)
+    if !connection.isFlow { overload.ended(from: connection.caller.address.ip) }
   }
 
   var clientConnections: some Sequence<any ClientConnection> { connections.values }

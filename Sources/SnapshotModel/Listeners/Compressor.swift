@@ -24,10 +24,12 @@ public struct Compressor: Sendable, Hashable {
   public var sparedStatuses: [Int] = []
   /// The upstream does not learn which codings the client accepts.
   public var removesAcceptEncoding = false
-  /// It wins among codings that the client weighs alike.
-  public var isPreferred: Bool
+  /// Among codings that the client weighs alike, the highest wins.
+  public var precedence: Int
+  /// A response that does not say what it is stays as it is.
+  public var needsContentType = false
 
-  public init(_ library: Library, isPreferred: Bool = false) { (self.library, self.isPreferred) = (library, isPreferred) }
+  public init(_ library: Library, isPreferred: Bool = false) { (self.library, precedence) = (library, isPreferred ? 1 : 0) }
 
   /// Envoy's list.
   public static let defaultContentTypes: Set<String> = [

@@ -59,7 +59,7 @@ public enum ListenerSetting: Sendable, Hashable {
   indirect case replyMapper(LocalReplyMapper)
   indirect case replyFormat(ReplyFormat)
 
-  /// Some routes have a `RouteFilters`.
+  /// Some routes have a `RouteFilters` or a `ResponsePolicy`.
   case runsBuiltinFilters
 }
 

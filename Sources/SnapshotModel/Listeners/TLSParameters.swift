@@ -11,7 +11,7 @@ public struct TLSParameters: Sendable, Hashable {
     switch role {
     case .https(let tls): .https(applied(to: tls))
     case .tls(let tls, let routes): .tls(applied(to: tls), routes)
-    case .http, .passthrough, .autoPassthrough, .tcp: role
+    case .http, .passthrough, .autoPassthrough, .tcp, .udp: role
     }
   }
 

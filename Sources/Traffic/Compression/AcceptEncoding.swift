@@ -20,13 +20,13 @@ public struct AcceptEncoding: Sendable, Hashable {
     }
   }
 
-  /// The compressor with the highest weight; among equals a preferred one, else the one that the client names first. Nil where the
+  /// The compressor with the highest weight; among equals that of the highest precedence, else the one that the client names first. Nil where the
   /// client accepts none of them, or weighs `identity` higher.
   public func choose(among offered: [Compressor]) -> Compressor? {
     var best: (rank: (Int, Int, Int), compressor: Compressor)?
     for compressor in offered {
       guard let place = place(of: compressor.library.coding) ?? place(of: "*"), elements[place].weight > 0 else { continue }
-      let rank = (elements[place].weight, compressor.isPreferred ? 1 : 0, -place)
+      let rank = (elements[place].weight, compressor.precedence, -place)
       if best.map({ $0.rank < rank }) ?? true { best = (rank, compressor) }
     }
     guard let best, best.rank.0 >= place(of: "identity").map({ elements[$0].weight }) ?? 0 else { return nil }

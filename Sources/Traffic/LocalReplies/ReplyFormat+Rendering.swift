@@ -20,7 +20,7 @@ extension ReplyFormat {
           var value: [UInt8] = []
           values.append(command, max: max, to: &value)
           if value.isEmpty { return omitsMissing ? [] : [UInt8(ascii: "-")] }
-          return isMarkup ? value.flatMap { "<>&\"'".utf8.contains($0) ? Array("&#\($0);".utf8) : [$0] } : value
+          return isMarkup ? Self.inMarkup(value) : value
         }
       }
     }
@@ -53,8 +53,12 @@ extension ReplyFormat {
 
   private static let null = Array("null".utf8)
 
+  static func inMarkup(_ bytes: [UInt8]) -> [UInt8] {
+    bytes.flatMap { "<>&\"'".utf8.contains($0) ? Array("&#\($0);".utf8) : [$0] }
+  }
+
   /// Invalid UTF-8 is repaired, so that the document always parses.
-  private static func quoted(_ bytes: [UInt8]) -> [UInt8] {
+  static func quoted(_ bytes: [UInt8]) -> [UInt8] {
     var out: [UInt8] = [0x22]
     for byte in String(decoding: bytes, as: UTF8.self).utf8 {
       switch byte {

@@ -25,6 +25,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case proxyProtocol = "proxy-protocol"
   case path
   case acceptEncoding = "accept-encoding"
+  case datagramCapsules = "datagram-capsules"
+  case errorPage = "error-page"
   case linkFrames = "link-frames"
   case callMessages = "call-messages"
   case gossip
@@ -129,6 +131,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .nameQuestion: fuzzNameQuestion(bytes)
     case .applicationMetrics: fuzzApplicationMetrics(bytes)
     case .acceptEncoding: fuzzAcceptEncoding(bytes)
+    case .datagramCapsules: fuzzDatagramCapsules(bytes)
+    case .errorPage: fuzzErrorPage(bytes)
     case .expression: fuzzExpression(bytes)
     case .strictResets: fuzzStrictResets(bytes)
     case .traceContext: fuzzTraceContext(bytes)

@@ -8,10 +8,10 @@ private enum CompressorPatch {
       return nil
     }
     var compressor = Compressor(library)
-    compressor.isPreferred = fields.envoyBool("choose_first") ?? false
+    compressor.precedence = fields.envoyBool("choose_first") == true ? 1 : 0
     var isEnabled = readOlder(&fields, into: &compressor)
     _ = fields.message("response_direction_config") { response -> Bool? in
-      compressor = Compressor(library, isPreferred: compressor.isPreferred)
+      compressor = Compressor(library, isPreferred: compressor.precedence > 0)
       readHeaderRules(&response, into: &compressor)
       compressor.sparedStatuses = response.tree("uncompressible_response_codes").items.compactMap(\.number)
       isEnabled =

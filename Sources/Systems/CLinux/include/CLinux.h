@@ -3,6 +3,7 @@
 #define CLINUX_H
 
 #include "CLinuxCrash.h"
+#include "CLinuxDatagram.h"
 #include "CLinuxFiber.h"
 #include "CLinuxNetwork.h"
 #include "CLinuxQueue.h"

@@ -13,7 +13,7 @@ final class CompressionFilter: BuiltinFilter {
   /// Negotiates a coding, and changes the head accordingly. Nil where the body goes out as it is.
   init?(
     for head: inout ResponseHead, among offered: [Compressor], accepted: AcceptEncoding, answering method: HTTPMethod,
-    budget: ByteBudget
+    budget: ByteBudget, counts: inout ResponseCounts
   ) {
     let fitting = CompressibleResponse.compressors(for: head, among: offered)
     if fitting.isEmpty { return nil }
@@ -21,13 +21,18 @@ final class CompressionFilter: BuiltinFilter {
     guard let library = accepted.choose(among: fitting.filter(\.library.isInstalled))?.library else { return nil }
     // The client has stored the compressed response, with its weak tag.
     if head.status == 304 { CompressibleResponse.weakenETag(in: &head.headers) }
-    guard method != .head, head.framing != .none, budget.reserve(library.encoderBytes) else { return nil }
+    guard method != .head, head.framing != .none else { return nil }
+    guard budget.reserve(library.encoderBytes) else {
+      counts.uncompressed += 1
+      return nil
+    }
     let length: UInt64? = if case .length(let length) = head.framing { length } else { nil }
     guard let encoder = library.makeEncoder(length: length) else {
       budget.release(library.encoderBytes)
       return nil
     }
     (self.budget, reserved, self.encoder) = (budget, library.encoderBytes, encoder)
+    counts.compressed[library.coding, default: 0] += 1
     CompressibleResponse.announce(library.coding, in: &head)
   }
 

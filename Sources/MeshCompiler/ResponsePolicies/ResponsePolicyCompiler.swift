@@ -1,0 +1,52 @@
+import MeshObjects
+import SnapshotModel
+
+/// Gives the HTTP listeners of this node's gateways their BackendTrafficPolicies.
+struct ResponsePolicyCompiler {
+  private var attachments = ResponsePolicyAttachments([])
+  /// An object of `ResponsePolicyAttachments.kinds` has changed.
+  var isStale = true
+
+  var findings: [Finding] { attachments.findings }
+
+  mutating func apply(
+    to listeners: inout [GatewayListener], _ objects: inout ConfigStore, _ topology: GatewayAPI.Topology?,
+    site: (_ localWorkload: Int) -> GatewaySite
+  ) {
+    if isStale {
+      let isUsed = !objects.oldestFirst(.backendTrafficPolicy).isEmpty
+      attachments = ResponsePolicyAttachments(isUsed ? objects.oldestFirst(ResponsePolicyAttachments.kinds).map(\.stored) : [])
+      isStale = false
+    }
+    if attachments.isEmpty { return }
+    for (index, listener) in listeners.enumerated() where PatchSite(listener).isHTTP {
+      let keys = listener.keys
+      let served = topology?.listeners(of: keys, on: listener.port, at: site(listener.localWorkload)) ?? []
+      let sections = keys.enumerated().flatMap { position, key -> [ResponsePolicyTable.Section] in
+        var hosts = served.filter { $0.gateway == key }.map { ($0.spec.hostname ?? "*", $0.owner == key ? $0.spec.name : nil) }
+        if case .gateway(let gateway)? = objects[key]?.stored.object.spec {
+          hosts = gateway.servers.flatMap(\.hosts).map { (ServerHost($0, namespace: key.namespace).host, nil) }
+        }
+        return hosts.map { host, name in
+          ResponsePolicyTable.Section(
+            gateway: position, hosts: ServerNamePattern(host), policy: attachments.policy(of: key, listener: name))
+        }
+      }
+      let hasRoutes = !attachments.gatewaysOfRoutes.isDisjoint(with: keys + served.map(\.owner))
+      guard hasRoutes || sections.contains(where: { $0.policy != nil }) else { continue }
+      listeners[index].responses = ResponsePolicyTable(
+        routes: attachments.routes, sections: sections, fallback: keys.first.flatMap { attachments.policy(of: $0) })
+      listeners[index].settings.append(.runsBuiltinFilters)
+    }
+  }
+}
+
+extension GatewayAPI.Topology {
+  /// The HTTP and HTTPS listeners of these Gateways for which a gateway opens this port.
+  fileprivate func listeners(of gateways: [ObjectKey], on port: UInt16, at site: GatewaySite) -> [ServedListener] {
+    listeners.filter { listener in
+      gateways.contains(listener.gateway) && listener.isServed && listener.spec.protocol.hasPrefix("HTTP")
+        && placements[listener.gateway]?.port(listener.spec.port, at: site) == port
+    }
+  }
+}

@@ -1,0 +1,48 @@
+import SnapshotModel
+
+/// Envoy Gateway's policy for Gateways and routes. Its compression and its response overrides are in force.
+public struct BackendTrafficPolicy: Hashable, Sendable {
+  struct Target: Hashable, Sendable {
+    let kind: ObjectKind
+    let name: String
+    /// A listener of a Gateway, or a rule of a route.
+    let section: String?
+    let path: FieldPath
+  }
+
+  struct Selector: Hashable, Sendable {
+    let kind: ObjectKind
+    let labels: GatewayAPI.Selector
+  }
+
+  struct Override: Hashable, Sendable {
+    var rule: ResponseOverride
+    /// The ConfigMap that has the body of its page.
+    var configMap: String?
+  }
+
+  var targets: [Target] = []
+  var selectors: [Selector] = []
+  var compressors: [Compressor]?
+  var overrides: [Override]?
+  var inherits = false
+
+  /// The objects that it names.
+  func references(from namespace: String) -> [ObjectKey] {
+    targets.map { ObjectKey(kind: $0.kind, namespace: namespace, name: $0.name) }
+      + (overrides ?? []).compactMap(\.configMap).map { ObjectKey(kind: .configMap, namespace: namespace, name: $0) }
+  }
+}
+
+enum ResponsePolicyLimits {
+  /// Of one page, which is queued whole for each client, like the body of a `directResponse`.
+  static let pageBytes = 1 << 20
+  /// Of one policy: every response is compared with each.
+  static let overrides = 64
+  /// Of one override, as in Envoy Gateway.
+  static let statuses = 50
+  static let headers = 16
+  /// Places of one page that are tried as operators. Each may cost a search for the name that was meant.
+  static let operators = 128
+  static let operatorBytes = 256
+}

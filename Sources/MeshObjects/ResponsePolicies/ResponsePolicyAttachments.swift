@@ -1,0 +1,163 @@
+import SnapshotModel
+import Telemetry
+
+/// The BackendTrafficPolicies of a configuration with their targets and pages found. Of two for one target the older holds.
+package struct ResponsePolicyAttachments: Sendable {
+  /// The kinds that policies can name.
+  package static let kinds: Set<ObjectKind> = [
+    .backendTrafficPolicy, .configMap, .kubernetesGateway, .httpRoute, .grpcRoute, .gateway, .virtualService,
+  ]
+
+  /// What a policy hears of one of its targets.
+  struct Outcome {
+    let policy: ObjectKey
+    /// The Gateways that the target is or is attached to.
+    let ancestors: [ObjectKey]
+    let accepted: GatewayAPI.Condition
+  }
+
+  private struct Place: Hashable {
+    let target: ObjectKey
+    let section: String?
+  }
+
+  private var byPlace: [Place: ResponsePolicy] = [:]
+  package private(set) var routes: [ResponsePolicyTable.RouteKey: ResponsePolicy] = [:]
+  /// The Gateways that those routes name.
+  package private(set) var gatewaysOfRoutes: Set<ObjectKey> = []
+  private(set) var outcomes: [Outcome] = []
+  package private(set) var findings: [Finding] = []
+  /// By ConfigMap, so that policies share the bytes of a page.
+  private var pages: [ObjectKey: [CommandFormat.Part]] = [:]
+
+  /// - Parameter objects: oldest first.
+  package init(_ objects: [StoredObject]) {
+    guard objects.contains(where: { $0.key.kind == .backendTrafficPolicy }) else { return }
+    let byKey = Dictionary(objects.map { ($0.key, $0.object) }) { first, _ in first }
+    let byNamespace = Dictionary(grouping: objects.map(\.object), by: \.key.namespace)
+    for stored in objects {
+      guard case .backendTrafficPolicy(let written) = stored.object.spec else { continue }
+      let (policy, problem) = resolve(written, stored.key, byKey)
+      let selected = written.selectors.flatMap { selector in
+        (byNamespace[stored.key.namespace] ?? []).filter {
+          $0.key.kind == selector.kind && selector.labels.matches($0.meta.labels)
+        }
+      }
+      let named = selected.map {
+        BackendTrafficPolicy.Target(kind: $0.key.kind, name: $0.key.name, section: nil, path: .spec / "targetSelectors")
+      }
+      for target in written.targets + named {
+        let key = ObjectKey(kind: target.kind, namespace: stored.key.namespace, name: target.name)
+        let refusal = attach(policy, to: byKey[key], key, section: target.section)
+        if let refusal { note(refusal, of: stored.key, at: target.path) }
+        let ancestors = byKey[key]?.gateways ?? []
+        outcomes.append(
+          Outcome(
+            policy: stored.key, ancestors: ancestors.isEmpty ? [key] : ancestors, accepted: refusal ?? problem ?? .accepted))
+      }
+    }
+  }
+
+  package var isEmpty: Bool { byPlace.isEmpty }
+
+  /// The policy of a listener, else that of its whole Gateway.
+  package func policy(of gateway: ObjectKey, listener: String? = nil) -> ResponsePolicy? {
+    byPlace[Place(target: gateway, section: listener)] ?? byPlace[Place(target: gateway, section: nil)]
+  }
+
+  /// An override whose page is missing is left out; the others hold.
+  private mutating func resolve(_ written: BackendTrafficPolicy, _ key: ObjectKey, _ objects: [ObjectKey: MeshObject])
+    -> (ResponsePolicy, problem: GatewayAPI.Condition?)
+  {
+    let name = "\(key.namespace)/\(key.name)"
+    var problem: GatewayAPI.Condition?
+    let overrides = written.overrides?.enumerated().compactMap { position, written -> ResponseOverride? in
+      var rule = written.rule
+      rule.policy = name
+      guard let map = written.configMap, case .page(var page) = rule.action else { return rule }
+      let source = ObjectKey(kind: .configMap, namespace: key.namespace, name: map)
+      guard case .configMap(let found)? = objects[source]?.spec, let text = found.page,
+        text.utf8.count <= ResponsePolicyLimits.pageBytes
+      else {
+        let lack = objects[source] == nil ? "is not found" : "has no response.body of at most 1 MiB"
+        let missing = GatewayAPI.Condition("Accepted", false, "Invalid", "the \(source) \(lack), so its page is not shown")
+        note(missing, of: key, at: (.spec / "responseOverride")[position] / "response" / "body" / "valueRef")
+        problem = missing
+        return nil
+      }
+      page.body = pages[source] ?? PageText.parts(of: text)
+      (pages[source], rule.action) = (page.body, .page(page))
+      return rule
+    }
+    return (
+      ResponsePolicy(name: name, compressors: written.compressors, overrides: overrides, inherits: written.inherits), problem
+    )
+  }
+
+  /// Returns why the policy does not hold there.
+  private mutating func attach(_ policy: ResponsePolicy, to object: MeshObject?, _ key: ObjectKey, section: String?)
+    -> GatewayAPI.Condition?
+  {
+    guard let object else { return GatewayAPI.Condition("Accepted", false, "TargetNotFound", "the \(key) is not found") }
+    let position = section.flatMap { object.sectionNames.firstIndex(of: $0) }
+    if let section, position == nil {
+      return GatewayAPI.Condition("Accepted", false, "TargetNotFound", "the \(key) has no section \(section.prefix(253))")
+    }
+    let place = Place(target: key, section: section)
+    if let older = byPlace[place], older.name != policy.name {
+      return GatewayAPI.Condition("Accepted", false, "Conflicted", "the older policy \(older.name) has the \(key)")
+    }
+    byPlace[place] = policy
+    guard key.kind != .gateway, key.kind != .kubernetesGateway else { return nil }
+    routes[ResponsePolicyTable.RouteKey(kind: key.kind.rawValue, namespace: key.namespace, name: key.name, rule: position)] =
+      policy
+    gatewaysOfRoutes.formUnion(object.gateways)
+    guard object.gateways.isEmpty else { return nil }
+    return GatewayAPI.Condition("Accepted", false, "Invalid", "the \(key) names no Gateway, and the policy acts only there")
+  }
+
+  private mutating func note(_ problem: GatewayAPI.Condition, of policy: ObjectKey, at path: FieldPath) {
+    findings.append(
+      Finding(
+        severity: .warning, code: problem.reason == "Conflicted" ? Finding.Code.notEnforced : Finding.Code.referenceNotFound,
+        object: policy.description, path: path, reason: problem.message))
+  }
+}
+
+extension MeshObject {
+  fileprivate var sectionNames: [String] {
+    switch spec {
+    case .kubernetesGateway(let gateway): gateway.listeners.map(\.name)
+    case .httpRoute(let route): route.rules.map(\.name)
+    case .grpcRoute(let route): route.rules.map(\.name)
+    case .virtualService(let service): service.http.map(\.name)
+    default: []
+    }
+  }
+
+  /// The Gateways and ListenerSets that a route names; a Gateway itself.
+  fileprivate var gateways: [ObjectKey] {
+    if case .virtualService(let service) = spec {
+      return GatewayName.resolve(service.gateways, namespace: key.namespace).compactMap { name in
+        let parts = name.split(separator: "/").map(String.init)
+        return parts.count == 2 ? ObjectKey(kind: .gateway, namespace: parts[0], name: parts[1]) : nil
+      }
+    }
+    guard let route = GatewayAPI.Topology.route(StoredObject(self, created: 0)) else { return [key] }
+    return route.common.parents.filter { $0.group == GatewayAPI.group }.compactMap { parent in
+      ObjectKind(group: parent.group, documentKind: parent.kind).map {
+        ObjectKey(kind: $0, namespace: parent.namespace ?? key.namespace, name: parent.name)
+      }
+    }
+  }
+}
+
+extension References {
+  /// Targets and pages that are not there.
+  func problems(of policy: BackendTrafficPolicy, _ key: ObjectKey, _ index: ConfigurationIndex) -> [Problem] {
+    let related = Set(policy.references(from: key.namespace) + [key]).sorted().compactMap { index[$0] }
+    return ResponsePolicyAttachments(related).findings.map {
+      Problem(severity: $0.severity, code: $0.code, path: $0.path, reason: $0.reason, hint: nil)
+    }
+  }
+}

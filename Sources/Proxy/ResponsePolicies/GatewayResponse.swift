@@ -1,0 +1,140 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// The response of one request at a listener with BackendTrafficPolicies.
+///
+/// A page replaces a response next to the client. So retries, outlier detection, plug-ins, metrics and logs see the original one.
+final class GatewayResponse: TimerHandler {
+  private unowned let exchange: Exchange
+  /// An index into the snapshot's gateways.
+  private let gateway: Int
+  private let host: [UInt8]
+  /// The request as it came, where a redirect may need it.
+  private let request: RequestHead?
+  /// Set where this request fetches the page of an earlier one: the status that a good response gets.
+  private let redirectStatus: UInt16?
+  /// The next node has answered in the place of its application.
+  var isAnsweredByMesh = false
+  /// A page is on its way to the client.
+  private(set) var isReplaced = false
+  private var redirect: (request: RequestHead, status: UInt16)?
+  private var timer = TimerToken.none
+
+  init?(of exchange: Exchange) {
+    guard exchange.isGateway, let gateway = exchange.caller.gateway(in: exchange.state),
+      let table = exchange.snapshot.gateways[gateway].responses
+    else { return nil }
+    self.exchange = exchange
+    self.gateway = gateway
+    host = exchange.head.headers.copy(exchange.head.host)
+    request = table.hasRedirects ? exchange.head : nil
+    redirectStatus = exchange.caller.redirectStatus.take()
+  }
+
+  private var policy: ResponsePolicy? {
+    exchange.snapshot.gateways[gateway].responsePolicy(on: exchange.routing.plan.route, host: host)
+  }
+
+  var compressors: [Compressor] { policy?.compressors ?? [] }
+
+  private func rule(for response: ResponseHead, isLocal: Bool) -> ResponseOverride? {
+    // Clients of gRPC read a status, not a page.
+    guard redirectStatus == nil, !exchange.isGRPC,
+      exchange.head.headers.text(.contentType)?.hasPrefix("application/grpc") != true
+    else { return nil }
+    return policy?.overrides?.first { $0.matches(response, isLocal: isLocal) }
+  }
+
+  // MARK: Pages
+
+  /// Changes the head of a response that is about to be sent.
+  func replace(_ response: inout ResponseHead) {
+    if let redirectStatus, (200..<300).contains(response.status), response.status != 204 {
+      return response.rewrite(status: Int(redirectStatus))
+    }
+    let isUpstreams = exchange.info.details == "via_upstream"
+    guard let rule = rule(for: response, isLocal: !isUpstreams || isAnsweredByMesh), case .page(let page) = rule.action
+    else { return }
+    let text = page.text(with: ExchangeValues(exchange: exchange, response: response.headers, readers: .client))
+    let headers = page.headers.filled(in: exchange, response: response.headers)
+    page.announce(length: text.count, in: &response)
+    headers.apply(to: &response.headers)
+    BuiltinFilterChain.add(nextToClient: PageFilter(text), to: &exchange.routing.builtins)
+    exchange.worker.responseCounts.count(rule)
+    isReplaced = true
+    // A body that has come with its head ends by itself, and leaves its connection usable. No other is waited for.
+    if isUpstreams { timer = exchange.worker.loop.schedule(after: .zero, self) }
+  }
+
+  // MARK: Redirects
+
+  /// True when the response is dropped, and another request fetches the client's answer.
+  func redirects(_ response: ResponseHead, isLocal: Bool) -> Bool {
+    if redirect != nil { return true }
+    guard var next = request, !next.wantsUpgrade, exchange.client?.requestIsComplete == true,
+      let rule = rule(for: response, isLocal: isLocal || isAnsweredByMesh),
+      case .redirect(let name, let port, let path, let status) = rule.action
+    else { return false }
+    let asked = name == nil ? next.port : nil
+    let authority = (name.map { Array($0.utf8) } ?? host) + ((port ?? asked).map { Array(":\($0)".utf8) } ?? [])
+    var target = path.map { Array($0.utf8) } ?? next.headers.copy(next.path)
+    if let query = next.query, !target.contains(UInt8(ascii: "?")) { target += [UInt8(ascii: "?")] + next.headers.copy(query) }
+    let options = exchange.state.requestOptions(at: exchange.caller.port, by: exchange.manager)
+    guard
+      next.rewrite(method: Array((next.method == .head ? "HEAD" : "GET").utf8), target: target, authority: authority, options)
+    else { return false }
+    next.reframe(length: 0)
+    for name in Self.ofOriginalResource { next.headers.remove(name) }
+    redirect = (next, status)
+    exchange.worker.responseCounts.count(rule)
+    exchange.dropUpstream()
+    exchange.cancelTimers()
+    exchange.phase = .deciding
+    // Whoever has made the response still works on the exchange.
+    timer = exchange.worker.loop.schedule(after: .zero, self)
+    return true
+  }
+
+  private static let ofOriginalResource = [
+    "content-length", "content-type", "content-encoding", "expect", "range", "if-range", "if-match", "if-none-match",
+    "if-modified-since", "if-unmodified-since",
+  ].compactMap { HeaderName($0) }
+
+  func timerFired(_ token: TimerToken) {
+    let exchange = exchange
+    let client = exchange.client
+    timer = .none
+    exchange.dropUpstream()
+    if let redirect {
+      // The new request passes login and policies like any other, and has a log line of its own.
+      exchange.finish()
+      exchange.head = redirect.request
+      exchange.caller.redirectStatus = redirect.status
+      exchange.begin(at: exchange.now)
+      exchange.caller.redirectStatus = nil
+      exchange.pumpRequestBody()
+    } else {
+      exchange.endResponse(trailers: nil)
+    }
+    client?.flush()
+  }
+
+  func end() { exchange.worker.loop.cancel(timer) }
+}
+
+/// Sends a page in the place of a response's body.
+private final class PageFilter: BuiltinFilter {
+  private let text: [UInt8]
+
+  init(_ text: [UInt8]) { self.text = text }
+
+  func encode(_ body: inout [UInt8]) { body = [] }
+
+  func endResponse(trailers: inout HeaderBlock?) -> [UInt8] {
+    trailers = nil
+    return text
+  }
+}

@@ -1,0 +1,32 @@
+import SnapshotModel
+import Telemetry
+
+/// One worker's counts of the responses that it has replaced or compressed.
+struct ResponseCounts {
+  /// Policies that are named. Further ones count as `other`.
+  private static let policiesMax = 256
+
+  private var overrides: [String: UInt64] = [:]
+  /// By coding.
+  var compressed: [String: UInt64] = [:]
+  /// Responses that went out as they were, since the encoders had no memory left.
+  var uncompressed: UInt64 = 0
+
+  mutating func count(_ rule: ResponseOverride) {
+    overrides[overrides[rule.policy] != nil || overrides.count < Self.policiesMax ? rule.policy : "other", default: 0] += 1
+  }
+
+  var metrics: [MetricFamily] {
+    func counter(_ name: String, _ help: String, by label: String, _ counts: [String: UInt64]) -> MetricFamily {
+      MetricFamily(
+        name: name, help: help, kind: .counter, labelNames: [label],
+        series: counts.sorted { $0.key < $1.key }.map { MetricSeries(labelValues: [$0.key], value: .number(Double($0.value))) })
+    }
+    let skipped = compressed.isEmpty && uncompressed == 0 ? [:] : ["memory": uncompressed]
+    return [
+      counter("mesh_response_overrides_total", "Responses that an error page has replaced.", by: "policy", overrides),
+      counter("mesh_responses_compressed_total", "Responses that were compressed.", by: "coding", compressed),
+      counter("mesh_responses_not_compressed_total", "Responses that should have been compressed.", by: "reason", skipped),
+    ].filter { !$0.series.isEmpty }
+  }
+}

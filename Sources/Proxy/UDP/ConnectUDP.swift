@@ -1,0 +1,67 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// CONNECT-UDP (RFC 9298), by which a gateway hands a flow to the node of a workload.
+///
+/// Its connections have server names of their own. So datagrams do not wait behind bulk transfers, and a node that knows no UDP refuses
+/// the connection, where it would pass the request to the application's TCP port.
+enum ConnectUDP {
+  static let token = "connect-udp"
+  static let capsuleProtocol = HeaderName("capsule-protocol").flatMap { HeaderLine($0, Array("?1".utf8)) }
+
+  private static func path(to address: String, port: UInt16) -> String {
+    "/.well-known/masque/udp/\(address.replacing(":", with: "%3A"))/\(port)/"
+  }
+
+  /// - Parameter source: the key of the gateway workload, for the logs and metrics of the other node.
+  static func request(to endpoint: Endpoint, source: [UInt8]?, forwardedFor client: String) -> RequestHead? {
+    guard let mesh = endpoint.mesh else { return nil }
+    var lines = [
+      "GET \(path(to: endpoint.address, port: endpoint.port)) HTTP/1.1", "host: \(mesh.serverName)", "connection: upgrade",
+      "upgrade: \(token)", "capsule-protocol: ?1", "forwarded: for=\"\(client)\"",
+    ]
+    if let source { lines.append("x-mesh-source: \(String(decoding: source, as: UTF8.self))") }
+    let text = Array((lines.joined(separator: "\r\n") + "\r\n\r\n").utf8)
+    var (parser, head) = (RequestParser(), RequestHead())
+    guard (try? parser.parse(text.span, from: 0, into: &head)) != nil else { return nil }
+    head.headers.removeHopByHop(keepingUpgrade: true)
+    head.setScheme(secure: true)
+    return head
+  }
+
+  /// Takes a request of a connection whose server name is that of a UDP port. The name alone chooses where datagrams go.
+  static func accept(_ exchange: Exchange, to port: InboundTarget, from source: WorkloadIndex?) {
+    let (head, snapshot) = (exchange.head, exchange.snapshot)
+    let workload = snapshot.localWorkloads[port.localWorkload]
+    let asked = head.headers.text(head.path).split(separator: "/")
+    guard exchange.caller.isHTTP2, head.wantsUpgrade, head.headers.text(.upgrade) == token, let client = exchange.client,
+      asked.count == 5, asked.starts(with: [".well-known", "masque", "udp"]), UInt16(asked[4]) == port.port
+    else {
+      let text = "this connection takes CONNECT-UDP for port \(port.port), and nothing else"
+      return exchange.reply(
+        ProxyReply(LocalReply(status: 400, body: text, flags: .downstreamProtocolError, details: "connect_udp_expected")))
+    }
+    exchange.phase = .tunnel
+    let stream = TunnelEnd(exchange, client)
+    stream.announcement = capsuleProtocol
+    exchange.tunnel = stream
+    let tally = exchange.worker.udp.tally(atGateway: false, of: port.service.map { snapshot.services[$0].host } ?? "")
+    UDPFlow(counted: tally, isDNS: false, exchange.worker).open(
+      stream, from: exchange.caller,
+      for: TCPRouteInput(
+        way: .inbound(port), request: TCPRequest(host: Array(workload.address.utf8), port: port.port), source: source,
+        authority: Array("\(AddressForm.hostPort(workload.address, port.port))/udp".utf8)))
+  }
+}
+
+extension InboundTarget {
+  /// The UDP port of the same number. Limits and redirections of connections do not hold there.
+  var overUDP: InboundTarget {
+    var target = self
+    (target.cluster, target.protocol, target.declared) = (nil, .tcp, .tcp)
+    return target
+  }
+}

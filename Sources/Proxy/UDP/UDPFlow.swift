@@ -1,0 +1,166 @@
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// The life of the datagrams between one client and one endpoint, at a gateway or at the node of the application.
+///
+/// A flow is carried as an opaque connection whose bytes are capsules. So it is admitted, balanced, counted and logged as one, and
+/// between two nodes its bytes are those of CONNECT-UDP.
+final class UDPFlow: TimerHandler {
+  private enum Phase {
+    case open
+    /// It takes no new client datagrams at a gateway, and ends soon.
+    case lingering
+    /// Its stream has been ended on this side.
+    case ending
+    /// It stays in its place, to drop the client's next datagrams without another decision.
+    case refused
+    case closed
+  }
+
+  /// The termination details of a flow that a network filter would have had to judge.
+  static let refusedByFilter = "filters_need_tcp"
+
+  let tally: UDPTally
+  var isAtGateway: Bool { tally.isAtGateway }
+  /// Why the client's datagrams are dropped.
+  private(set) var refusal: UDPTally.Drop?
+  /// Its neighbours in `UDPFlows`.
+  var older: UDPFlow?
+  var newer: UDPFlow?
+
+  private let worker: Worker
+  private var phase = Phase.open
+  private var forwarding: TCPForwarding?
+  private var client: UDPClientEnd?
+  /// Only of DNS at a gateway.
+  private var questions: OpenQuestions?
+  private var timer = TimerToken.none
+  private var lastMoved: Instant
+
+  init(counted tally: UDPTally, isDNS: Bool, _ worker: Worker) {
+    self.tally = tally
+    self.worker = worker
+    questions = isDNS ? OpenQuestions() : nil
+    lastMoved = worker.loop.now
+    worker.udp.add(self)
+  }
+
+  func open(_ end: any TCPEnd, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput) {
+    var routeInput = routeInput
+    routeInput.flow = self
+    let forwarding = TCPForwarding(end, from: caller, for: routeInput, worker: worker)
+    (self.forwarding, client) = (forwarding, end as? UDPClientEnd)
+    wake(at: lastMoved + idleLimit)
+    forwarding.open()
+  }
+
+  private var idleLimit: Duration {
+    questions != nil ? UDPLimits.idleDNS : isAtGateway ? UDPLimits.idle : UDPLimits.idle + UDPLimits.idleMargin
+  }
+
+  // MARK: Datagrams
+
+  func cameFromClient(_ datagram: some Collection<UInt8>) {
+    tally.fromClients.add(datagram.count)
+    questions?.asked(datagram)
+    moved()
+  }
+
+  func cameFromServer(_ datagram: some Collection<UInt8>) {
+    tally.fromServers.add(datagram.count)
+    moved()
+    if questions?.answered(datagram) == true { end() }
+  }
+
+  private func moved() {
+    lastMoved = worker.loop.now
+    if phase == .open || phase == .lingering { worker.udp.touch(self) }
+  }
+
+  // MARK: Ends
+
+  /// Lets the replies that are under way pass. The client's next datagram begins a new flow.
+  func linger() {
+    guard phase == .open else { return }
+    phase = .lingering
+    client?.leaveListener()
+    wake(at: worker.loop.now + UDPLimits.linger)
+  }
+
+  /// Ends the stream in order: a reset for each flow would look like an attack to the other node.
+  func end() {
+    guard phase == .open || phase == .lingering, let forwarding, forwarding.phase == .relaying else { return close() }
+    phase = .ending
+    worker.udp.remove(self)
+    wake(at: worker.loop.now + UDPLimits.linger)
+    (client ?? forwarding.server as? any DatagramEnd)?.endReading()
+  }
+
+  private func close() {
+    guard phase != .closed else { return }
+    if phase != .ending { worker.udp.remove(self) }
+    phase = .closed
+    worker.loop.cancel(timer)
+    forwarding.take()?.close()
+    guard let client = client.take() else { return }
+    client.leaveListener()
+    tally.drop(.unreachable, client.discard())
+  }
+
+  /// The connection that carried it has ended.
+  func forwardingEnded() {
+    guard let ended = forwarding.take() else { return }
+    guard phase == .open, let reason = UDPTally.Drop(endOf: ended) else { return close() }
+    // Of a stream that was relayed, only the datagram that found the port closed is known to be lost.
+    tally.drop(reason, max(1, client?.discard() ?? 0))
+    guard isAtGateway, !ended.wasOpened || reason == .denied else { return close() }
+    (phase, refusal) = (.refused, reason)
+    wake(at: worker.loop.now + UDPLimits.refusalKept)
+  }
+
+  /// A flow keeps its endpoint for as long as the route leads there, and the endpoint is as fit as when it was chosen.
+  func adopt(_ new: ServingState) {
+    guard phase == .open, isAtGateway, let forwarding, let endpoint = forwarding.endpoint, let name = forwarding.cluster?.name
+    else { return }
+    guard let gateway = forwarding.caller.gateway(in: new), case .udp(let routes) = new.snapshot.gateways[gateway].role,
+      let cluster = routes.first?.destinations.compactMap(\.cluster).first(where: { new.snapshot.clusters[$0].name == name }),
+      let present = new.snapshot.clusters[cluster].endpoints.first(where: { $0.key == endpoint.key }),
+      present.health == .healthy || present.health == endpoint.health
+    else { return linger() }
+  }
+
+  private func wake(at deadline: Instant) {
+    worker.loop.cancel(timer)
+    timer = worker.loop.schedule(at: deadline, self)
+  }
+
+  func timerFired(_ token: TimerToken) {
+    guard token == timer else { return }
+    timer = .none
+    if phase == .open, worker.loop.now < lastMoved + idleLimit { wake(at: lastMoved + idleLimit) } else { end() }
+  }
+}
+
+extension UDPTally.Drop {
+  /// Nil for a flow that has ended in order.
+  fileprivate init?(endOf forwarding: TCPForwarding) {
+    let flags = forwarding.flags
+    if forwarding.refusal == .denied || forwarding.refusal == .deniedUnlessHTTP || forwarding.termination.hasPrefix("rbac")
+      || forwarding.termination == UDPFlow.refusedByFilter
+    {
+      self = .denied
+    } else if !flags.isDisjoint(with: [.noRouteFound, .noClusterFound]) {
+      self = .noRoute
+    } else if flags.contains(.noHealthyUpstream) {
+      self = .noEndpoint
+    } else if flags.contains(.upstreamOverflow) {
+      self = .overflow
+    } else if !flags.isDisjoint(with: [.upstreamConnectionFailure, .upstreamRemoteReset]) {
+      self = .unreachable
+    } else {
+      return nil
+    }
+  }
+}

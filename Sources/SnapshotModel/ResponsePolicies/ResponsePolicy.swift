@@ -1,0 +1,54 @@
+import Telemetry
+
+/// What one BackendTrafficPolicy does to the responses of a gateway.
+public struct ResponsePolicy: Sendable, Hashable {
+  /// `namespace/name`
+  public var name: String
+  /// Nil where it says nothing of them.
+  public var compressors: [Compressor]?
+  public var overrides: [ResponseOverride]?
+  /// What it says nothing of is taken from the policy of its Gateway (`mergeType`).
+  public var inherits: Bool
+
+  public init(name: String, compressors: [Compressor]?, overrides: [ResponseOverride]?, inherits: Bool) {
+    (self.name, self.compressors, self.overrides, self.inherits) = (name, compressors, overrides, inherits)
+  }
+}
+
+/// Replaces the responses that it matches.
+public struct ResponseOverride: Sendable, Hashable {
+  public enum Source: String, Sendable, CaseIterable {
+    case all = "All"
+    case local = "Local"
+    case backend = "Backend"
+  }
+
+  public enum Action: Sendable, Hashable {
+    case page(ErrorPage)
+    /// The gateway routes a GET for this place, and answers with what it gets. The client is not redirected.
+    case redirect(host: String?, port: UInt16?, path: String?, status: UInt16)
+  }
+
+  /// The policy that it is written in, `namespace/name`.
+  public var policy = ""
+  public var source: Source
+  /// One of them has to hold the status; empty: any status.
+  public var statuses: [ClosedRange<Int>]
+  /// All of them have to match.
+  public var headers: [FieldMatch]
+  public var action: Action
+
+  public init(source: Source, statuses: [ClosedRange<Int>], headers: [FieldMatch], action: Action) {
+    (self.source, self.statuses, self.headers, self.action) = (source, statuses, headers, action)
+  }
+}
+
+public struct ErrorPage: Sendable, Hashable {
+  /// Nil: that of the response.
+  public var status: UInt16?
+  public var contentType: String?
+  public var body: [CommandFormat.Part] = []
+  public var headers = HeaderOperations.none
+
+  public init(status: UInt16?, contentType: String?) { (self.status, self.contentType) = (status, contentType) }
+}

@@ -1,0 +1,61 @@
+/// The BackendTrafficPolicies of one gateway listener, by what they are attached to.
+public final class ResponsePolicyTable: Sendable {
+  /// An HTTPRoute, GRPCRoute or VirtualService, or one of its rules.
+  public struct RouteKey: Sendable, Hashable {
+    let kind: String
+    let namespace: String
+    let name: String
+    let rule: Int?
+
+    public init(kind: String, namespace: String, name: String, rule: Int?) {
+      (self.kind, self.namespace, self.name, self.rule) = (kind, namespace, name, rule)
+    }
+  }
+
+  /// The hosts that one Gateway has at the listener.
+  public struct Section: Sendable {
+    /// An index into `GatewayListener.gateways`.
+    let gateway: Int
+    let hosts: ServerNamePattern
+    public let policy: ResponsePolicy?
+
+    public init(gateway: Int, hosts: ServerNamePattern, policy: ResponsePolicy?) {
+      (self.gateway, self.hosts, self.policy) = (gateway, hosts, policy)
+    }
+  }
+
+  private let routes: [RouteKey: ResponsePolicy]
+  /// The most specific hosts first.
+  private let sections: [Section]
+  /// For hosts that no section has.
+  private let fallback: ResponsePolicy?
+  /// Requests have to be kept as they came.
+  public let hasRedirects: Bool
+  public let compressors: Set<Compressor.Library>
+
+  public init(routes: [RouteKey: ResponsePolicy], sections: [Section], fallback: ResponsePolicy?) {
+    self.routes = routes
+    self.sections = sections.sorted { ServerNamePattern.isMoreSpecific($0.hosts, $1.hosts) }
+    self.fallback = fallback
+    let all = routes.values + sections.compactMap(\.policy) + [fallback].compactMap(\.self)
+    hasRedirects = all.contains { $0.overrides?.contains { if case .redirect = $0.action { true } else { false } } == true }
+    compressors = Set(all.flatMap { $0.compressors ?? [] }.map(\.library))
+  }
+
+  /// The most specific policy: of the rule, the route, the listener, the Gateway.
+  ///
+  /// - Parameter gateway: whose route is taken, where Gateways share the listener.
+  public func policy(on origin: RouteOrigin?, of gateway: Int?, host: [UInt8]) -> ResponsePolicy? {
+    let section = sections.first { $0.gateway == gateway ?? $0.gateway && $0.hosts.admits(host) }
+    let parent = if let section { section.policy } else { fallback }
+    guard let origin, !routes.isEmpty else { return parent }
+    func attached(_ rule: Int?) -> ResponsePolicy? {
+      routes[RouteKey(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: rule)]
+    }
+    guard var own = attached(origin.rule) ?? attached(nil) else { return parent }
+    if own.inherits {
+      (own.compressors, own.overrides) = (own.compressors ?? parent?.compressors, own.overrides ?? parent?.overrides)
+    }
+    return own
+  }
+}

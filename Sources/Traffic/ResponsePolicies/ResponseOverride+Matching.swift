@@ -1,0 +1,65 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+import Telemetry
+
+extension GatewayListener {
+  /// - Parameter host: as the client has asked for it, before any rewrite.
+  public func responsePolicy(on route: RouteReference?, host: [UInt8]) -> ResponsePolicy? {
+    responses?.policy(on: route.flatMap { table[$0].origin }, of: route.flatMap(gateway(of:)), host: host)
+  }
+}
+
+extension ResponseOverride {
+  /// - Parameter isLocal: the mesh has made the response, not an application.
+  public func matches(_ response: ResponseHead, isLocal: Bool) -> Bool {
+    guard source == .all || (source == .local) == isLocal,
+      statuses.isEmpty || statuses.contains(where: { $0.contains(response.status) })
+    else { return false }
+    return headers.allSatisfy { condition in
+      guard let name = HeaderName(bytes: condition.name), response.headers.value(name) != nil else { return false }
+      let value = response.headers.joined(name)
+      return condition.match.matches(value.span)
+    }
+  }
+}
+
+extension ErrorPage {
+  /// They describe the body that is replaced. All others stay, such as `www-authenticate`, `retry-after` and those of CORS.
+  private static let outdated = [
+    "content-type", "content-encoding", "content-language", "content-location", "content-range", "content-disposition",
+    "content-md5", "content-digest", "repr-digest", "digest", "etag", "last-modified", "accept-ranges", "trailer",
+  ].compactMap { HeaderName($0) }
+
+  /// Makes a response's head that of a page with so many bytes.
+  public func announce(length: Int, in head: inout ResponseHead) {
+    for name in Self.outdated { head.headers.remove(name) }
+    if let status { head.rewrite(status: Int(status)) }
+    guard head.status != 204, head.status != 304 else {
+      head.headers.remove(.contentLength)
+      return head.removeBody()
+    }
+    head.reframe(length: UInt64(length))
+    if length > 0, let name = HeaderName(.contentType) { head.headers.add(name, contentType ?? "text/plain") }
+  }
+
+  /// Values may come from the client, so they are escaped for the page's type.
+  public func text(with values: some CommandValues) -> [UInt8] {
+    if body.count == 1, case .text(let fixed) = body[0] { return fixed }
+    let type = contentType?.lowercased() ?? ""
+    let (isMarkup, isJSON) = (type.contains("html") || type.contains("xml"), type.contains("json"))
+    var text: [UInt8] = []
+    for part in body {
+      switch part {
+      case .text(let bytes): text += bytes
+      case .command(let command, let max):
+        var value: [UInt8] = []
+        values.append(command, max: max, to: &value)
+        if value.isEmpty { value = [UInt8(ascii: "-")] }
+        text +=
+          isMarkup ? ReplyFormat.inMarkup(value) : isJSON ? Array(ReplyFormat.quoted(value).dropFirst().dropLast()) : value
+      }
+    }
+    return text
+  }
+}

@@ -1,0 +1,280 @@
+"""Error pages and compression by a BackendTrafficPolicy, at a gateway on n1. The application is on n2, and curl is the client."""
+
+import contextlib
+import http.client
+import http.server
+import json
+import socket
+import subprocess
+import threading
+import zlib
+
+import needs
+import pytest
+from mesh import Mesh, eventually
+
+PORT = 8080
+TEXT = "".join(f"line {number} of a long page\n" for number in range(8000)).encode()
+API = "apiVersion: gateway.networking.k8s.io/v1"
+OBJECTS = f"""
+{API}
+kind: Gateway
+metadata: {{name: door}}
+spec:
+  gatewayClassName: istio
+  listeners: [{{name: shop, port: {PORT}, protocol: HTTP}}, {{name: bare, hostname: bare.test, port: {PORT}, protocol: HTTP}}]
+---
+{API}
+kind: HTTPRoute
+metadata: {{name: shop}}
+spec:
+  parentRefs: [{{name: door}}]
+  rules:
+  - {{matches: [{{path: {{value: /app}}}}], backendRefs: [{{name: app, port: 9000}}]}}
+  - {{matches: [{{path: {{value: /hold}}}}], timeouts: {{request: 200ms}}, backendRefs: [{{name: app, port: 9000}}]}}
+  - {{matches: [{{path: {{value: /empty}}}}], backendRefs: [{{name: empty, port: 80}}]}}
+  - {{matches: [{{path: {{value: /down}}}}], backendRefs: [{{name: down, port: 9001}}]}}
+  - {{name: own, matches: [{{path: {{value: /own}}}}], backendRefs: [{{name: app, port: 9000}}]}}
+---
+{{apiVersion: v1, kind: Service, metadata: {{name: empty}}, spec: {{ports: [{{name: http, port: 80}}]}}}}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{name: sorry}}
+data: {{response.body: '<p style="width:100%">Sorry: %RESPONSE_CODE% %REQ(x-name)%</p>'}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {{name: door}}
+spec:
+  targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: door, sectionName: shop}}]
+  compressor: [{{type: Zstd, zstd: {{}}}}, {{type: Brotli, brotli: {{}}}}, {{type: Gzip, gzip: {{}}}}]
+  responseOverride:
+  - source: Local
+    match: {{statusCodes: [{{type: Range, range: {{start: 502, end: 504}}}}, {{value: 404}}]}}
+    response: {{contentType: text/html, body: {{type: ValueRef, valueRef: {{group: "", kind: ConfigMap, name: sorry}}}}}}
+  - match: {{statusCodes: [{{value: 401}}, {{value: 500}}]}}
+    response: {{body: {{inline: replaced}}, header: {{set: [{{name: x-page, value: "yes"}}]}}}}
+  - match: {{statusCodes: [{{value: 410}}]}}
+    redirect: {{path: {{type: ReplaceFullPath, replaceFullPath: /app/status/200}}}}
+  - match: {{statusCodes: [{{value: 409}}]}}
+    redirect: {{path: {{type: ReplaceFullPath, replaceFullPath: /app/status/409}}}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {{name: own}}
+spec:
+  targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: shop, sectionName: own}}]
+  responseOverride: [{{match: {{statusCodes: [{{value: 500}}]}}, response: {{statusCode: 200, body: {{inline: of the rule}}}}}}]
+"""
+
+
+class Application(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    # Lets a held response go on.
+    release = threading.Event()
+
+    def log_message(self, *_):
+        pass
+
+    def begin(self, status, kind="text/html", length=None, **fields):
+        self.send_response(status)
+        fields |= {"content-length": length} if length is not None else {"transfer-encoding": "chunked"}
+        for name, value in ({"content-type": kind} | fields).items():
+            if value is not None:
+                self.send_header(name.replace("_", "-"), value)
+        self.end_headers()
+
+    def chunk(self, data):
+        self.wfile.write(b"%x\r\n%s\r\n" % (len(data), data))
+
+    def do_GET(self):
+        self.rfile.read(int(self.headers.get("content-length") or 0))
+        *_, what, argument = self.path.split("/")
+        with contextlib.suppress(OSError):
+            getattr(self, what)(argument)
+
+    do_HEAD = do_POST = do_GET
+
+    def status(self, number):
+        body = f"the application's own answer to {self.command}".encode()
+        self.begin(int(number), length=len(body), etag='"a"', www_authenticate="Basic", retry_after="7")
+        self.wfile.write(b"" if self.command == "HEAD" else body)
+
+    def hold(self, _):
+        self.release.wait(600)
+
+    def text(self, kind):
+        if self.headers.get("if-none-match", "").removeprefix("W/") == '"v1"':
+            return self.begin(304, kind=None, length=0, etag='"v1"')
+        self.begin(200, {"html": "text/html", "png": "image/png"}.get(kind), len(TEXT), etag='"v1"', accept_ranges="bytes")
+        self.wfile.write(TEXT)
+
+    def stream(self, number):
+        self.begin(int(number))
+        self.chunk(b"first part")
+        self.release.wait(600)
+        self.chunk(b"")
+
+    def cut(self, number):
+        self.begin(int(number))
+        self.chunk(TEXT[:1000])
+        self.close_connection = True
+
+
+class Server(http.server.ThreadingHTTPServer):
+    request_queue_size = 1024
+
+
+class Site(Mesh):
+    def apply(self, text):
+        with open(f"{self.directory}/objects.yaml", "w") as file:
+            file.write(text)
+        return self.command("apply", "--wait", "-f", "objects.yaml")
+
+    def curl(self, path, *options):
+        """Status, headers and body; the status is 0 where curl fails."""
+        done = subprocess.run(["curl", "-si", "-m", "60", *options, f"http://{self.addresses['n1']}:{PORT}{path}"], capture_output=True)
+        head, _, body = done.stdout.partition(b"\r\n\r\n")
+        lines = head.decode().splitlines()
+        fields = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines[1:])}
+        return 0 if done.returncode else int(lines[0].split()[1]), fields, body
+
+    def get(self, path):
+        connection = http.client.HTTPConnection(self.addresses["n1"], PORT, timeout=60)
+        connection.request("GET", path, headers={"accept-encoding": "gzip, br;q=0.5"})
+        return connection.getresponse()
+
+    def metrics(self):
+        with contextlib.closing(http.client.HTTPConnection(self.addresses["n1"], 15020, timeout=60)) as connection:
+            connection.request("GET", "/metrics")
+            return connection.getresponse().read().decode()
+
+
+@pytest.fixture(scope="module")
+def site(mesh_node):
+    needs.programs("curl")
+    with Site(mesh_node) as site, Server((site.addresses["n2"], 9000), Application) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        site.start()
+        options = ["--address", site.addresses["n2"]]
+        site.run("app", 9000, ["sleep", "3600"], options=options)
+        site.run("down", 9001, ["sleep", "3600"], options=[*options, "--health-exec", "true"])
+        site.apply(OBJECTS)
+        eventually(lambda: site.curl("/app/status/200")[0] == 200 and site.curl("/down")[0] == 503, "the routes are served", 120)
+        yield site
+        Application.release.set()
+        server.shutdown()
+
+
+@pytest.fixture(params=["--http1.1", "--http2-prior-knowledge"])
+def version(request):
+    return request.param
+
+
+@pytest.mark.parametrize(("path", "status"), [("/empty", 503), ("/down", 503), ("/hold/hold/", 504), ("/nowhere", 404)])
+def test_the_meshs_own_errors_get_the_page(site, version, path, status):
+    found, fields, body = site.curl(path, version, "--compressed", "-H", "x-name: <b>")
+    assert (found, fields["content-type"]) == (status, "text/html")
+    assert body.decode() == f'<p style="width:100%">Sorry: {status} &#60;b&#62;</p>'
+
+
+def test_an_applications_own_503_passes_untouched(site, version):
+    assert site.curl("/app/status/503", version)[::2] == (503, b"the application's own answer to GET")
+
+
+def test_a_page_keeps_the_fields_that_are_not_about_the_body(site, version):
+    status, fields, body = site.curl("/app/status/401", version)
+    assert (status, body, fields["www-authenticate"], fields["retry-after"], fields["x-page"]) == (401, b"replaced", "Basic", "7", "yes")
+    assert "etag" not in fields and fields["content-type"] == "text/plain"
+    status, fields, body = site.curl("/app/status/401", version, "--head")
+    assert (status, fields["content-length"], body) == (401, "8", b"")
+
+
+@pytest.mark.parametrize("path", ["/app/stream/500", "/app/cut/500"])
+def test_a_page_does_not_depend_on_the_end_of_the_body_that_it_replaces(site, version, path):
+    assert site.curl(path, version)[::2] == (500, b"replaced")
+
+
+def test_the_most_specific_policy_holds_and_metrics_see_the_original_status(site):
+    assert site.curl("/own/status/500")[::2] == (200, b"of the rule")
+    assert site.curl("/own/status/401")[2].startswith(b"the application's")
+    assert b"Sorry" not in site.curl("/empty", "-H", "host: bare.test")[2]
+    assert 'mesh_response_overrides_total{policy="default/own"} 1' in site.metrics()
+    assert "for 500, sent as 200" in site.command("explain", "--gateway", str(PORT), "GET", "http://shop.test/own/a")
+
+
+def test_grpc_is_left_alone(site):
+    _, fields, body = site.curl("/empty", "--http2-prior-knowledge", "-H", "content-type: application/grpc", "-d", "")
+    assert (fields["grpc-status"], body) == ("14", b"")
+
+
+def test_a_redirect_fetches_the_page_once(site, version):
+    status, fields, body = site.curl("/app/status/410", version, "-d", "a=b")
+    assert (status, body) == (302, b"the application's own answer to GET") and "location" not in fields
+    assert site.curl("/app/status/409", version)[0] == 409
+
+
+def test_a_connection_goes_on_after_pages_and_redirects(site):
+    with contextlib.closing(http.client.HTTPConnection(site.addresses["n1"], PORT, timeout=60)) as connection:
+        for path, status in [("/app/status/410", 302), ("/app/stream/500", 500), ("/nowhere", 404), ("/app/status/200", 200)] * 2:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            assert response.status == status and response.read() and not response.will_close
+
+
+def test_a_missing_page_and_a_second_policy_are_reported(site):
+    site.apply("""
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: later}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: door, sectionName: shop}]
+  responseOverride: [{match: {statusCodes: [{value: 404}]}, response: {body: {type: ValueRef, valueRef: {group: "", kind: ConfigMap, name: absent}}}}]
+""")
+    for name, reason in (("door", "Accepted"), ("later", "Conflicted")):
+        (ancestor,) = json.loads(site.command("get", "btp", name, "-o", "json"))["status"]["ancestors"]
+        assert (ancestor["ancestorRef"]["name"], ancestor["conditions"][0]["reason"]) == ("door", reason)
+    assert "ConfigMap default/absent is not found" in site.command("status", check=False) + site.command("analyze", check=False)
+    site.command("delete", "--wait", "btp", "later")
+
+
+@pytest.mark.parametrize(("accepted", "coding"), [("gzip", "gzip"), ("gzip, br", "br"), ("gzip, br, zstd", "zstd"), ("zstd;q=0, gzip", "gzip"),
+                                                  ("zstd;q=0.5, br", "br"), ("gzip;q=0", None)])
+def test_each_coding_returns_the_same_bytes(site, version, accepted, coding):
+    _, fields, body = site.curl("/app/text/html", version, "--compressed", "-H", f"accept-encoding: {accepted}")
+    assert (fields.get("content-encoding"), fields["vary"]) == (coding, "Accept-Encoding") and body == TEXT
+    assert (fields["etag"], "accept-ranges" in fields) == (('W/"v1"', False) if coding else ('"v1"', True))
+
+
+@pytest.mark.parametrize("kind", ["png", "none"])
+def test_only_text_is_compressed(site, kind):
+    assert "content-encoding" not in site.curl(f"/app/text/{kind}", "--compressed")[1]
+
+
+def test_revalidation_gives_304(site):
+    status, fields, _ = site.curl("/app/text/html", "--compressed", "-H", 'if-none-match: W/"v1"')
+    assert (status, fields["etag"], fields["vary"]) == (304, 'W/"v1"', "Accept-Encoding")
+
+
+def test_a_streamed_part_does_not_wait_for_the_next(site):
+    with contextlib.closing(site.get("/app/stream/200")) as response:
+        assert zlib.decompressobj(31).decompress(response.read1()) == b"first part"
+
+
+def test_a_cut_body_never_looks_complete(site, version):
+    assert site.curl("/app/cut/200", version, "--compressed")[0] == 0
+
+
+def test_stalled_clients_keep_encoders_within_their_budget(site, pytestconfig):
+    count = pytestconfig.option.stalled
+    with contextlib.ExitStack() as clients:
+        compressed = 0
+        for _ in range(count):
+            client = clients.enter_context(socket.create_connection((site.addresses["n1"], PORT), 60))
+            client.sendall(b"GET /app/stream/200 HTTP/1.1\r\nhost: a\r\naccept-encoding: br\r\n\r\n")
+            compressed += b"content-encoding: br" in client.recv(4096)
+        print(f"\n{compressed} of {count} are compressed; the node has {site.resident_bytes('n1') >> 20} MiB")
+        assert 0 < compressed <= 64 / 2
+        assert f'mesh_responses_not_compressed_total{{reason="memory"}} {count - compressed}' in site.metrics()
+    eventually(lambda: "content-encoding" in site.curl("/app/text/html", "--compressed")[1], "the memory is free again")
