@@ -16,6 +16,8 @@ public enum AdminLimits {
   public static let clientAuthoritiesShownMax = 20
   /// Bytes of the kernel's list of listening sockets that are read: some 100,000 of them, with 150 bytes each.
   static let socketListBytesMax = 16 << 20
+  /// Between two looks of the leader for nodes that have been dead too long: well below the shortest such time.
+  static let deadNodeInterval: Duration = .seconds(2)
   /// How long `forget` waits for the renewal of certificates that a dead node has signed: enough for a busy host with a thousand
   /// accounts, and well within the command's 90 s.
   static let renewalBeforeForgetting: Duration = .seconds(30)

@@ -40,7 +40,7 @@ extension ClusterCore {
   func speaksForCluster(_ node: NodeName) -> Bool {
     let state = raft.state
     if state.trust.anchors.isEmpty { return state.revision.number == 0 }
-    return state.trust.anchors.contains { $0.node == node } && state.posture(of: node) != .gone && !state.rights.isWorker(node)
+    return state.trust.nodes.contains(node) && state.posture(of: node) != .gone && !state.rights.isWorker(node)
   }
 
   /// One control node may lag behind the log, so its refusal counts only while no other has a link to this node.
@@ -54,14 +54,14 @@ extension ClusterCore {
 
   func auditRefusedToken(of node: NodeName, _ text: String) {
     // A newcomer refuses with the same code a peer that does not know its token.
-    guard raft.state.trust.anchors.contains(where: { $0.node == local.name }) else { return }
+    guard raft.state.trust.nodes.contains(local.name) else { return }
     denied(DeniedAct(.node(node), mayNot: "join the cluster", needs: "a valid join token: \(text)"))
   }
 
   /// Lets the frames of newcomers pass that the log has admitted, and ends the links of those whose name went to another node.
   func settleJoins() {
     for (node, join) in newcomers.joins {
-      let anchors = raft.state.trust.anchors.filter { $0.node == node }
+      let anchors = raft.state.trust.anchors(of: node)
       guard !anchors.isEmpty else { continue }
       newcomers.joins[node] = nil
       guard anchors.contains(where: { $0.certificate == join.certificate }) else {
@@ -78,7 +78,7 @@ extension ClusterCore {
   /// Repeats what may have met an election, and ends the links of nodes that turn out to be no members.
   func lookAfterAdmissions() {
     let trust = raft.state.trust
-    let known = Set(trust.anchors.map(\.node))
+    let known = trust.nodes
     settleJoins()
     for join in newcomers.joins.values { vouch(join) }
     for (node, version) in newcomers.laterMembers where version <= trust.version.number {

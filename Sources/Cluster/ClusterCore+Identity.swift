@@ -10,7 +10,7 @@ extension ClusterCore {
   func identifyCluster() {
     let state = raft.state
     guard raft.isLeader, state.identity == nil else { return }
-    var nodes = Set(state.trust.anchors.map(\.node)).union(state.configuration.members)
+    var nodes = state.trust.nodes.union(state.configuration.members)
     nodes.formUnion(membership.members.filter(\.state.isLive).map(\.name))
     let rows = Dictionary(registry.registry.nodes.map { ($0.owner, $0.row) }) { first, _ in first }
     let founders = local.hasJoined ? nodes : Set(local.listed.map(\.name) + [local.name])
@@ -69,7 +69,7 @@ enum IdentityRule {
 extension ClusterView {
   /// Nodes that are not known to apply commands of a version.
   public func nodes(belowCommandVersion version: UInt16) -> [NodeName] {
-    var all = Set(control.trust.anchors.map(\.node)).union(control.configuration.members).union(aliveNodes)
+    var all = control.trust.nodes.union(control.configuration.members).union(aliveNodes)
     // A worker node has joined with that version, whatever its row says.
     if version <= Rights.commandVersion { all.subtract(control.rights.workers.keys) }
     return all.subtracting(registry.nodes.filter { $0.row.commandVersion >= version }.map(\.owner)).sorted()

@@ -96,10 +96,8 @@ extension ClusterCore {
   /// Ends the links with nodes that the log knows no longer: this node may have linked to them before it heard that they were forgotten.
   /// Who comes back proves anew that it may.
   func partFromTheRemoved() {
-    let anchors = Dictionary(grouping: raft.state.trust.anchors, by: \.node).mapValues { Set($0.map(\.fingerprint)) }
-    defer { trustedPeers = anchors }
-    for (node, before) in trustedPeers.sorted(by: { $0.key < $1.key }) where node != local.name {
-      guard before.isDisjoint(with: anchors[node] ?? []) else { continue }
+    let before = exchange(&trustedPeers, with: raft.state.trust)
+    for node in trustedPeers.nodesReplaced(since: before) where node != local.name {
       // A node that was away may hear only now that the name has gone to the node that it is linked with.
       guard newcomers.laterMembers[node] == nil else { continue }
       part(from: node, reason: "\(node) was removed from the cluster")
@@ -115,7 +113,7 @@ extension ClusterCore {
   /// A node that was forgotten while it runs is quick to come back: its link may be there before its name is denied to it.
   private func partFromTheShutOut() {
     guard raft.state.postures.values.contains(.gone) else { return }
-    let known = Set(raft.state.trust.anchors.map(\.node))
+    let known = raft.state.trust.nodes
     for node in linkedNodes.sorted() where raft.state.posture(of: node) == .gone && !known.contains(node) {
       part(from: node, reason: "\(node) was shut out of the cluster")
     }
@@ -123,7 +121,7 @@ extension ClusterCore {
 
   /// The dead that the log knows no longer are no members; a live one is on its way in.
   private func forgetTheRemoved() {
-    let known = Set(raft.state.trust.anchors.map(\.node))
+    let known = raft.state.trust.nodes
     guard known.contains(local.name) else { return }
     registry.readmit(known)
     for member in membership.members where member.name != local.name && !known.contains(member.name) {
@@ -133,10 +131,9 @@ extension ClusterCore {
       registry.forget(member.name)
     }
     // Rows of theirs may have come from a node that did not know it yet.
-    let live = Set(livePeers)
-    for owner in registry.registry.ownersWithRows where owner != local.name && !known.contains(owner) && !live.contains(owner) {
-      registry.forget(owner)
-    }
+    let strangers = registry.registry.ownersWithRows.filter { $0 != local.name && !known.contains($0) }
+    let live = strangers.isEmpty ? [] : Set(livePeers)
+    for owner in strangers where !live.contains(owner) { registry.forget(owner) }
   }
 }
 
@@ -148,6 +145,6 @@ extension ControlState {
       (name, NodeClasses.WorkerNode(host: nodes[name]?.address ?? "", grants: Set(grant.entries.map(\.description))))
     }
     return NodeClasses(
-      controlNodes: Set(trust.anchors.map(\.node)).subtracting(rights.workers.keys), workerNodes: Dictionary(workers) { $1 })
+      controlNodes: trust.nodes.subtracting(rights.workers.keys), workerNodes: Dictionary(workers) { $1 })
   }
 }

@@ -45,7 +45,7 @@ final class ClusterCore: TurnHandler {
   private(set) var workloads: [RowKey: WorkloadRow] = [:]
   var posture = NodePosture.active
   /// The authorities of each node that the log had when it was last looked at.
-  var trustedPeers: [NodeName: Set<Digest>] = [:]
+  var trustedPeers = TrustAnchors()
   /// Seconds by which others' wall clocks were ahead when their links opened, where that was more than is tolerated.
   var clockLeads: [NodeName: Int64] = [:]
   var linkedNodes: Set<NodeName> = []

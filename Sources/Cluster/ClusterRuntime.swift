@@ -86,7 +86,7 @@ public actor ClusterRuntime {
     let control = view.control
     guard control.posture(of: node) != .gone, !control.needsToken(node) else { return false }
     return local.listed.contains { $0.name == node } || control.nodes[node] != nil
-      || control.trust.anchors.contains { $0.node == node }
+      || control.trust.nodes.contains(node)
   }
 
   public nonisolated var tokenJudge: TokenJudge {

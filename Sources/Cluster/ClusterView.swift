@@ -5,6 +5,7 @@ import Transport
 
 /// What this node knows of its cluster at one moment. A value: whoever reads it keeps it.
 public struct ClusterView: Sendable {
+  /// Sorted by name.
   public var members: [Member]
   public var raft: RaftStatus
   public var control: ControlState
@@ -35,21 +36,37 @@ public struct ClusterView: Sendable {
       """
   }
 
-  public func member(_ name: NodeName) -> Member? { members.first { $0.name == name } }
+  public func member(_ name: NodeName) -> Member? {
+    members[members.partitionPoint { $0.name < name }...].first.flatMap { $0.name == name ? $0 : nil }
+  }
+
+  /// The members that are new or in another state than in an earlier view, each with its earlier state.
+  public func memberChanges(since old: ClusterView) -> [(member: Member, before: MemberState?)] {
+    var changes: [(member: Member, before: MemberState?)] = []
+    var index: Int = 0
+    for member in members {
+      while index < old.members.count, old.members[index].name < member.name { index += 1 }
+      let before: MemberState? =
+        index < old.members.count && old.members[index].name == member.name ? old.members[index].state : nil
+      if before != nil { index += 1 }
+      if before != member.state { changes.append((member, before)) }
+    }
+    return changes
+  }
+
   /// The log has its authority, and it is not being forgotten.
   public func isTrusted(_ node: NodeName) -> Bool {
-    control.posture(of: node) != .gone && control.trust.anchors.contains { $0.node == node }
+    control.posture(of: node) != .gone && control.trust.nodes.contains(node)
   }
   /// A member that may vote, hold roles and know the join secret.
   public func isControlNode(_ node: NodeName) -> Bool { isTrusted(node) && !control.rights.isWorker(node) }
   public var aliveNodes: [NodeName] { members.filter { $0.state == .alive }.map(\.name) }
   /// Nodes whose workloads this node can call.
-  public var callableNodes: Set<NodeName> { Set(aliveNodes).subtracting(unreachableNodes) }
-  /// Nodes whose mesh port this node could not connect to, or none of a full sample of members: behind NAT or a firewall.
-  private var unreachableNodes: [NodeName] {
-    registry.nodes.filter {
-      $0.row.unreachableFrom.contains(raft.local) || $0.row.unreachableFrom.count == MembershipLimits.witnessesMax
-    }.map(\.owner)
+  public var callableNodes: Set<NodeName> { Set(aliveNodes.filter { !isUnreachable($0) }) }
+  /// Whether this node could not connect to the node's mesh port, or none of a full sample of members could: behind NAT or a firewall.
+  public func isUnreachable(_ node: NodeName) -> Bool {
+    guard case .node(let row)? = registry.row(.node(node))?.content else { return false }
+    return row.unreachableFrom.contains(raft.local) || row.unreachableFrom.count == MembershipLimits.witnessesMax
   }
 
   /// Whether enough voters are alive to decide anything, and who is missing.

@@ -54,6 +54,8 @@ public enum ClusterLimits {
   static let quorumTimeout: Duration = .seconds(3)
   /// Owners whose certificate chains are remembered as good: twice the members, the present and the next certificate of each.
   static let verifiedChainsMax = 8_192
+  /// Parsed certificates of CAs that the log has no more: a few kB each, and dropping them looks at all.
+  static let removedAnchorsParsedMax: Int = 64
   /// Seconds by which a wall clock may be off before its node issues nothing: new certificates are back-dated by this much, so whoever
   /// issues them further ahead is refused, further behind they end too soon.
   static let clockErrorSeconds = TLSLimits.certificateBackdateSeconds

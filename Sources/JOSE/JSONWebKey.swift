@@ -91,6 +91,26 @@ public struct JSONWebKey: Sendable {
 public final class JSONWebKeySet: Sendable, Equatable {
   public let keys: [JSONWebKey]
   private let written: JSONValue
+  /// The keys that were given in DER, for the set that comes after this one.
+  private let decoded: [[UInt8]: Decoded]
+
+  private struct Decoded: Sendable {
+    let written: JSONValue
+    let key: JSONWebKey?
+
+    init?(_ encoded: [UInt8]) {
+      let parsed = encoded.withUnsafeBufferPointer { buffer in
+        var start = buffer.baseAddress
+        return d2i_PUBKEY(nil, &start, buffer.count)
+      }
+      ERR_clear_error()
+      guard let parsed else { return nil }
+      defer { EVP_PKEY_free(parsed) }
+      guard let value = JSONWebKey.written(parsed) else { return nil }
+      written = value
+      key = JSONWebKey(value, allowsSecrets: false)
+    }
+  }
 
   /// Real sets have a handful of keys and some 30 KiB, with certificates.
   public static let limits = JSONValue.Limits(bytes: 512 * 1024, depth: 16, values: 20_000)
@@ -98,6 +118,7 @@ public final class JSONWebKeySet: Sendable, Equatable {
 
   /// - Parameter allowsSecrets: for sets that stand in the configuration itself.
   public init(parsing bytes: [UInt8], allowsSecrets: Bool) throws(TokenError) {
+    decoded = [:]
     do throws(JSONError) { written = try JSONValue(parsing: bytes, limits: Self.limits) } catch {
       throw .keySet(error.description)
     }
@@ -108,22 +129,27 @@ public final class JSONWebKeySet: Sendable, Equatable {
   }
 
   /// Of the keys that are known by their DER form (`SubjectPublicKeyInfo`), each once, and of others that a bundle holds; nil without any.
-  public init?(of publicKeys: [[UInt8]], and others: [JSONValue] = []) {
+  ///
+  /// - Parameter old: an earlier set, whose keys are not decoded again.
+  public init?(of publicKeys: [[UInt8]], and others: [JSONValue] = [], after old: JSONWebKeySet? = nil) {
     var values: [JSONValue] = []
+    var keys: [JSONWebKey?] = []
+    var decoded: [[UInt8]: Decoded] = Dictionary(minimumCapacity: publicKeys.count)
     for encoded in publicKeys {
-      let key = encoded.withUnsafeBufferPointer { buffer in
-        var start = buffer.baseAddress
-        return d2i_PUBKEY(nil, &start, buffer.count)
+      guard let one = old?.decoded[encoded] ?? Decoded(encoded), decoded.updateValue(one, forKey: encoded) == nil else {
+        continue
       }
-      ERR_clear_error()
-      guard let key else { continue }
-      defer { EVP_PKEY_free(key) }
-      if let value = JSONWebKey.written(key) { values.append(value) }
+      values.append(one.written)
+      keys.append(one.key)
     }
-    values = (values + others).reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
-    keys = values.compactMap { JSONWebKey($0, allowsSecrets: false) }
+    for value in others where !values.contains(value) {
+      values.append(value)
+      keys.append(JSONWebKey(value, allowsSecrets: false))
+    }
+    self.decoded = decoded
+    self.keys = keys.compactMap(\.self)
     written = .object(["keys": .array(values)])
-    if keys.isEmpty { return nil }
+    if self.keys.isEmpty { return nil }
   }
 
   /// The set as SPIFFE's Workload API tells it: each key says that it is for tokens.

@@ -41,8 +41,9 @@ import Testing
         "partner": [partner.certificate],
       ])
     #expect(trusted.domains.filter { $0.value.tokenKeys != nil }.keys.sorted() == ["cluster.local", "partner"])
-    #expect(
-      Set(trusted.keySets.keys) == [.discovery(issuer: "spiffe://cluster.local"), .discovery(issuer: "spiffe://partner")])
+    let sources = ["cluster.local", "partner", "old.local"].map { TokenRule.KeySource.discovery(issuer: "spiffe://\($0)") }
+    #expect(Set(trusted.keySets(for: sources).keys) == Set(sources.prefix(2)))
+    #expect(trusted.keySets(for: []).isEmpty)
     // Requests know verified tokens by the set itself.
     let next = try self.trusted(SnapshotSettings.WorkloadTLS(), after: trusted)
     #expect(next.domains["cluster.local"]?.tokenKeys === trusted.domains["cluster.local"]?.tokenKeys)

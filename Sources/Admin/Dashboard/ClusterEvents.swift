@@ -11,9 +11,7 @@ public enum ClusterEvents {
   ///   - milliseconds: now, since 1970.
   public static func between(_ old: ClusterView, _ new: ClusterView, isNew: Bool, at milliseconds: UInt64) -> [ClusterEvent] {
     var events: [ClusterEvent] = []
-    for member in new.members where member.name != new.raft.local {
-      let before = old.member(member.name)?.state
-      guard before != member.state, before != nil || !isNew else { continue }
+    for (member, before) in new.memberChanges(since: old) where member.name != new.raft.local && (before != nil || !isNew) {
       events.append(.member(member.name.string, is: "\(member.state)", at: milliseconds))
     }
     events += roles(new.control, after: old.control)

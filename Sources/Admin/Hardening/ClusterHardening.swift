@@ -23,7 +23,7 @@ struct ClusterHardening {
     let (view, live) = (node.cluster.view, Set(liveNodes))
     let behind = Set(view.nodes(belowCommandVersion: Rights.commandVersion))
     var missing: [NodeName: String] = [:]
-    for name in behind.union(view.control.trust.anchors.map(\.node)) {
+    for name in behind.union(view.control.trust.nodes) {
       if !live.contains(name) {
         missing[name] = "is not running; start it, or: mesh-node forget \(name)"
       } else if behind.contains(name) {

@@ -12,7 +12,7 @@ struct ControlLog {
   /// down yet that this node is one.
   func propose(_ command: ControlCommand) async throws -> Outcome {
     try await eventually("the cluster to take in this node") { view in
-      view.raft.leader == nil || view.control.trust.anchors.contains { $0.node == node.name }
+      view.raft.leader == nil || view.control.trust.nodes.contains(node.name)
     }
     return try await cluster.propose(command, within: Self.timeout)
   }

@@ -15,7 +15,7 @@ struct NodeMembership {
     let control = cluster.view.control
     guard let name = try? NodeName(text),
       cluster.view.member(name) != nil || control.nodes[name] != nil
-        || control.trust.anchors.contains(where: { $0.node == name })
+        || control.trust.nodes.contains(name)
     else { throw AdminFailure(code: .notFound, message: "there is no node '\(text)'; see: mesh-node members") }
     return name
   }
@@ -70,15 +70,7 @@ struct NodeMembership {
       }
       return try await shutOut(name)
     }
-    try await log.commit(.setPosture(name, .gone))
-    do {
-      try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
-    } catch {
-      try? await log.commit(.setPosture(name, .active))
-      throw error
-    }
-    let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
-    try await log.commit(.forgetNode(name))
+    let late = try await remove(name)
     let rights = cluster.view.control.rights
     var forgotten =
       "\(name) is forgotten; it may come back as a new node with a \(rights.isWorker(name) ? "worker " : "")token"
@@ -92,8 +84,22 @@ struct NodeMembership {
       try await GossipKeys(node: node).rotateAll()
       return ["message": forgotten]
     }
-    try await log.eventually("this node to forget \(name)") { view in !view.control.trust.anchors.contains { $0.node == name } }
+    try await log.eventually("this node to forget \(name)") { view in !view.control.trust.nodes.contains(name) }
     return ["message": "\(forgotten)\n\(try await revokeKnowledge(of: name))"]
+  }
+
+  /// Takes a dead node out of the log. Returns the nodes that still have certificates that it signed.
+  func remove(_ name: NodeName) async throws -> [NodeName] {
+    try await log.commit(.setPosture(name, .gone))
+    do {
+      try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
+    } catch {
+      try? await log.commit(.setPosture(name, .active))
+      throw error
+    }
+    let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
+    try await log.commit(.forgetNode(name))
+    return late
   }
 
   /// Forgets a node that runs, and knows the join secret.
@@ -113,7 +119,7 @@ struct NodeMembership {
     repeat {
       try await log.commit(.forgetNode(name))
       try await log.commit(.setPosture(name, .gone))
-    } while cluster.view.control.trust.anchors.contains { $0.node == name }
+    } while cluster.view.control.trust.nodes.contains(name)
     let revoked = try await revokeKnowledge(of: name, tokens: tokens)
     try await log.eventually("\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
     return [

@@ -69,7 +69,7 @@ struct WorkerNodes {
 
   /// A node that has not heard of the first worker token accepts gossip and tokens by keys that a worker node finds in the log.
   private static func awaited(_ view: ClusterView) -> Set<NodeName> {
-    view.control.rights.workers.isEmpty ? Set(view.control.trust.anchors.map(\.node)) : []
+    view.control.rights.workers.isEmpty ? view.control.trust.nodes : []
   }
 
   private var behind: [String] {

@@ -8,7 +8,7 @@ extension AdminHandler {
 
   private static let status: [AdminHandler] = [
     AdminHandler(AdminAPI.status) { await ClusterStatus(node: $0.node).status() },
-    AdminHandler(AdminAPI.members) { await ClusterStatus(node: $0.node).members() },
+    AdminHandler(AdminAPI.members) { try await ClusterStatus(node: $0.node).members(MemberPage($0.query)) },
     AdminHandler(AdminAPI.roles) { ClusterStatus(node: $0.node).roles() },
     AdminHandler(AdminAPI.certificates) { await ClusterStatus(node: $0.node).certificates() },
     AdminHandler(AdminAPI.traffic) { await TrafficSummary(node: $0.node).traffic() },

@@ -17,14 +17,14 @@ struct ClusterStatus {
 
   private var view: ClusterView { node.cluster.view }
 
-  func members() async -> [MemberInfo] {
+  func members(_ page: MemberPage = MemberPage()) async -> [MemberInfo] {
     let view = view
     let now = EventLoop.monotonicNow()
     let served = Dictionary(view.registry.nodes.map { ($0.owner, $0.row.revisionServed) }) { first, _ in first }
     let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
     // A node that left for good is no longer a member; one that only stopped is shown as left.
     let staying = view.members.filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
-    return staying.map { member in
+    return page.select(from: staying).map { member in
       MemberInfo(
         name: member.name.string, address: member.address.host, secondAddress: member.hosts.second, state: "\(member.state)",
         incarnation: member.incarnation,
@@ -103,24 +103,24 @@ struct ClusterStatus {
     return serving.reachablePorts(.ofThisHost).map(\.note) + serving.findings.map { "\($0.object) \($0.path): \($0.reason)" }
   }
 
-  func certificates() async -> [CertificateInfo] {
-    let now = node.clock.seconds
-    return await node.control.certificates.map { held in
-      let certificate = held.certificate
-      return CertificateInfo(
-        name: held.name, kind: held.kind.rawValue, issuer: certificate.issuer, serial: hexString(certificate.serial),
-        notBefore: AdminTime.text(seconds: certificate.notBefore), notAfter: AdminTime.text(seconds: certificate.notAfter),
-        state: held.state(at: now).rawValue, note: held.note(at: now))
-    }
+  func certificates() async -> [CertificateInfo] { await node.control.certificates.map(info) }
+
+  private func info(_ held: HeldCertificate) -> CertificateInfo {
+    let (certificate, now) = (held.certificate, node.clock.seconds)
+    return CertificateInfo(
+      name: held.name, kind: held.kind.rawValue, issuer: certificate.issuer, serial: hexString(certificate.serial),
+      notBefore: AdminTime.text(seconds: certificate.notBefore), notAfter: AdminTime.text(seconds: certificate.notAfter),
+      state: held.state(at: now).rawValue, note: held.note(at: now))
   }
 
   private func firstToEnd() async -> [CertificateInfo] {
+    let now = node.clock.seconds
     // A certificate that is not valid yet ends late, and must not hide behind a valid one.
-    func rank(_ info: CertificateInfo) -> String {
-      info.state == HeldCertificate.State.notYetValid.rawValue ? "" : info.notAfter
+    func rank(_ held: HeldCertificate) -> Int64 { held.state(at: now) == .notYetValid ? .min : held.certificate.notAfter }
+    return Dictionary(grouping: await node.control.certificates, by: \.kind).values.compactMap {
+      $0.min { rank($0) < rank($1) }
     }
-    return Dictionary(grouping: await certificates(), by: \.kind).values.compactMap { $0.min { rank($0) < rank($1) } }
-      .sorted { $0.kind < $1.kind }
+    .map(info).sorted { $0.kind < $1.kind }
   }
 
   private func links() async -> [LinkInfo] {

@@ -16,7 +16,7 @@ public struct ExpectedNode {
   /// - Parameter listed: the addresses that the cluster file gives.
   public static func all(in view: ClusterView, listed: [NodeName: NodeHosts] = [:]) -> [ExpectedNode] {
     let members = Dictionary(view.members.map { ($0.name, $0) }) { first, _ in first }
-    return Set(view.control.trust.anchors.map(\.node)).union(members.keys).sorted().compactMap { name in
+    return view.control.trust.nodes.union(members.keys).sorted().compactMap { name in
       let member = members[name]
       let hasDeparted = [.leaving, .gone].contains(view.control.posture(of: name)) && (member?.state ?? .left) == .left
       let admitted = view.control.nodes[name].map { NodeHosts($0.address) }

@@ -1,3 +1,4 @@
+import MeshActors
 import Networking
 
 /// A certificate that this node shows to somebody, or trusts.
@@ -25,6 +26,10 @@ public struct HeldCertificate: Sendable {
     self.kind = kind
     self.certificate = certificate
     self.remedy = remedy
+  }
+
+  public var span: CertificateSpan {
+    CertificateSpan(name: name, kind: kind.rawValue, from: certificate.notBefore, to: certificate.notAfter)
   }
 
   /// Expiring in the last fifth of its life, at most three months: the nodes renew their own before.

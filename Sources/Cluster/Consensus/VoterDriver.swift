@@ -57,13 +57,13 @@ final class VoterDriver {
   private func candidates(now: Instant, since: Instant) -> [VoterCandidate] {
     let control = raft.state
     let seen = Dictionary(members().map { ($0.name, $0) }) { first, _ in first }
-    var names = Set(seen.keys).union(local.seeds.map(\.name)).union(control.trust.anchors.map(\.node))
+    var names = Set(seen.keys).union(local.seeds.map(\.name)).union(control.trust.nodes)
     names.insert(local.name)
     return names.sorted().map { name in
       let member = seen[name]
       let isLive = member?.state.isLive ?? false
       // Another node's certificate authority has to be known before it may vote.
-      let isTrusted = control.trust.anchors.contains { $0.node == name }
+      let isTrusted = control.trust.nodes.contains(name)
       return VoterCandidate(
         name: name, isAlive: name == local.name || (member?.state == .alive && isTrusted),
         absence: isLive || name == local.name ? .zero : now - max(member?.since ?? since, since),

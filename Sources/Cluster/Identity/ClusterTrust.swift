@@ -7,20 +7,20 @@ extension ControlState {
   /// The authorities of the control nodes: the only ones that go into a bundle for workloads, users or other meshes.
   public var signingAuthorities: [Certificate] { Self.certificates(trust.anchors.filter { !rights.isWorker($0.node) }) }
 
-  private static func certificates(_ anchors: [TrustAnchor]) -> [Certificate] {
-    anchors.compactMap { try? Certificate(der: $0.certificate) }.filter(\.isAuthority)
+  private static func certificates(_ anchors: some Sequence<TrustAnchor>) -> [Certificate] {
+    anchors.compactMap(\.parsed).filter(\.isAuthority)
   }
 
   /// The bundle of a node. A control node trusts its own authority, also before the log has it.
   public func trustBundle(
     of node: NodeName, own: Certificate, trustDomain: String, operatorRoots: [Certificate]
   ) throws(CertificateError) -> TrustBundle {
+    ParsedAnchors.trim(to: trust)
     var authorities = signingAuthorities
     if !rights.isWorker(node), !authorities.contains(own) { authorities.append(own) }
-    let anchors = Dictionary(grouping: trust.anchors, by: \.node)
     let workers = rights.workers.sorted { $0.key < $1.key }.map { name, grant in
       KnownNodes.Worker(
-        name: name, authorities: Self.certificates(anchors[name] ?? []), grant: Set(grant.entries.map(\.description)))
+        name: name, authorities: Self.certificates(trust.anchors(of: name)), grant: Set(grant.entries.map(\.description)))
     }
     let version = trust.version.number
     return try TrustBundle(
@@ -30,10 +30,11 @@ extension ControlState {
 
   /// The mark of the certificates that a node gets now; nil while the log has no authority of it.
   public func mark(of node: NodeName) throws(CertificateError) -> NodeMark? {
-    guard let anchor = trust.anchors.filter({ $0.node == node }).max(by: { $0.added < $1.added }) else { return nil }
+    guard let anchor = trust.anchors(of: node).max(by: { $0.added < $1.added }) else { return nil }
     // A peer that has not heard of a wider grant yet must not refuse its certificates.
     let since = rights.isWorker(node) ? trust.version : anchor.added
-    return NodeMark(authority: try Certificate(der: anchor.certificate).publicKey, since: since.number)
+    guard let certificate = anchor.parsed else { throw .malformed("the certificate") }
+    return NodeMark(authority: try certificate.publicKey, since: since.number)
   }
 
   /// Why a certificate cannot be the authority of a worker node, at its join or as a renewal; nil when it can.
@@ -43,7 +44,7 @@ extension ControlState {
     guard let offered = try? Certificate(der: der), offered.isAuthority, offered.isSelfSigned, let key = try? offered.publicKey
     else { return "the CA of a worker node has to be signed by its own key" }
     for anchor in trust.anchors {
-      guard let known = try? Certificate(der: anchor.certificate) else { continue }
+      guard let known = anchor.parsed else { continue }
       if anchor.node == node {
         guard offered.isRenewal(of: known) else { return "a worker node's CA keeps its key and subject when it is renewed" }
       } else if offered.hasSubject(of: known) || (try? known.publicKey) == key {

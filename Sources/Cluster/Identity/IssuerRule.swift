@@ -26,15 +26,13 @@ public enum IssuerRule {
   static func replaced(anchors: [TrustAnchor], bundleVersions: [UInt64]) -> [TrustAnchor] {
     guard let oldest = bundleVersions.min() else { return [] }
     return Dictionary(grouping: anchors, by: \.node).values.filter { $0.count > 1 }.flatMap { own -> [TrustAnchor] in
-      let known = own.filter { $0.added.number <= oldest }.compactMap { anchor in certificate(anchor).map { (anchor, $0) } }
+      let known = own.filter { $0.added.number <= oldest }.compactMap { anchor in anchor.parsed.map { (anchor, $0) } }
       // After a jump of its clock a node may renew twice in one second. If the earlier one is in use, the node announces it again.
       return known.filter { old in
         known.contains { ($0.1.notAfter, $0.0.added) > (old.1.notAfter, old.0.added) && $0.1.isRenewal(of: old.1) }
       }.map(\.0)
     }.sorted { $0.added < $1.added }
   }
-
-  private static func certificate(_ anchor: TrustAnchor) -> Certificate? { try? Certificate(der: anchor.certificate) }
 
   /// For `AuthorityUse.issuers`.
   public static func issuers(of leaves: [Certificate]) -> [UInt64] {
@@ -55,7 +53,7 @@ extension ClusterView {
   public var leavingAuthorities: Set<String> {
     guard control.postures.values.contains(.gone) else { return [] }
     let leaving = control.trust.anchors.filter { control.posture(of: $0.node) == .gone && !control.rights.isWorker($0.node) }
-    return Set(leaving.compactMap { try? Certificate(der: $0.certificate).subject })
+    return Set(leaving.compactMap { $0.parsed?.subject })
   }
 
   /// Nodes with a certificate of such an authority, alive or not.

@@ -31,7 +31,7 @@ public struct TokenJudge {
     -> Outcome.Reason?
   {
     let terms = control.rights.admissions.terms[token.id]
-    let anchors = control.trust.anchors.filter { $0.node == node }
+    let anchors = control.trust.anchors(of: node)
     // The node was admitted before, and may not know that yet. With a signed token it proves the key of its first authority.
     let own = authorities.prefix(terms == nil ? authorities.count : 1)
     if anchors.contains(where: { own.contains($0.certificate) }) { return nil }

@@ -8,10 +8,10 @@ import Primitives
 struct PairKeys {
   private let cluster: DNSLabel
   private let own: PrivateKey
-  /// The newest CA certificate of each node.
-  private var certificates: [NodeName: [UInt8]] = [:]
-  /// Derived at the first datagram; nil for a key that ECDH cannot use.
-  private var ciphers: [NodeName: AEAD?] = [:]
+  /// Sorted by node.
+  private var anchors: [TrustAnchor] = []
+  /// Derived at the first datagram, from the peer's newest CA; nil for a key that ECDH cannot use.
+  private var ciphers: [NodeName: (authority: Digest, cipher: AEAD?)] = [:]
 
   init(cluster: DNSLabel, authority: PrivateKey) {
     self.cluster = cluster
@@ -19,21 +19,24 @@ struct PairKeys {
   }
 
   mutating func update(_ anchors: [TrustAnchor]) {
-    let newest = Dictionary(anchors.sorted { $0.added < $1.added }.map { ($0.node, $0.certificate) }) { $1 }
-    ciphers = ciphers.filter { newest[$0.key] == certificates[$0.key] }
-    certificates = newest
+    self.anchors = anchors
+    ciphers = ciphers.filter { newest(of: $0.key)?.fingerprint == $0.value.authority }
+  }
+
+  private func newest(of node: NodeName) -> TrustAnchor? {
+    anchors[anchors.partitionPoint { $0.node < node }...].prefix { $0.node == node }.max { $0.added < $1.added }
   }
 
   mutating func cipher(for peer: NodeName) -> AEAD? {
-    if let known = ciphers[peer] { return known }
-    guard let certificate = certificates[peer] else { return nil }
-    let cipher = (try? Certificate(der: certificate).publicKey).flatMap(own.sharedSecret(with:)).map { secret in
+    if let known = ciphers[peer] { return known.cipher }
+    guard let anchor = newest(of: peer) else { return nil }
+    let cipher = (try? anchor.parsed?.publicKey).flatMap(own.sharedSecret(with:)).map { secret in
       AEAD(
         key: HKDF.derive(
           material: secret, salt: Array(cluster.string.utf8), info: Array("mesh-node gossip pair 1".utf8), count: AEAD.keyBytes)
       )
     }
-    ciphers[peer] = .some(cipher)
+    ciphers[peer] = (anchor.fingerprint, cipher)
     return cipher
   }
 }

@@ -152,17 +152,24 @@ final class RowVerifier {
   private var trust: TrustBundle
   private let wallSeconds: () -> Int64
   /// Public keys of chains that verified for an owner, by the DER bytes of the leaf.
-  private var known: [[UInt8]: (owner: NodeName, key: PublicKey, until: Int64)] = [:]
+  private var known: [[UInt8]: Verified] = [:]
+
+  private struct Verified {
+    let identity: SPIFFEID
+    let key: PublicKey
+    let until: Int64
+    let mark: NodeMark?
+  }
 
   init(trust: TrustBundle, wallSeconds: @escaping () -> Int64) {
     self.trust = trust
     self.wallSeconds = wallSeconds
   }
 
-  /// A changed bundle makes every chain prove itself again.
+  /// A bundle that has lost something makes every chain prove itself again.
   func update(_ trust: TrustBundle) {
+    if !trust.extends(self.trust) { known = [:] }
     self.trust = trust
-    known = [:]
   }
 
   func verify(_ signed: SignedRow, _ owner: NodeName, _ certificates: [[UInt8]]) -> Bool {
@@ -173,7 +180,11 @@ final class RowVerifier {
   private func key(of owner: NodeName, _ certificates: [[UInt8]]) -> PublicKey? {
     guard let leaf = certificates.first else { return nil }
     let now = wallSeconds()
-    if let found = known[leaf], found.owner == owner, now < found.until { return found.key }
+    if let found = known[leaf], found.identity.node == owner, now < found.until,
+      found.mark.flatMap({ trust.nodes?.admit($0, as: found.identity) }) != false
+    {
+      return found.key
+    }
     var chain: [Certificate] = []
     for der in certificates {
       guard let certificate = try? Certificate(der: der) else { return nil }
@@ -183,7 +194,7 @@ final class RowVerifier {
       let first = chain.first, let key = try? first.publicKey
     else { return nil }
     if known.count >= ClusterLimits.verifiedChainsMax { known = [:] }
-    known[leaf] = (owner, key, first.notAfter)
+    known[leaf] = Verified(identity: identity, key: key, until: first.notAfter, mark: NodeMark(of: first))
     return key
   }
 }

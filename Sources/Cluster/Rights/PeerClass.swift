@@ -16,7 +16,7 @@ public enum PeerClass: Hashable, Sendable, CaseIterable {
   /// - Parameter local: this node.
   public init(of peer: LinkPeer, in control: ControlState, on local: NodeName) {
     let isGone = control.posture(of: peer.node) == .gone
-    let isAdmitted = control.trust.anchors.contains { $0.node == peer.node }
+    let isAdmitted = control.trust.nodes.contains(peer.node)
     if control.rights.isWorker(peer.node) {
       self = isAdmitted && !isGone ? .worker : .unknown
     } else if isAdmitted {
@@ -31,7 +31,7 @@ public enum PeerClass: Hashable, Sendable, CaseIterable {
     case .joinSecret, .laterMember: true
     case .token(let id): control.token(JoinTokenID(id)) != nil && control.rights.admissions.terms[JoinTokenID(id)]?.grant == nil
     // Once this node has the log, the log names the control nodes.
-    case .ownToken: !control.trust.anchors.contains { $0.node == local }
+    case .ownToken: !control.trust.nodes.contains(local)
     case .bundle, nil: false
     }
   }

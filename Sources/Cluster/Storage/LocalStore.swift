@@ -1,4 +1,5 @@
 import Consensus
+import Membership
 import Primitives
 
 /// Durable facts of this node alone (`local.db`): its incarnation, the control state as last applied, the registry rows.
@@ -6,9 +7,11 @@ import Primitives
 /// Confined to whoever opened it.
 final class LocalStore {
   private let database: Database
+  private var rows: RowStore
 
   init(directory: String) throws(StorageError) {
     database = try Database(file: directory + "/local.db")
+    rows = try RowStore(database)
     try database.execute(
       "CREATE TABLE IF NOT EXISTS facts(key TEXT PRIMARY KEY, value BLOB NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID")
     try database.execute(
@@ -34,7 +37,28 @@ final class LocalStore {
       [.text(key), .blob(value), .integer(UInt64(CRC32C.checksum(of: value)))])
   }
 
+  // MARK: The registry
+
+  func savedRows() throws(StorageError) -> SavedRows? {
+    if let whole = try value(StoredFact.registryRows) { return SavedRows(bytes: whole) }
+    return try rows.saved()
+  }
+
+  func keep(_ registry: Registry, wallSeconds: Int64) throws(StorageError) { try rows.keep(registry, wallSeconds: wallSeconds) }
+
   // MARK: The control state
+
+  /// Bytes of the whole state and of the entries after it; nil without a state.
+  func controlBytes() throws(StorageError) -> (state: Int, entries: Int)? {
+    var found: (state: Int, entries: Int)?
+    try database.execute(
+      "SELECT length(value), (SELECT ifnull(sum(length(body)), 0) FROM applied) FROM facts WHERE key = ?",
+      [.text(StoredFact.controlState)]
+    ) { row in
+      if case .integer(let state) = row[0], case .integer(let entries) = row[1] { found = (Int(state), Int(entries)) }
+    }
+    return found
+  }
 
   /// Keeps a whole state in place of what was kept before.
   func keep(_ state: [UInt8]) throws(StorageError) {

@@ -1,5 +1,6 @@
 import Consensus
 import Glibc
+import Membership
 import Networking
 import Primitives
 import Synchronization
@@ -100,6 +101,26 @@ public final class NodeStorage: Sendable {
         done.resume(returning: self.withLocalStore { try $0.keep(entries) } == nil)
       }
     }
+  }
+
+  /// Keeps the rows of other nodes that have changed since the last call. What the disk does not take is written with the next.
+  public func keep(_ registry: Registry, wallSeconds: Int64) async {
+    await withCheckedContinuation { done in
+      background.run {
+        _ = self.withLocalStore { try $0.keep(registry, wallSeconds: wallSeconds) }
+        done.resume()
+      }
+    }
+  }
+
+  /// The rows as last kept; blocks, so it is for starting up.
+  public func savedRows() throws(StorageError) -> SavedRows? {
+    try local.withLock { (store) throws(StorageError) in try store?.savedRows() }
+  }
+
+  /// Bytes of the control state that was kept, and of the entries after it; blocks, so it is for starting up.
+  public func controlBytes() throws(StorageError) -> (state: Int, entries: Int)? {
+    try local.withLock { (store) throws(StorageError) in try store?.controlBytes() }
   }
 
   /// The control state as last kept; blocks, so it is for starting up.

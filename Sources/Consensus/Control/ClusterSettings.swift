@@ -6,6 +6,10 @@ import Primitives
 public struct ClusterSettings: Hashable, Sendable {
   /// The `ControlState.commandVersion` that every node needs before the log has one.
   public static let commandVersion: UInt16 = 4
+  /// The same for these very settings.
+  public var commandVersion: UInt16 {
+    values[.forgetDeadNodesSeconds] == nil && values[.authorities] == nil ? Self.commandVersion : 6
+  }
 
   /// Named as in the cluster file. The numbers are the log's.
   public enum Key: UInt8, CaseIterable, Sendable {
@@ -14,11 +18,16 @@ public struct ClusterSettings: Hashable, Sendable {
     case workloadSeconds = 3
     case nodeSeconds = 4
     case authoritySeconds = 5
+    /// 0: never.
+    case forgetDeadNodesSeconds = 6
+    /// The most CAs. No file has it: the leader raises it.
+    case authorities = 7
 
     public var defaultValue: UInt64 {
       switch self {
       case .voters: 3
-      case .tenantIsolation: 0
+      case .tenantIsolation, .forgetDeadNodesSeconds: 0
+      case .authorities: UInt64(ControlLimits.firstTrustAnchorsMax)
       case .workloadSeconds, .nodeSeconds: 86_400
       case .authoritySeconds: 3650 * 86_400
       }
@@ -28,6 +37,8 @@ public struct ClusterSettings: Hashable, Sendable {
       switch self {
       case .voters: [1, 3, 5, 7].contains(value)
       case .tenantIsolation: value <= 1
+      case .forgetDeadNodesSeconds: value == 0 || ClusterSettings.lifetimeSeconds.contains(value)
+      case .authorities: value == ControlLimits.trustAnchorsMax
       case .workloadSeconds, .nodeSeconds, .authoritySeconds: ClusterSettings.lifetimeSeconds.contains(value)
       }
     }
@@ -45,6 +56,8 @@ public struct ClusterSettings: Hashable, Sendable {
 
   public var voters: Int? { values[.voters].map { Int($0) } }
   public var isolatesTenants: Bool? { values[.tenantIsolation].map { $0 == 1 } }
+  public var deadNodePeriod: Duration? { values[.forgetDeadNodesSeconds].flatMap { $0 == 0 ? nil : .seconds($0) } }
+  public var authoritiesMax: Int { Int(values[.authorities] ?? Key.authorities.defaultValue) }
   public func lifetime(_ key: Key) -> Duration? { values[key].map { .seconds($0) } }
 
   public func changed(by change: ClusterSettings) -> ClusterSettings { ClusterSettings(values.merging(change.values) { $1 }) }
@@ -81,6 +94,12 @@ public struct ClusterSettings: Hashable, Sendable {
 }
 
 extension ControlState {
+  /// The change that makes room for more CAs; nil while there is enough, or no more to be had.
+  public var roomForAuthorities: ClusterSettings? {
+    guard settings[.authorities] == nil, trust.anchors.count > ControlLimits.trustAnchorsBeforeRaise else { return nil }
+    return ClusterSettings([.authorities: UInt64(ControlLimits.trustAnchorsMax)])
+  }
+
   mutating func changeSettings(_ change: ClusterSettings) -> Outcome {
     let next = settings.changed(by: change)
     guard next != settings else { return .unchanged(revision: revision) }

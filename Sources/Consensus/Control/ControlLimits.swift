@@ -14,8 +14,12 @@ public enum ControlLimits {
   public static let noteBytesMax = 512
   /// Change-set outcomes remembered to answer duplicates; the oldest are forgotten first.
   public static let outcomesMax = 1024
-  /// Certificates in the trust bundle: a few for each CA-capable node.
-  public static let trustAnchorsMax = 1024
+  /// Certificates in the trust bundle. Nodes that were installed together renew theirs together, and then have two each.
+  public static let trustAnchorsMax = 4096
+  /// The same until the log raises it: nodes of earlier versions refuse more, and all nodes have to decide alike.
+  static let firstTrustAnchorsMax: Int = 1024
+  /// From here on the limit is raised: one renewal of all would reach the first one.
+  static let trustAnchorsBeforeRaise: Int = firstTrustAnchorsMax / 2
   /// Anchors of one node: the present one, and during a rotation the next.
   public static let trustAnchorsPerNodeMax = 2
   /// DER bytes of one CA certificate.

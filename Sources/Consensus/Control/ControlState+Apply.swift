@@ -153,22 +153,15 @@ extension ControlState {
     guard !certificate.isEmpty else { return .invalid(.emptyCertificate) }
     let fingerprint = Digest(of: certificate)
     guard !trust.anchors.contains(where: { $0.fingerprint == fingerprint }) else { return .unchanged(revision: revision) }
-    guard trust.anchors.count < ControlLimits.trustAnchorsMax,
-      trust.anchors.count(where: { $0.node == node }) < ControlLimits.trustAnchorsPerNodeMax
+    guard trust.anchors.count < settings.authoritiesMax, trust.anchors(of: node).count < ControlLimits.trustAnchorsPerNodeMax
     else { return .limit(.trustAnchors) }
-    trust.anchors.append(TrustAnchor(node: node, certificate: certificate, fingerprint: fingerprint, added: index))
-    trust.anchors.sort(by: TrustAnchor.precedes)
-    trust.version = index
+    trust.add(TrustAnchor(node: node, certificate: certificate, fingerprint: fingerprint, added: index))
     return .applied(revision: revision)
   }
 
   private mutating func removeAnchor(_ fingerprint: Digest, _ epoch: RoleEpoch, at index: LogIndex) -> Outcome {
     if isStale(epoch, for: .certificateAuthority) { return .staleEpoch(current: roles[.certificateAuthority].epoch) }
-    guard let at = trust.anchors.firstIndex(where: { $0.fingerprint == fingerprint }) else {
-      return .unchanged(revision: revision)
-    }
-    trust.anchors.remove(at: at)
-    trust.version = index
+    guard trust.remove(at: index, where: { $0.fingerprint == fingerprint }) else { return .unchanged(revision: revision) }
     return .applied(revision: revision)
   }
 

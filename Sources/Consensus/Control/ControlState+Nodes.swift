@@ -31,7 +31,7 @@ extension ControlState {
   /// Admits a node and trusts its authority, with its class, once for each use of the token.
   mutating func join(_ join: TokenJoin, at index: LogIndex) -> Outcome {
     let name = join.node.name
-    let anchors = trust.anchors.filter { $0.node == name }
+    let anchors = trust.anchors(of: name)
     if anchors.contains(where: { $0.certificate == join.certificate }) {
       return nodes[name] == join.node ? .unchanged(revision: revision) : admit(join.node)
     }
@@ -52,16 +52,14 @@ extension ControlState {
 
   /// Removes everything that lets the node be taken for a member; it may come back as a new one under its name.
   mutating func forget(_ name: NodeName, at index: LogIndex) -> Outcome {
-    let hasAnchors = trust.anchors.contains { $0.node == name }
-    guard nodes[name] != nil || hasAnchors || postures[name] != nil else { return .unchanged(revision: revision) }
+    guard nodes[name] != nil || trust.nodes.contains(name) || postures[name] != nil else {
+      return .unchanged(revision: revision)
+    }
     nodes[name] = nil
     postures[name] = nil
     rights.kubeconfigs.removeAll { $0.node == name }
     rememberForgotten(name)
-    if hasAnchors {
-      trust.anchors.removeAll { $0.node == name }
-      trust.version = index
-    }
+    trust.remove(at: index) { $0.node == name }
     for role in Role.allCases {
       if roles[role].preferred == name { roles[role].preferred = nil }
       // Its lease cannot be renewed without its certificate; the next assignment raises the epoch.
@@ -84,7 +82,7 @@ extension ControlState {
       roles[role].preferred = nil
       return .unchanged(revision: revision)
     }
-    guard trust.anchors.contains(where: { $0.node == holder }) else { return .invalid(.unknownNode) }
+    guard trust.nodes.contains(holder) else { return .invalid(.unknownNode) }
     guard roles[role].preferred != holder else { return .unchanged(revision: revision) }
     roles[role].preferred = holder
     return .applied(revision: revision)

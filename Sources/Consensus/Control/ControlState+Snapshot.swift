@@ -3,14 +3,16 @@ import Primitives
 /// The canonical bytes of a control state: equal states have equal bytes, and the last 32 are the SHA-256 of the rest.
 extension ControlState {
   /// 2 added tokens, gossip keys, postures and preferred holders, 3 the history of revisions, 4 the identity, 5 auxiliary records,
-  /// 6 settings, 7 rights; older ones are still read.
-  private static let version: UInt8 = 7
+  /// 6 settings, 7 rights, 8 settings of large clusters; older ones are still read.
+  private static let version: UInt8 = 8
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
     // The oldest format that holds the state: there may be nodes that know no newer one.
     let version: UInt8 =
-      if rights != Rights() { 7 } else if !settings.isEmpty { 6 } else if auxiliary.revision != .zero {
+      if settings.commandVersion > ClusterSettings.commandVersion { 8 } else if rights != Rights() {
+        7
+      } else if !settings.isEmpty { 6 } else if auxiliary.revision != .zero {
         5
       } else if identity != nil { 4 } else { 3 }
     writer.uint8(version)
@@ -171,14 +173,15 @@ extension ControlState {
   }
 
   private mutating func decodeTrust(from reader: inout ByteReader) throws(ByteError) {
-    trust.version = LogIndex(try reader.boundedNumber())
-    trust.anchors = try reader.list(max: ControlLimits.trustAnchorsMax) { r throws(ByteError) in
+    let version = LogIndex(try reader.boundedNumber())
+    let anchors = try reader.list(max: ControlLimits.trustAnchorsMax) { r throws(ByteError) in
       let node = try r.nodeName()
       let added = LogIndex(try r.boundedNumber())
       let certificate = Array(try r.lengthPrefixed(max: ControlLimits.certificateBytesMax))
       return TrustAnchor(
         node: node, certificate: certificate, fingerprint: Digest(of: certificate), added: added)
     }
+    trust = TrustAnchors(version: version, anchors: anchors)
   }
 }
 

@@ -96,31 +96,6 @@ public struct ObjectRecord: Hashable, Sendable {
   }
 }
 
-/// Every CA certificate that peers accept.
-public struct TrustAnchors: Hashable, Sendable {
-  /// The entry that last changed it.
-  public internal(set) var version: LogIndex = .zero
-  /// Sorted by node, then fingerprint.
-  public internal(set) var anchors: [TrustAnchor] = []
-
-  public init() {}
-}
-
-/// A node's CA certificate.
-public struct TrustAnchor: Hashable, Sendable {
-  public let node: NodeName
-  /// DER.
-  public let certificate: [UInt8]
-  /// SHA-256 of the DER bytes.
-  public let fingerprint: Digest
-  /// The entry that added it.
-  public let added: LogIndex
-
-  static func precedes(_ a: TrustAnchor, _ b: TrustAnchor) -> Bool {
-    a.node != b.node ? a.node < b.node : a.fingerprint.bytes.lexicographicallyPrecedes(b.fingerprint.bytes)
-  }
-}
-
 extension ControlState {
   /// Whether a change set is part of the state, as far as that is remembered.
   public func hasApplied(_ id: TransactionID) -> Bool {

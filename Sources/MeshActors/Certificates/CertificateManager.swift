@@ -79,7 +79,7 @@ public actor CertificateManager {
     let roots = operatorRoots
     return Holdings(
       node: node, workloads: workloads.filter { denial(of: $0.key) == nil }, trust: trust,
-      signers: trust.authorities.filter { !roots.contains($0) }, uncertified: uncertified)
+      signers: roots.isEmpty ? trust.authorities : trust.authorities.filter { !roots.contains($0) }, uncertified: uncertified)
   }
 
   /// Follows the trust bundle and renews until cancelled.
@@ -335,9 +335,10 @@ public actor CertificateManager {
   /// Puts an authority of this node into the bundle, unless it is there.
   private func announce(_ authority: Certificate) async {
     let view = cluster.view
-    guard view.raft.leader != nil, !view.control.trust.anchors.contains(where: { $0.certificate == authority.der }) else {
-      return
-    }
+    let own = view.control.trust.anchors(of: cluster.local.name)
+    guard view.raft.leader != nil, !own.contains(where: { $0.certificate == authority.der }),
+      !view.control.trust.anchors.contains(where: { $0.certificate == authority.der })
+    else { return }
     _ = try? await cluster.propose(.addTrustAnchor(node: cluster.local.name, certificate: authority.der), within: .seconds(2))
   }
 

@@ -39,7 +39,7 @@ struct CommandRights {
       guard node == caller, Self.keyOfAuthority(certificate) != nil else { return .denied }
       // A worker node only renews the authority that its token brought in.
       let isRenewal =
-        control.trust.anchors.contains { $0.node == caller }
+        control.trust.nodes.contains(caller)
         && control.refusal(ofAuthority: certificate, forWorker: caller) == nil
       return allowed(if: peerClass == .worker ? isRenewal : peerClass.speaksForTheLog && mayAnnounceAuthority)
     // A control node vouches that the node proved the token to it, and that this is the authority it offered.

@@ -45,10 +45,12 @@ public actor SnapshotPublisher {
   /// The addresses that the compiler was told of.
   private var allocated = AddressTable()
   private var workloadFeed: WorkloadFeed
+  private var nodes: NodeDirectory
   /// Keeps what it compiled last, so that a change costs what it touches.
   private var compiler: SnapshotCompiler
-  /// TLS contexts by identity, made anew when a certificate or the trust bundle changes.
+  /// TLS contexts by identity, made anew when a certificate changes or the trust bundle loses something.
   private var material: [SPIFFEID: ProxyIdentities.Workload] = [:]
+  private var materialTrust: GrowingTrust?
   private var holdings: CertificateManager.Holdings?
   /// The mesh's TLS settings at the time those were made.
   private var workloadTLS = SnapshotSettings.WorkloadTLS()
@@ -116,6 +118,7 @@ public actor SnapshotPublisher {
     self.layout = layout
     compiler = SnapshotCompiler(settings: layout.settings, id: 1)
     workloadFeed = WorkloadFeed(local: cluster.local.name)
+    nodes = NodeDirectory(cluster.local)
     self.remembered = remembered
   }
 
@@ -195,14 +198,15 @@ public actor SnapshotPublisher {
     let before = material
     let trust = holdings.trust.adding(workloadTLS, bundles.authorities)
     trustedDomains = TrustedDomains(trust, signers: holdings.signers, workloadTLS, bundles, after: trustedDomains)
-    material = [:]
+    let shared = materialTrust.flatMap { $0.grow(to: trust) ? $0 : nil } ?? GrowingTrust(trust)
+    (material, materialTrust) = ([:], shared)
     for identity in holdings.workloads.values where !identity.chain.isEmpty {
-      if let known = before[identity.id], known.isMade(of: identity.chain, bundle: trust, curves: workloadTLS.curves) {
+      if let known = before[identity.id], known.isMade(of: identity.chain, trust: shared, curves: workloadTLS.curves) {
         material[identity.id] = known
         continue
       }
       guard let shown = try? TLSIdentity(chain: identity.chain, key: identity.key) else { continue }
-      material[identity.id] = try? ProxyIdentities.Workload(identity: shown, bundle: trust, curves: workloadTLS.curves)
+      material[identity.id] = try? ProxyIdentities.Workload(identity: shown, trust: shared, curves: workloadTLS.curves)
     }
   }
 
@@ -264,9 +268,9 @@ public actor SnapshotPublisher {
   /// The modules of all plug-ins in the configuration that is served.
   public var modules: Set<ModuleSource> { compiler.modules }
 
-  /// The fetched key sets, and those of trust domains.
+  /// The fetched key sets, and those of the trust domains that a rule names.
   public var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
-    keySets.sets.merging(trustedDomains?.keySets ?? [:]) { fetched, _ in fetched }
+    keySets.sets.merging(trustedDomains?.keySets(for: compiler.tokenRules.map(\.keys)) ?? [:]) { fetched, _ in fetched }
   }
 
   /// The access policies as they would be with these objects added.
@@ -418,12 +422,9 @@ public actor SnapshotPublisher {
 
   /// Gives the compiler the workloads that have changed; false when there are none.
   @discardableResult private func feed(_ view: ClusterView) -> Bool {
-    // For nodes that have not been seen in this life.
-    let seeds = (view.dialled + cluster.local.seeds).map { ($0.name, $0.hosts) }
-    let hosts = Dictionary(view.members.map { ($0.name, $0.hosts) } + seeds) { first, _ in first }
+    nodes.update(view)
     let surroundings = WorkloadFeed.Surroundings(
-      live: view.callableNodes,
-      addresses: hosts.mapValues { $0.reached(from: cluster.local.hosts) ?? $0.first }, hosts: hosts.mapValues(\.all),
+      live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts,
       outboundPorts: outboundPorts, uncertified: holdings?.uncertified ?? [])
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)

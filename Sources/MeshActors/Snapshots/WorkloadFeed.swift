@@ -58,15 +58,8 @@ struct WorkloadFeed {
   private mutating func owners(
     concernedBy changed: Set<RowKey>, _ registry: Registry, _ old: Surroundings, _ new: Surroundings
   ) -> Set<NodeName> {
-    var owners = old.live.symmetricDifference(new.live)
-    if old.addresses != new.addresses {
-      for owner in Set(old.addresses.keys).union(new.addresses.keys) where old.addresses[owner] != new.addresses[owner] {
-        owners.insert(owner)
-      }
-    }
-    if old.hosts != new.hosts {
-      owners.formUnion(Set(old.hosts.keys).union(new.hosts.keys).filter { old.hosts[$0] != new.hosts[$0] })
-    }
+    var owners: Set<NodeName> = old.live == new.live ? [] : old.live.symmetricDifference(new.live)
+    owners.formUnion(Self.differences(old.addresses, new.addresses) + Self.differences(old.hosts, new.hosts))
     if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
@@ -74,6 +67,10 @@ struct WorkloadFeed {
       if meshPorts.updateValue(port, forKey: key.owner) != port { owners.insert(key.owner) }
     }
     return owners
+  }
+
+  private static func differences<Value: Equatable>(_ old: [NodeName: Value], _ new: [NodeName: Value]) -> [NodeName] {
+    old == new ? [] : new.filter { old[$0.key] != $0.value }.map(\.key) + old.keys.filter { new[$0] == nil }
   }
 
   private func record(_ placed: Registry.PlacedWorkload) -> WorkloadRecord {

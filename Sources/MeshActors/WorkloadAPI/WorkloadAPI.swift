@@ -78,10 +78,15 @@ public struct WorkloadAPI: Sendable {
 
   private func stream(_ call: GRPCExchange, _ message: (Credentials) -> [UInt8]) async throws(Refusal) {
     var sent: [UInt8]?
+    var last: Credentials?
     while call.isOpen {
-      let next = message(try await caller(call))
-      if next != sent { call.send(next) }
-      sent = next
+      let present: Credentials = try await caller(call)
+      // A message has the CAs of all nodes.
+      if last.map({ $0.identity.chain != present.identity.chain || !$0.trusted.isSame(as: present.trusted) }) ?? true {
+        let next = message(present)
+        if next != sent { call.send(next) }
+        (sent, last) = (next, present)
+      }
       try? await Task.sleep(for: Self.interval)
     }
   }

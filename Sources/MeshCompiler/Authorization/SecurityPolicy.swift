@@ -78,15 +78,3 @@ struct SecurityPolicies: Sendable {
     return found.count == 1 ? found[0] : found.joined().sorted(by: SecurityPolicy.isOlder)
   }
 }
-
-extension Array {
-  /// How many elements stand before the first one that does not fulfil a condition which holds for a first part of them.
-  fileprivate func partitionPoint(_ holds: (Element) -> Bool) -> Int {
-    var (low, high) = (0, count)
-    while low < high {
-      let middle = (low + high) / 2
-      if holds(self[middle]) { low = middle + 1 } else { high = middle }
-    }
-    return low
-  }
-}

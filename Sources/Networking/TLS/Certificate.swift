@@ -1,12 +1,31 @@
 import COpenSSL
 import Glibc
 import Primitives
+import Synchronization
 
 /// Owns an OpenSSL certificate. Certificates are immutable once made, and OpenSSL lets threads share them.
 final class CertificateHandle: @unchecked Sendable {
   let pointer: OpaquePointer
   init(owning pointer: OpaquePointer) { self.pointer = pointer }
   deinit { X509_free(pointer) }
+
+  /// What OpenSSL is slow to compute, and each new trust bundle asks of all its certificates.
+  struct Derived {
+    var publicKey: Result<PublicKey, CertificateError>?
+    var keyDigest: [UInt8]??
+    var subjectHash: UInt?
+    var mark: NodeMark??
+    var pem: [UInt8]?
+  }
+  private let derived: Mutex<Derived> = Mutex(Derived())
+
+  /// Computes outside of the lock, so that one value may need another.
+  func remembered<Value: Sendable>(_ field: any WritableKeyPath<Derived, Value?> & Sendable, _ compute: () -> Value) -> Value {
+    if let known = derived.withLock({ $0[keyPath: field] }) { return known }
+    let value: Value = compute()
+    derived.withLock { $0[keyPath: field] = .some(value) }
+    return value
+  }
 }
 
 /// An X.509 certificate, compared by its bytes. Being parsed says nothing about being trusted.
@@ -91,7 +110,7 @@ public struct Certificate: Hashable, Sendable {
   public static func load(_ path: String) throws(CertificateError) -> [Certificate] { try parse(pem: PEMFile.read(path)) }
 
   public var pem: [UInt8] {
-    PEMFile.withOutput(of: { PEM_write_bio_X509($0, handle.pointer) }) { Array($0) } ?? []
+    handle.remembered(\.pem) { PEMFile.withOutput(of: { PEM_write_bio_X509($0, handle.pointer) }) { Array($0) } ?? [] }
   }
 
   /// The SPIFFE id: exactly one URI name, well formed (X509-SVID §2), beside at most DNS names.
@@ -126,19 +145,30 @@ public struct Certificate: Hashable, Sendable {
   /// The subject's key; weak and unknown kinds are refused.
   public var publicKey: PublicKey {
     get throws(CertificateError) {
-      guard let pointer = X509_get_pubkey(handle.pointer) else {
-        ERR_clear_error()
-        throw .malformed("the certificate's key")
-      }
-      let key = KeyHandle(owning: pointer)
-      try key.checkStrength()
-      guard let key = PublicKey(of: key) else { throw .malformed("the certificate's key") }
-      return key
+      try handle.remembered(\.publicKey) { Result { () throws(CertificateError) in try readPublicKey() } }.get()
     }
   }
 
+  private func readPublicKey() throws(CertificateError) -> PublicKey {
+    guard let pointer = X509_get_pubkey(handle.pointer) else {
+      ERR_clear_error()
+      throw .malformed("the certificate's key")
+    }
+    let key = KeyHandle(owning: pointer)
+    try key.checkStrength()
+    guard let key = PublicKey(of: key) else { throw .malformed("the certificate's key") }
+    return key
+  }
+
+  /// SHA-256 of `publicKey`.
+  var keyDigest: [UInt8]? { handle.remembered(\.keyDigest) { (try? publicKey).map { SHA256.hash($0.der) } } }
+
+  /// Equal for names that OpenSSL takes for equal, and for a few others.
+  var subjectHash: UInt { handle.remembered(\.subjectHash) { X509_subject_name_hash(handle.pointer) } }
+  var issuerHash: UInt { X509_issuer_name_hash(handle.pointer) }
+
   public static func == (a: Certificate, b: Certificate) -> Bool { a.der == b.der }
-  public func hash(into hasher: inout Hasher) { hasher.combine(der) }
+  public func hash(into hasher: inout Hasher) { der.withUnsafeBytes { hasher.combine(bytes: $0) } }
 
   private static func unixSeconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64? {
     var broken = tm()

@@ -122,7 +122,7 @@ extension Certificate {
 
   /// Whether both are roots with one name and key, so that a certificate signed by either verifies under the other.
   public func isRenewal(of other: Certificate) -> Bool {
-    guard isAuthority, other.isAuthority, isSelfIssued, other.isSelfIssued, subject == other.subject,
+    guard isAuthority, other.isAuthority, hasSubject(of: other), isSelfIssued, other.isSelfIssued, subject == other.subject,
       let key = try? publicKey, let otherKey = try? other.publicKey
     else { return false }
     return key == otherKey

@@ -48,7 +48,7 @@ extension TLSSession {
     guard let leaf = provenChain.first else { return nil }
     let trusted: [Certificate] =
       switch context.trust {
-      case .members(let bundle, _), .reported(let bundle): bundle.authorities
+      case .members(let trust, _), .reported(let trust): trust.bundle.authorities
       case .authorities(let authorities): authorities
       case .clients(let rules): rules.authorities
       case .nobody, .system: []

@@ -28,26 +28,36 @@ public struct KnownNodes: Hashable, Sendable {
 
   /// - Parameter authorities: of the control nodes.
   public init(authorities: [Certificate], workers: [Worker] = [], version: UInt64) {
-    keys = Set(authorities.compactMap(Self.key))
+    keys = Set(authorities.compactMap(\.keyDigest))
     self.version = version
     for worker in workers {
       self.workers[worker.name] = worker
-      for key in worker.authorities.compactMap(Self.key) { workerKeys[key] = worker.name }
+      for key in worker.authorities.compactMap(\.keyDigest) { workerKeys[key] = worker.name }
     }
   }
 
-  private static func key(of authority: Certificate) -> [UInt8]? { (try? authority.publicKey).map { SHA256.hash($0.der) } }
+  /// Whether every node of `old` is still there, with its authorities and its grant.
+  func extends(_ old: KnownNodes) -> Bool {
+    version >= old.version && keys.isSuperset(of: old.keys) && old.workers.allSatisfy { workers[$0.key] == $0.value }
+  }
 
   /// Whether it is the own authority of one of the control nodes.
-  func contains(authority: Certificate) -> Bool { Self.key(of: authority).map(keys.contains) ?? false }
+  func contains(authority: Certificate) -> Bool { authority.keyDigest.map(keys.contains) ?? false }
 
   /// Whether a certificate's node belongs to the cluster, and may have that identity. A node or grant that came after this version
   /// is not known yet.
   public func admit(_ certificate: Certificate) -> Bool { refusal(of: certificate) == nil }
 
+  /// As `admit`, for one who has kept no more than this of the certificate.
+  public func admit(_ mark: NodeMark, as identity: SPIFFEID) -> Bool { refusal(of: mark, as: identity) == nil }
+
   func refusal(of certificate: Certificate) -> CertificateError? {
-    guard let mark = NodeMark(of: certificate), !keys.contains(mark.key), mark.since <= version else { return nil }
+    NodeMark(of: certificate).flatMap { refusal(of: $0, as: try? certificate.spiffeID()) }
+  }
+
+  private func refusal(of mark: NodeMark, as identity: @autoclosure () -> SPIFFEID?) -> CertificateError? {
+    guard !keys.contains(mark.key), mark.since <= version else { return nil }
     guard let worker = workerKeys[mark.key].flatMap({ workers[$0] }) else { return .forgottenNode }
-    return (try? certificate.spiffeID()).map(worker.mayBe) == true ? nil : .notGranted
+    return identity().map(worker.mayBe) == true ? nil : .notGranted
   }
 }

@@ -20,6 +20,11 @@ public struct NodeMark: Hashable, Sendable {
 
   /// Nil without the extension, or when it holds something else.
   public init?(of certificate: Certificate) {
+    guard let mark = certificate.handle.remembered(\.mark, { NodeMark(reading: certificate) }) else { return nil }
+    self = mark
+  }
+
+  private init?(reading certificate: Certificate) {
     guard let kind = OBJ_txt2obj(Self.identifier, 1) else { return nil }
     defer { ASN1_OBJECT_free(kind) }
     let place = X509_get_ext_by_OBJ(certificate.handle.pointer, kind, -1)

@@ -62,8 +62,8 @@ extension PeerVerification {
     let peer: PeerRole = session.context.role == .server ? .client : .server
     switch session.context.trust {
     case .nobody: return .anonymous
-    case .members(let bundle, _), .reported(let bundle):
-      let identity = try bundle.verify(chain: chain, at: Int64(time(nil)), as: peer)
+    case .members(let trust, _), .reported(let trust):
+      let identity = try trust.bundle.verify(chain: chain, at: Int64(time(nil)), as: peer)
       if case .members(let expected) = session.expected, !expected.contains(identity) {
         throw .unexpectedIdentity(identity.description)
       }

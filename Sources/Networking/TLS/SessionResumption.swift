@@ -91,7 +91,8 @@ extension TLSSession {
     record(chain: [leaf])
     switch context.trust {
     case .nobody: break
-    case .members, .reported:
+    case .members(let trust, _), .reported(let trust):
+      if let refusal = trust.bundle.nodes?.refusal(of: leaf) { throw refusal }
       let identity = try leaf.spiffeID()
       if case .members(let members) = expected, !members.contains(identity) {
         throw .unexpectedIdentity(identity.description)

@@ -22,11 +22,11 @@ public enum TLSTrust: Sendable {
   /// A server that asks for no certificate; a client that trusts every server (`insecureSkipVerify`).
   case nobody
   /// A mesh member: a SPIFFE id under the bundle. A server refuses clients without a certificate when `required`.
-  case members(TrustBundle, required: Bool = true)
+  case members(GrowingTrust, required: Bool = true)
   /// Asks for a certificate, reports what verification says of it, and lets the connection be made whatever it says.
   ///
   /// For cluster links, where a joining node proves itself inside the connection before anything else is believed.
-  case reported(TrustBundle)
+  case reported(GrowingTrust)
   /// The system's authorities, as a client of servers outside the mesh (`SSL_CERT_FILE` is honoured).
   case system
   /// An operator's authorities, for servers outside the mesh.
@@ -78,8 +78,8 @@ public struct TLSOptions: Sendable {
   }
 }
 
-/// The immutable settings of many TLS connections: identity, trust, protocols. Make a new one when a certificate, a bundle
-/// or a policy changes; connections that exist keep the one they began with. Nothing is ever resumed across contexts.
+/// The immutable settings of many TLS connections: identity, trust, protocols. Make a new one when a certificate or a policy
+/// changes, or a bundle loses something; connections that exist keep the one they began with. Nothing is ever resumed across contexts.
 ///
 /// Unchecked because OpenSSL's context is only read after `init`, which OpenSSL allows from several threads.
 public final class TLSContext: @unchecked Sendable {

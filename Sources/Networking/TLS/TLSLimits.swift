@@ -6,8 +6,10 @@ public enum TLSLimits {
   public static let certificateRequestBytesMax = 8 * 1024
   /// Bytes of one PEM file of a key or of certificates; the bundle of 1,000 nodes has about 800 KiB.
   public static let pemBytesMax = 4 * 1024 * 1024
-  /// Certificates in one trust bundle: one for each CA-capable node, twice during a rotation.
-  public static let trustBundleCertificatesMax = 4096
+  /// Certificates in one trust bundle: the 4,096 that a cluster's nodes may have, and as many that operators add.
+  public static let trustBundleCertificatesMax = 8192
+  /// Certificates up to which a bundle has one OpenSSL store for all chains; making it costs the square of their number.
+  static let wholeStoreCertificatesMax: Int = 16
   /// Revocation lists in one file: one for each authority that may stand in a chain.
   public static let revocationListsMax = 256
   /// Certificates of a peer's chain, leaf included: leaf, node CA, operator's intermediate, and room for two more.

@@ -126,6 +126,19 @@ public struct TrustBundle: Sendable, Hashable {
     return stores[try leaf.spiffeID().trustDomain] ?? store
   }
 
+  /// Whether it has all authorities, nodes and grants of `old`. A chain that verified under `old` then needs no more than
+  /// `KnownNodes.admit`: its node may have come and gone between the two versions.
+  public func extends(_ old: TrustBundle) -> Bool {
+    if self == old { return true }
+    guard version >= old.version, trustDomain == old.trustDomain, aliases == old.aliases, bound == old.bound,
+      old.nodes.map({ nodes?.extends($0) == true }) ?? (nodes == nil)
+    else { return false }
+    // The two mostly share their parsed certificates, which spares comparing bytes.
+    let shared: Set<ObjectIdentifier> = Set(authorities.lazy.map { ObjectIdentifier($0.handle) })
+    let others: [Certificate] = old.authorities.filter { !shared.contains(ObjectIdentifier($0.handle)) }
+    return Set(others).subtracting(others.isEmpty ? [] : authorities).isEmpty
+  }
+
   public static func == (a: TrustBundle, b: TrustBundle) -> Bool {
     a.version == b.version && a.trustDomain == b.trustDomain && a.aliases == b.aliases && a.authorities == b.authorities
       && a.bound == b.bound && a.nodes == b.nodes
@@ -148,48 +161,5 @@ extension Certificate {
     let extended = X509_get_extended_key_usage(handle.pointer)
     let (needed, words) = role == .server ? (XKU_SSL_SERVER, "TLS servers") : (XKU_SSL_CLIENT, "TLS clients")
     guard extended != .max, extended & UInt32(needed) != 0 else { throw .missingUsage(words) }
-  }
-}
-
-/// Owns an OpenSSL store of authorities. It is only read once made, and OpenSSL guards it with a lock.
-final class TrustStore: @unchecked Sendable {
-  private let pointer: OpaquePointer
-
-  init(_ authorities: [Certificate]) throws(CertificateError) {
-    guard let store = X509_STORE_new() else { throw .refused("out of memory") }
-    pointer = store
-    for certificate in authorities where X509_STORE_add_cert(store, certificate.handle.pointer) != 1 {
-      throw .refused(OpenSSLErrors.words())
-    }
-  }
-
-  deinit { X509_STORE_free(pointer) }
-
-  /// - Parameter unixSeconds: nil leaves validity periods unchecked.
-  func verify(chain: [Certificate], at unixSeconds: Int64?) throws(CertificateError) {
-    guard let leaf = chain.first, let context = X509_STORE_CTX_new(), let others = cossl_certificates() else {
-      throw .noCertificate
-    }
-    defer {
-      X509_STORE_CTX_free(context)
-      cossl_certificates_free(others)
-      ERR_clear_error()
-    }
-    for certificate in chain.dropFirst() { _ = cossl_certificates_push(others, certificate.handle.pointer) }
-    guard X509_STORE_CTX_init(context, pointer, leaf.handle.pointer, others) == 1,
-      let parameters = X509_STORE_CTX_get0_param(context)
-    else { throw .refused(OpenSSLErrors.words()) }
-    if let unixSeconds {
-      X509_VERIFY_PARAM_set_time(parameters, time_t(unixSeconds))
-    } else {
-      X509_VERIFY_PARAM_set_flags(parameters, UInt(X509_V_FLAG_NO_CHECK_TIME))
-    }
-    X509_VERIFY_PARAM_set_depth(parameters, Int32(TLSLimits.chainCertificatesMax))
-    X509_VERIFY_PARAM_set_auth_level(parameters, 2)  // 112 bits: no SHA-1, no RSA below 2048
-    // An authority of the bundle is an anchor even when a root has signed it.
-    X509_VERIFY_PARAM_set_flags(parameters, UInt(X509_V_FLAG_PARTIAL_CHAIN))
-    guard X509_verify_cert(context) == 1 else {
-      throw CertificateError(verification: X509_STORE_CTX_get_error(context))
-    }
   }
 }

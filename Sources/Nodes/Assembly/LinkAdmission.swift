@@ -20,7 +20,7 @@ struct LinkAdmission {
   ///
   /// - Parameter ownsFirst: the node has proved that it has the key of the first authority.
   func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]], ownsFirst: Bool = false) -> String? {
-    let known = control.trust.anchors.filter { $0.node == node }
+    let known = control.trust.anchors(of: node)
     if control.posture(of: node) == .gone {
       guard known.isEmpty else { return "\(node) is being forgotten by the cluster; start it again when that is done" }
       // The node was shut out while it ran, so the join secret that it knows no longer admits it.
@@ -69,7 +69,7 @@ struct LinkAdmission {
   }
 
   /// An authority that was renewed has its key and another certificate.
-  private static func isAnyKnown(_ offered: [[UInt8]], _ known: [TrustAnchor]) -> Bool {
+  private static func isAnyKnown(_ offered: [[UInt8]], _ known: ArraySlice<TrustAnchor>) -> Bool {
     if known.contains(where: { offered.contains($0.certificate) }) { return true }
     let keys = Set(known.compactMap { key($0.certificate) })
     return offered.contains { der in key(der).map(keys.contains) ?? false }

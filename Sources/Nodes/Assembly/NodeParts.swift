@@ -77,7 +77,7 @@ struct NodeParts {
       secrets = ClusterSecrets(
         cluster: file.cluster, joinSecret: found?.secret, key: SecretsKeyFile(in: pki).key, prepared: secretFiles.prepared,
         mark: remembered?.identity?.secret)
-      rememberedRows = try storage.value(StoredFact.registryRows).flatMap(SavedRows.init(bytes:))
+      rememberedRows = try storage.savedRows()
       operatorRoots = OperatorRoots(in: pki).certificates
       trust = try (remembered ?? ControlState()).trustBundle(
         of: node.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)

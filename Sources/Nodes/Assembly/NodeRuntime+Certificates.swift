@@ -8,31 +8,33 @@ import Proxy
 import SnapshotModel
 
 extension NodeRuntime {
-  var certificates: [HeldCertificate] {
-    get async {
-      let holdings = await identities.holdings
-      let renewal = "it should have been renewed by now; look at the notes of: mesh-node status"
-      let leaves =
-        [(HeldCertificate.Kind.node, "\(holdings.node.id)", holdings.node.leaf)]
-        + holdings.workloads.sorted { $0.key < $1.key }.map { (HeldCertificate.Kind.workload, "\($0.value.id)", $0.value.leaf) }
-      let own = leaves.compactMap { kind, name, leaf in
-        leaf.map { HeldCertificate(name: name, kind: kind, certificate: $0, remedy: renewal) }
-      }
-      let operators = parts.authority.operatorAuthority
-      let above = (operators?.above ?? []).map {
-        HeldCertificate(
-          name: $0.subject, kind: .ca, certificate: $0,
-          remedy: "no certificate lasts longer; take a renewed authority before: mesh-node ca use FOLDER")
-      }
-      let anchors = cluster.view.control.trust.anchors
-      let authorities = holdings.trust.authorities.filter { $0.isAnchor(of: anchors, or: parts.authority) }.map { authority in
-        let owner = anchors.first { $0.certificate == authority.der }?.node ?? node.name
-        return HeldCertificate(
-          name: authority.subject, kind: .ca, certificate: authority,
-          remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node forget \(owner)")
-      }
-      return own + (await snapshots.serving?.snapshot.gatewayCertificates ?? []) + above + authorities
+  var certificates: [HeldCertificate] { get async { await certificates(withOtherNodes: true) } }
+
+  /// - Parameter withOtherNodes: their CAs, which all nodes have alike.
+  private func certificates(withOtherNodes: Bool) async -> [HeldCertificate] {
+    let holdings = await identities.holdings
+    let renewal = "it should have been renewed by now; look at the notes of: mesh-node status"
+    let leaves =
+      [(HeldCertificate.Kind.node, "\(holdings.node.id)", holdings.node.leaf)]
+      + holdings.workloads.sorted { $0.key < $1.key }.map { (HeldCertificate.Kind.workload, "\($0.value.id)", $0.value.leaf) }
+    let own = leaves.compactMap { kind, name, leaf in
+      leaf.map { HeldCertificate(name: name, kind: kind, certificate: $0, remedy: renewal) }
     }
+    let operators = parts.authority.operatorAuthority
+    let above = (operators?.above ?? []).map {
+      HeldCertificate(
+        name: $0.subject, kind: .ca, certificate: $0,
+        remedy: "no certificate lasts longer; take a renewed authority before: mesh-node ca use FOLDER")
+    }
+    let anchors = cluster.view.control.trust.anchors.compactMap { anchor in anchor.parsed.map { ($0, anchor.node) } }
+    let owners = Dictionary(anchors + [(parts.authority.certificate, node.name)]) { first, _ in first }
+    let authorities = holdings.trust.authorities.compactMap { authority -> HeldCertificate? in
+      guard let owner = owners[authority], withOtherNodes || owner == node.name else { return nil }
+      return HeldCertificate(
+        name: authority.subject, kind: .ca, certificate: authority,
+        remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node forget \(owner)")
+    }
+    return own + (await snapshots.serving?.snapshot.gatewayCertificates ?? []) + above + authorities
   }
 
   /// Without authorities that the configuration adds: a user who may write that must not be able to issue users.
@@ -42,12 +44,7 @@ extension NodeRuntime {
   }
 
   var certificateSpans: [CertificateSpan] {
-    get async {
-      await certificates.map { held in
-        CertificateSpan(
-          name: held.name, kind: held.kind.rawValue, from: held.certificate.notBefore, to: held.certificate.notAfter)
-      }
-    }
+    get async { await certificates(withOtherNodes: false).map(\.span) }
   }
 
   /// Certificates that cannot be used, end soon, or have ended, each with the remedy.
@@ -108,12 +105,6 @@ extension NodeRuntime {
         guard !Task.isCancelled, await certificateFaults == faults else { break }
       }
     }
-  }
-}
-
-extension Certificate {
-  fileprivate func isAnchor(of anchors: [TrustAnchor], or own: NodeAuthority) -> Bool {
-    self == own.certificate || anchors.contains { $0.certificate == der }
   }
 }
 

@@ -1,3 +1,4 @@
+import Admin
 import Cluster
 import Primitives
 
@@ -11,6 +12,9 @@ extension NodeRuntime {
 
   func startUpkeep() {
     tasks.append(Task { await self.settingsProposer.run() })
+    tasks.append(Task { await AuthorityLimit(cluster: self.cluster).run() })
+    let removal = DeadNodeRemoval(node: services, fileSettings: file.settings) { [log] in log.warning($0) }
+    tasks.append(Task { await removal.run() })
     tasks.append(Task { await InitialHardening(file: self.file, storage: self.parts.storage).run(in: self.cluster) })
     tasks.append(Task { await self.reachability.run(self.log) })
     tasks.append(Task { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) })
@@ -26,6 +30,7 @@ extension NodeRuntime {
 
   nonisolated var upkeepNotes: [String] {
     var notes = reachability.notes + [settingsProposer.note, NodePlacement.note(of: node, in: file)].compactMap(\.self)
+    if let note = AuthorityLimit(cluster: cluster).note { notes.append(note) }
     if cluster.joinSecrets.joinSecret == nil, cluster.secrets.isShared {
       notes.append(
         "no member has given this node the join secret, without which the Secrets of a backup cannot be restored; "

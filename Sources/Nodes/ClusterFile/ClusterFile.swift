@@ -1,5 +1,6 @@
 import Admin
 import Cluster
+import Consensus
 import FoundationEssentials
 import Glibc
 import Membership
@@ -36,6 +37,8 @@ public struct ClusterFile: Sendable {
   /// The suffix of the names of services: `reviews.default.svc.cluster.local`.
   public var domain = "cluster.local"
   public var voters = 3
+  /// How long a node may be dead before the cluster forgets it; 0: for ever.
+  public var forgetDeadNodesSeconds: UInt64 = 0
   /// Pattern with `{node}`.
   public var dataDirectory = ".mesh/{node}"
   public var joinSecretFile = ".mesh/join-secret"
@@ -108,6 +111,11 @@ public struct ClusterFile: Sendable {
     if let number = try object.optionalNumber("voters", in: 1...7) { voters = Int(number) }
     guard [1, 3, 5, 7].contains(voters) else {
       throw object.problem("voters", "use 1, 3, 5 or 7: an odd number keeps a quorum")
+    }
+    let periods = ClusterSettings.lifetimeSeconds
+    forgetDeadNodesSeconds = try object.optionalNumber("forgetDeadNodesSeconds", in: 0...periods.upperBound) ?? 0
+    guard forgetDeadNodesSeconds == 0 || periods.contains(forgetDeadNodesSeconds) else {
+      throw object.problem("forgetDeadNodesSeconds", "use 0 for never, or at least \(periods.lowerBound): a restart takes time")
     }
     if let text = try object.optionalString("dataDirectory") { dataDirectory = text }
     guard dataDirectory.contains("{node}") else {

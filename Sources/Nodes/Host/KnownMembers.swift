@@ -42,7 +42,7 @@ struct KnownMembers {
   func follow(_ cluster: ClusterRuntime, _ log: NodeLog) async {
     var kept = (try? readFile(path, bytesMax: Self.bytesMax)) ?? []
     for await _ in cluster.changes(of: [.members, .trust]) {
-      let addresses = cluster.view.members.filter { $0.state == .alive && $0.name != node.name }.sorted { $0.name < $1.name }
+      let addresses = cluster.view.members.filter { $0.state == .alive && $0.name != node.name }
         .prefix(Self.addressesMax).compactMap { SocketAddress(endpoint: $0.address.host, port: $0.address.port) }
       guard !addresses.isEmpty, let secret = cluster.joinSecrets.joinSecret else { continue }
       let text = ([heading(secret)] + addresses.map(\.description)).flatMap { "\($0)\n".utf8 }

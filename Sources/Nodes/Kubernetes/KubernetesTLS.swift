@@ -10,7 +10,7 @@ import Primitives
 final class KubernetesTLS: ServerSecurity {
   private let node: NodeRuntime
   private let host: IPAddress
-  private var current: (context: TLSContext, trust: TrustBundle, use: Range<Int64>)?
+  private var current: (context: TLSContext, trust: GrowingTrust, use: Range<Int64>)?
 
   init(node: NodeRuntime, host: IPAddress) {
     self.node = node
@@ -19,12 +19,14 @@ final class KubernetesTLS: ServerSecurity {
 
   func context() -> TLSContext? {
     let (now, version) = (node.parts.clock.seconds, node.cluster.view.control.trust.version.number)
-    if let current, current.use.contains(now), current.trust.version == version { return current.context }
+    if let current, current.use.contains(now), current.trust.bundle.version == version { return current.context }
     do {
+      let bundle = try TrustBundle(trustDomain: node.file.trustDomain, authorities: node.nodeAuthorities, version: version)
+      if let current, current.use.contains(now), current.trust.grow(to: bundle) { return current.context }
       let (key, lifetime) = (PrivateKey.generate(), node.file.certificates.node)
       let subject = NamedSubject.server(name: try DNSLabel(KubernetesAccess.tlsServerName), addresses: [host])
       let chain = try node.parts.authority.issue(to: key.publicKey, subject: subject, now: now, lifetime: lifetime)
-      let trust = try TrustBundle(trustDomain: node.file.trustDomain, authorities: node.nodeAuthorities, version: version)
+      let trust = GrowingTrust(bundle)
       // A refused client gets a 401 that says what to do, instead of a TLS alert.
       let context = try TLSContext.server(
         identity: TLSIdentity(chain: chain, key: key), trust: .reported(trust), protocols: ["http/1.1"])
@@ -37,6 +39,6 @@ final class KubernetesTLS: ServerSecurity {
   }
 
   func verifiedClient(_ chain: [Certificate]) -> Certificate? {
-    try? current?.trust.verifyClient(chain: chain, at: node.parts.clock.seconds)
+    try? current?.trust.bundle.verifyClient(chain: chain, at: node.parts.clock.seconds)
   }
 }

@@ -17,10 +17,7 @@ struct ClusterEventLog {
   }
 
   mutating func tell(_ old: ClusterView, _ new: ClusterView) {
-    for member in new.members where member.name != node {
-      let state = old.member(member.name)?.state
-      if state != member.state { log.info("\(member.name) is \(member.state)") }
-    }
+    for (member, _) in new.memberChanges(since: old) where member.name != node { log.info("\(member.name) is \(member.state)") }
     for role in Role.allCases where old.control.roles[role].epoch != new.control.roles[role].epoch {
       let state = new.control.roles[role]
       log.info("role \(role): \(state.holder?.string ?? "nobody"), epoch \(state.epoch) (\(state.reason))")

@@ -14,7 +14,7 @@ struct NewMembers {
   mutating func tell(_ view: ClusterView, on node: NodeName, to audit: AuditLog?) {
     let members = Self.members(view.control)
     defer { known = members }
-    guard view.raft.leader == node, let audit else { return }
+    guard view.raft.leader == node, let audit, members != known else { return }
     for name in members.subtracting(known).sorted() {
       let token = view.control.tokens.first { $0.joined.contains(name) }
       let address = view.member(name)?.address.host ?? ""
@@ -27,5 +27,5 @@ struct NewMembers {
     }
   }
 
-  private static func members(_ control: ControlState?) -> Set<NodeName> { Set((control?.trust.anchors ?? []).map(\.node)) }
+  private static func members(_ control: ControlState?) -> Set<NodeName> { control?.trust.nodes ?? [] }
 }

@@ -14,9 +14,11 @@ actor LastKnownState {
   private let clock: WallClock
   /// The place in the log's history that is on the disk: a state that lags behind it, as after a restart, does not replace it.
   private var kept: CatchUpMessage.Head
-  /// Bytes of entries that may be written before the whole state is written again; none before the first time.
+  /// Bytes of entries that may be written before the whole state is written again.
   private var entryBytesLeft = 0
   private var keptWorkloads: [UInt8]?
+  /// Rows that were written after the copy for earlier versions would drop it.
+  private var isClosed: Bool = false
   private static let entryBytesMin = 256 << 10
 
   init(cluster: ClusterRuntime, storage: NodeStorage, clock: WallClock, remembered: ControlState?) {
@@ -24,6 +26,9 @@ actor LastKnownState {
     self.storage = storage
     self.clock = clock
     kept = (remembered ?? ControlState()).head
+    if remembered != nil, let bytes = try? storage.controlBytes() {
+      entryBytesLeft = max(Self.entryBytesMin, bytes.state) - bytes.entries
+    }
   }
 
   /// Follows the cluster until cancelled. An operator's changes are saved at once; rows come in bursts and may lag a second.
@@ -50,7 +55,9 @@ actor LastKnownState {
   /// Hands everything to the storage thread, as the node stops.
   func save() async {
     await saveControl()
-    saveRows()
+    await saveRows()
+    isClosed = true
+    storage.set(StoredFact.registryRows, SavedRows.bytes(of: cluster.view.registry, savedAt: clock.seconds))
   }
 
   private func saveControl() async {
@@ -70,17 +77,18 @@ actor LastKnownState {
       }
     }
     let control = cluster.view.control
-    guard control.applied.index >= kept.index else { return }
+    guard control.applied.index >= kept.index, control.head != kept || entryBytesLeft <= 0 else { return }
     let state = control.snapshot()
     kept = control.head
     entryBytesLeft = max(Self.entryBytesMin, state.count)
     if !(await storage.keep(state)) { entryBytesLeft = 0 }
   }
 
-  private func saveRows() {
-    storage.set(StoredFact.registryRows, SavedRows(rows: cluster.view.registry.saved(), savedAt: clock.seconds).bytes)
+  private func saveRows() async {
+    guard !isClosed else { return }
     let workloads = PreviousWorkloads(of: cluster.local.name, in: cluster.view.registry).bytes
     if workloads != keptWorkloads { storage.set(StoredFact.workloads, workloads.isEmpty ? nil : workloads) }
     keptWorkloads = workloads
+    await storage.keep(cluster.view.registry, wallSeconds: clock.seconds)
   }
 }

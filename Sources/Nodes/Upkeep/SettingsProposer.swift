@@ -25,7 +25,7 @@ struct SettingsProposer {
     guard view.raft.leader != nil, view.isTrusted(cluster.local.name) else { return false }
     let change = view.control.settings.change(toward: file.settings, last: last)
     if change.isEmpty || cluster.isWorker { return true }
-    guard isNeeded(view), view.nodes(belowCommandVersion: ClusterSettings.commandVersion).isEmpty else { return false }
+    guard isNeeded(view), view.nodes(belowCommandVersion: change.commandVersion).isEmpty else { return false }
     switch try? await cluster.propose(.changeSettings(change)) {
     case .applied?: log.info("the cluster goes by these settings of \(file.path) now: \(change.words)")
     case .unchanged?: break
@@ -51,14 +51,14 @@ struct SettingsProposer {
     let view = cluster.view
     let decided = view.control.settings
     let waiting = decided.change(toward: file.settings, last: nil)
-    let behind = waiting.isEmpty || !isNeeded(view) ? [] : view.nodes(belowCommandVersion: ClusterSettings.commandVersion)
+    let behind = waiting.isEmpty || !isNeeded(view) ? [] : view.nodes(belowCommandVersion: waiting.commandVersion)
     if !behind.isEmpty {
       return "\(waiting.words) of \(file.path) holds for this node alone until these are upgraded, started or forgotten: "
         + behind.map(\.string).joined(separator: ", ")
     }
     // The file of a node that joined is the program's, and shows the day of its join.
     let overruled = ClusterSettings.Key.allCases.compactMap { key in
-      decided[key].flatMap { $0 == file.settings[key] ? nil : (key, $0) }
+      decided[key].flatMap { $0 == file.settings[key] ?? $0 ? nil : (key, $0) }
     }
     guard !file.hasJoined, !overruled.isEmpty else { return nil }
     let words = ClusterSettings(Dictionary(uniqueKeysWithValues: overruled)).words
@@ -71,7 +71,7 @@ extension ClusterFile {
     ClusterSettings([
       .voters: UInt64(voters), .tenantIsolation: configuration.isolatesTenants ? 1 : 0,
       .workloadSeconds: UInt64(certificates.workload.inSeconds), .nodeSeconds: UInt64(certificates.node.inSeconds),
-      .authoritySeconds: UInt64(certificates.authority.inSeconds),
+      .authoritySeconds: UInt64(certificates.authority.inSeconds), .forgetDeadNodesSeconds: forgetDeadNodesSeconds,
     ])
   }
 }

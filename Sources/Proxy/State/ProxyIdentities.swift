@@ -14,23 +14,28 @@ public struct ProxyIdentities: Sendable {
     ///   - identity: the workload's certificate chain and key.
     ///   - bundle: the authorities that it trusts, in both directions.
     ///   - curves: OpenSSL's names of groups for key exchange; empty: the default.
-    public init(identity: TLSIdentity, bundle: TrustBundle, curves: [String] = []) throws(TLSError) {
+    package init(identity: TLSIdentity, bundle: TrustBundle, curves: [String] = []) throws(TLSError) {
+      try self.init(identity: identity, trust: GrowingTrust(bundle), curves: curves)
+    }
+
+    /// - Parameter shared: with the node's other workloads.
+    public init(identity: TLSIdentity, trust shared: GrowingTrust, curves: [String]) throws(TLSError) {
       var options = TLSOptions()
       options.curves = curves
       options.resumesSessions = true
-      let trust = TLSTrust.members(bundle)
+      let trust = TLSTrust.members(shared)
       server = try .server(identity: identity, trust: trust, protocols: MeshProtocol.accepted, options: options)
       client = try .client(identity: identity, trust: trust, protocols: MeshProtocol.names, options: options)
-      self.bundle = bundle
+      self.trust = shared
       self.curves = curves
     }
 
-    private let bundle: TrustBundle
+    private let trust: GrowingTrust
     private let curves: [String]
 
     /// Whether it was made of these: then it is kept, and with it the sessions that peers may resume.
-    public func isMade(of chain: [Certificate], bundle: TrustBundle, curves: [String] = []) -> Bool {
-      server.identity?.chain == chain && self.bundle == bundle && self.curves == curves
+    public func isMade(of chain: [Certificate], trust: GrowingTrust, curves: [String]) -> Bool {
+      server.identity?.chain == chain && self.trust === trust && self.curves == curves
     }
   }
 

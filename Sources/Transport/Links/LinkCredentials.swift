@@ -28,14 +28,16 @@ public struct LinkCredentials: Sendable {
 }
 
 /// Credentials compiled for connections: they outlive a change that comes while a connection is being made.
-struct LinkSecurity {
+struct LinkSecurity: Sendable {
   let credentials: LinkCredentials
   let server: TLSContext
   let client: TLSContext
+  private let trust: GrowingTrust
 
   static let applicationProtocol = "mesh-link"
 
-  init(_ credentials: LinkCredentials) throws(TLSError) {
+  /// - Parameter old: its contexts go on while the certificate stays and the bundle only grows.
+  init(_ credentials: LinkCredentials, after old: LinkSecurity? = nil) throws(TLSError) {
     if let secret = credentials.joinSecret, secret.count < LinkLimits.joinSecretBytesMin {
       throw .configuration(
         "the join secret has \(secret.count) bytes; it needs at least \(LinkLimits.joinSecretBytesMin) random ones")
@@ -47,9 +49,13 @@ struct LinkSecurity {
         "a node offers at most \(LinkLimits.offeredAuthoritiesMax) authorities of \(LinkLimits.certificateBytesMax) bytes each")
     }
     self.credentials = credentials
-    let trust = TLSTrust.reported(credentials.bundle)
-    server = try .server(identity: credentials.identity, trust: trust, protocols: [Self.applicationProtocol])
-    client = try .client(identity: credentials.identity, trust: trust, protocols: [Self.applicationProtocol])
+    if let old, old.credentials.identity.chain == credentials.identity.chain, old.trust.grow(to: credentials.bundle) {
+      (trust, server, client) = (old.trust, old.server, old.client)
+      return
+    }
+    trust = GrowingTrust(credentials.bundle)
+    server = try .server(identity: credentials.identity, trust: .reported(trust), protocols: [Self.applicationProtocol])
+    client = try .client(identity: credentials.identity, trust: .reported(trust), protocols: [Self.applicationProtocol])
   }
 }
 

@@ -11,6 +11,7 @@ public final class LinkNetwork: FrameCarrier {
   public let local: LocalNode
   private let driver: LoopBound<LinkDriver>
   let shared: SharedLinks
+  private let latestSecurity: Mutex<LinkSecurity>
 
   /// - Parameter wallSeconds: this node's wall clock, in seconds since 1970; peers are told it.
   /// - Throws: when the credentials do not work together, or the join secret is too short.
@@ -23,6 +24,7 @@ public final class LinkNetwork: FrameCarrier {
     let shared = SharedLinks()
     self.shared = shared
     let security = try LinkSecurity(credentials)
+    latestSecurity = Mutex(security)
     driver = LoopBound(
       LinkDriver(
         loop: loop, local: local, versions: versions, wallSeconds: wallSeconds, security: security, shared: shared,
@@ -66,8 +68,9 @@ public final class LinkNetwork: FrameCarrier {
   /// Takes other credentials for new connections. When this node's certificate changed, links are made anew, each old one
   /// ending when its calls are answered.
   public func update(_ credentials: LinkCredentials) throws(TLSError) {
-    let security = LoopBound(try LinkSecurity(credentials), on: loop)
-    loop.post { [driver] in driver.value.update(security.value) }
+    let security = try LinkSecurity(credentials, after: latestSecurity.withLock { $0 })
+    latestSecurity.withLock { $0 = security }
+    loop.post { [driver] in driver.value.update(security) }
   }
 
   /// Says which cluster of its name this node belongs to. Links with nodes of another one end.

@@ -55,7 +55,7 @@ struct MemberProof: Hashable, Sendable {
     guard let offered = try? Certificate(der: authority), let key = try? offered.publicKey else { return false }
     let subject = offered.subject
     let known = bundle.authorities + (bundle.nodes?.workers[node]?.authorities ?? [])
-    return known.contains { $0.subject == subject && (try? $0.publicKey) == key }
+    return known.contains { $0.hasSubject(of: offered) && $0.subject == subject && (try? $0.publicKey) == key }
   }
 
   /// Whether the sender knows the receiver's present shared key.

@@ -4,11 +4,18 @@ import Primitives
 extension Command {
   static let members = Command(
     "members", .inspect, summary: "list the nodes of the cluster as this node sees them",
-    discussion: "States: alive, suspect (did not answer, may refute), dead, left.",
-    options: [watchOption]
+    discussion: """
+      States: alive, suspect (did not answer, may refute), dead, left.
+      Nodes are sorted by name. For the next page, give the last name to --after.
+      """,
+    options: [
+      watchOption, .value("state", "STATE", "only nodes in this state"), .value("limit", "COUNT", "at most so many nodes"),
+      .value("after", "NODE", "only nodes whose names come after this one"),
+    ]
   ) { arguments in
-    try await watching(
-      arguments, AdminAPI.members,
+    let query = ["state", "limit", "after"].compactMap { name in arguments.value(name).map { "\(name)=\(queryEscaped($0))" } }
+    return try await watching(
+      arguments, AdminAPI.members, query: query.joined(separator: "&"),
       compare: { members in members.map { $0.withoutAge } }, table: memberLines)
   }
 
@@ -79,18 +86,18 @@ extension Command {
 
   /// Shows the answer once, or with `--watch` whenever what `compare` leaves of it changes.
   private static func watching<Value: Codable & Hashable & Sendable>(
-    _ arguments: Arguments, _ route: AdminRoute<NoBody, Value>,
+    _ arguments: Arguments, _ route: AdminRoute<NoBody, Value>, query: String = "",
     compare: (Value) -> Value = { $0 }, table: @escaping @Sendable (Value) -> [String]
   ) async throws -> ExitStatus {
     let client = try AdminClient(arguments)
     let format = try arguments.format
     guard arguments.flag("watch") else {
-      try show(client.call(route), as: format, table: table)
+      try show(client.call(route, query: query), as: format, table: table)
       return .done
     }
     var last: Value?
     while true {
-      let value = try client.call(route)
+      let value = try client.call(route, query: query)
       if compare(value) != last {
         if last != nil && format == .table { Terminal.line() }
         try show(value, as: format, table: table)

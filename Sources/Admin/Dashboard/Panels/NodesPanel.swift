@@ -74,8 +74,11 @@ struct NodesPanel {
         time: event.time, role: event.role, holder: event.holder, epoch: event.epoch, reason: event.reason, node: event.node,
         state: event.state)
     }
+    var spans: [NodeName: [CertificateSpan]] = await held
+    // A node reports no CA of another node; this one has them all.
+    spans[node.name] = await node.control.certificates.map(\.span)
     return HostsView(
-      time: now, revision: view.control.revision.number, members: members, certificates: Self.certificates(await held),
+      time: now, revision: view.control.revision.number, members: members, certificates: Self.certificates(spans),
       events: HostsView.Events(from: story.first?.time ?? now, list: story))
   }
 

@@ -7,8 +7,9 @@ import SnapshotModel
 public struct TrustedDomains: Sendable {
   public struct Domain: Sendable {
     public var authorities: [Certificate]
+    fileprivate let keys: LazyKeySet
     /// nil where nobody signs tokens.
-    public var tokenKeys: JSONWebKeySet?
+    public var tokenKeys: JSONWebKeySet? { keys.value }
   }
 
   /// The mesh's own.
@@ -22,15 +23,14 @@ public struct TrustedDomains: Sendable {
   ///   - trust: the bundle that workloads verify certificates with.
   ///   - signers: authorities of the nodes, which sign the mesh's tokens.
   ///   - written: the CAs that the mesh's configuration adds.
-  ///   - old: the previous value. A set that stays is the same object, by which requests know tokens that were verified with
-  ///     it.
+  ///   - old: the previous value, whose keys are not read again.
   init(
     _ trust: TrustBundle, signers: [Certificate], _ written: SnapshotSettings.WorkloadTLS,
     _ bundles: SPIFFEBundleCache.Holdings,
     after old: TrustedDomains?
   ) {
     (own, self.trust, self.written, self.bundles) = (trust.trustDomain, trust, written, bundles.version)
-    if let old, old.trust == trust, old.written == written, old.bundles == bundles.version {
+    if let old, isSame(as: old) {
       domains = old.domains
       return
     }
@@ -45,17 +45,21 @@ public struct TrustedDomains: Sendable {
         let isOf = authority.trustDomains.isEmpty ? members.contains(name) : authority.trustDomains.contains(name)
         return isOf ? bundles.tokenKeys[url] ?? [] : []
       }
-      let signers = name == own ? signers.compactMap { try? $0.publicKey.der } : []
-      let keys = JSONWebKeySet(of: signers, and: foreign)
-      let known = old?.domains[name]?.tokenKeys
-      domains[name] = Domain(authorities: all + bound, tokenKeys: keys == known ? known : keys)
+      let keys = LazyKeySet(signers: name == own ? signers : [], foreign: foreign, after: old?.domains[name]?.keys)
+      domains[name] = Domain(authorities: all + bound, keys: keys)
     }
   }
 
-  /// By the issuers that RequestAuthentications name: `spiffe://` and the trust domain.
-  var keySets: [TokenRule.KeySource: JSONWebKeySet] {
+  /// Whether both were made of the same.
+  func isSame(as other: TrustedDomains) -> Bool { trust == other.trust && written == other.written && bundles == other.bundles }
+
+  /// Those that are wanted, by the issuers that RequestAuthentications name: `spiffe://` and the trust domain.
+  func keySets(for wanted: [TokenRule.KeySource]) -> [TokenRule.KeySource: JSONWebKeySet] {
     var sets: [TokenRule.KeySource: JSONWebKeySet] = [:]
-    for (name, domain) in domains { sets[.discovery(issuer: Self.issuer(of: name))] = domain.tokenKeys }
+    for (name, domain) in domains {
+      let source: TokenRule.KeySource = .discovery(issuer: Self.issuer(of: name))
+      if wanted.contains(source) { sets[source] = domain.tokenKeys }
+    }
     return sets
   }
 
@@ -66,6 +70,7 @@ extension TrustBundle {
   /// These domains and those that the mesh's configuration adds. An addition that fails is left out: trust is never wider than
   /// it was written.
   func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: SPIFFEBundleCache.Authorities) -> TrustBundle {
+    if written.authorities.isEmpty, written.aliases == aliases, self.bound.isEmpty { return self }
     var all = authorities
     var bound: [BoundAuthority] = []
     for authority in written.authorities {

@@ -1,0 +1,69 @@
+import Cluster
+import Consensus
+import Membership
+import Networking
+import Primitives
+import Telemetry
+
+/// On the node that leads: forgets the nodes that have been dead for `forgetDeadNodesSeconds`, as `mesh-node forget` does.
+public struct DeadNodeRemoval: Sendable {
+  private let node: NodeServices
+  /// Of this node's cluster file, which counts where the log has no such setting.
+  private let fileSettings: ClusterSettings
+  private let report: @Sendable (String) -> Void
+
+  public init(node: NodeServices, fileSettings: ClusterSettings, report: @escaping @Sendable (String) -> Void) {
+    self.node = node
+    self.fileSettings = fileSettings
+    self.report = report
+  }
+
+  /// Until cancelled.
+  public func run() async {
+    for await _ in node.cluster.changes(of: [.raft, .trust]) {
+      let term: Term = node.cluster.view.raft.term
+      var watch = DeadNodeWatch()
+      while !Task.isCancelled, period(in: term) != nil {
+        await forgetDue(by: &watch, in: term)
+        try? await Task.sleep(for: AdminLimits.deadNodeInterval)
+      }
+    }
+  }
+
+  /// Nil unless the setting is on and this node leads in that term.
+  private func period(in term: Term) -> Duration? {
+    let view: ClusterView = node.cluster.view
+    guard view.raft.leader == node.name, view.raft.term == term else { return nil }
+    return fileSettings.changed(by: view.control.settings).deadNodePeriod
+  }
+
+  private func due(by watch: inout DeadNodeWatch, in term: Term) -> [NodeName] {
+    guard let period = period(in: term) else { return [] }
+    let view: ClusterView = node.cluster.view
+    let lost: [(NodeName, Instant)] = view.members.filter { !$0.state.isLive }.map { ($0.name, $0.since) }
+    return watch.due(
+      after: period, in: view.control, live: Set(view.members.filter(\.state.isLive).map(\.name)),
+      lost: Dictionary(lost) { first, _ in first }, consensus: Set(view.raft.configuration.members),
+      at: EventLoop.monotonicNow())
+  }
+
+  private func forgetDue(by watch: inout DeadNodeWatch, in term: Term) async {
+    var hasForgotten: Bool = false
+    do {
+      // Judged anew for each: forgetting one takes time, in which the next may come back.
+      while let name = due(by: &watch, in: term).first {
+        _ = try await NodeMembership(node: node).remove(name)
+        hasForgotten = true
+        report("\(name) is forgotten: it was away for longer than forgetDeadNodesSeconds")
+        node.audit?.note("membership") { line in
+          line.add("action", "forget-dead")
+          line.add("name", name.string)
+        }
+      }
+    } catch { if !Task.isCancelled { report("forgetting a dead node: \(error)") } }
+    guard hasForgotten else { return }
+    do { try await GossipKeys(node: node).rotateAll() } catch {
+      report("forgotten nodes still know the gossip key (\(error)); run twice: mesh-node rotate-gossip-key")
+    }
+  }
+}

@@ -1,0 +1,29 @@
+import Consensus
+import Networking
+import Synchronization
+
+/// The certificates of the log's anchors, each parsed once in a process: every join makes a new bundle of all of them.
+enum ParsedAnchors {
+  /// Nil for bytes that are no certificate.
+  private static let byFingerprint: Mutex<[Digest: Certificate?]> = Mutex([:])
+
+  static func certificate(of anchor: TrustAnchor) -> Certificate? {
+    if let known = byFingerprint.withLock({ $0[anchor.fingerprint] }) { return known }
+    let parsed: Certificate? = try? Certificate(der: anchor.certificate)
+    byFingerprint.withLock { $0[anchor.fingerprint] = .some(parsed) }
+    return parsed
+  }
+
+  /// Drops the certificates of removed anchors, once there are many.
+  static func trim(to trust: TrustAnchors) {
+    byFingerprint.withLock { known in
+      guard known.count > trust.anchors.count + ClusterLimits.removedAnchorsParsedMax else { return }
+      let present: Set<Digest> = Set(trust.anchors.map(\.fingerprint))
+      known = known.filter { present.contains($0.key) }
+    }
+  }
+}
+
+extension TrustAnchor {
+  public var parsed: Certificate? { ParsedAnchors.certificate(of: self) }
+}

@@ -1,0 +1,35 @@
+import Primitives
+
+/// Decides, on the Raft leader, which nodes have been away for so long that the cluster forgets them.
+///
+/// A node cannot tell the dead from those beyond a partition. So time counts only while more than half of the cluster's nodes are
+/// live here, and begins again when they are not.
+public struct DeadNodeWatch: Sendable {
+  /// Since when each node has been away without a break, as far as this leader has seen it.
+  private var absentSince: [NodeName: Instant] = [:]
+
+  public init() {}
+
+  /// The nodes that are due, sorted. To be called again and again by one leader, in one term.
+  ///
+  /// - Parameters:
+  ///   - live: members that are alive or suspect, this node among them.
+  ///   - lost: when membership last called a member dead, or heard that it stops.
+  ///   - consensus: the voters and learners. `VoterSelection` takes the vote of a dead node once another can have it.
+  public mutating func due(
+    after period: Duration, in control: ControlState, live: Set<NodeName>, lost: [NodeName: Instant], consensus: Set<NodeName>,
+    at now: Instant
+  ) -> [NodeName] {
+    let absent: Set<NodeName> = control.trust.nodes.subtracting(live)
+    guard absent.count * 2 < control.trust.nodes.count else {
+      absentSince = [:]
+      return []
+    }
+    absentSince = Dictionary(uniqueKeysWithValues: absent.map { ($0, max(absentSince[$0] ?? now, lost[$0] ?? .zero)) })
+    return absentSince.filter { node, since in
+      // An operator has drained it, and means to bring it back.
+      now - since >= period && control.posture(of: node) != .draining && !consensus.contains(node)
+        && control.roles.roles(heldBy: node).isEmpty
+    }.keys.sorted()
+  }
+}

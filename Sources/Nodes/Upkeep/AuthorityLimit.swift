@@ -1,0 +1,32 @@
+import Cluster
+import Consensus
+import Primitives
+
+/// Has the log raise its limit of CAs when they come near it. Not earlier, since nodes of earlier versions cannot follow from then on.
+struct AuthorityLimit {
+  let cluster: ClusterRuntime
+
+  /// Until cancelled.
+  func run() async {
+    for await _ in cluster.changes(of: [.raft, .trust]) {
+      while !Task.isCancelled, cluster.view.raft.leader == cluster.local.name,
+        let raise = cluster.view.control.roomForAuthorities
+      {
+        if cluster.view.nodes(belowCommandVersion: raise.commandVersion).isEmpty {
+          _ = try? await cluster.propose(.changeSettings(raise))
+        }
+        try? await Task.sleep(for: .seconds(1))
+      }
+    }
+  }
+
+  var note: String? {
+    let view: ClusterView = cluster.view
+    guard let raise = view.control.roomForAuthorities else { return nil }
+    let behind: [NodeName] = view.nodes(belowCommandVersion: raise.commandVersion)
+    guard !behind.isEmpty else { return nil }
+    return "the cluster has \(view.control.trust.anchors.count) of at most \(view.control.settings.authoritiesMax) CAs; "
+      + "it takes \(ControlLimits.trustAnchorsMax) once \(behind.count) more nodes are upgraded, started or forgotten, among them "
+      + behind.prefix(3).map(\.string).joined(separator: ", ")
+  }
+}
