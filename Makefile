@@ -141,6 +141,10 @@ bench-actors: libraries ## remote calls beside Erlang over TLS and gRPC: QUICK=1
 	$(call python) Tests/BenchActors/bench.py $(RELEASE)/bench-actors $(if $(QUICK),--quick) $(if $(ONLY),--only "$(ONLY)") \
 	  $(if $(OUTPUT),-o $(OUTPUT)) $(if $(WRITE),--write $(WRITE))
 
+bench-nodes: $(BUILT) ## what up to 1,000 real nodes cost: ONLY=scenes, NODES=n, MINUTES=n a scene, PROGRAM=path, WRITE=file (root)
+	$(call python) Tests/RealProcesses/nodes_bench.py $(PROGRAM) $(if $(ONLY),--only $(ONLY)) $(if $(NODES),--nodes $(NODES)) \
+	  $(if $(MINUTES),--minutes $(MINUTES)) $(if $(WRITE),--write $(WRITE))
+
 bench-cluster: build ## membership beside serf, consensus beside etcd: MINUTES=n of starvation, ONLY=name (root)
 	$(call python) Tests/RealProcesses/cluster_bench.py $(RELEASE)/mesh-node $(if $(MINUTES),--minutes $(MINUTES)) $(if $(ONLY),--only $(ONLY))
 

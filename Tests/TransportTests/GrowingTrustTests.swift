@@ -65,7 +65,8 @@ import Testing
       #expect(trust.bundle == whole)
     }
     let parsedAgain = try whole.authorities.map { try Certificate(der: $0.der) }
-    #expect(trust.grow(to: try TrustBundle(trustDomain: "cluster.local", authorities: parsedAgain, version: 6, nodes: whole.nodes)))
+    #expect(
+      trust.grow(to: try TrustBundle(trustDomain: "cluster.local", authorities: parsedAgain, version: 6, nodes: whole.nodes)))
   }
 
   @Test func `a node that came and went between two bundles resumes no session`() throws {
