@@ -11,7 +11,7 @@ final class LocalStore {
 
   init(directory: String) throws(StorageError) {
     database = try Database(file: directory + "/local.db")
-    rows = try RowStore(database)
+    rows = RowStore(database)
     try database.execute(
       "CREATE TABLE IF NOT EXISTS facts(key TEXT PRIMARY KEY, value BLOB NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID")
     try database.execute(

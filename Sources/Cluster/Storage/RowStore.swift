@@ -16,17 +16,13 @@ struct RowStore {
   /// The registry's `changeMark` that the table is at; nil before the first write and after one that failed.
   private var mark: UInt64?
 
-  init(_ database: Database) throws(StorageError) {
-    self.database = database
-    try database.execute(
-      """
-      CREATE TABLE IF NOT EXISTS registry(
-        id INTEGER PRIMARY KEY, payload BLOB NOT NULL, signature BLOB NOT NULL, crc INTEGER NOT NULL, saved INTEGER NOT NULL)
-      """)
-  }
+  init(_ database: Database) { self.database = database }
 
   /// Nil when there are none. A damaged record is left out: its row comes from a peer again.
   func saved() throws(StorageError) -> SavedRows? {
+    var hasTable: Bool = false
+    try database.execute("SELECT 1 FROM sqlite_master WHERE name = 'registry'") { _ in hasTable = true }
+    guard hasTable else { return nil }
     var rows: [SignedRow] = []
     var latest: UInt64 = 0
     try scan { _, signed, savedAt in
@@ -55,6 +51,12 @@ struct RowStore {
 
   /// Returns the keys in the table, which from now on is newer than the copy of `StoredFact.registryRows`.
   private mutating func reindex() throws(StorageError) -> Set<RowKey> {
+    // Not at the start: the data directory of an earlier version has to open on a full disk, too.
+    try database.execute(
+      """
+      CREATE TABLE IF NOT EXISTS registry(
+        id INTEGER PRIMARY KEY, payload BLOB NOT NULL, signature BLOB NOT NULL, crc INTEGER NOT NULL, saved INTEGER NOT NULL)
+      """)
     var found: [RowKey: Record] = [:]
     var damaged: [UInt64] = []
     var highest: UInt64 = 0
