@@ -211,6 +211,15 @@ spec: {selector: {matchLabels: {app: details}}}
         mesh.command("delete", "authorizationpolicy", "closed")
 
 
+def test_a_trial_has_a_line_while_it_runs(mesh, page):
+    with open(f"{mesh.directory}/open.yaml", "w") as out:
+        out.write("apiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {name: open}\nspec: {rules: [{}]}\n")
+    mesh.spawn("trial", [mesh.program, "apply", "--trial", "10m", "-f", "open.yaml", "--config", mesh.cluster_file, "--node", "n1"])
+    page.wait("document.querySelector('.trial')?.textContent.includes('AuthorizationPolicy default/open on ')", "the trial")
+    mesh.command("trial", "abort")
+    page.wait("!document.querySelector('.trial')", "the end of the trial")
+
+
 def test_a_dead_workload_is_seen(mesh, page):
     show(page, "services")
     row = "[...document.querySelectorAll('tbody tr')].find(e => e.textContent.includes('details'))"

@@ -199,6 +199,8 @@ def test_apply_names_the_missing_right_and_is_audited(site):
     assert done.returncode == 1 and '"localEndpointNamespaces": ["bank"]' in done.stdout, done.stdout
     logs = list(pathlib.Path(site.directory).glob(".mesh/*/mesh-audit.log"))
     eventually(lambda: any("apply ServiceEntry bank/new" in log.read_text() for log in logs), "the refusal is audited")
+    tried = site.attempt("apply", "--trial", "2m", "--trial-nodes", "n1", "-f", f"{site.directory}/objects.yaml")
+    assert tried.returncode == 1 and '"localEndpointNamespaces": ["bank"]' in tried.stdout, tried.stdout
     assert site.apply(*site.objects("bank")).returncode == 0, "stored objects can be applied unchanged"
     assert "[MESH0040] (ServiceEntry bank/" in site.attempt("analyze", "-A").stdout
     assert "/dev/null/not-in-fileRoots" not in site.attempt("status").stdout

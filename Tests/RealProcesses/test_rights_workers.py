@@ -109,6 +109,7 @@ def test_workers_are_ready_without_a_vote_a_role_or_a_secret(site):
     shown = [(member["name"], member["nodeClass"], member.get("allow"), member["consensus"]) for member in site.get("n1", "members")]
     assert shown == [("n1", "control", None, "leader"), ("w1", "worker", ["shop"], "-"), ("w2", "worker", ["shop"], "-")]
     assert site.get("w1", "status")["consensus"]["state"] == "observer"
+    assert "w1 is a worker node" in site.attempt("w1", "trial", "abort").stderr
     assert "holds no role" in site.attempt("n1", "roles", "transfer", "discovery", "w1").stderr
     secret = pathlib.Path(site.get("n1", "status")["joinSecretFile"]).read_bytes().strip()
     assert not [name for name, content in site.files("w1") if secret in content or name == "secrets-key"]

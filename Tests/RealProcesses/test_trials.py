@@ -4,16 +4,8 @@ import signal
 
 import pytest
 from mesh import eventually
-from trial_scene import ALLOW_ALL, DENY_ALL, PORT, Scene, outcome, policy, side_by_side  # noqa: F401
+from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, PORT, Scene, outcome, policy, side_by_side  # noqa: F401
 
-LOST_ROUTE = """
-apiVersion: networking.istio.io/v1
-kind: VirtualService
-metadata: {name: web}
-spec:
-  hosts: [web]
-  http: [{match: [{uri: {prefix: /api}}], route: [{destination: {host: web}}]}]
-"""
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\nstringData: {a: b}\n"
 TRUST = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: istio, namespace: istio-system}\ndata: {mesh: 'trustDomainAliases: [old]'}\n"
 
@@ -68,7 +60,7 @@ def a_harmless_change_is_promoted_by_a_successor(program, _):
 
         trial = outcome(apply, 0)
         assert (trial["phase"], trial["lagging"]) == ("promoted", []), trial
-        last = scene.json("history", node=tried)[-1]
+        last = scene.json("history", node=tried)[0]
         assert last["revision"] == trial["revision"] and last["author"].endswith(f"node {asked}, trial 1")
         assert "unchanged" in scene.command("apply", "-f", scene.file(ALLOW_ALL), node=tried)
         assert "nothing to try" in scene.command("apply", "--trial", "2m", "-f", scene.file(ALLOW_ALL), node=tried)

@@ -3,11 +3,38 @@
 import sys
 import time
 
+import needs
 import pytest
 from mesh import eventually
-from trial_scene import ALLOW_ALL, DENY_ALL, Scene, outcome, side_by_side  # noqa: F401
+from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, Scene, outcome, side_by_side  # noqa: F401
 
 STRICT = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: default}\nspec: {mtls: {mode: STRICT}}\n"
+GATEWAY = """
+apiVersion: networking.istio.io/v1
+kind: Gateway
+metadata: {name: entrance}
+spec:
+  selector: {istio: ingressgateway}
+  servers: [{port: {number: 8080, name: http, protocol: HTTP}, hosts: ["*"]}]
+---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: entrance}
+spec: {hosts: ["*"], gateways: [entrance], http: [{route: [{destination: {host: web}}]}]}
+"""
+VISITOR = """
+import http.client, sys, time
+while True:
+    for gateway in sys.argv[1:]:
+        connection = http.client.HTTPConnection(gateway, 8080, timeout=5)
+        try:
+            connection.request("GET", "/")
+            connection.getresponse()
+        except (OSError, http.client.HTTPException):
+            pass
+        connection.close()
+    time.sleep(0.1)
+"""
 DATABASE = """
 apiVersion: v1
 kind: Service
@@ -82,6 +109,27 @@ def denied_connections_drop_a_trial(program, _):
         assert "→ default/db" in trial["reason"], trial
 
 
+def a_gateway_that_loses_its_host_drops_a_trial(program, _):
+    with Scene(program, gateways=("n2", "n3")) as scene:
+        scene.write_config("gateway.yaml", GATEWAY)
+        scene.start_with_traffic()
+        scene.spawn("visitor", [sys.executable, "-c", VISITOR, scene.addresses["n2"], scene.addresses["n3"]])
+        eventually(lambda: all(scene.metric(node, "istio_requests_total", "gateway") for node in ("n2", "n3")), "visitors come")
+        trial = outcome(scene.try_out(GATEWAY.replace('HTTP}, hosts: ["*"]', "HTTP}, hosts: [shop.example]"), "--trial", "2m"), 1)
+        assert trial["nodes"] in (["n2"], ["n3"]) and "gateway before any destination" in trial["reason"], trial
+
+
+def the_requests_of_envoy_drop_a_trial(program, _):
+    needs.xds_packages()
+    with Scene(program, nodes=2) as scene:
+        scene.start_applications("--xds", "envoy", "--envoy=envoy", "--envoy=--concurrency", "--envoy=1")
+        for node in scene.addresses:
+            eventually(lambda node=node: scene.json("status", node=node)["xdsClients"], f"{node} has its Envoy", 120)
+        eventually(lambda: "web" in scene.command("edges"), "Envoy reports requests", 120)
+        trial = outcome(scene.try_out(LOST_ROUTE, "--trial", "2m", "--trial-nodes", "n2"), 1)
+        assert "failed or were refused on n2" in trial["reason"], trial
+
+
 def a_change_without_traffic_is_not_judged(program, _):
     with Scene(program, nodes=1) as scene:
         scene.start()
@@ -110,7 +158,8 @@ def an_older_node_makes_a_trial_wait(program, config):
 
 
 CASES = [nine_of_ten_nodes_never_serve_a_policy_that_denies_all, a_trial_node_goes_back_without_a_majority, denied_connections_drop_a_trial,
-         a_change_without_traffic_is_not_judged, an_older_node_makes_a_trial_wait]
+         a_gateway_that_loses_its_host_drops_a_trial, the_requests_of_envoy_drop_a_trial, a_change_without_traffic_is_not_judged,
+         an_older_node_makes_a_trial_wait]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.__name__)

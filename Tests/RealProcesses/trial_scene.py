@@ -24,17 +24,29 @@ def policy(rules: str, name: str = "web") -> str:
 
 DENY_ALL: str = policy("[]")
 ALLOW_ALL: str = policy("[{}]")
+# The applications ask for /.
+LOST_ROUTE: str = """
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: web}
+spec:
+  hosts: [web]
+  http: [{match: [{uri: {prefix: /api}}], route: [{destination: {host: web}}]}]
+"""
 
 
 class Scene(Mesh):
-    def __init__(self, program: str, nodes: int = 3) -> None:
-        super().__init__(program, nodes, gateways=(), start_options=("--workers", "1"))
+    def __init__(self, program: str, nodes: int = 3, gateways: tuple[str, ...] = ()) -> None:
+        super().__init__(program, nodes, gateways=gateways, start_options=("--workers", "1"))
         self.files: int = 0
 
-    def start_with_traffic(self) -> None:
+    def start_applications(self, *options: str) -> None:
         self.start()
         for node, address in self.addresses.items():
-            self.run("web", PORT, [sys.executable, APPLICATION, address, str(PORT)], node=node)
+            self.run("web", PORT, [sys.executable, APPLICATION, address, str(PORT)], node=node, options=options)
+
+    def start_with_traffic(self) -> None:
+        self.start_applications()
         for side in ("source", "destination"):
             wanted = ("istio_requests_total", f'reporter="{side}"', 'response_code="200"')
             eventually(lambda wanted=wanted: all(self.metric(node, *wanted) for node in self.addresses), "all nodes have traffic", 120)
