@@ -80,9 +80,13 @@ struct EnvoyTelemetry {
 }
 
 extension EnvoyResources {
-  /// nil for a request that went to no service, or through the node, which has counted it.
+  /// nil for a request that left the mesh, or went through the node, which has counted it.
   func reportedCall(_ entry: V3.HTTPAccessLogEntry) -> ReportedCall? {
     let common = entry.commonProperties
+    if common.upstreamCluster.isEmpty, entry.response.responseCode == 404 {
+      let call = ServiceCall(caller, to: .nowhere, protection: .unknown)
+      return ReportedCall(.sent(call), status: 404, flags: .noRouteFound, duration: common.duration ?? .zero)
+    }
     guard let side = side(common) else { return nil }
     return ReportedCall(
       side, status: UInt16(clamping: entry.response.responseCode ?? 0), flags: Self.flags(common.responseFlags),
@@ -97,13 +101,18 @@ extension EnvoyResources {
     }
     let id = common.upstreamRemoteAddress.envoyInternalAddress.endpointId
     let target = snapshot.clusters[index].endpoints.first { $0.mesh?.endpointID == id }?.workload
-    let name = workload.services.compactMap(\.self).first.map { snapshot.services[$0].name } ?? own.canonicalService
     let called = snapshot.services[service]
     return .sent(
       ServiceCall(
-        CallParty(workload.isGateway ? .gateway : .service, namespace: own.namespace, name: name),
+        caller,
         to: CallParty(called.isExternal ? .outside : .service, namespace: called.namespace, name: called.name),
         version: target.map { snapshot.workloads[$0].version } ?? "", protection: id.isEmpty ? .unknown : .mutualTLS))
+  }
+
+  private var caller: CallParty {
+    let own = snapshot.workloads[workload.workload]
+    let name = workload.services.compactMap(\.self).first.map { snapshot.services[$0].name } ?? own.canonicalService
+    return CallParty(workload.isGateway ? .gateway : .service, namespace: own.namespace, name: name)
   }
 
   private static func flags(_ flags: V3.ResponseFlags) -> ResponseFlags {
