@@ -50,18 +50,12 @@ extension ClusterPool {
     return DestinationAnswer(cluster: cluster(service: service, port: port, subset: query.subset, client: client), name: name)
   }
 
-  /// No client requires the cluster of a UDP port. It is made for the routes that name it, again after each reconciliation.
   private mutating func udpDestination(service: Int, port: UInt16, client: ClientScope) -> DestinationAnswer {
-    let entry = catalog.entries[service]
-    let name = Self.name(host: entry.service.host, port: port, subset: nil, isUDP: true)
-    guard entry.service.udpPorts.contains(where: { $0.number == port }) else {
-      return DestinationAnswer(cluster: nil, name: name)
-    }
-    let rule = rule(forService: service, client: client)
-    let key = Key(
-      service: entry.id, port: port, subset: nil, rule: rule?.name, clientLabels: client.labels, backendTLS: nil, isUDP: true)
-    return DestinationAnswer(
-      cluster: byKey[key] ?? add(DesiredCluster(key: key, rule: rule, client: client, service: service)), name: name)
+    let target = catalog.entries[service].service
+    let name = Self.name(host: target.host, port: port, subset: nil, isUDP: true)
+    guard target.udpPorts.contains(where: { $0.number == port }) else { return DestinationAnswer(cluster: nil, name: name) }
+    let desired = desired(service, udpPort: port, rule(forService: service, client: client), client)
+    return DestinationAnswer(cluster: byKey[desired.key] ?? add(desired), name: name)
   }
 
   private func isVisible(_ service: Int, to client: ClientScope) -> Bool {

@@ -25,6 +25,7 @@ extension ClusterPool {
     for port in catalog.entries[service].service.ports.indices {
       for subset in subsets { require(desired(service, port: port, subset, rule, client)) }
     }
+    for port in catalog.entries[service].service.udpPorts { require(desired(service, udpPort: port.number, rule, client)) }
   }
 
   private mutating func require(_ desired: DesiredCluster) {
@@ -48,7 +49,7 @@ extension ClusterPool {
     for desired in missing where byKey[desired.key] == nil {
       let like = byService[desired.key.service]?.first { index in
         guard stale.contains(index), let key = inputs[index]?.key else { return false }
-        return key.port == desired.key.port && key.subset == desired.key.subset && !key.isUDP
+        return key.port == desired.key.port && key.subset == desired.key.subset && key.isUDP == desired.key.isUDP
       }
       guard let like else {
         _ = add(desired)

@@ -111,6 +111,13 @@ struct ClusterPool {
     return DesiredCluster(key: key, rule: rule, client: client, service: service)
   }
 
+  func desired(_ service: Int, udpPort: UInt16, _ rule: DestinationRuleIndex.Merged?, _ client: ClientScope) -> DesiredCluster {
+    let key = Key(
+      service: catalog.entries[service].id, port: udpPort, subset: nil, rule: rule?.name,
+      clientLabels: usesClientLabels || rule?.usesClientLabels == true ? client.labels : nil, backendTLS: nil, isUDP: true)
+    return DesiredCluster(key: key, rule: rule, client: client, service: service)
+  }
+
   mutating func add(_ desired: DesiredCluster) -> ClusterIndex {
     let index = clusters.count
     built += 1

@@ -17,6 +17,10 @@ struct ConnectionExplainer {
         message: "the mesh sees only a connection to \(target.host):\(target.port), not its headers or tokens: ask without them"
       )
     }
+    guard !target.isUDP || request.gatewayPort != nil else {
+      throw AdminFailure(
+        code: .invalid, message: "a workload's own UDP does not pass the mesh; for a gateway, add --gateway PORT")
+    }
     let connection = target.connection
     var explanation: Explanation
     let caller: ExplainCaller

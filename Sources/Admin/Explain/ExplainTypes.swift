@@ -79,10 +79,6 @@ struct ExplainTarget {
     }
     isHTTPS = scheme == "https"
     isUDP = scheme == "udp"
-    guard !isUDP || request.gatewayPort != nil else {
-      throw AdminFailure(
-        code: .invalid, message: "a workload's own UDP does not pass the mesh; for a gateway's port, add --gateway PORT")
-    }
     isOpaque = scheme == "tcp" || isUDP || isHTTPS && request.gatewayPort == nil
     let authority = rest.prefix { $0 != "/" && $0 != "?" }
     var path = String(rest.dropFirst(authority.count))

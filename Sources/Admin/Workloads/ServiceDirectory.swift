@@ -16,7 +16,8 @@ struct ServiceDirectory {
       let service = snapshot.services[index]
       return ServiceInfo(
         name: service.name, namespace: service.namespace, host: service.host,
-        ports: service.ports.map { "\($0.number)/\(service.declaration(of: $0).rawValue)" },
+        ports: service.ports.map { "\($0.number)/\(service.declaration(of: $0).rawValue)" }
+          + service.udpPorts.map { "\($0.number)/udp" },
         address: service.addresses.first ?? addresses[service.host].map { "\($0)" },
         endpoints: endpoints(of: index, snapshot))
     }

@@ -2,16 +2,17 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-// The UDP ports of a service are compiled by the rules of its other ports, as if it had no others.
+// The UDP ports of a service are compiled by the rules of its other ports, from an entry that has them first.
 
 extension ServiceCatalog.Entry {
-  /// The service with its UDP ports in the place of the others.
+  /// A Service keeps its other ports behind those of UDP, so that a workload's only port is not taken for the only UDP port.
   var overUDP: ServiceCatalog.Entry {
     var own = service
     own.ports = service.udpPorts.map { Service.Port(number: $0.number, name: $0.name, protocol: .tcp) }
-    let targets = service.udpPorts.map { port -> IntOrString? in
+    var targets = service.udpPorts.map { port -> IntOrString? in
       port.targetName.map { .string($0) } ?? port.target.map { .int(Int($0)) }
     }
+    if service.origin == .kubernetesService { (own.ports, targets) = (own.ports + service.ports, targets + self.targets) }
     return ServiceCatalog.Entry(self, service: own, targets: targets, parts: parts.map(\.overUDP))
   }
 }
@@ -57,7 +58,7 @@ extension ServiceCatalog {
     var found: [UInt16: [Int]] = [:]
     for index in candidates where !entries[index].service.udpPorts.isEmpty {
       let entry = entries[index].overUDP
-      let ports = entry.service.ports.indices.compactMap { EndpointCompiler.target(of: entry, port: $0, in: record) }
+      let ports = entry.service.udpPorts.indices.compactMap { EndpointCompiler.target(of: entry, port: $0, in: record) }
       for port in Set(ports.map { record.ports[$0].port }) { found[port, default: []].append(index) }
     }
     return found

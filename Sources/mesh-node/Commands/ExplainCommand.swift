@@ -17,6 +17,7 @@ extension Command {
         mesh-node explain --gateway 8080 --token @token.jwt http://bookinfo.example/productpage
         mesh-node explain --gateway 443 https://shop.example/
         mesh-node explain --from web tcp://db:5432
+        mesh-node explain --gateway 53 udp://dns
         mesh-node explain --latest
         mesh-node explain 359d2a3e-8a62-4ce1-8b07-59c1049b6722
       """,

@@ -80,7 +80,8 @@ struct ServicePanel {
     let received = await receivedRequests
     return ServiceView(
       id: id, name: service.party.name, kind: "\(service.party.kind)", host: known?.host ?? service.party.name,
-      port: known?.ports.first?.number ?? (service.party.kind == .gateway ? snapshot?.gateways.first?.port : nil),
+      port: known?.ports.first?.number
+        ?? (service.party.kind == .gateway ? snapshot?.gateways.first { !$0.role.isUDP }?.port : nil),
       level: overview.health.services[index].rawValue, isTCP: Self.isTCP(known, numbers),
       series: RecentSeries(ofService: numbers, at: node.clock.milliseconds()),
       changes: changes(touching: service.party, overview.traffic.events),
@@ -96,7 +97,7 @@ struct ServicePanel {
   /// By its calls, or without any by its ports.
   private static func isTCP(_ service: Service?, _ numbers: [CallNumbers]) -> Bool {
     if numbers.contains(where: { $0.requests > 0 }) { return numbers.allSatisfy { $0.durations.percentile(0.5) == nil } }
-    guard let ports = service?.ports, !ports.isEmpty else { return false }
+    guard let ports = service?.ports, !ports.isEmpty else { return service?.udpPorts.isEmpty == false }
     return ports.allSatisfy { !$0.protocol.isHTTP && $0.protocol != .auto }
   }
 
