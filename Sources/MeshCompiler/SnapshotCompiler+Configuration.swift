@@ -139,6 +139,7 @@ extension SnapshotCompiler {
 
   private mutating func markChanged(_ key: ObjectKey) {
     if ResponsePolicyAttachments.kinds.contains(key.kind) { responses.isStale = true }
+    if LoginAttachments.kinds.contains(key.kind) { logins.isStale = true }
     switch key.kind {
     case .backendTrafficPolicy: break
     case .virtualService: changedVirtualServices.insert(key)
@@ -148,6 +149,7 @@ extension SnapshotCompiler {
     case .gateway: changed.insert(.gateways)
     case .secret: changed.insert(.secrets)
     case .peerAuthentication, .authorizationPolicy, .requestAuthentication: changedPolicies.insert(key)
+    case .securityPolicy: break
     case .telemetry: changed.insert(.telemetry)
     case .envoyFilter, .proxyConfig, .wasmPlugin, .trafficExtension: changed.insert(.policies)
     case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,

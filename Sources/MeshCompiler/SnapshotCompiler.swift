@@ -53,6 +53,7 @@ public struct SnapshotCompiler: Sendable {
   var sidecars: SidecarIndex
   var access: AccessCompiler
   var keys = KeyServerCompiler()
+  var logins: LoginCompiler = LoginCompiler()
   var telemetry: TelemetryCompiler
   var routePatches = PatchCompiler()
   var patches: PatchIndex { routePatches.index }
@@ -142,6 +143,8 @@ public struct SnapshotCompiler: Sendable {
     responses.apply(to: &gateways, &objects, gatewayAPI) { [own, settings] local in
       GatewaySite(workloads.entries[own[local].workload].record, hosts: [settings.localAddress])
     }
+    logins.update(&objects, settings)
+    logins.apply(to: &gateways, objects, gatewayAPI, settings) { workloads.entries[own[$0.localWorkload].workload].record }
     var shared = settings.snapshot
     shared.meshHop = listenerPatches.meshHop
     shared.metricReceivers = telemetry.metricReceivers
@@ -163,7 +166,7 @@ public struct SnapshotCompiler: Sendable {
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
       + pool.destinationRules.findings + routes.findings + conflicts + access.findings
-    return (snapshot, Self.unique(found + routePatches.findings + responses.findings + unshared))
+    return (snapshot, Self.unique(found + routePatches.findings + responses.findings + logins.findings + unshared))
   }
 
   private mutating func updateRoutes(_ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation) {

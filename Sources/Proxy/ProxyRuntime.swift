@@ -16,6 +16,7 @@ public final class ProxyRuntime: Sendable {
   private let names: NameWatch
   private let overload: OverloadManager
   public let budgets = RateLimitBudgets()
+  public let logins: LoginDesk = LoginDesk()
   public let foreignPorts = ForeignPorts()
   private let filterStores = FilterStores()
   private let book = Mutex(Book())
@@ -53,6 +54,7 @@ public final class ProxyRuntime: Sendable {
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores
+      worker.loginDesk = logins
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {
@@ -271,6 +273,7 @@ public final class ProxyRuntime: Sendable {
         counters: worker.counters, connections: worker.openConnections, underWay: underWay,
         reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimiter.counts.metrics,
         features: UDPTally.metrics(of: worker.udpIfUsed?.allTallies ?? []) + worker.responseCounts.metrics
+          + (worker.logins?.metrics ?? [])
       )
     }
     var statistics = ProxyStatistics()

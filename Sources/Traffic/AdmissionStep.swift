@@ -14,6 +14,8 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
   case authenticationFilters
   /// RequestAuthentication.
   case jwt
+  /// SecurityPolicy: OpenID Connect, passwords and API keys.
+  case login
   /// A gateway's routes may match the claims that the steps above have verified.
   case claimRouting
   /// Plug-ins of the phase `AUTHZ`.
@@ -25,6 +27,8 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
   /// A gateway records the call for `mesh-node policy` as its policies saw it.
   case callRecord
   case otherFilters
+  /// The final route of a gateway needs no other login than the one that the request has passed.
+  case loginRoute
   /// HTTPRoute `ExternalAuth`, once the route is final.
   case routeAuthorization
 
@@ -43,7 +47,9 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
     switch self {
     case .peerAuthentication: access.mutualTLS != MutualTLSDemand()
     case .externalAuthorization: !access.requests.external.isEmpty || !access.connections.external.isEmpty
-    case .jwt, .claimRouting: !access.tokens.isEmpty
+    case .jwt: !access.tokens.isEmpty
+    case .login, .loginRoute: access.logins != nil
+    case .claimRouting: !access.tokens.isEmpty || access.logins != nil
     case .authorization: !access.requests.isEmpty || !access.connections.isEmpty || access.leavesTrace
     // The port or the route adds these.
     case .firstFilters, .authenticationFilters, .authorizationFilters, .otherFilters, .applicationLimits, .callRecord,
@@ -63,6 +69,8 @@ public enum AdmissionStep: UInt8, CaseIterable, Sendable {
       call.request != nil && policies.lacksRequiredToken(call.facts.claims, admittedBy: old)
         ? Admission.Refusal(.tokenRefused(.missing)) : nil
     case .authorization: policies.refusal(of: call)
+    // The login depends on the route: `LoginStep` judges open requests.
+    case .login, .loginRoute: nil
     // These act on a call once, when it begins.
     case .firstFilters, .authenticationFilters, .claimRouting, .authorizationFilters, .applicationLimits,
       .callRecord, .otherFilters, .routeAuthorization:

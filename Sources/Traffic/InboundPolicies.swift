@@ -224,8 +224,9 @@ public final class InboundPolicies: Sendable {
 
   /// The claims of a token that was verified before; nil where these policies no longer trust its issuer.
   public func trusted(_ claims: VerifiedClaims?) -> VerifiedClaims? {
-    guard let claims, tokens?.trusts(claims) ?? false else { return nil }
-    return claims
+    guard let claims else { return nil }
+    let isOfLogin: Bool = access.logins?.yieldsClaims(of: claims.claims["iss"]?.string ?? "") ?? false
+    return isOfLogin || tokens?.trusts(claims) ?? false ? claims : nil
   }
 
   /// Why a call that earlier policies have admitted may not stay open; nil when it may.

@@ -7,7 +7,7 @@ import Testing
 /// A definition makes the API store any kind, also one that is meant to restrict access.
 @Suite struct CustomGuardTests {
   private func refusal(of new: String, replacing old: String? = nil) throws -> StatusError.Reason? {
-    var policies = Resource("gateway.envoyproxy.io", "SecurityPolicy", .auxiliary)
+    var policies = Resource("kuadrant.io", "AuthPolicy", .auxiliary)
     policies.definitionVersion = LogIndex(1)
     let (object, stored) = (try json(new), try old.map(json))
     return KubernetesAPITests.refusal { try ObjectValidation.check(object, replacing: stored, as: policies, in: Catalog()) }

@@ -40,6 +40,16 @@ import Transport
     #expect(Set(recorded) == signatures(JoinSecretActor.targets))
   }
 
+  @Test func `the targets of LoginActor are the calls it takes`() async throws {
+    let recorded = try await LoginActor.recordTargets { actor in
+      _ = try? await actor.key("")
+      _ = try? await actor.refresh("", [])
+      try? await actor.revoke("", [])
+      _ = try? await actor.revoked("", [])
+    }
+    #expect(Set(recorded) == signatures(LoginActor.targets))
+  }
+
   @Test func `the targets of ReachabilityActor are the calls it takes`() async throws {
     let recorded = try await ReachabilityActor.recordTargets { actor in _ = try? await actor.connectBack() }
     #expect(Set(recorded) == signatures(ReachabilityActor.targets))

@@ -51,6 +51,7 @@ import Testing
     "Kubernetes": ["Service", "Endpoints", "EndpointSlice", "Ingress", "IngressClass"],
     "Security": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"], "Telemetry": ["Telemetry"],
     "Extensions": ["WasmPlugin", "TrafficExtension"],
+    "SecurityPolicy": ["SecurityPolicy"],
   ]
   private static let exemptions = "Fields without an effect of their own"
   /// Beginnings of what the first column quotes and no scene has as a field.

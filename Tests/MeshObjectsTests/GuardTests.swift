@@ -120,7 +120,8 @@ import Testing
       gateway("a", listener: "port: 443, protocol: HTTPS, tls: {options: {gateway.istio.io/tls-terminate-mode: MUTUAL}}"),
       "tls.frontend"
     ),
-    (object("gateway.envoyproxy.io/v1alpha1", "SecurityPolicy", "\(target), basicAuth: {}"), "AuthorizationPolicy"),
+    (object("gateway.envoyproxy.io/v1alpha1", "SecurityPolicy", "\(target), extAuth: {}"), "AuthorizationPolicy"),
+    (object("gateway.envoyproxy.io/v1alpha1", "SecurityPolicy", "\(target), cors: {}"), "corsPolicy"),
     (
       object("gateway.envoyproxy.io/v1alpha1", "ClientTrafficPolicy", "\(target), tls: {clientValidation: {}}"),
       "AuthorizationPolicy"
@@ -152,7 +153,6 @@ import Testing
     perRoute("lua", "{source_code: {inline_string: 'h:respond({}, nil)'}}"),
     nginx("rewrite-target: /"), nginx("enable-global-auth: 'false'"), nginx("limit-whitelist: 10.0.0.0/8"),
     nginx("whitelist-source-range: 0.0.0.0/0"), nginx("cors-allow-origin: a"), ingress("a.test/auth: b"),
-    object("gateway.envoyproxy.io/v1alpha1", "SecurityPolicy", "\(target), cors: {}"),
     object("gateway.envoyproxy.io/v1alpha1", "BackendTrafficPolicy", "\(target), retry: {}"),
     object("policy/v1beta1", "PodSecurityPolicy", ""),
     ingress("haproxy.org/allow-list: 10.0.0.0/8, mesh-node.io/enforced-elsewhere: 'true'"),

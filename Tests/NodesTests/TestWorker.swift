@@ -17,6 +17,7 @@ struct TestWorker {
   static let actors: [any MeshActor.Type] = [
     ConfigActor.self, CertificateAuthorityActor.self, DiscoveryActor.self, ProxyActor.self, RateLimitActor.self,
     ModuleActor.self, JoinSecretActor.self, ReachabilityActor.self, DiagnosisActor.self, CredentialActor.self,
+    LoginActor.self,
   ]
 
   let node: NodeRuntime

@@ -92,6 +92,7 @@ private struct Scene {
     "ConfigActor.decidedStoreRevision()", "CertificateAuthorityActor.issueNodeCertificate(request:)",
     "CertificateAuthorityActor.issueWorkloadCertificate(request:row:)", "ProxyActor.awaitRouting(row:)",
     "RateLimitActor.lend(_:)", "ReachabilityActor.connectBack()", "CredentialActor.token(_:_:)", "CredentialActor.secrets(_:)",
+    "LoginActor.key(_:)", "LoginActor.refresh(_:_:)", "LoginActor.revoke(_:_:)", "LoginActor.revoked(_:_:)",
     "ModuleActor.meshWidePart(_:_:)",
   ]
 

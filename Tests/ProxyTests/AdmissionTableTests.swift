@@ -17,7 +17,11 @@ import Testing
     case egress
 
     /// Filters and rate limits belong to workloads, and a ServiceEntry has none.
-    var steps: [Step] { self == .egress ? [.externalAuthorization, .jwt, .authorization] : Step.allCases }
+    /// Only gateways have logins.
+    var steps: [Step] {
+      self == .egress
+        ? [.externalAuthorization, .jwt, .authorization] : Step.allCases.filter { $0 != .login || self == .gateway }
+    }
     /// The workload that enforces.
     var workload: String { self == .gateway ? "gateway" : "shop" }
     var host: String { self == .egress ? "shop.example" : "shop" }
@@ -35,11 +39,15 @@ import Testing
     case externalAuthorization = 402
     case authenticationFilters = 451
     case jwt = 401
+    /// Its 401 has the same number as that of `jwt`.
+    case login = 1401
     case authorizationFilters = 452
     case authorization = 403
     case otherFilters = 453
     case localRateLimit = 429
     case globalRateLimit = 500
+
+    var status: Int { rawValue % 1000 }
   }
 
   // MARK: Configuration
@@ -72,6 +80,12 @@ import Testing
       return ConfiguredMesh.object(
         "security.istio.io/v1", "RequestAuthentication", "tokens",
         "\(way.selector), jwtRules: [{issuer: issuer, jwks: '{\"keys\": [{\"kty\": \"oct\", \"k\": \"\(key)\"}]}'}]")
+    case .login:
+      return "{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {billing: right}}\n---\n"
+        + ConfiguredMesh.object(
+          "gateway.envoyproxy.io/v1alpha1", "SecurityPolicy", "keys",
+          "targetRefs: [{kind: VirtualService, name: edge}], "
+            + "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{headers: [x-key]}]}")
     case .authorization:
       let rule = isTCP ? "{}" : "{when: [{key: 'request.headers[x-refuse-403]', values: ['1']}]}"
       return ConfiguredMesh.policy("deny", "\(way.selector), action: DENY, rules: [\(rule)]")
@@ -147,6 +161,7 @@ import Testing
   private static func ask(_ mesh: ConfiguredMesh, by way: Way, refusedBy steps: some Collection<Step>) -> Int? {
     let head =
       "GET / HTTP/1.1\r\nHost: \(way.host)\r\nAuthorization: Bearer \(steps.contains(.jwt) ? "forged" : token)\r\n"
+      + "X-Key: \(steps.contains(.login) ? "wrong" : "right")\r\n"
       + steps.map { "X-Refuse-\($0.rawValue): 1\r\n" }.joined()
     return way == .gateway ? mesh.ask(gateway: 8080, head) : mesh.ask(way.client, head)
   }
@@ -157,7 +172,7 @@ import Testing
     let statuses = try await Self.run([step], on: way, to: origin, Self.authorizer(), tokens: 1) { mesh in
       [[], [step]].map { Self.ask(mesh, by: way, refusedBy: $0) }
     }
-    #expect(statuses == [200, step.rawValue])
+    #expect(statuses == [200, step.status])
     #expect(origin.requests.count == 1)
   }
 
@@ -167,9 +182,35 @@ import Testing
     let statuses = try await Self.run(steps, on: way, to: origin, authorizer, tokens: 2) { mesh in
       (0...steps.count).map { Self.ask(mesh, by: way, refusedBy: steps.suffix($0)) }
     }
-    #expect(statuses == [200] + steps.reversed().map(\.rawValue))
+    #expect(statuses == [200] + steps.reversed().map(\.status))
     #expect(origin.requests.count == 1)
     #expect(authorizer.requests.count == steps.count { $0 != .firstFilters } + 1)
+  }
+
+  @Test func `a second routing does not lead past a login`() async throws {
+    let origin = Origin.text("here")
+    func routes(_ name: String) -> String {
+      ConfiguredMesh.object(
+        "networking.istio.io/v1", "VirtualService", name,
+        "hosts: ['*'], gateways: [edge], http: [{match: [{uri: {prefix: /\(name)}}], route: [{destination: {host: shop}}]}]")
+    }
+    let code =
+      "function envoy_on_request(h) if h:headers():get(\"x-move\") then h:headers():replace(\":path\", \"/edge\") end end"
+    let text = [
+      Self.objects(of: .login, on: .gateway, isTCP: false), routes("edge"), routes("open"),
+      ConfiguredMesh.object(
+        "networking.istio.io/v1", "Gateway", "edge",
+        "selector: {app: gateway}, servers: [{port: {number: 8080, name: main, protocol: HTTP}, hosts: ['*']}]"),
+      ConfiguredMesh.object(
+        "extensions.istio.io/v1alpha1", "TrafficExtension", "move", "\(Way.gateway.selector), lua: {inlineCode: '\(code)'}"),
+    ].joined()
+    let statuses = try await ConfiguredMesh.run(text, [.gateway(), .server("shop", origin)]) { mesh in
+      [("/open", ""), ("/edge", ""), ("/open", "X-Move: 1\r\n")].map { path, header in
+        mesh.ask(gateway: 8080, "GET \(path) HTTP/1.1\r\nHost: shop\r\n\(header)")
+      }
+    }
+    #expect(statuses == [200, 401, 403])
+    #expect(origin.requests.count == 1)
   }
 
   // MARK: Connections

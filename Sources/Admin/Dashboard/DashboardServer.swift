@@ -15,6 +15,25 @@ public struct DashboardServer: Sendable {
     return response
   }
 
+  /// For a request that has passed a gateway's login and policies. Its user may look, and change nothing.
+  public func answerBehindLogin(_ request: HTTPRequest) async -> HTTPResponse {
+    var response: HTTPResponse
+    if !Self.isOfThisPage(request, schemes: ["http", "https"]) {
+      response = HTTPResponse(status: 403, text: "other pages may not ask the dashboard\n")
+    } else if !request.path.hasPrefix("/api/") {
+      response = Self.file(request)
+    } else if request.method != "GET", request.path != "/api/explain" {
+      response = HTTPResponse(status: 403, text: "{\"message\":\"this page is read-only\"}\n", type: "application/json")
+    } else {
+      let nobody: AuditedClient = AuditedClient(PeerCredentials(process: 0, user: .max, group: .max), login: nil)
+      let routes: DashboardRoutes = DashboardRoutes(node: node, viewer: DashboardViewer(client: nobody, isReadOnly: true))
+      do { response = try await routes.respond(to: request) } catch { response = AdminFailure(error).response }
+      response.headers.append(HTTPField("cache-control", "no-store"))
+    }
+    response.headers += Self.guards
+    return response
+  }
+
   /// The client is the author of the changes made on the page.
   func access(for client: AuditedClient?, isReadOnly: Bool) throws -> DashboardAccess {
     guard let client else { throw AdminFailure(code: .invalid, message: "the page is opened through the admin socket only") }
@@ -65,8 +84,10 @@ public struct DashboardServer: Sendable {
   }
 
   /// Browsers say where a request comes from.
-  private static func isOfThisPage(_ request: HTTPRequest) -> Bool {
-    if let origin = request.header("origin"), origin != "http://\(request.authority)" { return false }
+  private static func isOfThisPage(_ request: HTTPRequest, schemes: [String] = ["http"]) -> Bool {
+    if let origin = request.header("origin"), !schemes.contains(where: { origin == "\($0)://\(request.authority)" }) {
+      return false
+    }
     guard let site = request.header("sec-fetch-site"), request.path.hasPrefix("/api/") else { return true }
     return site == "same-origin"
   }

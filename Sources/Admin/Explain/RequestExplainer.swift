@@ -44,6 +44,7 @@ struct RequestExplainer {
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       explanation.add([entrance], isBeforeRoutes: true)
       explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
+      explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
       caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)

@@ -122,6 +122,18 @@ private struct CauseWords {
         "\(nearest)If the call is meant to be, allow it in an AuthorizationPolicy: mesh-node get authorizationpolicy -A"
       )
     }
+    if details.hasPrefix("login_") {
+      let policy: Substring = details.drop { $0 != "[" }.dropFirst().dropLast()
+      return details.hasPrefix("login_un")
+        ? (
+          .denied, "The login of SecurityPolicy \(policy) could not be carried out.",
+          "mesh-node status at the gateway says why."
+        )
+        : (
+          .denied, "The login of SecurityPolicy \(policy) has answered the request.",
+          "The client has to log in, or has just done so."
+        )
+    }
     if details.hasPrefix("jwt_authn") {
       return (
         .denied, "The request's token was refused: \(Self.inner(details)).",

@@ -175,6 +175,7 @@ public distributed actor ConfigActor: MeshActor {
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
     )
     .withinQuotas(change, state, configuration)
+    .guardingLogins(change, state, configuration, cluster)
   }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.

@@ -36,7 +36,9 @@ public struct DecodedObjects: Sendable {
     }
   }
 
-  private static let guardKinds = [ObjectKind.authorizationPolicy, .requestAuthentication, .peerAuthentication].map(\.rawValue)
+  private static let guardKinds = [
+    ObjectKind.authorizationPolicy, .requestAuthentication, .peerAuthentication, .securityPolicy,
+  ].map(\.rawValue)
 
   public init() {}
 
@@ -112,6 +114,7 @@ public struct DecodedObjects: Sendable {
   private mutating func decode(
     _ key: RecordKey, _ stored: ObjectRecord, _ secrets: SecretSeal, _ other: DecodedObjects?
   ) -> StoredObject? {
+    if key.kind == OlderNodeGuards.kind { return nil }
     if let other, other.hadKey == hadKey, let same = other.decoded[key], same.version == stored.version {
       decoded[key] = same
       reasons[key] = other.reasons[key]

@@ -26,7 +26,8 @@ struct ClosedGuards {
   /// lets nothing in.
   static func mayFallBack(_ key: ObjectKey) -> Bool {
     key == MeshConfiguration.key
-      || ![.gateway, .kubernetesGateway, .listenerSet, .ingress, .referenceGrant, .secret, .configMap].contains(key.kind)
+      || ![.gateway, .kubernetesGateway, .listenerSet, .ingress, .referenceGrant, .secret, .configMap, .securityPolicy]
+        .contains(key.kind)
   }
 
   /// - Parameter served: the other objects.
@@ -36,6 +37,7 @@ struct ClosedGuards {
     var isAllClosed = false
     for object in leftOut where object.isEnforced && !isAllClosed {
       let spec = (try? JSONValue(parsing: object.canonical, limits: Self.jsonLimits)).map { $0["spec"] ?? .null }
+      if object.key.kind == .securityPolicy, let spec, closeRoutes(of: spec, in: object.key.namespace) { continue }
       let scope = Self.scope(of: object.key, spec)
       if scope == .nothing { continue }
       if scope != .everything, let spec, close(Self.target(of: spec), in: object.key.namespace, scope) { continue }
@@ -48,7 +50,7 @@ struct ClosedGuards {
     case .authorizationPolicy, .peerAuthentication, .requestAuthentication: .received
     case .envoyFilter, .wasmPlugin, .trafficExtension, .sidecar: .receivedAndSent
     // Calls would leave without TLS, or take another route, which asks no authorizer.
-    case .backendTLSPolicy: .everything
+    case .backendTLSPolicy, .securityPolicy: .everything
     case .destinationRule: spec?.has("mode", among: ["SIMPLE", "MUTUAL"]) ?? true ? .everything : .nothing
     case .httpRoute, .grpcRoute: spec?.has("type", among: ["ExternalAuth", "ExtensionRef"]) ?? true ? .everything : .nothing
     default: key == MeshConfiguration.key ? .everything : .nothing
@@ -71,6 +73,13 @@ struct ClosedGuards {
     guard let key = add(.trafficExtension, target.merging(script) { $1 }, in: namespace) else { return false }
     filters.insert(key.description)
     return true
+  }
+
+  /// A login whose Secret is missing answers 500.
+  private mutating func closeRoutes(of policy: JSONValue, in namespace: String) -> Bool {
+    let targets: [JSONValue] = (policy["targetRefs"]?.array ?? []) + [policy["targetRef"]].compactMap(\.self)
+    let method: JSONValue = .object(["users": .object(["name": .string("(left out by the safe start)")])])
+    return add(.securityPolicy, ["targetRefs": .array(targets), "basicAuth": method], in: namespace) != nil
   }
 
   private mutating func add(_ kind: ObjectKind, _ spec: [String: JSONValue], in namespace: String) -> ObjectKey? {

@@ -59,6 +59,7 @@ public actor SnapshotPublisher {
   private var keySets = JWKSCache.Holdings()
   public nonisolated let keyServers = KeyServers()
   public nonisolated let movingAddresses = MovingAddresses()
+  nonisolated let logins: ServedLogins = ServedLogins()
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public private(set) var trustedDomains: TrustedDomains?
   private var outboundPorts: [WorkloadKey: UInt16] = [:]
@@ -336,6 +337,7 @@ public actor SnapshotPublisher {
     let (compiled, findings) = compiler.compile(revision: control.revision.number, registryVersion: view.registryVersion)
     let displaced = compiler.displacedPorts.map { UnopenedPort($0) }
     let snapshot = safeFeed.withholdingFilters(of: compiled)
+    logins.use(compiler.allLogins, snapshot, control)
     if snapshot.settings.workloadTLS != workloadTLS {
       workloadTLS = snapshot.settings.workloadTLS
       makeMaterial()

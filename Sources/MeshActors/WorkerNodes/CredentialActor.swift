@@ -121,6 +121,11 @@ extension ClusterView {
     let record = WorkloadRecord(row, on: node)
     return catalog.secrets(of: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
   }
+
+  func mayServe(_ policy: String, by gateway: WorkloadRow, on node: NodeName, _ catalog: SecretCatalog) -> Bool {
+    let record: WorkloadRecord = WorkloadRecord(gateway, on: node)
+    return catalog.grantsLogin(policy, to: record, hosts: member(node)?.hosts.all ?? [], under: control.rights.workers[node])
+  }
 }
 
 extension WorkloadRecord {

@@ -44,12 +44,23 @@ struct SecretCatalog: Sendable {
     return (granted, used.subtracting(granted))
   }
 
+  /// Whoever has the key of a login's cookies can pass as any of its users.
+  ///
+  /// - Parameter policy: `namespace/name`.
+  func grantsLogin(_ policy: String, to gateway: WorkloadRecord, hosts: [String], under grant: WorkerGrant?) -> Bool {
+    let whole: [String] = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
+    return uses.logins(of: gateway, hosts: hosts).contains { login in
+      "\(login.key.namespace)/\(login.key.name)" == policy
+        && ([login.key] + login.secrets).allSatisfy { whole.contains($0.namespace) }
+    }
+  }
+
   /// On a control node: the values of a Secret for a worker node; nil when there is no such Secret, or it is a CA that no node can use.
   ///
   /// - Parameter now: seconds since 1970.
   func lend(_ key: RecordKey, isWhole: Bool, now: Int64) -> BorrowedSecret? {
     guard let (record, secret) = secrets[key] else { return nil }
-    var values = secret.usedValues
+    var values = uses.isOfLogin(namespace: key.namespace, name: key.name) ? secret.data : secret.usedValues
     if key == OperatorAuthority.secret {
       guard let authority = try? OperatorAuthority(files: secret.data, now: now) else { return nil }
       values = authority.publicFiles

@@ -65,7 +65,7 @@ extension CompileBudget {
     case .authorizationPolicy: "left out, and denies all calls to its targets unless it only audits or is a dry run"
     case .destinationRule: "its subsets and load balancers are left out"
     case .sidecar: "its listeners are left out"
-    case .envoyFilter: "in force, as it may be a guard"
+    case .envoyFilter, .securityPolicy: "in force, as it may be a guard"
     case .backendTLSPolicy: "its authorities are left out, so connections fail"
     default: "left out"
     }
@@ -95,7 +95,7 @@ extension StoredObject {
     case .backendTLSPolicy(var policy):
       policy.authorities = []
       spec = .backendTLSPolicy(policy)
-    case .envoyFilter, .secret: return self
+    case .envoyFilter, .secret, .securityPolicy: return self
     case .configMap where key == MeshConfiguration.key: return self
     default: return nil
     }

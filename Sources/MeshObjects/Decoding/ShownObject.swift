@@ -100,6 +100,7 @@ extension ObjectKind {
   /// Whether the mesh acts on every object of this kind; of others their content decides.
   public var isAlwaysEnforced: Bool {
     switch self {
+    case .securityPolicy: false
     case .virtualService, .destinationRule, .gateway, .serviceEntry, .workloadEntry, .sidecar, .gatewayClass,
       .kubernetesGateway,
       .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .referenceGrant, .backendTLSPolicy, .service,

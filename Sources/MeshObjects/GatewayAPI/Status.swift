@@ -37,6 +37,7 @@ extension GatewayAPI {
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
       byKey = writer.all().merging(writer.status(of: ResponsePolicyAttachments(ordered))) { first, _ in first }
+        .merging(writer.logins(LoginAttachments(ordered, teams: teams))) { $1 }
       self.times = writer.clock.times
     }
   }
@@ -174,6 +175,22 @@ private struct StatusWriter {
     if let port = reference.port { entries.append(("port", .number(Int(port)))) }
     if let section = reference.sectionName { entries.append(("sectionName", .text(section))) }
     return .map(entries)
+  }
+
+  mutating func logins(_ attachments: LoginAttachments) -> [ObjectKey: YAMLNode] {
+    var result: [ObjectKey: YAMLNode] = [:]
+    for (index, policy) in attachments.policies.enumerated() {
+      let list: [YAMLNode] = attachments.conditions(of: index).map { key, accepted in
+        let ancestor = GatewayAPI.ObjectReference(group: key.kind.group, kind: key.kind.documentKind, name: key.name)
+        return .map([
+          ("ancestorRef", Self.reference(ancestor, own: key.namespace)),
+          ("conditions", conditions([accepted], of: policy.key, at: key.description)),
+          ("controllerName", .text(GatewayAPI.controllerName)),
+        ])
+      }
+      result[policy.key] = .map([("ancestors", .list(list))])
+    }
+    return result
   }
 
   /// One ancestor for each Gateway that leads to a target of the policy.

@@ -2,7 +2,7 @@
 public enum ForeignGuards {
   /// By API group; an empty list stands for all its kinds.
   private static let policies: [String: [String]] = [
-    "gateway.envoyproxy.io": ["SecurityPolicy"], "authentication.istio.io": [], "rbac.istio.io": [],
+    "authentication.istio.io": [], "rbac.istio.io": [],
     "config.istio.io": ["denier", "listchecker"],
     "policy.linkerd.io": ["Server", "ServerAuthorization", "AuthorizationPolicy", "EgressNetwork"],
     "consul.hashicorp.com": ["ServiceIntentions", "GatewayPolicy"], "auth.consul.hashicorp.com": [],

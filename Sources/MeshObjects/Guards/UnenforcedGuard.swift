@@ -12,7 +12,9 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
   /// The configuration that has the same effect here.
   enum Replacement: String, Sendable {
     case authorizer = "an AuthorizationPolicy with action: CUSTOM, and its service in the mesh's extensionProviders"
-    case login = "an AuthorizationPolicy with action: CUSTOM, decided by a login service such as oauth2-proxy"
+    case login = "a SecurityPolicy of gateway.envoyproxy.io, or an AuthorizationPolicy with action: CUSTOM and a login service"
+    case cors = "the filter CORS of an HTTPRoute, or corsPolicy of a VirtualService"
+    case origins = "an AuthorizationPolicy that denies other values of request.headers[origin]"
     case rules = "an AuthorizationPolicy with action: ALLOW or DENY"
     case addresses = "an AuthorizationPolicy with ipBlocks or remoteIpBlocks"
     case tokens = "a RequestAuthentication, and an AuthorizationPolicy with requestPrincipals"
@@ -62,6 +64,7 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
         found.append(UnenforcedGuard(subject, at: .spec / "faultInjection", use: replacement))
       }
     case .service: found += FieldGuards.sourceRanges(in: document["spec"])
+    case .securityPolicy: found += LoginPolicy.unenforcedGuards(in: document["spec"])
     case .configMap(let map): found += GatewayAPI.Infrastructure.guards(in: map)
     case .kubernetesGateway, .listenerSet: found += FieldGuards.gatewayGuards(in: document["spec"])
     default: break

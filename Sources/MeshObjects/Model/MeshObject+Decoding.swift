@@ -165,6 +165,7 @@ struct DocumentDecoder {
     case .peerAuthentication: return decode(MeshObject.Spec.peerAuthentication)
     case .authorizationPolicy: return decode(MeshObject.Spec.authorizationPolicy)
     case .requestAuthentication: return decode(MeshObject.Spec.requestAuthentication)
+    case .securityPolicy: return decode(MeshObject.Spec.securityPolicy)
     case .telemetry: return decode(MeshObject.Spec.telemetry)
     case .wasmPlugin: return decode { (fields: WasmPluginFields) in .proxyExtension(fields.value) }
     case .trafficExtension: return decode { (fields: ExtensionFields) in .proxyExtension(fields.value) }

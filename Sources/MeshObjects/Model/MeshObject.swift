@@ -55,6 +55,7 @@ public struct MeshObject: Hashable, Sendable {
     case peerAuthentication(PeerAuthentication)
     case authorizationPolicy(AuthorizationPolicy)
     case requestAuthentication(RequestAuthentication)
+    case securityPolicy(LoginPolicy)
     case telemetry(TelemetryPolicy)
     case proxyExtension(ProxyExtension)
     case gatewayClass(GatewayAPI.GatewayClass)

@@ -15,6 +15,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   case peerAuthentication = "PeerAuthentication"
   case authorizationPolicy = "AuthorizationPolicy"
   case requestAuthentication = "RequestAuthentication"
+  case securityPolicy = "SecurityPolicy"
   case telemetry = "Telemetry"
   case wasmPlugin = "WasmPlugin"
   case trafficExtension = "TrafficExtension"
@@ -66,6 +67,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
       .envoyFilter:
       "networking.istio.io"
     case .peerAuthentication, .authorizationPolicy, .requestAuthentication: "security.istio.io"
+    case .securityPolicy: LoginPolicy.group
     case .telemetry: "telemetry.istio.io"
     case .wasmPlugin, .trafficExtension: "extensions.istio.io"
     case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,
@@ -87,6 +89,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .envoyFilter: ["v1alpha3"]
     case .proxyConfig: ["v1beta1"]
     case .peerAuthentication, .authorizationPolicy, .requestAuthentication: ["v1", "v1beta1"]
+    case .securityPolicy: ["v1alpha1"]
     case .telemetry: ["v1", "v1alpha1"]
     case .wasmPlugin, .trafficExtension: ["v1alpha1"]
     case .gatewayClass, .kubernetesGateway, .httpRoute, .referenceGrant: ["v1", "v1beta1", "v1alpha2"]
@@ -148,6 +151,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .peerAuthentication: ["pa"]
     case .authorizationPolicy: ["ap"]
     case .requestAuthentication: ["ra"]
+    case .securityPolicy: ["sp"]
     case .gatewayClass: ["gc"]
     case .kubernetesGateway: ["gtw"]
     case .referenceGrant: ["refgrant"]

@@ -52,6 +52,7 @@ public struct ConfigurationIndex: Sendable {
 
   /// In no order.
   func all(_ kind: ObjectKind) -> [StoredObject] { objects.values.filter { $0.key.kind == kind } }
+  package func all(of kinds: Set<ObjectKind>) -> [StoredObject] { objects.values.filter { kinds.contains($0.key.kind) } }
   func all(in namespace: String) -> [StoredObject] { objects.values.filter { $0.key.namespace == namespace } }
 
   public mutating func put(_ object: StoredObject) {

@@ -161,6 +161,16 @@ extension NodeParts {
       unixSeconds: { [clock] in clock.seconds }, tell: { [log] in log.note($0) }, changed: { await snapshots.use($0) })
   }
 
+  func logins(
+    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
+    on loop: EventLoop
+  ) -> LoginKeeper {
+    LoginKeeper(
+      cluster: cluster, system: system, snapshots: snapshots, desk: proxy.logins,
+      client: Self.client(resolvingBy: proxy, on: loop),
+      allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts", clock: clock, warn: { [log] in log.warning($0) })
+  }
+
   func modules(_ system: SocketActorSystem, _ cluster: ClusterRuntime, for proxy: ProxyRuntime, on loop: EventLoop)
     -> WasmModuleLoader
   {

@@ -1,6 +1,7 @@
 import Admin
 import EnvoyAPI
 import Glibc
+import HTTPCodec
 import HTTPServer
 import MeshActors
 import Networking
@@ -61,6 +62,10 @@ extension NodeRuntime {
         }
       } catch  where address == loopback { log.warning("metrics are not served at \(address): \(error)") }
     }
+  }
+
+  nonisolated func dashboardBehindLogin(_ request: HTTPRequest) async -> HTTPResponse {
+    await DashboardServer(node: services).answerBehindLogin(request)
   }
 
   /// Nothing that the mesh does needs it.

@@ -38,6 +38,7 @@ actor NodeRuntime {
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: SPIFFEBundleCache
   nonisolated let keySets: JWKSCache
+  nonisolated let logins: LoginKeeper
   nonisolated let xds: XDSServer
   nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now
@@ -96,9 +97,11 @@ actor NodeRuntime {
     borrowedSecrets = SecretBorrower(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
     keySets = parts.keySets(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
+    logins = parts.logins(system, cluster, snapshots, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
-        ModuleActor(loader: modules, actorSystem: system)
+        LoginActor(keeper: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
+        ModuleActor(loader: modules, actorSystem: system),
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
@@ -154,6 +157,7 @@ actor NodeRuntime {
     }
     tasks.append(Task { await self.identities.run() })
     tasks.append(Task { await self.borrowedSecrets.run() })
+    tasks.append(Task { await self.logins.run { [weak self] in await self?.dashboardBehindLogin($0) } })
     // A lower priority than the tasks that answer commands, which do not wait for this compilation.
     tasks.append(Task(priority: .medium) { await self.followCluster() })
     tasks.append(Task { await self.allocateAddresses() })
@@ -353,6 +357,7 @@ actor NodeRuntime {
     await bundles.close()
     await kubernetes.close()
     await keySets.close()
+    await logins.close()
     await modules.close()
     await links.close(reason: "stopping")
     await cluster.stop()

@@ -29,6 +29,7 @@ struct StatusNotes {
       notes += serving.unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
       notes += node.proxy.compressionProblems
     }
+    notes += node.proxy.logins.problems
     let lagging = await node.outOfStep
     if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }
     for (name, seconds) in view.clockLeads.sorted(by: { $0.key < $1.key }) {

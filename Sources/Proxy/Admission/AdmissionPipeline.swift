@@ -35,6 +35,7 @@ final class AdmissionPipeline {
   struct Findings {
     var claims: VerifiedClaims?
     var trace: DecisionTrace?
+    var login: LoginPassage?
   }
 
   private(set) var point: EnforcementPoint

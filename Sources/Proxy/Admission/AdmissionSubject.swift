@@ -52,12 +52,14 @@ extension RequestSubject {
     case .externalAuthorization: ExternalAuthorizationStep.run(self, pipeline)
     case .authenticationFilters: FilterStep.run(.authentication, self, pipeline)
     case .jwt: JWTStep.run(self, pipeline)
+    case .login: LoginStep.run(self, pipeline)
     case .claimRouting: GatewayRouting.routeByClaims(self, pipeline)
     case .authorizationFilters: FilterStep.run(.authorization, self, pipeline)
     case .authorization: AuthorizationStep.run(request: self, pipeline)
     case .applicationLimits: StepResult(inboundAdmission?.acquire(.request))
     case .callRecord: recordAdmittedCall(at: pipeline.point.kind)
     case .otherFilters: FilterStep.run(.admitted, self, pipeline)
+    case .loginRoute: LoginStep.runForFinalRoute(self, pipeline)
     case .routeAuthorization: ExternalAuthorizationStep.runForRoute(self, pipeline)
     }
   }
@@ -82,7 +84,7 @@ extension ConnectionSubject {
     case .callRecord: recordAdmittedCall(at: pipeline.point.kind)
     // Network filters see the bytes once both ends are connected: `ConnectionFilters`.
     case .firstFilters, .authenticationFilters, .authorizationFilters, .otherFilters: .passed
-    case .jwt, .claimRouting, .routeAuthorization: .passed
+    case .jwt, .login, .claimRouting, .loginRoute, .routeAuthorization: .passed
     }
   }
 

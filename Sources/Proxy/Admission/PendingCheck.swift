@@ -12,6 +12,7 @@ final class PendingCheck {
     ///   - cluster: set where a route names the authorizer.
     case authorizer(ExternalAuthorizer, number: Int, cluster: ClusterIndex? = nil)
     case limits(RateLimitQuestion)
+    case login(LoginWait)
 
     var authorizerNumber: Int? { if case .authorizer(_, let number, _) = self { number } else { nil } }
   }
@@ -32,7 +33,11 @@ final class PendingCheck {
 
   /// The part of the request's body that the authorizer gets; nil: none.
   var bodyTerms: ExternalAuthorizer.Body? {
-    if case .authorizer(let authorizer, _, _) = question { authorizer.body } else { nil }
+    switch question {
+    case .authorizer(let authorizer, _, _): authorizer.body
+    case .login(let wait): wait.bodyTerms
+    case .limits: nil
+    }
   }
 
   /// The bytes of the request's body that have to be there first, if that many come.
@@ -45,6 +50,8 @@ final class PendingCheck {
       preconditionFailure("steps ask in the name of a workload")
     }
     switch question {
+    case .login(let wait):
+      wait.send(body: body, from: subject.worker) { [self] in if completion != nil { complete(with: wait.verdict($0)) } }
     case .limits(let question): ask(question, for: local, span, CallDepth(about: head), subject.worker)
     case .authorizer(let authorizer, _, let cluster):
       var request = request(to: authorizer, about: subject, head, body)

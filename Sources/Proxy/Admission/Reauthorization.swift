@@ -32,7 +32,7 @@ enum Reauthorization {
   /// Nil when the stream may stay. Otherwise the refusal is recorded, and the stream has to end.
   static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
     judge(stream, gateway(of: stream, in: new)) ?? judge(stream, workload(of: stream, in: new))
-      ?? judge(stream, egress(of: stream, in: new))
+      ?? judge(stream, egress(of: stream, in: new)) ?? LoginStep.refusal(of: stream, in: new)
   }
 
   private static func judge(_ stream: some OpenStream, _ passage: Passage?) -> Admission.Refusal? {

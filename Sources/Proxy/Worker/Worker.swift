@@ -60,6 +60,13 @@ final class Worker: TurnHandler {
   var responseCounts = ResponseCounts()
   var random: SeededGenerator
   var tokens = TokenVerifier()
+  var loginDesk: LoginDesk?
+  private(set) var logins: WorkerLogins?
+  var loginCaches: WorkerLogins {
+    let caches: WorkerLogins = logins ?? WorkerLogins(loginDesk ?? LoginDesk())
+    logins = caches
+    return caches
+  }
   var servedRoutes = ServedRoutes()
   let inboundRequest = InboundRequest()
   var hostAddresses = HostAddresses()

@@ -8,6 +8,8 @@ public struct AccessPolicies: Sendable, Hashable {
   public var requests = AuthorizationPolicies()
   /// Of opaque connections.
   public var connections = AuthorizationPolicies()
+  /// Only at gateways.
+  public var logins: GatewayLogins?
 
   public init() {}
 
@@ -16,6 +18,7 @@ public struct AccessPolicies: Sendable, Hashable {
 
   public var isEmpty: Bool {
     mutualTLS == MutualTLSDemand() && tokens.isEmpty && requests.isEmpty && connections.isEmpty && !leavesTrace
+      && logins == nil
   }
   public var leavesTrace: Bool { requests.leavesTrace || connections.leavesTrace }
 }

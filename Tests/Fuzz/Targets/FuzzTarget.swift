@@ -59,6 +59,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case json
   case token
   case keySet = "key-set"
+  case loginRequest = "login-request"
+  case loginDocuments = "login-documents"
   case checkResponse = "check-response"
   case rateLimitResponse = "rate-limit-response"
   case nameQuestion = "name-question"
@@ -126,6 +128,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .json: fuzzJSON(bytes)
     case .token: fuzzToken(bytes)
     case .keySet: fuzzKeySet(bytes)
+    case .loginRequest: fuzzLoginRequest(bytes)
+    case .loginDocuments: fuzzLoginDocuments(bytes)
     case .checkResponse: fuzzCheckResponse(bytes)
     case .rateLimitResponse: fuzzRateLimitResponse(bytes)
     case .nameQuestion: fuzzNameQuestion(bytes)

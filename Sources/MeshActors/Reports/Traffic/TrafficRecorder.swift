@@ -158,7 +158,8 @@ public actor TrafficRecorder {
     let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
     if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent {
-      let problems = await (crashWatch?.reasonsNotReady ?? []) + addressProblems() + proxy.filterProblems()
+      let problems =
+        await (crashWatch?.reasonsNotReady ?? []) + addressProblems() + proxy.filterProblems() + proxy.logins.problems
       report.problems = Array(problems.prefix(Self.problemsMax))
       addRecent(to: &report, question)
     }

@@ -7,6 +7,7 @@ package struct SecretUses: Sendable {
   package static let kinds: Set<ObjectKind> = [
     .gateway, .destinationRule, .wasmPlugin, .trafficExtension, .ingress, .ingressClass, .gatewayClass, .kubernetesGateway,
     .listenerSet, .referenceGrant, .backendTLSPolicy, .service, .namespace, .configMap, .ipAddressPool,
+    .securityPolicy, .httpRoute, .grpcRoute, .virtualService,
   ]
 
   /// Secrets with the CA certificates by which every caller verifies a service.
@@ -14,6 +15,7 @@ package struct SecretUses: Sendable {
   private var objects: [StoredObject]
   private let scope: GatewayScope
   private let topology: GatewayAPI.Topology
+  private let logins: [LoginAttachments.Policy]
 
   /// - Parameter all: of `kinds`, oldest first.
   package init(_ all: [StoredObject]) {
@@ -21,6 +23,7 @@ package struct SecretUses: Sendable {
     objects = (all + ofIngresses).filter { [.gateway, .destinationRule, .wasmPlugin, .trafficExtension].contains($0.key.kind) }
     scope = GatewayScope(among: all)
     topology = GatewayAPI.Topology(objects: all, services: [], domain: "")
+    logins = LoginAttachments(all, teams: []).policies
     for stored in all {
       guard case .backendTLSPolicy(let policy) = stored.object.spec else { continue }
       authorities.formUnion(secrets(policy.authorities, kind: "BackendTLSPolicy", from: stored.key.namespace))
@@ -39,11 +42,30 @@ package struct SecretUses: Sendable {
       used.formUnion(secrets([gateway.backendCertificate].compactMap(\.self), kind: "Gateway", from: key.namespace))
     }
     let keys = Set(served.map(\.key))
+    used.formUnion(logins(of: workload, hosts: hosts).flatMap(\.secrets))
     for listener in topology.listeners where keys.contains(listener.gateway) {
       used.formUnion(secrets(listener.spec.tls?.certificates ?? [], kind: "Gateway", from: listener.owner.namespace))
       used.formUnion(secrets(listener.clientValidation?.authorities ?? [], kind: "Gateway", from: listener.gateway.namespace))
     }
     return used
+  }
+
+  /// The SecurityPolicies that guard the Gateways of a gateway workload.
+  package func logins(of workload: WorkloadRecord, hosts: [String]) -> [LoginAttachments.Policy] {
+    let site: GatewaySite = GatewaySite(workload, hosts: hosts)
+    return logins.filter { policy in
+      policy.gateways.contains { key in
+        guard case .gateway(let gateway)? = objects.first(where: { $0.key == key })?.object.spec else {
+          return topology.placements[key]?.isServed(by: site, hasOwnGateways: false) == true
+        }
+        return scope.selects(gateway, key, namespace: workload.namespace, labels: workload.labels)
+      }
+    }
+  }
+
+  /// Whether a SecurityPolicy reads the Secret. Any key of such a Secret may be an API key.
+  package func isOfLogin(namespace: String, name: String) -> Bool {
+    logins.contains { $0.secrets.contains(ObjectKey(kind: .secret, namespace: namespace, name: name)) }
   }
 
   /// The Secrets that every workload of a namespace uses, whatever its labels: those of plug-ins for the whole namespace.

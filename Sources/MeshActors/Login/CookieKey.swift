@@ -1,0 +1,46 @@
+import Cluster
+import Consensus
+import Networking
+import Primitives
+
+/// The cluster's key for the cookies of logins, as a record of the log: sealed, and with the nodes that may know it.
+struct CookieKey: Equatable, Sendable {
+  static let kind: MeshRecords.Kind = .served("LoginKey")
+  static let recordKey: RecordKey = kind.key(name: "cookies")
+
+  let sealed: [UInt8]
+  let nodes: Set<String>
+
+  init(sealed: [UInt8], nodes: Set<String>) { (self.sealed, self.nodes) = (sealed, nodes) }
+
+  init?(in control: ControlState) {
+    guard let record = control.auxiliary.mesh[Self.kind][Self.recordKey] else { return nil }
+    var reader: ByteReader = ByteReader(record.bytes)
+    guard let sealed = try? reader.lengthPrefixed(max: 256) else { return nil }
+    var nodes: Set<String> = []
+    while let name = try? reader.string(max: 63) { nodes.insert(name) }
+    self.init(sealed: Array(sealed), nodes: nodes)
+  }
+
+  var bytes: [UInt8] {
+    var writer: ByteWriter = ByteWriter()
+    writer.lengthPrefixed(sealed)
+    for name in nodes.sorted() { writer.string(name) }
+    return writer.bytes
+  }
+
+  /// The record that has to follow `old`; nil where that may stay. The key changes only when one of its nodes is no member any more.
+  static func successor(of old: CookieKey?, members: Set<String>, _ seal: SecretSeal) -> CookieKey? {
+    guard let old, old.nodes.isSubset(of: members), let key = seal.open(old.sealed) else {
+      return CookieKey(sealed: seal.seal(secureRandom(count: AEAD.keyBytes)), nodes: members)
+    }
+    return old.nodes == members && seal.isPresent(old.sealed) ? nil : CookieKey(sealed: seal.seal(key), nodes: members)
+  }
+
+  /// The key of one policy, which tells nothing about those of others.
+  func key(named name: String, _ seal: SecretSeal) -> [UInt8]? {
+    seal.open(sealed).map {
+      HKDF.derive(material: $0, salt: [], info: Array("mesh-node login 1 \(name)".utf8), count: AEAD.keyBytes)
+    }
+  }
+}

@@ -1,0 +1,121 @@
+import Cluster
+import Consensus
+import Distributed
+import Membership
+import MeshObjects
+import Primitives
+import Proxy
+import SnapshotModel
+import Traffic
+import Transport
+
+/// What the gateways of a cluster share of logins: single refreshes, logouts, and for worker nodes the keys of cookies.
+///
+/// A worker node may ask only about policies whose Secrets its gateways are given.
+public distributed actor LoginActor: MeshActor {
+  public static let name: String = "logins"
+  public static let targets: [MeshTarget] = ActorTargets.logins
+
+  private let keeper: LoginKeeper
+  private let cluster: ClusterRuntime
+  private let snapshots: SnapshotPublisher
+  private var catalog: SecretCatalog?
+
+  public init(keeper: LoginKeeper, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
+    self.keeper = keeper
+    self.cluster = cluster
+    self.snapshots = snapshots
+    self.actorSystem = actorSystem
+  }
+
+  /// - Parameter name: `Login.keyName`.
+  public distributed func key(_ name: String) async throws -> [UInt8] {
+    let login: Login = try await permitted(String(name.prefix { $0 != "@" }))
+    guard login.keyName == name, let key = CookieKey(in: cluster.view.control)?.key(named: name, cluster.secrets) else {
+      throw MeshError(.unavailable, "\(cluster.local.name) has no key for that login yet")
+    }
+    return key
+  }
+
+  /// Returns a `RefreshReply`.
+  public distributed func refresh(_ policy: String, _ session: [UInt8]) async throws -> [UInt8] {
+    let login: Login = try await permitted(policy)
+    guard login.problem == nil, let oidc = login.oidc, let session = LoginSession(bytes: session) else {
+      throw MeshError(.unavailable, "\(cluster.local.name) cannot refresh that login")
+    }
+    return RefreshReply.bytes(of: await keeper.refresher.refresh(session, of: login, oidc))
+  }
+
+  /// Takes `RevokedLogins`. What a worker node tells is passed on, as it talks only to control nodes.
+  public distributed func revoke(_ policy: String, _ logins: [UInt8]) async throws {
+    let isOfWorker: Bool = callingWorker != nil
+    _ = try await permitted(policy)
+    await keeper.logouts.add(RevokedLogins(bytes: logins), of: policy, spreads: isOfWorker)
+  }
+
+  public distributed func revoked(_ policy: String, _ digest: [UInt8]) async throws -> [UInt8] {
+    _ = try await permitted(policy)
+    return await keeper.logouts.set(of: policy, unless: digest)
+  }
+
+  private var callingWorker: NodeName? { RemoteCall.peer.flatMap { cluster.peerClass(of: $0).speaksForTheLog ? nil : $0.node } }
+
+  private func permitted(_ policy: String) async throws(MeshError) -> Login {
+    guard let login = snapshots.logins.state.all.first(where: { $0.policy == policy && $0.oidc != nil }) else {
+      throw MeshError(.notFound, "\(cluster.local.name) serves no such login")
+    }
+    guard let node = callingWorker else { return login }
+    let decoded: DecodedObjects = await snapshots.decoded
+    let view: ClusterView = cluster.view
+    let known: SecretCatalog? = catalog?.revision == view.control.revision ? catalog : nil
+    let catalog: SecretCatalog = known ?? SecretCatalog(view.control, decoded, cluster.secrets)
+    self.catalog = catalog
+    let gateways: [WorkloadRow] = view.registry.workloads(live: []).filter { $0.owner == node && $0.row.isGateway }.map(\.row)
+    guard !cluster.isWorker, gateways.contains(where: { view.mayServe(policy, by: $0, on: node, catalog) }) else {
+      throw cluster.refusal(
+        DeniedAct(
+          .node(node), mayNot: "serve the login of SecurityPolicy \(policy)",
+          needs: "a gateway that it guards, and a grant for the whole namespaces of the policy and its Secrets"))
+    }
+    return login
+  }
+}
+
+/// The outcome of a refresh between nodes: one byte for its kind, then the session or the reason.
+enum RefreshReply {
+  static func bytes(of outcome: SessionRefresher.Outcome) -> [UInt8] {
+    switch outcome {
+    case .success(let session): [0] + session.bytes
+    case .failure(.refused(let reason)): [1] + reason.utf8
+    case .failure(.unavailable(let reason)): [2] + reason.utf8
+    case .failure(.misconfigured(let reason)): [3] + reason.utf8
+    }
+  }
+
+  static func outcome(of bytes: [UInt8]) -> SessionRefresher.Outcome {
+    if bytes.first == 0, let session = LoginSession(bytes: Array(bytes.dropFirst())) { return .success(session) }
+    let reason: String = String(decoding: bytes.dropFirst(), as: UTF8.self).printableStart
+    return .failure(bytes.first == 1 ? .refused(reason) : bytes.first == 3 ? .misconfigured(reason) : .unavailable(reason))
+  }
+}
+
+extension ActorTargets {
+  static let logins: [MeshTarget] = [
+    // key(_:); each of these may wait for the compiler.
+    MeshTarget("$s10MeshActors10LoginActorC3keyySays5UInt8VGSSYaKFTE", order: .concurrent) {
+      (actor: LoginActor, name: String) in try await actor.key(name)
+    },
+    // refresh(_:_:)
+    MeshTarget("$s10MeshActors10LoginActorC7refreshySays5UInt8VGSS_AGtYaKFTE", order: .concurrent) {
+      (actor: LoginActor, policy: String, session: [UInt8]) in try await actor.refresh(policy, session)
+    },
+    // revoke(_:_:)
+    MeshTarget("$s10MeshActors10LoginActorC6revokeyySS_Says5UInt8VGtYaKFTE", order: .concurrent) {
+      (actor: LoginActor, policy: String, logins: [UInt8]) in try await actor.revoke(policy, logins)
+    },
+    // revoked(_:_:)
+    MeshTarget("$s10MeshActors10LoginActorC7revokedySays5UInt8VGSS_AGtYaKFTE", order: .concurrent) {
+      (actor: LoginActor, policy: String, digest: [UInt8]) in try await actor.revoked(policy, digest)
+    },
+  ]
+}

@@ -1,0 +1,224 @@
+import Cluster
+import Consensus
+import HTTPClient
+import HTTPCodec
+import Membership
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Traffic
+import Transport
+
+/// Does for this node's gateways what their workers cannot: it calls providers and other nodes, and keeps the keys of cookies.
+public actor LoginKeeper: LoginService {
+  public typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
+
+  nonisolated let refresher: SessionRefresher
+  nonisolated let logouts: Logouts
+  private let providers: ProviderClient
+  private let passwords: PasswordChecker = PasswordChecker()
+  private let cluster: ClusterRuntime
+  private let system: SocketActorSystem
+  private let served: ServedLogins
+  private let desk: LoginDesk
+  private let clock: WallClock
+  private let warn: @Sendable (String) -> Void
+  private var dashboard: Dashboard?
+  /// Questions under way, by policy.
+  private var waiting: [String: Int] = [:]
+  /// By `Login.keyName`: the record that each key on the desk comes from.
+  private var keySources: [String: CookieKey] = [:]
+  private var keyTroubles: [String: String] = [:]
+  /// Policies whose logouts this process has compared with a peer's.
+  private var compared: Set<String> = []
+
+  /// - Parameters:
+  ///   - allowedHosts: providers that may be at any address.
+  ///   - directory: where logouts are kept for the next start.
+  public init(
+    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, desk: LoginDesk, client: HTTPClient,
+    allowedHosts: Set<String>, directory: String, clock: WallClock, warn: @escaping @Sendable (String) -> Void
+  ) {
+    self.cluster = cluster
+    self.system = system
+    self.desk = desk
+    self.clock = clock
+    self.warn = warn
+    served = snapshots.logins
+    providers = ProviderClient(client: client, allowedHosts: allowedHosts, clock: clock)
+    refresher = SessionRefresher(providers: providers, clock: clock)
+    logouts = Logouts(cluster: cluster, system: system, desk: desk, clock: clock, directory: directory)
+    desk.change { [self] in $0.service = self }
+  }
+
+  /// The policies that guard this node's gateways.
+  public nonisolated var localPolicies: [String] { served.state.local.sorted() }
+
+  // MARK: Upkeep
+
+  /// Follows the configuration until cancelled. Without logins it only waits for a change.
+  public func run(dashboard: @escaping Dashboard) async {
+    self.dashboard = dashboard
+    var alarm: Task<Void, Never>?
+    for await _ in served.changes.stream {
+      alarm?.cancel()
+      await keepUp()
+      guard !served.state.all.isEmpty else { continue }
+      alarm = Task { [served] in
+        if (try? await Task.sleep(for: LoginServiceLimits.upkeepInterval)) != nil { served.changes.continuation.yield() }
+      }
+    }
+    alarm?.cancel()
+  }
+
+  /// Before another process takes over.
+  public func close() async { _ = await logouts.save() }
+
+  private func keepUp() async {
+    let state: ServedLogins.State = served.state
+    let withCookies: [Login] = state.all.filter { $0.oidc != nil }
+    let local: [Login] = withCookies.filter { state.local.contains($0.policy) && $0.problem == nil }
+    if !withCookies.isEmpty { await writeKey() }
+    let names: Set<String> = Set(local.map(\.keyName))
+    keySources = keySources.filter { names.contains($0.key) }
+    desk.change { $0.keys = $0.keys.filter { names.contains($0.key) } }
+    for login in local { await takeKey(of: login) }
+    await refresher.forgetOldResults()
+    var problems: [String: String] = await logouts.save(keeping: Set(withCookies.map(\.policy)))
+    problems.merge(await providers.keep(local)) { $1 }
+    for login in state.all where state.local.contains(login.policy) {
+      let lack: String? = names.contains(login.keyName) && keySources[login.keyName] == nil ? keyTroubles[login.policy] : nil
+      if let reason = login.problem ?? lack { problems[login.policy] = "its routes answer 500: \(reason)" }
+    }
+    let before: [String] = desk.problems
+    desk.change { [problems] in $0.problems = problems }
+    for problem in desk.problems where !before.contains(problem) { warn(problem) }
+    await logouts.compare((cluster.isWorker ? local : withCookies).map(\.policy))
+  }
+
+  /// The holder of the configuration role makes the key, and replaces it after a node was forgotten.
+  private func writeKey() async {
+    let view: ClusterView = cluster.view
+    guard view.heldRoles.contains(.configuration), view.quorum.isReachable, cluster.secrets.isShared else { return }
+    let members: Set<String> = Set(view.control.trust.anchors.map(\.node.string))
+    guard let next = CookieKey.successor(of: CookieKey(in: view.control), members: members, cluster.secrets) else { return }
+    var change: AuxiliaryChange = AuxiliaryChange()
+    change.puts = [ObjectPut(key: CookieKey.recordKey, bytes: next.bytes)]
+    change.preconditions[CookieKey.recordKey] = view.control.version(of: CookieKey.recordKey)
+    _ = try? await ConfigurationClient(cluster: cluster, system: system)
+      .write(change, author: "\(cluster.local.name): the key of logins", deadline: .now + LoginServiceLimits.keyTime)
+  }
+
+  /// Puts the present key of a login on the desk; false where it has none. A worker node keeps the former one until it gets another.
+  @discardableResult private func takeKey(of login: Login) async -> Bool {
+    let name: String = login.keyName
+    guard let source = served.state.key else {
+      let isWaiting: Bool = cluster.view.quorum.isReachable
+      keyTroubles[login.policy] = isWaiting ? nil : "the cluster cannot make the key of its cookies without a quorum"
+      return false
+    }
+    if keySources[name] == source { return true }
+    var key: [UInt8]?
+    if cluster.isWorker {
+      key = await borrowKey(of: login)
+    } else {
+      key = source.key(named: name, cluster.secrets)
+      keyTroubles[login.policy] =
+        key == nil ? "this node cannot open the key of its cookies: it lacks the key of the Secrets" : nil
+    }
+    guard let key, key.count == AEAD.keyBytes else { return keySources[name] != nil }
+    // A node that was away must not admit a cookie that was revoked meanwhile.
+    await logouts.load(login.policy)
+    if !compared.contains(name) { await logouts.compare([login.policy]) }
+    compared.insert(name)
+    guard source == served.state.key else { return keySources[name] != nil }
+    keySources[name] = source
+    desk.change { $0.keys[name] = key }
+    return true
+  }
+
+  private func borrowKey(of login: Login) async -> [UInt8]? {
+    let (view, name): (ClusterView, String) = (cluster.view, login.keyName)
+    var reason: String = "no control node is in reach"
+    // The leader first: another node might still have the former key.
+    let nodes: [NodeName] = [view.raft.leader].compactMap(\.self) + cluster.nodesInReach.filter(view.isControlNode).shuffled()
+    for node in nodes.prefix(CredentialLimits.askedMax) {
+      do {
+        return try await RemoteCall.with(timeout: LoginServiceLimits.nodeTime) { [system] in
+          try await LoginActor.on(node, using: system).key(name)
+        }
+      } catch { reason = (error as? MeshError)?.message ?? "\(error)" }
+    }
+    keyTroubles[login.policy] = "this worker node has not been given the key of its cookies: \(reason)"
+    return nil
+  }
+
+  // MARK: Questions of the workers
+
+  public nonisolated func ask(_ question: LoginQuestion, for login: Login, then: @escaping @Sendable (LoginAnswer) -> Void) {
+    if case .password(let password, let hash) = question {
+      return passwords.check(password, against: hash, of: login.policy, then: then)
+    }
+    Task(priority: .high) { then(await self.answer(question, login)) }
+  }
+
+  private func answer(_ question: LoginQuestion, _ login: Login) async -> LoginAnswer {
+    // No flood keeps a user from logging out.
+    if case .logout(let session?) = question, let oidc = login.oidc {
+      // Another copy of the cookie may have been refreshed since.
+      let end: UInt64 = max(session.ends, UInt64(max(0, clock.seconds)) + oidc.refreshSeconds)
+      await logouts.add(RevokedLogins(session.id, until: end), of: login.policy, spreads: true)
+    }
+    guard waiting[login.policy, default: 0] < LoginServiceLimits.waitingMax else {
+      return .failed(.unavailable("too many requests wait for this login"))
+    }
+    waiting[login.policy, default: 0] += 1
+    defer { waiting[login.policy] = waiting[login.policy].flatMap { $0 > 1 ? $0 - 1 : nil } }
+    if case .dashboard(let request) = question {
+      return await dashboard?(request).map { .page($0) } ?? .failed(.unavailable("the node is starting"))
+    }
+    guard let oidc = login.oidc else { return .failed(.misconfigured("the policy has no oidc")) }
+    do throws(LoginFailure) {
+      switch question {
+      case .key:
+        await waitForKey(of: login)
+        return .done
+      case .provider, .logout: return .provider(try await providers.provider(of: login, oidc))
+      case .code(let code, let verifier, let nonce, let callback):
+        let grant: [(String, String)] = [
+          ("grant_type", "authorization_code"), ("code", code), ("redirect_uri", callback), ("code_verifier", verifier),
+        ]
+        let new: LoginSession = LoginSession(id: LoginID(high: .random(in: .min ... .max), low: .random(in: .min ... .max)))
+        let (session, idToken): (LoginSession, String?) = try await providers.trade(
+          grant, for: login, oidc, continuing: new, .nonce(nonce))
+        return .session(session, idToken: idToken)
+      case .refresh(let session): return .session(try await refresh(session, of: login, oidc).get(), idToken: nil)
+      case .password, .dashboard: preconditionFailure("these are answered without a provider")
+      }
+    } catch { return .failed(error) }
+  }
+
+  private func waitForKey(of login: Login) async {
+    let deadline: ContinuousClock.Instant = .now + LoginServiceLimits.keyTime
+    while !(await takeKey(of: login)), ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(200)) }
+  }
+
+  /// Asks the node that the login's id points to, then the next one; refreshes by itself only when both are silent.
+  private func refresh(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> SessionRefresher.Outcome {
+    let view: ClusterView = cluster.view
+    let control: [NodeName] = cluster.nodesInReach.filter { !view.control.rights.isWorker($0) }
+    // Hosts without a gateway may have no way to the provider.
+    let withGateways: Set<NodeName> = Set(view.registry.workloads(live: []).filter(\.row.isGateway).map(\.owner))
+    let candidates: [NodeName] =
+      control.contains(where: withGateways.contains) ? control.filter(withGateways.contains) : control
+    let owners: (owner: NodeName, next: NodeName?)? = RateLimitOwners.of(Array("\(session.id.high)".utf8), among: candidates)
+    for node in [owners?.owner, owners?.next].compactMap(\.self).prefix(while: { $0 != cluster.local.name }) {
+      let reply: [UInt8]? = try? await RemoteCall.with(timeout: LoginServiceLimits.ownerTime) { [system] in
+        try await LoginActor.on(node, using: system).refresh(login.policy, session.bytes)
+      }
+      if let reply { return RefreshReply.outcome(of: reply) }
+    }
+    return await refresher.refresh(session, of: login, oidc)
+  }
+}

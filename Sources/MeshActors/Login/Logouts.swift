@@ -1,0 +1,109 @@
+import Cluster
+import Glibc
+import Networking
+import Primitives
+import Proxy
+import Traffic
+import Transport
+
+/// Spreads the logouts of all policies without the log, so that they need no quorum, and keeps them on the disk.
+///
+/// A node tells all others of a logout at once. It also compares its sets with one peer in each round, which mends what was missed.
+actor Logouts {
+  private let cluster: ClusterRuntime
+  private let system: SocketActorSystem
+  private let desk: LoginDesk
+  private let clock: WallClock
+  private let directory: String
+  private var sets: [String: RevokedLogins] = [:]
+  private var unsaved: Set<String> = []
+
+  init(cluster: ClusterRuntime, system: SocketActorSystem, desk: LoginDesk, clock: WallClock, directory: String) {
+    (self.cluster, self.system, self.desk, self.clock, self.directory) = (cluster, system, desk, clock, directory)
+  }
+
+  private var now: UInt64 { UInt64(max(0, clock.seconds)) }
+
+  /// Worker nodes talk only to control nodes.
+  private var peers: [NodeName] {
+    let view: ClusterView = cluster.view
+    return cluster.nodesInReach.filter { $0 != cluster.local.name && (!cluster.isWorker || view.isControlNode($0)) }
+  }
+
+  /// A policy's name may be longer than a file's.
+  private func path(of policy: String) -> String { "\(directory)/\(hexString(SHA256.hash(Array(policy.utf8)).prefix(16)))" }
+
+  /// Reads what an earlier process has kept. The workers must have it before they get the policy's key.
+  func load(_ policy: String) {
+    guard sets[policy] == nil else { return }
+    sets[policy] = RevokedLogins()
+    merge(RevokedLogins(bytes: (try? readFile(path(of: policy), bytesMax: RevokedLogins.bytesMax)) ?? []), of: policy)
+  }
+
+  @discardableResult private func merge(_ news: RevokedLogins, of policy: String) -> RevokedLogins {
+    load(policy)
+    let before: Int = sets[policy]?.count ?? 0
+    let new: RevokedLogins = sets[policy, default: RevokedLogins()].merge(news, at: now)
+    guard new.count > 0 || sets[policy]?.count != before else { return new }
+    desk.change { [set = sets[policy]] in $0.revoked[policy] = set }
+    unsaved.insert(policy)
+    return new
+  }
+
+  /// - Parameter spreads: returns when the nodes in reach know what is new in it.
+  func add(_ news: RevokedLogins, of policy: String, spreads: Bool) async {
+    let new: RevokedLogins = merge(news, of: policy)
+    guard spreads, new.count > 0 else { return }
+    _ = await askAll(peers) { [system] in await Self.tell(new, of: policy, to: $0, system) }
+  }
+
+  private static func tell(_ news: RevokedLogins, of policy: String, to node: NodeName, _ system: SocketActorSystem) async {
+    for message in news.messages {
+      try? await RemoteCall.with(timeout: LoginServiceLimits.nodeTime) {
+        try await LoginActor.on(node, using: system).revoke(policy, message)
+      }
+    }
+  }
+
+  /// Nothing where the asker's digest shows that it knows the same; else a mark and the whole set.
+  func set(of policy: String, unless digest: [UInt8]) -> [UInt8] {
+    load(policy)
+    guard let own = sets[policy], own.digest(at: now) != digest else { return [] }
+    return [1] + own.bytes
+  }
+
+  /// Compares the sets of these policies with those of one control node.
+  func compare(_ policies: [String]) async {
+    guard let peer = peers.filter(cluster.view.isControlNode).randomElement() else { return }
+    for policy in policies {
+      merge(RevokedLogins(), of: policy)
+      let digest: [UInt8] = sets[policy]?.digest(at: now) ?? []
+      let reply: [UInt8]? = try? await RemoteCall.with(timeout: LoginServiceLimits.nodeTime) { [system] in
+        try await LoginActor.on(peer, using: system).revoked(policy, digest)
+      }
+      guard let reply, !reply.isEmpty else { continue }
+      var theirs: RevokedLogins = RevokedLogins(bytes: Array(reply.dropFirst()))
+      merge(theirs, of: policy)
+      await Self.tell(theirs.merge(sets[policy] ?? RevokedLogins(), at: now), of: policy, to: peer, system)
+    }
+  }
+
+  /// Writes what has changed, and forgets the sets of other policies than these. Returns what is wrong, by policy.
+  func save(keeping policies: Set<String>? = nil) -> [String: String] {
+    for gone in sets.keys where policies?.contains(gone) == false && !unsaved.contains(gone) {
+      sets[gone] = nil
+      desk.change { $0.revoked[gone] = nil }
+    }
+    var problems: [String: String] = sets.filter { $0.value.count >= LoginLimits.revokedMax }.mapValues { set in
+      "only the latest \(set.count) logouts are remembered; shorten defaultRefreshTokenTTL"
+    }
+    for policy in unsaved {
+      do throws(FileError) {
+        try createDirectories(directory)
+        try replaceFile(path(of: policy), with: sets[policy]?.bytes ?? [], mode: 0o600)
+        unsaved.remove(policy)
+      } catch { problems[policy] = "its logouts cannot be kept for the next start: \(error)" }
+    }
+    return problems
+  }
+}

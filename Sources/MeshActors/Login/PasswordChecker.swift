@@ -1,0 +1,97 @@
+import Dispatch
+import Networking
+import Primitives
+import Proxy
+import Synchronization
+import Traffic
+import WebAssembly
+
+/// Hashes passwords one after another on a thread that serves nothing else, so that guesses take one core at most.
+final class PasswordChecker: Sendable {
+  private let queue: DispatchQueue = DispatchQueue(label: "passwords", qos: .utility)
+  private let waiting: Mutex<[String: Int]> = Mutex([:])
+  /// Of the requests that a page sends at once, only the first is hashed.
+  private let right: Mutex<RightPasswords> = Mutex(RightPasswords())
+
+  func check(_ password: [UInt8], against hash: String, of policy: String, then: @escaping @Sendable (LoginAnswer) -> Void) {
+    if isRemembered(password, hash) { return then(.done) }
+    let hasRoom: Bool = waiting.withLock { counts in
+      let most: (policy: Int, node: Int) = LoginServiceLimits.passwordsMax
+      guard counts[policy, default: 0] < most.policy, counts.values.reduce(0, +) < most.node else { return false }
+      counts[policy, default: 0] += 1
+      return true
+    }
+    guard hasRoom else { return then(.failed(.unavailable("too many passwords wait to be checked"))) }
+    queue.async { [self] in
+      let answer: LoginAnswer = answer(password, hash)
+      waiting.withLock { $0[policy] = $0[policy].flatMap { $0 > 1 ? $0 - 1 : nil } }
+      then(answer)
+    }
+  }
+
+  private func isRemembered(_ password: [UInt8], _ hash: String) -> Bool {
+    right.withLock { $0.contains(password, for: hash, at: EventLoop.monotonicNow()) }
+  }
+
+  private func answer(_ password: [UInt8], _ hash: String) -> LoginAnswer {
+    if isRemembered(password, hash) { return .done }
+    guard hash.hasPrefix("$apr1$") || PasswordHash.hasCrypt else {
+      return .failed(.misconfigured("this host lacks libcrypt.so.1, which checks passwords; install libcrypt1"))
+    }
+    guard PasswordHash.matches(password, hash) else { return .failed(.refused("wrong password")) }
+    right.withLock { $0.insert(password, for: hash, at: EventLoop.monotonicNow()) }
+    return .done
+  }
+}
+
+enum PasswordHash {
+  private typealias Crypt =
+    @convention(c) (UnsafeRawPointer, UnsafePointer<CChar>, UnsafeMutableRawPointer, Int32) ->
+    UnsafePointer<CChar>?
+  private static let crypt: (@Sendable ([UInt8], String) -> String?)? = LoadedFunctions(["crypt_rn"], of: "libcrypt.so.1").map {
+    nonisolated(unsafe) let function: Crypt = $0[0]
+    return { password, setting in
+      // The size of libxcrypt's `crypt_data`.
+      var room: [UInt8] = [UInt8](repeating: 0, count: 32_768)
+      return room.withUnsafeMutableBytes { data in
+        data.baseAddress.flatMap { function(password + [0], setting, $0, Int32(data.count)) }.map { String(cString: $0) }
+      }
+    }
+  }
+
+  static var hasCrypt: Bool { crypt != nil }
+
+  static func matches(_ password: [UInt8], _ hash: String) -> Bool {
+    let salt: Substring = hash.dropFirst("$apr1$".count).prefix { $0 != "$" }
+    let made: String? = hash.hasPrefix("$apr1$") ? apr1(password, salt: Array(salt.utf8)) : crypt?(password, hash)
+    return made.map { constantTimeEqual($0.utf8, hash.utf8) } ?? false
+  }
+
+  /// Apache's variant of MD5-crypt, which libcrypt lacks.
+  private static func apr1(_ password: [UInt8], salt: [UInt8]) -> String? {
+    let magic: [UInt8] = Array("$apr1$".utf8)
+    let inner: [UInt8] = MD5.hash(password + salt + password)
+    guard !inner.isEmpty else { return nil }
+    var start: [UInt8] = password + magic + salt
+    start += password.indices.map { inner[$0 % inner.count] }
+    var bits: Int = password.count
+    while bits > 0 {
+      start.append(bits & 1 == 1 ? 0 : password[0])
+      bits >>= 1
+    }
+    var digest: [UInt8] = MD5.hash(start)
+    for round in 0..<1_000 {
+      var input: [UInt8] = round % 2 == 1 ? password : digest
+      if round % 3 != 0 { input += salt }
+      if round % 7 != 0 { input += password }
+      digest = MD5.hash(input + (round % 2 == 1 ? digest : password))
+    }
+    let alphabet: [UInt8] = Array("./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".utf8)
+    var text: [UInt8] = magic + salt + [0x24]
+    for group in [[0, 6, 12], [1, 7, 13], [2, 8, 14], [3, 9, 15], [4, 10, 5], [11]] {
+      let number: Int = group.reduce(0) { $0 << 8 | Int(digest[$1]) }
+      for digit in 0...group.count { text.append(alphabet[number >> (6 * digit) & 0x3F]) }
+    }
+    return String(decoding: text, as: UTF8.self)
+  }
+}

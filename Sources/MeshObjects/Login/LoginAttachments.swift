@@ -1,0 +1,230 @@
+import SnapshotModel
+
+/// The SecurityPolicies of a configuration, joined with their Secrets, routes and Gateways.
+package struct LoginAttachments: Sendable {
+  /// The kinds that decide what a policy guards, and how.
+  package static let kinds: Set<ObjectKind> = [
+    .securityPolicy, .secret, .referenceGrant, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .gateway,
+    .virtualService,
+  ]
+
+  package struct Policy: Sendable {
+    package let key: ObjectKey
+    /// Those at which requests can meet it.
+    package fileprivate(set) var gateways: Set<ObjectKey> = []
+    /// Those that it may read.
+    package fileprivate(set) var secrets: [ObjectKey] = []
+    /// The Gateways of each target with that target's condition; the target itself where it leads to none.
+    fileprivate(set) var ancestors: [ObjectKey: GatewayAPI.Condition] = [:]
+    fileprivate var warnings: [String] = []
+  }
+
+  /// A Gateway, or one of its listeners.
+  private struct Place: Hashable {
+    let gateway: ObjectKey
+    var listener: String?
+  }
+
+  /// Oldest first.
+  package private(set) var policies: [Policy] = []
+  /// Parallel to `policies`.
+  package private(set) var logins: [Login] = []
+  package private(set) var targets: [GatewayLogins.Target: Int] = [:]
+  /// The route objects that name each Gateway.
+  package private(set) var routes: [ObjectKey: Set<GatewayLogins.Target>] = [:]
+  private var places: [Place: Int] = [:]
+  private var objects: [ObjectKey: MeshObject] = [:]
+  /// The Gateways of each route object.
+  private var parents: [ObjectKey: Set<ObjectKey>] = [:]
+
+  /// - Parameter teams: namespaces that cannot replace the login of another's Gateway.
+  package init(_ all: [StoredObject], teams: Set<String>) {
+    let written: [StoredObject] = all.filter { $0.key.kind == .securityPolicy }.sorted(by: StoredObject.isOlder)
+    if written.isEmpty { return }
+    for stored in all where Self.kinds.contains(stored.key.kind) { objects[stored.key] = stored.object }
+    findParents()
+    let secrets: LoginSecrets = LoginSecrets(all)
+    let settings: MeshObject? = all.first { $0.key == MeshConfiguration.key }?.object
+    let root: String = MeshConfiguration.of(settings)?.rootNamespace ?? MeshConfiguration.key.namespace
+    for stored in written {
+      guard case .securityPolicy(let spec) = stored.object.spec, spec.hasMethod || !spec.hasOtherGuards else { continue }
+      add(spec, stored, secrets, root: root)
+    }
+    guardDelegates(teams: teams)
+    for index in policies.indices where teams.contains(policies[index].key.namespace) { confine(index) }
+  }
+
+  /// The index of the login of a Gateway's listener.
+  package func login(of gateway: ObjectKey, listener: String? = nil) -> Int? {
+    places[Place(gateway: gateway, listener: listener)] ?? places[Place(gateway: gateway)]
+  }
+
+  package var findings: [Finding] {
+    zip(policies, logins).flatMap { policy, login -> [Finding] in
+      let reasons: [String] = [login.problem.map { "its routes answer 500: \($0)" }].compactMap(\.self) + policy.warnings
+      return reasons.map {
+        Finding(severity: .warning, code: Finding.Code.login, object: policy.key.description, path: .spec, reason: $0)
+      }
+    }
+  }
+
+  /// The conditions of a policy's status, by ancestor.
+  func conditions(of index: Int) -> [(ancestor: ObjectKey, accepted: GatewayAPI.Condition)] {
+    policies[index].ancestors.sorted { $0.key < $1.key }.map { ancestor, condition in
+      guard let problem = logins[index].problem else { return (ancestor, condition) }
+      return (ancestor, GatewayAPI.Condition("Accepted", false, "Invalid", "its routes answer 500: \(problem)"))
+    }
+  }
+
+  // MARK: Routes
+
+  private mutating func findParents() {
+    for (key, object) in objects {
+      var gateways: Set<ObjectKey> = []
+      switch object.spec {
+      case .httpRoute(let route): gateways = self.gateways(of: route.common.parents, in: key.namespace)
+      case .grpcRoute(let route): gateways = self.gateways(of: route.common.parents, in: key.namespace)
+      case .virtualService(let service):
+        for name in service.gateways {
+          let parts: [Substring] = GatewayName.resolve(name, namespace: key.namespace).split(separator: "/")
+          if parts.count == 2 {
+            gateways.insert(ObjectKey(kind: .gateway, namespace: String(parts[0]), name: String(parts[1])))
+          }
+        }
+      default: continue
+      }
+      for route in [key] + delegates(of: key) {
+        parents[route, default: []].formUnion(gateways)
+        for gateway in gateways { routes[gateway, default: []].insert(GatewayLogins.Target(route)) }
+      }
+    }
+  }
+
+  private func gateways(of references: [GatewayAPI.ObjectReference], in namespace: String) -> Set<ObjectKey> {
+    Set(
+      references.compactMap { reference -> ObjectKey? in
+        guard let kind = ObjectKind(group: reference.group, documentKind: reference.kind) else { return nil }
+        let key: ObjectKey = ObjectKey(kind: kind, namespace: reference.namespace ?? namespace, name: reference.name)
+        guard case .listenerSet(let set)? = objects[key]?.spec else { return kind == .kubernetesGateway ? key : nil }
+        return ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name)
+      })
+  }
+
+  private func delegates(of key: ObjectKey) -> [ObjectKey] {
+    guard case .virtualService(let service)? = objects[key]?.spec else { return [] }
+    return service.http.compactMap(\.delegate).map {
+      ObjectKey(kind: .virtualService, namespace: $0.namespace.isEmpty ? key.namespace : $0.namespace, name: $0.name)
+    }
+  }
+
+  /// The routes of a delegate have the delegate as their origin. The root's login holds for them, unless the root's own namespace has
+  /// given the delegate another policy.
+  private mutating func guardDelegates(teams: Set<String>) {
+    let own: [GatewayLogins.Target: Int] = targets
+    for root in objects.keys.filter({ $0.kind == .virtualService }).sorted() {
+      guard let index = own[GatewayLogins.Target(root)], !logins[index].isOpen else { continue }
+      for delegate in delegates(of: root) {
+        guard delegate.namespace == root.namespace || !teams.contains(root.namespace) else {
+          policies[index].warnings.append("a team's policy does not guard the \(delegate) of another namespace")
+          continue
+        }
+        let target: GatewayLogins.Target = GatewayLogins.Target(delegate)
+        guard let other = own[target] else {
+          targets[target] = targets[target] ?? index
+          continue
+        }
+        if delegate.namespace != root.namespace {
+          logins[other].problem =
+            "it would replace the login of the \(root), which delegates to it; delete one of the two policies"
+        }
+      }
+    }
+  }
+
+  // MARK: Policies
+
+  private mutating func add(_ spec: LoginPolicy, _ stored: StoredObject, _ secrets: LoginSecrets, root: String) {
+    let namespace: String = stored.key.namespace
+    var policy: Policy = Policy(key: stored.key)
+    var login: Login = secrets.login(of: spec, stored, warnings: &policy.warnings)
+    policy.secrets = spec.secrets.map { $0.key(seenFrom: namespace) }.filter { secrets.permits($0, to: namespace) }
+    if stored.object.meta.annotations[LoginPolicy.dashboardAnnotation] == "true" {
+      login.servesDashboard = true
+      if namespace != root || !spec.hasMethod {
+        login.problem = "\(LoginPolicy.dashboardAnnotation) needs a policy with a login in the namespace \(root)"
+      }
+    }
+    policies.append(policy)
+    logins.append(login)
+    for target in spec.targets { attach(policies.count - 1, to: target) }
+  }
+
+  private mutating func attach(_ index: Int, to target: LoginPolicy.Target) {
+    let key: ObjectKey = ObjectKey(kind: target.kind, namespace: policies[index].key.namespace, name: target.name)
+    let isGateway: Bool = key.kind == .gateway || key.kind == .kubernetesGateway
+    let gateways: Set<ObjectKey> = isGateway ? [key] : parents[key] ?? []
+    func refuse(_ reason: String, _ message: String) {
+      policies[index].warnings.append(message)
+      for ancestor in gateways.isEmpty ? [key] : gateways {
+        policies[index].ancestors[ancestor] = GatewayAPI.Condition("Accepted", false, reason, message)
+      }
+    }
+    guard let object = objects[key] else {
+      return refuse(
+        "TargetNotFound", "the \(key) does not exist, so the policy does not guard it yet; check group, kind and name")
+    }
+    let sections: [String] = self.sections(of: key, object)
+    let position: Int? = target.section.flatMap { sections.firstIndex(of: $0) }
+    // A renamed rule or listener must not fall open: the policy then holds for the whole object, and closes it.
+    if let section = target.section, position == nil {
+      logins[index].problem = "the \(key) has no \(isGateway ? "listener" : "rule") named \(section); correct sectionName"
+    }
+    let place: Place = Place(gateway: key, listener: position.map { sections[$0] })
+    let route: GatewayLogins.Target = GatewayLogins.Target(key, rule: position)
+    if let older = isGateway ? places[place] : targets[route], older != index {
+      return refuse("Conflicted", "the older \(policies[older].key) guards the \(key) instead; delete one of the two")
+    }
+    if isGateway { places[place] = index } else { targets[route] = index }
+    if gateways.isEmpty { refuse("TargetNotFound", "the \(key) names no Gateway, and logins are enforced only at gateways") }
+    if target.section == nil, Self.hasOpaquePorts(object) {
+      policies[index].warnings.append(
+        "the TCP, TLS and UDP ports of the \(key) have no login; guard them by an AuthorizationPolicy")
+    }
+    policies[index].gateways.formUnion(gateways)
+    for gateway in gateways where policies[index].ancestors[gateway] == nil { policies[index].ancestors[gateway] = .accepted }
+  }
+
+  private func sections(of key: ObjectKey, _ object: MeshObject) -> [String] {
+    switch object.spec {
+    case .kubernetesGateway(let gateway): gateway.listeners.map(\.name)
+    case .httpRoute(let route): route.rules.map(\.name)
+    case .grpcRoute(let route): route.rules.map(\.name)
+    default: []
+    }
+  }
+
+  private static func hasOpaquePorts(_ object: MeshObject) -> Bool {
+    switch object.spec {
+    case .kubernetesGateway(let gateway): gateway.listeners.contains { !$0.protocol.hasPrefix("HTTP") }
+    case .gateway(let gateway):
+      gateway.servers.contains { !$0.protocol.isPlaintextHTTP && ($0.protocol != .https || $0.tls?.mode == .passthrough) }
+    case .virtualService(let service): !service.tcp.isEmpty || !service.tls.isEmpty
+    default: false
+    }
+  }
+
+  private mutating func confine(_ index: Int) {
+    let policy: Policy = policies[index]
+    let guarded: [ObjectKey] = places.filter { !logins[$0.value].isOpen }.map(\.key.gateway)
+    guard let gateway = guarded.filter({ $0.namespace != policy.key.namespace && policy.gateways.contains($0) }).min() else {
+      return
+    }
+    logins[index].problem = "a team cannot replace the login of the \(gateway); delete the policy"
+  }
+}
+
+extension GatewayLogins.Target {
+  init(_ key: ObjectKey, rule: Int? = nil) {
+    self.init(kind: key.kind.rawValue, namespace: key.namespace, name: key.name, rule: rule)
+  }
+}

@@ -1,0 +1,128 @@
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+import WebAssembly
+
+/// Seals and names the cookies of one login. Not for several threads at once.
+///
+/// A value is `nonce · AES-256-GCM(packing · content)` in Base64. The purpose, the provider, the client and the cookie's domain are
+/// authenticated, and each policy has its own key.
+final class LoginCookies {
+  enum Purpose: UInt8 { case session, attempt, idToken }
+  private enum Packing: UInt8 { case plain, deflated }
+
+  let key: [UInt8]
+  private let cipher: AEAD
+  private let oidc: OpenIDLogin
+  private let name: String
+
+  init(policy: String, _ oidc: OpenIDLogin, key: [UInt8]) {
+    (self.key, self.oidc, cipher) = (key, oidc, AEAD(key: key))
+    name = RequestCookies.loginPrefix + hexString(SHA256.hash(Array(policy.utf8)).prefix(4))
+  }
+
+  // MARK: Values
+
+  private func binding(_ purpose: Purpose, _ host: String) -> [UInt8] {
+    var writer: ByteWriter = ByteWriter()
+    writer.uint8(purpose.rawValue)
+    for text in [oidc.issuer, oidc.clientID, oidc.cookieDomain ?? host] { writer.string(text) }
+    return writer.bytes
+  }
+
+  func seal(_ content: [UInt8], as purpose: Purpose, host: String) -> String {
+    // The client chooses a part of an attempt, which is therefore not compressed.
+    let packed: [UInt8]? = purpose == .attempt ? nil : Zlib.system?.compress(content)
+    let plain: [UInt8] = [(packed == nil ? Packing.plain : Packing.deflated).rawValue] + (packed ?? content)
+    let nonce: [UInt8] = secureRandom(count: AEAD.nonceBytes)
+    return Base64.encode(nonce + cipher.seal(plain, nonce: nonce, authenticating: binding(purpose, host)), .url)
+  }
+
+  func open(_ value: [UInt8], as purpose: Purpose, host: String) -> [UInt8]? {
+    guard let sealed = Base64.decode(value.span, .url),
+      let plain = cipher.open(
+        sealed.dropFirst(AEAD.nonceBytes), nonce: sealed.prefix(AEAD.nonceBytes), authenticating: binding(purpose, host))
+    else { return nil }
+    let content: [UInt8] = Array(plain.dropFirst())
+    if plain.first == Packing.plain.rawValue { return content }
+    return try? Zlib.system?.inflate(content, .zlib, limit: LoginLimits.sessionBytesMax)
+  }
+
+  private func header(_ name: String, _ value: String, path: String, seconds: UInt64, _ sameSite: OpenIDLogin.SameSite)
+    -> String
+  {
+    let domain: String = oidc.cookieDomain.map { "; Domain=\($0)" } ?? ""
+    return "\(name)=\(value); Path=\(path); Max-Age=\(seconds)\(domain); Secure; HttpOnly; SameSite=\(sameSite.rawValue)"
+  }
+
+  // MARK: Sessions
+
+  /// The sealed session. Its first part begins with the number of parts, so that a leftover of a longer one does no harm.
+  func sessionValue(in cookies: RequestCookies) -> [UInt8]? {
+    guard let first = cookies["\(name)-0"], let digit = first.first else { return nil }
+    let count: Int = Int(digit) - 0x30
+    guard (1...LoginLimits.cookiePartsMax).contains(count) else { return nil }
+    return (1..<count).reduce(into: Array(first.dropFirst())) { $0 += cookies["\(name)-\($1)"] ?? [] }
+  }
+
+  /// The values of `Set-Cookie`; nil for a session that does not fit.
+  ///
+  /// - Parameter sent: parts among them that are no longer needed are cleared.
+  func headers(for session: LoginSession, host: String, replacing sent: RequestCookies, at now: UInt64) -> [String]? {
+    let content: [UInt8] = session.bytes
+    let value: [UInt8] = Array(seal(content, as: .session, host: host).utf8)
+    let size: Int = LoginLimits.cookieBytesMax
+    let count: Int = value.count / size + 1
+    guard count <= LoginLimits.cookiePartsMax, content.count <= LoginLimits.sessionBytesMax else { return nil }
+    let text: [UInt8] = Array("\(count)".utf8) + value
+    let parts: [String] = (0..<count).map { part in
+      let piece: String = String(decoding: text.dropFirst(part * size).prefix(size), as: UTF8.self)
+      return header("\(name)-\(part)", piece, path: "/", seconds: session.ends - min(now, session.ends), oidc.sameSite)
+    }
+    return parts + clearing(from: count, of: sent)
+  }
+
+  /// Clears the parts of a session that a request has sent.
+  func clearing(from first: Int = 0, of sent: RequestCookies) -> [String] {
+    (first..<LoginLimits.cookiePartsMax).map { "\(name)-\($0)" }.filter { sent[$0] != nil }
+      .map { header($0, "", path: "/", seconds: 0, oidc.sameSite) }
+  }
+
+  // MARK: Attempts
+
+  private func attemptName(_ challenge: String) -> String { "\(name)-a\(challenge.prefix(12))" }
+
+  /// Only the callback gets this cookie, and gets it from the provider's site too.
+  ///
+  /// - Parameter verifier: nil clears it.
+  func attemptHeader(challenge: String, verifier: String?) -> String {
+    header(
+      attemptName(challenge), verifier ?? "", path: oidc.callbackPath, seconds: verifier == nil ? 0 : oidc.attemptSeconds,
+      oidc.sameSite == .strict ? .lax : oidc.sameSite)
+  }
+
+  /// Nil when another browser has begun the attempt.
+  func verifier(of attempt: LoginAttempt, in cookies: RequestCookies) -> String? {
+    let verifier: String? = cookies[attemptName(attempt.challenge)].map { String(decoding: $0, as: UTF8.self) }
+    return verifier.flatMap { Self.challenge(of: $0) == attempt.challenge ? $0 : nil }
+  }
+
+  /// RFC 7636 4.2.
+  static func challenge(of verifier: String) -> String { Base64.encode(SHA256.hash(Array(verifier.utf8)), .url) }
+  static func nonce(of verifier: String) -> String { challenge(of: "nonce \(verifier)") }
+
+  // MARK: The ID token for the logout
+
+  /// Clears the cookie for nil, and for a token that does not fit.
+  func idTokenHeader(_ token: String?, host: String) -> String {
+    let value: String = token.map { seal(Array($0.utf8), as: .idToken, host: host) } ?? ""
+    let fits: Bool = (1...LoginLimits.cookieBytesMax).contains(value.utf8.count)
+    return header(
+      "\(name)-id", fits ? value : "", path: oidc.logoutPath, seconds: fits ? oidc.refreshSeconds : 0, oidc.sameSite)
+  }
+
+  func idToken(in cookies: RequestCookies, host: String) -> String? {
+    cookies["\(name)-id"].flatMap { open(Array($0), as: .idToken, host: host) }.map { String(decoding: $0, as: UTF8.self) }
+  }
+}

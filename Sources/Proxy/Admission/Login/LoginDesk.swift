@@ -1,0 +1,62 @@
+import HTTPCodec
+import SnapshotModel
+import Synchronization
+import Traffic
+
+/// Work for a login that no worker thread may do.
+public enum LoginQuestion: Sendable {
+  /// Answered once the desk has the key of the login's cookies.
+  case key
+  case provider
+  case code(String, verifier: String, nonce: String, callback: String)
+  case refresh(LoginSession)
+  /// Answered with the provider, where that is known.
+  case logout(LoginSession?)
+  case password([UInt8], hash: String)
+  case dashboard(HTTPRequest)
+}
+
+public enum LoginAnswer: Sendable {
+  case done
+  case provider(OpenIDProvider)
+  /// With the ID token, where there is a new one.
+  case session(LoginSession, idToken: String?)
+  case page(HTTPResponse)
+  case failed(LoginFailure)
+}
+
+public protocol LoginService: AnyObject, Sendable {
+  /// - Parameter then: is called once, on any thread, within a bounded time.
+  func ask(_ question: LoginQuestion, for login: Login, then: @escaping @Sendable (LoginAnswer) -> Void)
+}
+
+/// What the workers of a node share about logins. They copy it when it has changed, so that a request takes no lock.
+public final class LoginDesk: Sendable {
+  public struct Facts: Sendable {
+    /// By `Login.keyName`.
+    public var keys: [String: [UInt8]] = [:]
+    /// By policy.
+    public var revoked: [String: RevokedLogins] = [:]
+    /// What keeps logins from working, a sentence for each policy.
+    public var problems: [String: String] = [:]
+    public weak var service: (any LoginService)?
+  }
+
+  private let stored: Mutex<Facts> = Mutex(Facts())
+  private let changes: Atomic<Int> = Atomic(0)
+
+  var version: Int { changes.load(ordering: .acquiring) }
+  public var facts: Facts { stored.withLock { $0 } }
+
+  public func change(_ body: @Sendable (inout Facts) -> Void) {
+    stored.withLock { body(&$0) }
+    changes.wrappingAdd(1, ordering: .releasing)
+  }
+
+  public var problems: [String] { facts.problems.sorted { $0.key < $1.key }.map { "SecurityPolicy \($0.key): \($0.value)" } }
+}
+
+extension Login {
+  /// Each policy has a key of its own, and another one when it is created anew.
+  public var keyName: String { "\(policy)@\(created)" }
+}

@@ -1,0 +1,98 @@
+import HTTPCodec
+import Networking
+import SnapshotModel
+import Traffic
+
+/// What one request has proved so far. The login step begins anew after each pause, and finds its earlier answers here.
+final class LoginPassage {
+  /// The policy whose login the request has passed.
+  var policy: String?
+  var hasWaitedForKey: Bool = false
+  var isPasswordRight: Bool = false
+  var isRefreshRefused: Bool = false
+  var refreshed: WorkerLogins.OpenedSession?
+  var user: (name: String, hash: String?)?
+  var client: (name: String, key: [UInt8]?)?
+  var issuer: String?
+
+  /// Whether a later version of the policy asks for nothing else than the request has shown.
+  func holds(for login: Login) -> Bool {
+    if let passwords = login.passwords, user.map({ passwords.hashes[$0.name] == $0.hash }) != true { return false }
+    if let apiKeys = login.apiKeys, client.map({ apiKeys.keys[$0.name] == $0.key }) != true { return false }
+    return login.oidc == nil || login.oidc?.issuer == issuer
+  }
+}
+
+/// A question to the node's `LoginService` that a request waits for.
+struct LoginWait {
+  let login: Login
+  let question: LoginQuestion
+  /// Runs on the request's worker, unless the request has ended.
+  let verdict: (LoginAnswer) -> AuthorizerVerdict
+
+  var bodyTerms: ExternalAuthorizer.Body? {
+    guard case .dashboard(let request) = question, request.method == "POST" else { return nil }
+    return ExternalAuthorizer.Body(bytesMax: LoginLimits.dashboardBodyBytesMax)
+  }
+
+  /// - Parameter then: is called in a later turn of the worker's loop.
+  func send(body: CheckedBody?, from worker: Worker, then: @escaping (LoginAnswer) -> Void) {
+    var asked: LoginQuestion = question
+    if case .dashboard(var request) = question {
+      request.body = body?.bytes ?? []
+      asked = .dashboard(request)
+    }
+    let bound: LoopBound<(LoginAnswer) -> Void> = LoopBound(then, on: worker.loop)
+    let answer: @Sendable (LoginAnswer) -> Void = { answer in bound.loop.post { bound.value(answer) } }
+    guard let service = worker.loginCaches.facts.service else { return answer(.failed(.unavailable("the node is stopping"))) }
+    service.ask(asked, for: login, then: answer)
+  }
+}
+
+/// The gateway's own responses for one login. Each is counted.
+struct LoginReplies {
+  let login: Login
+  let caches: WorkerLogins
+
+  func reply(
+    _ event: WorkerLogins.Event, _ status: UInt16, _ text: String, _ details: String, headers: [(String, String)] = [],
+    cookies: [String] = []
+  ) -> Admission.Refusal {
+    caches.count(event, of: login)
+    var refusal: Admission.Refusal = Admission.Refusal(
+      answer: LocalReply(
+        status: status, body: text.isEmpty ? "" : text + "\n", flags: [], details: "\(details)[\(login.policy)]"))
+    let all: [(String, String)] = headers + cookies.map { ("set-cookie", $0) } + [("cache-control", "no-store")]
+    refusal.fields = all.map { HeaderOperations.Field(name: Array($0.utf8), value: Array($1.utf8)) }
+    return refusal
+  }
+
+  func denial(_ text: String, headers: [(String, String)] = [], cookies: [String] = []) -> Admission.Refusal {
+    reply(.refused, 401, text, "login_denied", headers: headers, cookies: cookies)
+  }
+
+  /// For a fault that only this request shows.
+  func defect(_ text: String, cookies: [String] = []) -> Admission.Refusal {
+    reply(.failed, 500, "the login cannot work: \(text)", "login_unusable", cookies: cookies)
+  }
+
+  /// The reason may name Secrets and inner addresses, so only `status` tells it.
+  var unusable: Admission.Refusal { defect("see mesh-node status at the gateway") }
+
+  func refusal(for answer: LoginAnswer) -> Admission.Refusal {
+    switch answer {
+    case .failed(.refused(let reason)): denial("the login has failed: \(reason)")
+    case .failed(.unavailable):
+      reply(.failed, 503, "the login is not available now; try again", "login_unavailable", headers: [("retry-after", "5")])
+    default: unusable
+    }
+  }
+}
+
+extension Admission.Refusal {
+  init(page: HTTPResponse) {
+    self.init(answer: LocalReply(status: UInt16(clamping: page.status), body: "", flags: [], details: "dashboard"))
+    body = page.body
+    fields = page.headers.map { HeaderOperations.Field(name: Array($0.name.utf8), value: Array($0.value.utf8)) }
+  }
+}

@@ -1,0 +1,187 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// The authorization code flow of OpenID Connect, with PKCE, as one request sees it. All its state is in the browser, so any gateway
+/// can take any step.
+struct OpenIDFlow {
+  private let login: Login
+  private let oidc: OpenIDLogin
+  private let sealer: LoginCookies
+  private let caches: WorkerLogins
+  private let sent: RequestCookies
+  /// In lower case, without the port.
+  private let host: String
+  private let scheme: String
+  private let authority: String
+
+  private var replies: LoginReplies { LoginReplies(login: login, caches: caches) }
+  private var now: UInt64 { wallClockMilliseconds() / 1000 }
+  private var origin: String { "\(scheme)://\(authority)" }
+
+  /// Nil while the node lacks the key of the cookies.
+  init?(_ login: Login, for head: RequestHead, _ caches: WorkerLogins) {
+    guard let oidc = login.oidc, let sealer = caches.cookies(of: login, oidc) else { return nil }
+    (self.login, self.oidc, self.sealer, self.caches) = (login, oidc, sealer, caches)
+    sent = RequestCookies(of: head)
+    host = head.headers.text(head.host).lowercased()
+    // The gateway has set this header, unless it trusts a proxy in front of it.
+    scheme = head.headers.text(.forwardedProto)?.lowercased().hasPrefix("https") == true ? "https" : "http"
+    authority = head.headers.text(head.authority)
+  }
+
+  private func callback(for origin: String) -> String {
+    let parts: [String] = origin.split(separator: "://", maxSplits: 1).map(String.init)
+    return "\(oidc.callbackScheme ?? parts.first ?? "")://\(oidc.callbackAuthority ?? parts.last ?? "")\(oidc.callbackPath)"
+  }
+
+  private func ask(_ question: LoginQuestion, then verdict: @escaping (LoginAnswer) -> AuthorizerVerdict) -> StepResult {
+    .asks(.login(LoginWait(login: login, question: question, verdict: verdict)))
+  }
+
+  var session: WorkerLogins.OpenedSession? { caches.session(in: sent, of: login, sealer, host: host, at: now) }
+
+  // MARK: Requests to the application
+
+  /// Passes with the session in `admitted`.
+  func admit(_ head: RequestHead, _ passage: LoginPassage, _ admitted: inout WorkerLogins.OpenedSession?) -> StepResult {
+    if let refreshed = passage.refreshed {
+      admitted = refreshed
+      return .passed
+    }
+    guard let opened = session else { return begin(head, clearing: []) }
+    // The policy may have come to forward a token that the cookie lacks.
+    let lacksToken: Bool =
+      oidc.forwardsAccessToken && opened.session.accessToken.isEmpty
+      || oidc.idTokenHeader != nil && opened.session.idToken.isEmpty
+    if lacksToken { return begin(head, clearing: []) }
+    if now < opened.session.expires {
+      admitted = opened
+      return .passed
+    }
+    guard oidc.refreshes, !opened.session.refreshToken.isEmpty else { return begin(head, clearing: []) }
+    if passage.isRefreshRefused { return begin(head, clearing: sealer.clearing(of: sent)) }
+    return ask(.refresh(opened.session)) { answer in
+      var changes: CheckResponse.Changes = CheckResponse.Changes()
+      if case .failed(.refused) = answer {
+        passage.isRefreshRefused = true
+        return .goesOn(changes)
+      }
+      guard case .session(let session, _) = answer, let refreshed = WorkerLogins.OpenedSession(session) else {
+        return .refused(replies.refusal(for: answer))
+      }
+      guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
+      passage.refreshed = refreshed
+      caches.count(.refreshed, of: login)
+      // A shared cache must not hand the cookie to others.
+      let headers: [(String, String)] = cookies.map { ("set-cookie", $0) } + [("cache-control", "private")]
+      changes.responseFields = headers.map { CheckResponse.Field(name: Array($0.utf8), value: Array($1.utf8), action: .append) }
+      return .goesOn(changes)
+    }
+  }
+
+  private var tooLarge: Admission.Refusal {
+    let most: Int = LoginLimits.cookiePartsMax * LoginLimits.cookieBytesMax
+    return replies.defect(
+      "this user's claims and tokens do not fit into \(most) bytes of cookies; have fewer groups sent, or forward no token",
+      cookies: sealer.clearing(of: sent))
+  }
+
+  private func begin(_ head: RequestHead, clearing cleared: [String]) -> StepResult {
+    guard head.mayBeRedirected(by: oidc) else {
+      return .refused(replies.denial("log in with a browser first", cookies: cleared))
+    }
+    let callback: String = callback(for: origin)
+    // Otherwise the browser would drop the cookies.
+    guard let callbackHost = (try? HTTPURL(parsing: callback))?.host, sharesCookies(with: callbackHost) else {
+      return .refused(replies.defect("cookies of \(host) do not reach \(callback); correct redirectURL or cookieDomain"))
+    }
+    let verifier: String = Base64.encode(secureRandom(count: 32), .url)
+    let query: String = head.query.map { "?" + head.headers.text($0) } ?? ""
+    let attempt: LoginAttempt = LoginAttempt(
+      challenge: LoginCookies.challenge(of: verifier), ends: now + oidc.attemptSeconds, origin: origin,
+      target: head.headers.text(head.path) + query)
+    return ask(.provider) { answer in
+      guard case .provider(let provider) = answer else { return .refused(replies.refusal(for: answer)) }
+      let url: String = provider.authorizationURL(
+        for: oidc, callback: callback, state: sealer.seal(attempt.bytes, as: .attempt, host: host),
+        nonce: LoginCookies.nonce(of: verifier), challenge: attempt.challenge)
+      let cookie: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: verifier)
+      return .refused(
+        replies.reply(.redirected, 302, "", "login_redirect", headers: [("location", url)], cookies: cleared + [cookie]))
+    }
+  }
+
+  private func sharesCookies(with other: String) -> Bool {
+    guard let domain = oidc.cookieDomain else { return AddressForm.unbracketed(other) == AddressForm.unbracketed(host) }
+    return [host, other].allSatisfy { $0 == domain || $0.hasSuffix(".\(domain)") }
+  }
+
+  // MARK: The callback
+
+  /// Nil unless the request's `state` is of this login.
+  func attempt(of head: RequestHead) -> LoginAttempt? {
+    head.formParameter("state").flatMap { sealer.open(Array($0.utf8), as: .attempt, host: host) }.flatMap {
+      LoginAttempt(bytes: $0)
+    }
+  }
+
+  /// A failure never redirects to the provider, which would send the browser straight back.
+  func finish(_ head: RequestHead) -> StepResult {
+    guard let attempt = attempt(of: head) else {
+      return .refused(replies.denial("the login has a wrong state; open the page again"))
+    }
+    guard now < attempt.ends, let verifier = sealer.verifier(of: attempt, in: sent) else {
+      // The user has gone back in the history, or has finished the login in another tab.
+      if session != nil { return .refused(arrival(from: attempt, .admitted, cookies: [])) }
+      return .refused(
+        replies.denial(
+          "the login took too long, or the browser has not kept its cookie, which needs HTTPS; open the page again"))
+    }
+    let used: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: nil)
+    // RFC 9207.
+    if let issuer = head.formParameter("iss"), ![issuer, issuer + "/"].contains(oidc.issuer), issuer != oidc.issuer + "/" {
+      return .refused(replies.denial("the login comes from another issuer", cookies: [used]))
+    }
+    guard let code = head.formParameter("code") else {
+      let reason: String = (head.formParameter("error") ?? "no code").printableStart
+      return .refused(replies.denial("the provider has refused the login: \(reason)", cookies: [used]))
+    }
+    let nonce: String = LoginCookies.nonce(of: verifier)
+    return ask(.code(code, verifier: verifier, nonce: nonce, callback: callback(for: attempt.origin))) { answer in
+      guard case .session(let session, let idToken) = answer else { return .refused(replies.refusal(for: answer)) }
+      guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
+      return .refused(arrival(from: attempt, .loggedIn, cookies: cookies + [sealer.idTokenHeader(idToken, host: host), used]))
+    }
+  }
+
+  /// Leads to the page that began the login. Its host is this one, or was checked to lie within `cookieDomain`.
+  private func arrival(from attempt: LoginAttempt, _ event: WorkerLogins.Event, cookies: [String]) -> Admission.Refusal {
+    let place: String = (oidc.callbackAuthority == nil || oidc.cookieDomain == nil ? "" : attempt.origin) + attempt.target
+    guard oidc.sameSite == .strict else {
+      return replies.reply(event, 302, "", "login_done", headers: [("location", place)], cookies: cookies)
+    }
+    // A redirect still counts as coming from the provider's site, and would lack a strict cookie. A page's own navigation has it.
+    let escaped: String = place.utf8.map { "&#\($0);" }.joined()
+    return replies.reply(
+      event, 200, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=\(escaped)\">", "login_done",
+      headers: [("content-type", "text/html"), ("referrer-policy", "no-referrer")], cookies: cookies)
+  }
+
+  // MARK: The logout
+
+  func logOut() -> StepResult {
+    let idToken: String? = sealer.idToken(in: sent, host: host)
+    let cookies: [String] = sealer.clearing(of: sent) + [sealer.idTokenHeader(nil, host: host)]
+    return ask(.logout(session?.session)) { answer in
+      var place: String?
+      if case .provider(let provider) = answer {
+        place = provider.logoutURL(for: oidc, idToken: idToken, returningTo: "\(oidc.callbackScheme ?? scheme)://\(authority)/")
+      }
+      return .refused(
+        replies.reply(.loggedOut, 302, "", "login_ended", headers: [("location", place ?? "/")], cookies: cookies))
+    }
+  }
+}

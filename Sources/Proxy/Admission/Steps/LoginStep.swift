@@ -1,0 +1,224 @@
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+import Traffic
+
+/// Enforces the SecurityPolicy of a gateway's route. It changes the request only when all methods have passed, as it begins anew after
+/// each pause.
+struct LoginStep {
+  private let exchange: Exchange
+  private let pipeline: AdmissionPipeline
+  private let logins: GatewayLogins
+  private let gateway: Int
+  private let passage: LoginPassage
+  private let caches: WorkerLogins
+
+  private init?(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) {
+    guard case .gateway(let gateway) = pipeline.point.kind, let exchange = request.routedRequest,
+      let logins = exchange.snapshot.gateways[gateway].access.logins
+    else { return nil }
+    (self.exchange, self.pipeline, self.logins, self.gateway) = (exchange, pipeline, logins, gateway)
+    passage = pipeline.findings.login ?? LoginPassage()
+    pipeline.findings.login = passage
+    caches = exchange.worker.loginCaches
+    caches.adopt(exchange.state)
+  }
+
+  static func run(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
+    LoginStep(request, pipeline)?.run() ?? .passed
+  }
+
+  /// Claims, filters and authorizers may have given the request another route since.
+  static func runForFinalRoute(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
+    LoginStep(request, pipeline)?.judgeFinalRoute() ?? .passed
+  }
+
+  private var selection: LoginSelection {
+    LoginSelection(logins, for: exchange.head, on: exchange.routing.plan.route, in: exchange.snapshot.gateways[gateway].table)
+  }
+
+  /// Browsers send no credentials with a preflight, and keep no cookies without HTTPS. The gateway answers both itself.
+  private func isExempt(_ selection: LoginSelection) -> Bool {
+    switch exchange.routing.plan.outcome {
+    case .preflight, .redirectToHTTPS: true
+    case .redirect: !exchange.caller.isTLS && selection.redirectsToHTTPS
+    default: false
+    }
+  }
+
+  private func run() -> StepResult {
+    // A gateway that verifies tokens has not routed by their claims yet. With filters it has a route that they were chosen for.
+    if pipeline.filters == nil, exchange.routing.plan.route == nil || pipeline.findings.claims != nil { exchange.routeAgain() }
+    let selection: LoginSelection = selection
+    if isExempt(selection) { return .passed }
+    let path: [UInt8] = exchange.head.headers.copy(exchange.head.path)
+    let owners: [Login] = selection.owners(ofPath: path).map { logins.all[$0] }
+    if !owners.isEmpty { return serve(path, of: owners) }
+    guard let index = selection.required else {
+      removeWhatOnlyLoginsSay()
+      return .passed
+    }
+    return enforce(logins.all[index], isGuest: logins.guests.contains(index))
+  }
+
+  private func judgeFinalRoute() -> StepResult {
+    let selection: LoginSelection = selection
+    guard !isExempt(selection), exchange.routing.plan.route != nil, let index = selection.required else { return .passed }
+    let login: Login = logins.all[index]
+    guard login.policy == passage.policy else {
+      let replies: LoginReplies = LoginReplies(login: login, caches: caches)
+      return .refused(
+        replies.reply(.refused, 403, "the request was routed again, to a route with another login", "login_denied"))
+    }
+    return login.servesDashboard ? showDashboard(login) : .passed
+  }
+
+  // MARK: Methods
+
+  private func enforce(_ login: Login, isGuest: Bool) -> StepResult {
+    let replies: LoginReplies = LoginReplies(login: login, caches: caches)
+    guard login.problem == nil else { return .refused(replies.unusable) }
+    var headers: [(name: String?, value: String)] = []
+    var subject: String?
+    if let passwords = login.passwords {
+      if let result = checkPassword(passwords, replies) { return result }
+      subject = exchange.head.basicCredentials?.user
+      passage.user = subject.map { ($0, passwords.hashes[$0]) }
+      headers.append((passwords.userHeader, subject ?? ""))
+    }
+    if let apiKeys = login.apiKeys {
+      guard let client = exchange.head.apiKey(in: apiKeys.places).flatMap({ caches.client(with: $0, of: login) }) else {
+        return .refused(replies.denial("the API key is missing or unknown"))
+      }
+      subject = subject ?? client
+      passage.client = (client, apiKeys.keys[client])
+      headers.append((apiKeys.clientHeader, client))
+    }
+    var claims: VerifiedClaims? = subject.map { VerifiedClaims(.object(["iss": .string(login.policy), "sub": .string($0)])) }
+    if let oidc = login.oidc, oidc.passesVerifiedTokens, let verified = pipeline.findings.claims {
+      claims = verified
+    } else if let oidc = login.oidc {
+      guard let flow = OpenIDFlow(login, for: exchange.head, caches) else { return waitForKey(of: login) }
+      var admitted: WorkerLogins.OpenedSession?
+      let result: StepResult = flow.admit(exchange.head, passage, &admitted)
+      guard let admitted else { return result }
+      claims = admitted.claims
+      if oidc.forwardsAccessToken { headers.append(("authorization", "Bearer \(admitted.session.accessToken)")) }
+      headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
+    }
+    removeWhatOnlyLoginsSay(with: login.identityHeaders)
+    if let apiKeys = login.apiKeys, apiKeys.removesKey { exchange.head.removeAPIKeys(in: apiKeys.places) }
+    for (name, value) in headers {
+      if let header = name.flatMap({ HeaderName($0) }) { _ = exchange.head.headers.set(header, Array(value.utf8)) }
+    }
+    // The claims of a token that the gateway has verified say more than the name of a user or client.
+    if !isGuest, login.oidc != nil || pipeline.findings.claims == nil { pipeline.findings.claims = claims }
+    (passage.policy, passage.issuer) = (login.policy, login.oidc?.issuer)
+    caches.count(.admitted, of: login)
+    return .passed
+  }
+
+  /// Also on open routes, which may lead to the same application.
+  private func removeWhatOnlyLoginsSay(with own: [String] = []) {
+    RequestCookies.remove(beginningWith: RequestCookies.loginPrefix.utf8, from: &exchange.head)
+    let names: [String] = own + logins.used.filter { !logins.guests.contains($0) }.flatMap { logins.all[$0].identityHeaders }
+    for name in names {
+      // CGI, WSGI and PHP read `x_user` as `x-user`.
+      for spelling in [name, name.replacing("-", with: "_")] {
+        if let header = HeaderName(spelling) { exchange.head.headers.remove(header) }
+      }
+    }
+  }
+
+  /// Nil for a right password.
+  private func checkPassword(_ passwords: PasswordLogin, _ replies: LoginReplies) -> StepResult? {
+    if passage.isPasswordRight { return nil }
+    func denial() -> Admission.Refusal {
+      let challenge: String = "Basic realm=\"\(replies.login.policy)\", charset=\"UTF-8\""
+      return replies.denial("the user or the password is missing or wrong", headers: [("www-authenticate", challenge)])
+    }
+    guard let (user, password) = exchange.head.basicCredentials else { return .refused(denial()) }
+    // An unknown user takes as long as a known one.
+    let isKnown: Bool = passwords.hashes[user] != nil
+    let hash: String = passwords.hashes[user] ?? passwords.hashes.first?.value ?? ""
+    if hash.hasPrefix("{SHA}") {
+      return constantTimeEqual(Base64.encode(SHA1.hash(password)).utf8, hash.utf8.dropFirst(5)) && isKnown
+        ? nil : .refused(denial())
+    }
+    let now: Instant = exchange.worker.loop.now
+    if isKnown, caches.passwords.contains(password, for: hash, at: now) { return nil }
+    let wait: LoginWait = LoginWait(login: replies.login, question: .password(password, hash: hash)) {
+      [passage, caches] answer in
+      switch answer {
+      case .done where isKnown:
+        passage.isPasswordRight = true
+        caches.passwords.insert(password, for: hash, at: now)
+        return .goesOn(CheckResponse.Changes())
+      case .done, .failed(.refused): return .refused(denial())
+      default: return .refused(replies.refusal(for: answer))
+      }
+    }
+    return .asks(.login(wait))
+  }
+
+  /// The key is made, or borrowed, a moment after its policy is served.
+  private func waitForKey(of login: Login) -> StepResult {
+    if passage.hasWaitedForKey { return .refused(LoginReplies(login: login, caches: caches).unusable) }
+    passage.hasWaitedForKey = true
+    return .asks(.login(LoginWait(login: login, question: .key) { _ in .goesOn(CheckResponse.Changes()) }))
+  }
+
+  // MARK: The gateway's own paths
+
+  /// Logins of one host may share a path: `state` or the cookie tells which is meant.
+  private func serve(_ path: [UInt8], of owners: [Login]) -> StepResult {
+    let head: RequestHead = exchange.head
+    var flows: [(flow: OpenIDFlow, isCallback: Bool)] = []
+    for login in owners where login.problem == nil {
+      guard let flow = OpenIDFlow(login, for: head, caches) else { return waitForKey(of: login) }
+      flows.append((flow, login.oidc?.callbackPath.utf8.elementsEqual(path) ?? false))
+    }
+    guard
+      let meant = flows.first(where: { $0.isCallback ? $0.flow.attempt(of: head) != nil : $0.flow.session != nil })
+        ?? flows.first
+    else { return .refused(LoginReplies(login: owners[0], caches: caches).unusable) }
+    return meant.isCallback ? meant.flow.finish(head) : meant.flow.logOut()
+  }
+
+  private func showDashboard(_ login: Login) -> StepResult {
+    let head: RequestHead = exchange.head
+    let headers: [HTTPField] = ["origin", "sec-fetch-site", "if-none-match", "content-type"].compactMap { name in
+      HeaderName(name).flatMap { head.headers.value($0) }.map { HTTPField(name, head.headers.text($0)) }
+    }
+    let request: HTTPRequest = HTTPRequest(
+      head.headers.text(head.methodName), head.headers.text(head.path), query: head.query.map { head.headers.text($0) },
+      authority: head.headers.text(head.authority), headers: headers)
+    let replies: LoginReplies = LoginReplies(login: login, caches: caches)
+    let wait: LoginWait = LoginWait(login: login, question: .dashboard(request)) { answer in
+      guard case .page(let page) = answer else { return .refused(replies.refusal(for: answer)) }
+      return .refused(Admission.Refusal(page: page))
+    }
+    return .asks(.login(wait))
+  }
+
+  // MARK: Open streams
+
+  /// Ends a long request whose route has got a login that it has not passed, or whose user or client is gone.
+  static func refusal(of stream: some OpenStream, in new: ServingState) -> Admission.Refusal? {
+    guard let caller = stream.downstream, caller.port.isGateway, stream.hasUpstream, let gateway = caller.gateway(in: new),
+      let logins = new.snapshot.gateways[gateway].access.logins, stream.isLongLived, let head = stream.requestAtGateway
+    else { return nil }
+    let findings: AdmissionPipeline.Findings? = stream.pipeline?.gateway
+    let selection: LoginSelection = LoginSelection(
+      logins, routing: head, at: new.snapshot.gateways[gateway], isHTTPS: caller.isTLS, findings?.claims)
+    guard let index = selection.required else { return nil }
+    let login: Login = logins.all[index]
+    if let passage = findings?.login, passage.policy == login.policy, login.problem == nil, passage.holds(for: login) {
+      return nil
+    }
+    let refusal: Admission.Refusal = LoginReplies(login: login, caches: stream.worker.loginCaches).denial("log in again")
+    AdmissionPipeline.record(refusal, of: stream, at: .gateway(gateway))
+    return refusal
+  }
+}

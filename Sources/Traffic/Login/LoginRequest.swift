@@ -1,0 +1,93 @@
+import HTTPCodec
+import Primitives
+import SnapshotModel
+
+/// The cookies of a request, in the order in which they were sent.
+public struct RequestCookies {
+  /// Of all cookies that logins set.
+  public static let loginPrefix: String = "mesh-login-"
+  private static let header: [UInt8] = Array("cookie".utf8)
+  private var pairs: [ArraySlice<UInt8>] = []
+
+  public init(of head: RequestHead) {
+    var cursor: Int = 0
+    while let value = head.nextHeader(named: Self.header, from: &cursor) {
+      pairs += head.headers.copy(value).split(separator: 0x3B).map { $0.drop { $0 == 0x20 || $0 == 0x09 } }
+    }
+  }
+
+  public subscript(name: String) -> ArraySlice<UInt8>? {
+    let start: [UInt8] = Array(name.utf8) + [0x3D]
+    return pairs.first { $0.starts(with: start) }?.dropFirst(start.count)
+  }
+
+  /// Takes the cookies whose `name=value` begins so out of a request.
+  public static func remove(beginningWith start: some Collection<UInt8>, from head: inout RequestHead) {
+    guard head.headers.contains(.cookie), let name = HeaderName(bytes: header) else { return }
+    let all: [ArraySlice<UInt8>] = RequestCookies(of: head).pairs
+    let kept: [ArraySlice<UInt8>] = all.filter { !$0.starts(with: start) }
+    if kept.count == all.count { return }
+    head.headers.remove(.cookie)
+    if !kept.isEmpty { head.headers.add(name, Array(kept.joined(separator: [0x3B, 0x20]))) }
+  }
+}
+
+/// What logins read of a request.
+extension RequestHead {
+  private func firstHeader(_ name: String) -> [UInt8]? {
+    var cursor: Int = 0
+    return nextHeader(named: Array(name.utf8), from: &cursor).map { headers.copy($0) }
+  }
+
+  /// The decoded value of the query's first parameter of that name.
+  public func formParameter(_ name: String) -> String? {
+    let start: [UInt8] = Array(name.utf8) + [0x3D]
+    let pair: ArraySlice<UInt8>? = query.flatMap { headers.copy($0).split(separator: 0x26).first { $0.starts(with: start) } }
+    return pair.map { String(decoding: PercentEscape.decoded($0.dropFirst(start.count), isForm: true), as: UTF8.self) }
+  }
+
+  /// Whether a browser will show the answer as a page. Scripts, images and other clients cannot follow a redirect to a login.
+  public func mayBeRedirected(by oidc: OpenIDLogin) -> Bool {
+    let text: [UInt8] = headers.bytes
+    let context: RequestContext = RequestContext(port: port ?? 0)
+    guard method == .get, !wantsUpgrade, !oidc.unredirected.contains(where: { $0.matchesHeader(of: self, context, text.span) })
+    else { return false }
+    if let mode = firstHeader("sec-fetch-mode") { return mode.elementsEqual("navigate".utf8) }
+    return firstHeader("accept").map { String(decoding: $0, as: UTF8.self).contains("text/html") } ?? false
+  }
+
+  /// RFC 7617 2.
+  public var basicCredentials: (user: String, password: [UInt8])? {
+    guard let value = firstHeader("authorization"), value.count <= LoginLimits.credentialBytesMax,
+      let encoded = Self.text(after: "basic ", in: value), let plain = Base64.decode(encoded.span),
+      let colon = plain.firstIndex(of: 0x3A), !plain.contains(0)
+    else { return nil }
+    return (String(decoding: plain[..<colon], as: UTF8.self), Array(plain[(colon + 1)...]))
+  }
+
+  private static func text(after scheme: String, in value: [UInt8]) -> [UInt8]? {
+    guard value.prefix(scheme.utf8.count).map(ASCII.lowercased).elementsEqual(scheme.utf8) else { return nil }
+    return Array(value.dropFirst(scheme.utf8.count).drop { $0 == 0x20 })
+  }
+
+  /// From the first of these places that has one. A header may have `Bearer` before it.
+  public func apiKey(in places: [TokenRule.Location]) -> [UInt8]? {
+    for place in places {
+      var found: [UInt8]?
+      if case .header(let name, _) = place {
+        found = firstHeader(String(decoding: name, as: UTF8.self)).map { Self.text(after: "bearer ", in: $0) ?? $0 }
+      } else {
+        found = place.tokens(in: self).first
+      }
+      if found?.isEmpty == false { return found }
+    }
+    return nil
+  }
+
+  public mutating func removeAPIKeys(in places: [TokenRule.Location]) {
+    for place in places {
+      if case .cookie(let name) = place { RequestCookies.remove(beginningWith: name + [0x3D], from: &self) }
+      place.remove(from: &self)
+    }
+  }
+}

@@ -1,0 +1,120 @@
+import JOSE
+import Primitives
+import SnapshotModel
+
+/// Names one login of one browser through all its refreshes.
+public struct LoginID: Sendable, Hashable {
+  public let high: UInt64
+  public let low: UInt64
+
+  public init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+}
+
+/// The content of a login's cookie. Times are seconds since 1970.
+public struct LoginSession: Sendable, Hashable {
+  public let id: LoginID
+  /// From then on the provider has to confirm the login.
+  public private(set) var expires: UInt64 = 0
+  /// From then on the cookie is void.
+  public private(set) var ends: UInt64 = 0
+  /// The ID token's payload; empty where the token itself is kept.
+  private var payload: [UInt8] = []
+  public private(set) var refreshToken: String = ""
+  /// These two are kept only where they are forwarded.
+  public private(set) var accessToken: String = ""
+  public private(set) var idToken: String = ""
+
+  /// Without tokens: void until it takes some.
+  public init(id: LoginID) { self.id = id }
+
+  /// Takes the provider's answer to a code or to a refresh. Only a new ID token moves the end.
+  ///
+  /// - Parameter verified: the answer's ID token.
+  public mutating func take(_ tokens: ProviderTokens, _ verified: JSONWebToken?, for oidc: OpenIDLogin, at now: UInt64) {
+    let lifetime: UInt64? = tokens.seconds ?? oidc.tokenSeconds
+    expires = [lifetime.map { now + $0 }, verified?.end].compactMap(\.self).min() ?? now + Self.unknownLifetime
+    // A provider whose clock is behind would otherwise send the browser round in a loop.
+    expires = max(expires, now + 2)
+    refreshToken = oidc.refreshes ? tokens.refreshToken ?? refreshToken : ""
+    accessToken = oidc.forwardsAccessToken ? tokens.accessToken : ""
+    if let verified {
+      idToken = oidc.idTokenHeader == nil ? "" : tokens.idToken ?? ""
+      payload = idToken.isEmpty ? verified.claims.text : []
+      ends = refreshToken.isEmpty ? expires : now + oidc.refreshSeconds
+    }
+    expires = min(expires, ends)
+  }
+
+  /// Seconds, after a refresh that names no lifetime.
+  private static let unknownLifetime: UInt64 = 300
+
+  public var claims: JSONValue? {
+    guard idToken.isEmpty else { return (try? JSONWebToken(parsing: Array(idToken.utf8)))?.claims }
+    return try? JSONValue(parsing: payload, limits: ProviderTokens.limits)
+  }
+
+  private static let format: UInt8 = 1
+
+  public var bytes: [UInt8] {
+    var writer: ByteWriter = ByteWriter()
+    writer.uint8(Self.format)
+    for number in [id.high, id.low, expires, ends] { writer.uint64(number) }
+    writer.lengthPrefixed(payload)
+    for token in [refreshToken, accessToken, idToken] { writer.string(token) }
+    return writer.bytes
+  }
+
+  /// Ignores bytes behind the fields that it knows.
+  public init?(bytes: [UInt8]) {
+    var reader: ByteReader = ByteReader(bytes)
+    do throws(ByteError) {
+      guard try reader.uint8() == Self.format else { return nil }
+      id = LoginID(high: try reader.uint64(), low: try reader.uint64())
+      (expires, ends) = (try reader.uint64(), try reader.uint64())
+      payload = Array(try reader.lengthPrefixed(max: LoginLimits.sessionBytesMax))
+      refreshToken = try reader.string(max: LoginLimits.sessionBytesMax)
+      accessToken = try reader.string(max: LoginLimits.sessionBytesMax)
+      idToken = try reader.string(max: LoginLimits.sessionBytesMax)
+    } catch { return nil }
+  }
+}
+
+/// The content of `state`: a login between the redirect to the provider and the callback.
+public struct LoginAttempt: Sendable, Hashable {
+  /// The PKCE challenge. Its verifier is the value of the attempt's cookie, which ties the attempt to one browser.
+  public let challenge: String
+  /// Seconds since 1970.
+  public let ends: UInt64
+  /// Of the request that began it, with the scheme.
+  public let origin: String
+  /// Its path and query.
+  public let target: String
+
+  public init(challenge: String, ends: UInt64, origin: String, target: String) {
+    (self.challenge, self.ends, self.origin) = (challenge, ends, origin)
+    let candidates: [String] = [target, String(target.prefix { $0 != "?" })]
+    self.target = candidates.first { Self.isLocal($0) && $0.utf8.count <= LoginLimits.returnBytesMax } ?? "/"
+  }
+
+  /// Browsers read `//host` and `/\host` as another site, and drop blanks first.
+  private static func isLocal(_ target: String) -> Bool {
+    let start: [UInt8] = Array(target.utf8.prefix(2))
+    return start.first == 0x2F && start != [0x2F, 0x2F] && start != [0x2F, 0x5C]
+      && target.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F }
+  }
+
+  public var bytes: [UInt8] {
+    var writer: ByteWriter = ByteWriter()
+    writer.varint(ends)
+    for text in [challenge, origin, target] { writer.string(text) }
+    return writer.bytes
+  }
+
+  public init?(bytes: [UInt8]) {
+    var reader: ByteReader = ByteReader(bytes)
+    guard let ends = try? reader.varint(), let challenge = try? reader.string(max: 64),
+      let origin = try? reader.string(max: HTTPURL.bytesMax), let target = try? reader.string(max: LoginLimits.returnBytesMax)
+    else { return nil }
+    self.init(challenge: challenge, ends: ends, origin: origin, target: target)
+  }
+}

@@ -1,0 +1,154 @@
+import JOSE
+import Primitives
+import SnapshotModel
+
+/// Why a step of a login has failed, in words for the operator.
+public enum LoginFailure: Error, Sendable, Hashable {
+  /// The user's code, token or password is not good.
+  case refused(String)
+  /// The provider or the cluster does not answer now.
+  case unavailable(String)
+  /// The policy does not fit the provider.
+  case misconfigured(String)
+
+  public var reason: String {
+    switch self {
+    case .refused(let reason), .unavailable(let reason), .misconfigured(let reason): reason
+    }
+  }
+}
+
+/// A provider's OpenID configuration, under what a policy says instead (OpenID Connect Discovery 1.0).
+public struct OpenIDProvider: Sendable, Hashable {
+  /// As its tokens spell it.
+  public let issuer: String
+  public let tokenEndpoint: HTTPURL
+  public let keys: HTTPURL
+  private let authorizationEndpoint: HTTPURL
+  private let endSessionEndpoint: HTTPURL?
+  /// It does not take the client's secret by basic authentication.
+  private let wantsSecretInBody: Bool
+
+  public init(parsing bytes: [UInt8], for oidc: OpenIDLogin) throws(LoginFailure) {
+    guard let document = try? JSONValue(parsing: bytes, limits: ProviderTokens.limits), let named = document["issuer"]?.string
+    else { throw .unavailable("\(oidc.issuer) has no OpenID configuration; check provider.issuer") }
+    guard [oidc.issuer, oidc.issuer + "/"].contains(named) || named + "/" == oidc.issuer else {
+      throw .misconfigured("the provider calls itself \(named.printableStart); write that as provider.issuer")
+    }
+    func url(_ name: String) -> HTTPURL? {
+      document[name]?.string.flatMap { try? HTTPURL(parsing: $0, onlySecure: oidc.issuer.lowercased().hasPrefix("https:")) }
+    }
+    guard let authorization = oidc.authorizationEndpoint ?? url("authorization_endpoint"),
+      let token = oidc.tokenEndpoint ?? url("token_endpoint"), let keys = url("jwks_uri")
+    else {
+      throw .misconfigured(
+        "the OpenID configuration lacks authorization_endpoint, token_endpoint or jwks_uri, or one lacks https")
+    }
+    (issuer, authorizationEndpoint, tokenEndpoint, self.keys) = (named, authorization, token, keys)
+    endSessionEndpoint = oidc.endSessionEndpoint ?? url("end_session_endpoint")
+    let methods: [String] = document["token_endpoint_auth_methods_supported"]?.array?.compactMap(\.string) ?? []
+    wantsSecretInBody = methods.contains("client_secret_post") && !methods.contains("client_secret_basic")
+  }
+
+  // MARK: Redirects
+
+  public func authorizationURL(for oidc: OpenIDLogin, callback: String, state: String, nonce: String, challenge: String)
+    -> String
+  {
+    let parameters: [(String, String)] = [
+      ("response_type", "code"), ("client_id", oidc.clientID), ("redirect_uri", callback),
+      ("scope", oidc.scopes.joined(separator: " ")), ("state", state), ("nonce", nonce), ("code_challenge", challenge),
+      ("code_challenge_method", "S256"),
+    ]
+    return Self.url(authorizationEndpoint, parameters + oidc.resources.map { ("resource", $0) })
+  }
+
+  /// Nil where the provider has no such page (OpenID Connect RP-Initiated Logout 1.0).
+  public func logoutURL(for oidc: OpenIDLogin, idToken: String?, returningTo home: String) -> String? {
+    let hint: [(String, String)] = idToken.map { [("id_token_hint", $0)] } ?? []
+    return endSessionEndpoint.map { Self.url($0, hint + [("client_id", oidc.clientID), ("post_logout_redirect_uri", home)]) }
+  }
+
+  private static func url(_ base: HTTPURL, _ parameters: [(String, String)]) -> String {
+    base.description + (base.target.contains("?") ? "&" : "?") + form(parameters)
+  }
+
+  private static func form(_ parameters: [(String, String)]) -> String {
+    parameters.map { "\($0)=\(PercentEscape.encoded($1))" }.joined(separator: "&")
+  }
+
+  // MARK: Tokens
+
+  /// The form for the token endpoint, and the value of its `Authorization` header (RFC 6749 2.3.1).
+  public func tokenRequest(_ grant: [(String, String)], for oidc: OpenIDLogin) -> (body: [UInt8], authorization: String?) {
+    if wantsSecretInBody {
+      return (Array(Self.form(grant + [("client_id", oidc.clientID), ("client_secret", oidc.clientSecret)]).utf8), nil)
+    }
+    let pair: [UInt8] = Array("\(PercentEscape.encoded(oidc.clientID)):\(PercentEscape.encoded(oidc.clientSecret))".utf8)
+    return (Array(Self.form(grant + [("client_id", oidc.clientID)]).utf8), "Basic " + Base64.encode(pair))
+  }
+
+  /// What an ID token has to continue.
+  public enum Expectation: Sendable {
+    case nonce(String)
+    /// After a refresh.
+    case subject(String?)
+  }
+
+  /// Checks all of an ID token but its signature (OpenID Connect Core 1.0, 3.1.3.7 and 12.2).
+  public func check(_ token: JSONWebToken, for oidc: OpenIDLogin, _ expected: Expectation, at now: UInt64) throws(LoginFailure)
+  {
+    guard token.issuer == issuer else { throw .refused("the ID token has another issuer") }
+    guard token.audiences.contains(oidc.clientID), token.claims["azp"]?.string ?? oidc.clientID == oidc.clientID else {
+      throw .refused("the ID token is for another audience")
+    }
+    guard token.end != nil, token.subject?.isEmpty == false else { throw .refused("the ID token lacks exp or sub") }
+    guard (try? token.checkTimes(at: now)) != nil else {
+      throw .refused("the ID token has expired or is not valid yet; check the clocks of gateway and provider")
+    }
+    switch expected {
+    case .nonce(let nonce):
+      guard token.claims["nonce"]?.string == nonce else { throw .refused("the ID token has another nonce") }
+    case .subject(let subject): guard token.subject == subject else { throw .refused("the ID token names another user") }
+    }
+  }
+}
+
+/// The answer of a token endpoint (RFC 6749 5.1 and 5.2).
+public struct ProviderTokens: Sendable, Hashable {
+  public let accessToken: String
+  public let refreshToken: String?
+  public let idToken: String?
+  public let seconds: UInt64?
+
+  static let limits: JSONValue.Limits = JSONValue.Limits(bytes: LoginLimits.sessionBytesMax, depth: 16, values: 8_192)
+
+  public init(status: Int, body: [UInt8]) throws(LoginFailure) {
+    let document: JSONValue? = try? JSONValue(parsing: body, limits: Self.limits)
+    let error: String? = document?["error"]?.string
+    let words: String = "the provider answers \(status)\(error.map { " " + $0.printableStart } ?? "")"
+    guard status == 200, error == nil else {
+      if ["invalid_client", "unauthorized_client"].contains(error) || status == 401 && error != "invalid_grant" {
+        throw .misconfigured("\(words); check clientID and clientSecret")
+      }
+      // Some providers refuse a grant without a body, or with an error of their own.
+      let isPassing: Bool = ["temporarily_unavailable", "server_error"].contains(error)
+      throw error == "invalid_grant" || [400, 403].contains(status) && !isPassing ? .refused(words) : .unavailable(words)
+    }
+    func token(_ name: String) -> String? {
+      document?[name]?.string.flatMap { !$0.isEmpty && $0.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F } ? $0 : nil }
+    }
+    guard let access = token("access_token") else { throw .unavailable("the provider's answer has no access_token") }
+    (accessToken, refreshToken, idToken) = (access, token("refresh_token"), token("id_token"))
+    // Microsoft has sent the number as a string.
+    let written: UInt64? = document?["expires_in"]?.unsigned ?? document?["expires_in"]?.string.flatMap { UInt64($0) }
+    seconds = written.flatMap { $0 == 0 ? nil : min($0, UInt64(UInt32.max)) }
+  }
+}
+
+extension String {
+  /// Of another party's text, for a message.
+  public var printableStart: String {
+    String(decoding: utf8.prefix(120).map { $0 >= 0x20 && $0 < 0x7F ? $0 : 0x3F }, as: UTF8.self)
+  }
+}

@@ -1,0 +1,222 @@
+"""Logins at three gateways, with Glewlwyd as the provider."""
+
+import base64
+import collections
+import json
+import re
+import time
+import urllib.parse
+
+import needs
+import pytest
+from login_provider import Browser
+from login_site import Site, at_once, document, policy, routes, secret, target, url
+from mesh import eventually
+
+
+@pytest.fixture(scope="module")
+def site(mesh_node):
+    needs.programs("glewlwyd", "openssl")
+    with Site(mesh_node) as site, site.provider:
+        site.open()
+        yield site
+
+
+def test_a_login_begins_at_one_gateway_returns_at_the_second_and_holds_at_the_third(site):
+    browser, (first, second, third) = site.browser(), site.gateways
+    back = browser.open(browser.begin(url("shop", "/app/cart?item=1"), site.provider, "ann", at=first), at=second)
+    assert (back.status, back.location) == (302, "/app/cart?item=1")
+    assert all("; Secure; HttpOnly; SameSite=Lax" in cookie for cookie in back.cookies)
+    page = browser.open(url("shop", back.location), at=third)
+    assert page.status == 200 and json.loads(page.body)["path"] == "/app/cart?item=1" and not page.cookies
+
+
+def test_twenty_requests_with_one_expired_cookie_make_one_refresh(site):
+    browser, before = site.expired(), site.relay.refreshes
+
+    def page(number):
+        time.sleep(number * 0.05)
+        return browser.copy().open(url("short"), at=site.gateways[number % 3])
+
+    answers = at_once(20, page)
+    assert collections.Counter(answer.status for answer in answers) == {200: 20}
+    assert site.relay.refreshes - before == 1
+    # The new cookie needs no further refresh.
+    for cookie in answers[-1].cookies:
+        browser.keep(cookie)
+    again = browser.open(url("short"))
+    assert again.status == 200 and answers[-1].cookies and not again.cookies
+
+
+def test_a_provider_that_is_down_leaves_the_cookie_and_an_invalid_grant_ends_the_login(site):
+    browser = site.expired()
+    try:
+        site.relay.refusal = (502, "")
+        down = browser.open(url("short"))
+        assert down.status == 503 and not down.cookies
+        site.relay.refusal = (400, '{"error": "invalid_grant"}')
+        assert site.status("short", site.gateways[1], browser) == 401 and not browser.cookie_header()
+    finally:
+        site.relay.refusal = None
+
+
+def test_two_hundred_groups_fit_and_the_last_one_counts(site):
+    browser = site.logged_in("groups", "bob")
+    assert browser.cookie_header().count("mesh-login-") > 1
+    browser.keep("theme=dark")
+    assert json.loads(browser.open(url("groups")).body)["cookie"] == "theme=dark"
+    assert json.loads(browser.open(url("open")).body)["cookie"] == "theme=dark"
+    assert site.browser().log_in(url("groups"), site.provider, "ann").status == 403
+
+
+def test_claims_that_do_not_fit_give_an_error_and_no_redirect(site):
+    browser = site.browser()
+    back = browser.open(browser.begin(url("shop", "/app"), site.provider, "cy"))
+    assert back.status == 500 and "do not fit" in back.body
+
+
+def test_ten_tabs_all_arrive(site):
+    browser = site.browser()
+    starts = at_once(10, lambda tab: browser.open(url("shop", f"/app/{tab}"), at=site.gateways[tab % 3]))
+    callbacks = [site.provider.consent("ann", start.location) for start in starts]
+    assert [back.location for back in at_once(10, lambda tab: browser.open(callbacks[tab]))] == [f"/app/{tab}" for tab in range(10)]
+    assert browser.open(url("shop", "/app")).status == 200
+    assert not [name for name, path in browser.cookies if path == "/oauth2/callback"]
+
+
+def test_background_requests_get_401_and_no_cookie(site):
+    kinds = [{}, {"accept": "application/json"}, {"accept": "text/html", "sec_fetch_mode": "cors"}, {"sec_fetch_mode": "no-cors"}]
+    answers = [site.get("shop", **kinds[number % 4]) for number in range(100)]
+    assert {(answer.status, len(answer.cookies)) for answer in answers} == {(401, 0)}
+    assert site.get("api", accept="text/html", x_script="yes").status == 401
+
+
+def test_a_preflight_needs_no_login_only_where_the_gateway_answers_it(site):
+    headers = {"origin": "https://app.test", "access-control-request-method": "PUT"}
+    assert site.browser().request("OPTIONS", url("shop", "/app"), headers).headers["access-control-allow-origin"] == "https://app.test"
+    assert site.browser().request("OPTIONS", url("other"), headers).status == 401
+
+
+def test_a_wrong_state_or_nonce_is_refused(site):
+    browser = site.browser()
+    callback = browser.begin(url("shop", "/app"), site.provider, "ann")
+    assert browser.open(callback.replace("state=", "state=AAAA")).status == 401
+    assert site.browser().open(callback).status == 401, "another browser"
+    start = browser.open(url("shop", "/app"))
+    back = browser.open(site.provider.consent("ann", re.sub("nonce=[^&]+", "nonce=other", start.location)))
+    assert back.status == 401 and "nonce" in back.body and not browser.cookie_header()
+
+
+@pytest.mark.parametrize(("claims", "reason"), [({"iss": "http://other.test"}, "issuer"), ({"aud": "other"}, "audience"), ({"exp": 1}, "expired")])
+def test_a_wrong_id_token_is_refused(site, claims, reason):
+    browser, site.relay.claims = site.browser(), claims
+    try:
+        back = browser.open(browser.begin(url("short"), site.provider, "ann"))
+    finally:
+        site.relay.claims = {}
+    assert back.status == 401 and reason in back.body and not browser.cookie_header()
+
+
+def test_a_changed_cookie_and_that_of_another_policy_are_refused(site):
+    (name, value), (other, _) = (site.logged_in(host).cookie_header().split("=") for host in ("shop", "other"))
+    assert site.get("shop", cookie=f"{name}={value}").status == 200
+    assert site.get("shop", cookie=f"{name}={value[:50]}{'B' if value[50] == 'A' else 'A'}{value[51:]}").status == 401
+    assert site.get("other", cookie=f"{other}={value}").status == 401
+
+
+def test_a_cookie_from_before_the_logout_is_refused_everywhere(site):
+    browser = site.logged_in("shop")
+    kept = browser.copy()
+    assert [site.status("shop", gateway, kept) for gateway in site.gateways] == [200] * 3
+    out, began = browser.open(url("shop", "/logout")), time.monotonic()
+    assert out.location.startswith(f"{site.provider.issuer}/end_session?id_token_hint=") and not browser.cookies
+    eventually(lambda: [site.status("shop", gateway, kept) for gateway in site.gateways] == [401] * 3, "the cookie is refused")
+    print(f"refused everywhere {time.monotonic() - began:.3f} s after the logout")
+
+
+def test_a_login_returns_only_to_its_own_host(site):
+    browser = site.browser()
+    back = browser.open(browser.begin(url("other", "//elsewhere.test/"), site.provider, "ann"))
+    assert urllib.parse.urljoin(url("other"), back.location).startswith(url("other"))
+
+
+def test_a_strict_cookie_is_followed_by_a_page_instead_of_a_redirect(site):
+    browser = site.browser()
+    back = browser.open(browser.begin(url("strict"), site.provider, "ann"))
+    assert back.status == 200 and "refresh" in back.body and "SameSite=Strict" in back.cookies[0]
+
+
+def test_claims_choose_the_route(site):
+    assert site.browser().log_in(url("claims"), site.provider, "ann").body == "staff"
+    assert site.browser().log_in(url("claims"), site.provider, "bob").status == 404
+
+
+def test_tokens_are_forwarded_and_only_verified_ones_replace_the_login(site):
+    seen = json.loads(site.logged_in("api").request("GET", url("api"), {"x-id-token": "mine"}).body)
+    assert seen["authorization"].startswith("Bearer ey") and seen["x-id-token"].startswith("ey")
+    assert site.get("api", authorization=f"Bearer {seen['x-id-token']}").status == 200
+    assert site.get("api", authorization="Bearer forged").status == 401
+    assert site.get("other", authorization=f"Bearer {seen['x-id-token']}").status == 401
+    assert "x-id-token" not in json.loads(site.get("open", x_id_token="mine").body)
+
+
+# Of the password "secret".
+HASHES = {
+    "sha": "{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=",
+    "apache": "$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/",
+    "bcrypt": "$2y$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a",
+    "sha512": "$6$abcdefgh$ltjgWl6579NluT/Vi1nwEvcil.G5Nbc4NiXZaNGStk8PSwGfQv72N2CKPPrVACtLtip/cZ/1GM/O6IND4WQhG.",
+}
+
+
+def test_passwords_of_every_kind_and_a_missing_secret(site):
+    def ask(user, password):
+        return site.get("basic", authorization="Basic " + base64.b64encode(f"{user}:{password}".encode()).decode(), x_user="root")
+
+    said = site.apply(routes("basic") + policy(
+        "basic", f"targetRefs: [{target('basic')}], basicAuth: {{users: {{name: users}}, forwardUsernameHeader: x-user}}"))
+    assert "its routes answer 500" in said and ask("sha", "secret").status == 500
+    eventually(lambda: "Secret default/users does not exist" in site.command("status", check=False), "status names the Secret")
+    assert 'mesh_login_working{policy="default/basic"} 0' in site.metrics()
+    assert "Invalid" in site.command("get", "securitypolicy", "basic", "-o", "yaml")
+    assert "cannot work" in site.command("explain", "--gateway", "8080", "GET", url("basic"), check=False)
+
+    site.apply(secret("users", {".htpasswd": "".join(f"{user}:{text}\r\n" for user, text in HASHES.items())}))
+    for user in HASHES:
+        assert json.loads(ask(user, "secret").body)["x-user"] == user
+        assert ask(user, "wrong").status == 401
+    assert ask("nobody", "secret").status == 401 and site.get("basic").headers["www-authenticate"].startswith("Basic ")
+    assert 'mesh_login_events_total{policy="default/basic",event="admitted"} 4' in site.metrics()
+
+
+def test_api_keys_at_a_gateway_and_at_a_rule_of_the_gateway_api(site):
+    def ask(host, page, **headers):
+        return Browser(site.gateways[0]).request("GET", f"http://{host}.test:8081{page}", headers)
+
+    version, backend = "gateway.networking.k8s.io/v1", "backendRefs: [{name: web, port: 9001}]"
+    site.apply("".join([
+        document(version, "Gateway", "edge", "gatewayClassName: istio, listeners: [{name: all, port: 8081, protocol: HTTP}, "
+                 "{name: public, port: 8081, protocol: HTTP, hostname: public.test}]"),
+        document(version, "HTTPRoute", "edge",
+                 f"parentRefs: [{{name: edge}}], rules: [{{{backend}}}, {{name: health, matches: [{{path: {{value: /health}}}}], {backend}}}]"),
+        secret("keys", {"billing": "key-1\n", "stock": "key-2"}),
+        policy("keys", "targetRefs: [{kind: Gateway, name: edge, sectionName: all}], apiKeyAuth: {credentialRefs: [{name: keys}], "
+               "extractFrom: [{headers: [key]}, {params: [key]}, {cookies: [key]}], forwardClientIDHeader: client, sanitize: true}"),
+        policy("health", "targetRefs: [{kind: HTTPRoute, name: edge, sectionName: health}]"),
+    ]))
+    answers = [ask("a", "/?b=1", key="key-1"), ask("a", "/?key=key-1&b=1"), ask("a", "/?b=1", cookie="key=key-1")]
+    for seen in (json.loads(answer.body) for answer in answers):
+        assert (seen["client"], seen["path"]) == ("billing", "/?b=1") and "key-1" not in str(seen)
+    assert [ask("a", "/").status, ask("a", "/", key="key-3").status, ask("a", "/health").status, ask("public", "/").status] == [401, 401, 200, 200]
+
+
+def test_the_dashboard_behind_a_login_is_read_only(site):
+    objects = site.provider.objects("board", target("board"), "istio-system").replace(
+        "SecurityPolicy\nmetadata: {", "SecurityPolicy\nmetadata: {annotations: {mesh-node.io/dashboard: 'true'}, ")
+    site.apply(routes("board", "{directResponse: {status: 500}}", namespace="istio-system") + objects)
+    assert site.get("board", "/api/now").status == 401
+    browser = site.logged_in("board", page="/")
+    assert "<script" in browser.open(url("board")).body
+    assert json.loads(browser.request("GET", url("board", "/api/now")).body)
+    assert browser.request("POST", url("board", "/api/rollback"), body="{}").status == 403
+    assert browser.request("POST", url("board", "/api/explain"), body="{}").status in (200, 400, 422)
