@@ -140,7 +140,7 @@ public struct SnapshotCompiler: Sendable {
     let listenerPatches = ListenerPatchCompiler(index: patches)
     var unshared = listenerPatches.apply(to: &own, &gateways, workloads)
     unshared += AnnotatedListeners(placements: gatewayAPI?.placements ?? [:]).apply(to: &gateways)
-    responses.apply(to: &gateways, &objects, gatewayAPI) { [own, settings] local in
+    responses.apply(to: &gateways, &objects, gatewayAPI, teams: settings.teams) { [own, settings] local in
       GatewaySite(workloads.entries[own[local].workload].record, hosts: [settings.localAddress])
     }
     logins.update(&objects, settings)

@@ -297,6 +297,24 @@ def test_a_flow_moves_on_when_its_application_leaves(site):
         assert None not in answers and ask(client) in (b"near", b"far")
 
 
+def test_a_node_without_udp_gets_no_flow_and_its_application_no_request(mesh_node, pytestconfig):
+    needs.skip_if(not pytestconfig.option.beside and "--beside names no earlier version")
+    with Site(mesh_node) as mixed, socket.create_server((mixed.addresses["n2"], 9007)) as stream:
+        mixed.command("init")
+        mixed.start_node("n1")
+        mixed.spawn("n2", [pytestconfig.option.beside, "start", "--config", mixed.cluster_file, "--node", "n2"])
+        eventually(lambda: mixed.is_ready("n1") and mixed.is_ready("n2"), "nodes are ready", 120)
+        mixed.run_echo("near", "n1")
+        mixed.run_echo("far", "n2")
+        mixed.change("apply", OBJECTS)
+        eventually(lambda: mixed.command("config", "endpoints", "--fqdn", "both").count(" healthy") == 2, "both are endpoints")
+        assert {mixed.ask(BOTH, seconds=30) for _ in range(20)} == {b"near"} and mixed.ask(FAR) is None
+        eventually(lambda: mixed.metric("mesh_udp_dropped_total", reason="unreachable", destination_service="far."), "it is counted")
+        stream.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            stream.accept()
+
+
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_reload_loses_no_question(site, node):
     reloading = subprocess.Popen([site.program, "reload", "-o", "json", "--config", site.cluster_file, "--node", node], stdout=subprocess.PIPE)

@@ -10,12 +10,13 @@ struct ResponsePolicyCompiler {
   var findings: [Finding] { attachments.findings }
 
   mutating func apply(
-    to listeners: inout [GatewayListener], _ objects: inout ConfigStore, _ topology: GatewayAPI.Topology?,
+    to listeners: inout [GatewayListener], _ objects: inout ConfigStore, _ topology: GatewayAPI.Topology?, teams: Set<String>,
     site: (_ localWorkload: Int) -> GatewaySite
   ) {
     if isStale {
       let isUsed = !objects.oldestFirst(.backendTrafficPolicy).isEmpty
-      attachments = ResponsePolicyAttachments(isUsed ? objects.oldestFirst(ResponsePolicyAttachments.kinds).map(\.stored) : [])
+      attachments = ResponsePolicyAttachments(
+        isUsed ? objects.oldestFirst(ResponsePolicyAttachments.kinds).map(\.stored) : [], teams: teams)
       isStale = false
     }
     if attachments.isEmpty { return }

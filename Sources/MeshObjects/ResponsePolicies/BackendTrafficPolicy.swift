@@ -34,6 +34,11 @@ public struct BackendTrafficPolicy: Hashable, Sendable {
   }
 }
 
+extension ResponseOverride {
+  /// A team may not: its scripts could read another host's pages with the address of their visitor.
+  var namesHost: Bool { if case .redirect(_?, _, _, _) = action { true } else { false } }
+}
+
 enum ResponsePolicyLimits {
   /// Of one page, which is queued whole for each client, like the body of a `directResponse`.
   static let pageBytes = 1 << 20

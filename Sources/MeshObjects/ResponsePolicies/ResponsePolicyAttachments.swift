@@ -31,12 +31,13 @@ package struct ResponsePolicyAttachments: Sendable {
   private var pages: [ObjectKey: [CommandFormat.Part]] = [:]
 
   /// - Parameter objects: oldest first.
-  package init(_ objects: [StoredObject]) {
+  package init(_ objects: [StoredObject], teams: Set<String> = []) {
     guard objects.contains(where: { $0.key.kind == .backendTrafficPolicy }) else { return }
     let byKey = Dictionary(objects.map { ($0.key, $0.object) }) { first, _ in first }
     let byNamespace = Dictionary(grouping: objects.map(\.object), by: \.key.namespace)
     for stored in objects {
-      guard case .backendTrafficPolicy(let written) = stored.object.spec else { continue }
+      guard case .backendTrafficPolicy(var written) = stored.object.spec else { continue }
+      if teams.contains(stored.key.namespace) { written.overrides?.removeAll(where: \.rule.namesHost) }
       let (policy, problem) = resolve(written, stored.key, byKey)
       let selected = written.selectors.flatMap { selector in
         (byNamespace[stored.key.namespace] ?? []).filter {

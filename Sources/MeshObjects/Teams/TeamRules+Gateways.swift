@@ -30,6 +30,8 @@ extension TeamRules {
     case .proxyExtension(let plugin): return problems(of: plugin.target)
     case .proxyConfig(let config): return problems(of: config.target)
     case .telemetry(let policy): return problems(of: policy.target)
+    case .backendTrafficPolicy(let policy) where policy.overrides?.contains(where: \.rule.namesHost) == true:
+      return [refusal(.spec / "responseOverride", "show the pages of another host under its own", hint: "leave out hostname")]
     default: return GatewayAPI.Topology.route(StoredObject(object, created: 0)).map(problems) ?? []
     }
   }
