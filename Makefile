@@ -189,6 +189,10 @@ simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
 	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 	$(RELEASE)/simulate releases $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
 
+simulate-costs: libraries ## what a cluster costs by this machine's costs, in virtual time: NODES=n [CORES=n] [OPTIONS=item=µs]
+	$(compile) -c release --product simulate
+	$(RELEASE)/simulate costs $(or $(NODES),50) $(CORES) $(OPTIONS)
+
 mutations: libraries ## show that the simulation catches deliberate faults
 	MESH_MUTATIONS=1 $(compile) -c release --product simulate --scratch-path .build/mutations
 	@# Two at a time: each process has one fault in force.

@@ -187,7 +187,8 @@ let package = Package(
       exclude: ["bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "peers.py", "soak.py", "turns.py"],
       swiftSettings: strict),
     .executableTarget(
-      name: "simulate", dependencies: ["Simulation", "Primitives"], path: "Tests/Simulate", swiftSettings: strict + mutations),
+      name: "simulate", dependencies: ["Simulation", "Primitives", "Networking", "Transport"], path: "Tests/Simulate",
+      swiftSettings: strict + mutations),
     .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
     .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
     .testTarget(

@@ -1,3 +1,4 @@
+import Consensus
 import Membership
 import Primitives
 
@@ -39,7 +40,11 @@ extension ClusterView {
   /// - Parameter certificateLife: in seconds.
   public func clockFault(certificateLife: Int64) -> String? {
     guard !clockLeads.isEmpty else { return nil }
-    let lead = ClockSkew.median(of: clockLeads, among: members.filter(\.state.isLive).map(\.name))
+    // Clocks are compared when a link opens: of the others nothing is known.
+    let compared: [NodeName] = members.filter(\.state.isLive).map(\.name).filter {
+      $0 == raft.local || clockLeads[$0] != nil || keptLinks?.contains($0) ?? true
+    }
+    let lead = ClockSkew.median(of: clockLeads, among: compared)
     return ClockSkew.fault(lead: lead, certificateLife: certificateLife)
   }
 }

@@ -7,6 +7,7 @@ import Primitives
 extension ClusterCore {
   /// The leader assigns roles by these candidates.
   func candidatesChanged() {
+    guard raft.isLeader else { return }
     let rights = raft.state.rights
     // The clocks and rows of worker nodes do not decide who holds a role.
     let members = membership.members.filter { !rights.isWorker($0.name) }
@@ -24,7 +25,7 @@ extension ClusterCore {
         }))
   }
 
-  /// Candidates are decided by looking at all members, each of which writes its row after every revision: not for each row.
+  /// Candidates are decided by looking at all members: not for each row.
   func rowsChanged(_ changes: [RowChange]) {
     if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
       candidatesChanged()
@@ -35,7 +36,7 @@ extension ClusterCore {
   /// no part in the mesh that its certificates could be refused in.
   private func bundleVersions(of members: [Member]) -> [UInt64] {
     let now = EventLoop.monotonicNow()
-    let known = Dictionary(registry.registry.nodes.map { ($0.owner, $0.row.trustBundleVersion) }) { first, _ in first }
+    let known: [NodeName: UInt64] = members.reduce(into: [:]) { $0[$1.name] = knownProgress(of: $1.name)?.trustBundleVersion }
     let live = Set(members.filter(\.state.isLive).map(\.name))
     rowlessSince = rowlessSince.filter { known[$0.key] == nil && live.contains($0.key) }
     return live.compactMap { name in

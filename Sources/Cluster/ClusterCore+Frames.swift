@@ -19,6 +19,7 @@ extension ClusterCore {
     case .registry where !membership.admits(bytes: frame.body.count, from: node): break
     case .membership: membership.receive(frame.body, from: node)
     case .registry: registry.receive(frame.body, from: node)
+    case .progress: receiveProgress(frame.body, from: node)
     case .lease: roles.receive(frame.body, from: node)
     case .catchUp: observer.receive(frame.body, from: node, isPaced: !peerClass.speaksForTheLog)
     default: break

@@ -9,6 +9,9 @@ extension ClusterCore {
   /// Looks from time to time at what no single event shows.
   func keepHouse() {
     guard !isStopped else { return }
+    loop.schedule(after: .seconds(1)) { [weak self] in self?.keepHouse() }
+    quietLooks += 1
+    guard raft.isLeader || !newcomers.joins.isEmpty || quietLooks % (ClusterLimits.quietLooksMax + 1) == 1 else { return }
     partFromTheShutOut()
     forgetTheRemoved()
     stayIfStarted()
@@ -17,11 +20,12 @@ extension ClusterCore {
     identifyCluster()
     lookAfterAdmissions()
     updatePeers()
-    loop.schedule(after: .seconds(1)) { [weak self] in self?.keepHouse() }
+    reportProgress()
   }
 
   func updatePeers() {
-    if peers.update(raft.state, hasLeader: leader != nil) { publish(.raft) }
+    let hasOtherPeers: Bool = peers.update(raft.state, hasLeader: leader != nil)
+    if chooseNeighbours(among: livePeers) || hasOtherPeers { publish(.raft) }
   }
 
   /// A newcomer may be the only member left at a known address after the next crash.

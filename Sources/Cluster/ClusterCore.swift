@@ -23,6 +23,7 @@ final class ClusterCore: TurnHandler {
   let membership: MembershipDriver
   let registry: RegistryDriver
   let peers: PeerDriver
+  let progress: ProgressDriver
 
   private(set) var forward: ClusterRuntime.Forward?
   let secrets: ClusterSecrets
@@ -33,6 +34,12 @@ final class ClusterCore: TurnHandler {
   private var pending: ClusterChange = []
   private var isPublishing = false
   var isReporting = false
+  var isRowDue: Bool = false
+  var areCandidatesDue: Bool = false
+  /// Some live member is of an earlier version.
+  var hasOlderMembers: Bool = false
+  /// Looks of `keepHouse` since anything has changed.
+  var quietLooks: Int = 0
   private var leaveWaiters: [CheckedContinuation<Void, Never>] = []
   /// The term in which the roles were last told that this node leads; nil while it does not.
   private var ledTerm: Term?
@@ -97,6 +104,7 @@ final class ClusterCore: TurnHandler {
       seed: seeds.next(),
       outputs: outputs.membershipOutputs)
     peers = PeerDriver(local: local, links: links, membership: membership, storage: storage)
+    progress = ProgressDriver(loop: loop, local: local.name) { outputs.core?.send(.progress, .calls, $0.encoded(), to: $1) }
     let now = EventLoop.monotonicNow()
     var rows = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
     rows.keepsPreviousRows = local.isResuming
@@ -125,7 +133,7 @@ final class ClusterCore: TurnHandler {
   func start(forward: @escaping ClusterRuntime.Forward) throws {
     self.forward = forward
     let bound = LoopBound(self, on: loop)
-    links.onFrame([.raft, .membership, .registry, .lease, .catchUp]) { peer, frame in
+    links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress]) { peer, frame in
       bound.value.received(frame, from: peer)
     }
     partFromTheRemoved()
@@ -138,7 +146,8 @@ final class ClusterCore: TurnHandler {
     roles.start()
     keepHouse()
     roles.rolesApplied(raft.state.roles)
-    membersChanged()
+    livePeersChanged()
+    candidatesChanged()
   }
 
   func stop() {
@@ -169,7 +178,10 @@ final class ClusterCore: TurnHandler {
       if case .laterMember(let version) = trust { newcomers.laterMembers[node] = version }
       if foreignNodes.remove(node) != nil { membership.exclude(foreignNodes) }
       membership.feed(.linkUp(node, incarnation: incarnation))
-      observer.linkUp(node)
+      observer.greet(node)
+      progress.linkUp(node)
+      reportSoon()
+      quietLooks = 0
     case .down(let node, let cause, _):
       linkedNodes.remove(node)
       newcomers.forget(node)
@@ -198,18 +210,29 @@ final class ClusterCore: TurnHandler {
     send(.membership, .urgent, message, to: node)
   }
 
-  func memberChanged(_ change: MemberChange) {
-    if let new = change.new, let address = membership.peers.destination(for: new.address) { links.learn(new.name, at: address) }
-    membersChanged()
-  }
-
-  private func membersChanged() {
-    let members = membership.members
-    registry.peersChanged(members.filter(\.state.isLive).map(\.name))
-    observer.peersChanged()
-    updatePeersSoon()
+  func membersChanged(_ changes: [MemberChange]) {
+    for change in changes {
+      if let new = change.new, let address = membership.peers.destination(for: new.address) {
+        links.learn(new.name, at: address)
+      }
+      if change.new == nil, let name = change.name { progress.forget(name) }
+      if let new = change.new, new.state.isLive, change.old?.state.isLive != true { observer.greet(new.name) }
+    }
+    // A suspicion and its refutation change neither peers nor addresses.
+    if changes.contains(where: { $0.old?.state.isLive != $0.new?.state.isLive }) { livePeersChanged() }
+    if changes.contains(where: { $0.old?.state.isLive != $0.new?.state.isLive || $0.old?.hosts != $0.new?.hosts }) {
+      updatePeersSoon()
+    }
     candidatesChanged()
     publish(.members)
+  }
+
+  private func livePeersChanged() {
+    let live: [NodeName] = livePeers
+    chooseNeighbours(among: live)
+    registry.peersChanged(live)
+    observer.peersChanged()
+    reportSoon()
   }
 
   func incarnationRaised(_ incarnation: UInt64) {
@@ -227,7 +250,8 @@ final class ClusterCore: TurnHandler {
     updatePeers()
     isLeaving = true
     takeRolesOrNot()
-    membersChanged()
+    candidatesChanged()
+    publish(.members)
     if raft.isLeader { raft.transferLeadership() }
     await withCheckedContinuation { continuation in
       leaveWaiters.append(continuation)
@@ -305,8 +329,10 @@ final class ClusterCore: TurnHandler {
       ledTerm = term
       // Another node may have led between two terms of this one: what was known of leases is then void.
       if led != nil { roles.feed(RoleAssignmentInput.steppedDown) }
+      candidatesChanged()
       if term != nil { roles.feed(RoleAssignmentInput.becameLeader) }
     }
+    reportSoon()
     publish(.raft)
   }
 
@@ -379,6 +405,7 @@ extension ClusterCore {
 
   /// Publishes once for everything that happens in this turn of the loop.
   func publish(_ change: ClusterChange) {
+    quietLooks = 0
     pending.formUnion(change)
     guard !isPublishing else { return }
     isPublishing = true
@@ -407,6 +434,6 @@ extension ClusterCore {
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
         clockLeads: clockLeads.filter { member in membership.members.contains { $0.name == member.key && $0.state.isLive } },
         foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
-        dialled: peers.seeds, exclusion: raft.isLeader ? nil : exclusion), change)
+        dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: raft.isLeader ? nil : exclusion), change)
   }
 }

@@ -141,6 +141,12 @@ public actor ClusterRuntime {
   /// Gossip that arrived and was not used, since the start.
   public var gossipRefusals: GossipRefusals { core.membership.refusals }
 
+  /// The revision that each node serves and the version of its trust bundle. Asks a voter, for less than a second.
+  public func progress() async -> [NodeName: NodeProgress] { await core.fetchProgress() }
+  /// Nodes whose gossip has shown another registry than this node's for that long.
+  public func nodesWithAnotherRegistry(forOver time: Duration) -> [NodeName] {
+    core.membership.digests.nodes(differingForOver: time).filter { core.membership.member($0)?.state == .alive }
+  }
   /// Live members that answer no ping by UDP.
   public var unreachedByUDP: [NodeName] { core.membership.unreachedByUDP }
 

@@ -21,8 +21,10 @@ public struct ClusterView: Sendable {
   public var foreignNodes: [NodeName] = []
   /// Why consensus or storage stopped on this node; nil while all is well.
   public var failure: String?
-  /// The nodes that this one keeps links to, the likeliest address of each first.
+  /// The nodes that this one may dial, the likeliest address of each first.
   public var dialled: [Seed] = []
+  /// Those that it keeps links to; nil where that is all.
+  public var keptLinks: [NodeName]?
   /// The refusal that keeps this node out of the cluster, with its remedy.
   public var exclusion: String?
 

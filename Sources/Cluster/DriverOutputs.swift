@@ -41,7 +41,7 @@ final class DriverOutputs {
   var membershipOutputs: MembershipDriver.Outputs {
     MembershipDriver.Outputs(
       sendStream: { [self] message, node, address in core?.sendStream(message, to: node, at: address) },
-      memberChanged: { [self] change in core?.memberChanged(change) },
+      membersChanged: { [self] changes in core?.membersChanged(changes) },
       incarnationRaised: { [self] incarnation in core?.incarnationRaised(incarnation) },
       registryDiffers: { [self] node, digest in core?.registryDiffers(node, digest) },
       leaveCompleted: { [self] in core?.leaveCompleted() })

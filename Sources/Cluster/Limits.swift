@@ -34,9 +34,18 @@ public enum ClusterLimits {
   static let stall: Duration = .seconds(5)
   /// How long a new gossip key is known before it is used for sending: many times what the log takes to reach everybody.
   static let keySpread: Duration = .seconds(5)
-  /// Milliseconds until this node reports a revision that it serves. All nodes get a revision at once, and each verifies the report
-  /// of each: these must not come at once, too.
-  static let reportDelay = 200...1_000
+  /// From a change of this node's progress until the voters are told, and from their reports until the leader looks at them.
+  static let reportDelay: Duration = .milliseconds(20)
+  /// Until progress is written into this node's row where that is needed: at least this, and a random part of the spread.
+  static let rowDelay: Duration = .milliseconds(400)
+  static let rowSpreadPerMember: Duration = .milliseconds(20)
+  /// For a voter's table of progress, and the voters that are tried: `members` answers within a second.
+  static let progressTimeout: Duration = .milliseconds(450)
+  static let progressSourcesMax: Int = 2
+  /// About the bytes of a node in that table.
+  static let progressEntryBytes: Int = 32
+  /// Looks for what no event shows that a follower leaves out in a row while nothing changes: each walks all members.
+  static let quietLooksMax: Int = 4
   /// Between two words of the leader to nodes that follow from outside; each change is told at once besides, and so is who comes back.
   static let headInterval: Duration = .seconds(3)
   /// Without a word for this long a follower knows no leader, should membership not have called that one dead before.

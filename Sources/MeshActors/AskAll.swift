@@ -25,3 +25,19 @@ public func askAll<Key: Sendable, Value: Sendable>(
     return results.sorted { $0.key < $1.key }.map { TaskResult(keys[$0.key], $0.value) }
   }
 }
+
+/// The result of `work`, which is cancelled at the deadline: a call on this node itself has no time limit of its own.
+func result<Value: Sendable>(by deadline: ContinuousClock.Instant, _ work: @escaping @Sendable () async -> Value?) async
+  -> Value?
+{
+  await withTaskGroup(of: Value?.self) { group in
+    group.addTask { await work() }
+    group.addTask {
+      try? await Task.sleep(until: deadline)
+      return nil
+    }
+    let first: Value? = await group.next() ?? nil
+    group.cancelAll()
+    return first
+  }
+}

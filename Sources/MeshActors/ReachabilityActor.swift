@@ -54,7 +54,9 @@ public distributed actor ReachabilityActor: MeshActor {
 
   /// Asks a few members to connect to this node, and tells the cluster of those that could not. Returns the answers that came.
   public static func survey(_ cluster: ClusterRuntime, using system: SocketActorSystem) async -> [NodeName: Bool] {
-    let witnesses = cluster.view.aliveNodes.filter { $0 != cluster.local.name }.shuffled().prefix(MembershipLimits.witnessesMax)
+    let view: ClusterView = cluster.view
+    let witnesses = view.aliveNodes.filter { $0 != cluster.local.name && view.keptLinks?.contains($0) ?? true }.shuffled()
+      .prefix(MembershipLimits.witnessesMax)
     let replies = await askAll(Array(witnesses)) { node in
       try? await RemoteCall.with(timeout: connectTimeout * 2) { try await on(node, using: system).connectBack() }
     }

@@ -3,7 +3,7 @@ import Glibc
 
 /// Signals as a descriptor to poll. Installed on the main thread before any other thread starts, so all inherit the mask.
 enum Signals {
-  nonisolated(unsafe) private static var descriptor: Int32 = -1
+  nonisolated(unsafe) private(set) static var descriptor: Int32 = -1
 
   static func install(adding others: [Int32] = []) throws {
     let wanted = [SIGTERM, SIGINT, SIGHUP, SIGCHLD, SIGWINCH] + others

@@ -55,6 +55,14 @@ import Transport
     #expect(Set(recorded) == signatures(ReachabilityActor.targets))
   }
 
+  @Test func `the targets of RelayActor are the calls it takes`() async throws {
+    let recorded = try await RelayActor.recordTargets { actor in
+      _ = try? await actor.collect(RelayRequest(nodes: [], within: .zero))
+      _ = try? await actor.awaitRouting(RelayRequest(nodes: [], within: .zero))
+    }
+    #expect(Set(recorded) == signatures(RelayActor.targets))
+  }
+
   @Test func `the targets of DiscoveryActor are the calls it takes`() async throws {
     let recorded = try await DiscoveryActor.recordTargets { actor in _ = try? await actor.registryDigest() }
     #expect(Set(recorded) == signatures(DiscoveryActor.targets))

@@ -18,6 +18,7 @@ struct TestWorker {
     ConfigActor.self, CertificateAuthorityActor.self, DiscoveryActor.self, ProxyActor.self, RateLimitActor.self,
     ModuleActor.self, JoinSecretActor.self, ReachabilityActor.self, DiagnosisActor.self, CredentialActor.self,
     LoginActor.self,
+    RelayActor.self,
   ]
 
   let node: NodeRuntime

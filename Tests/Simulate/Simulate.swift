@@ -10,7 +10,7 @@ func say(_ text: String) {
 
 /// Runs clusters in virtual time: `simulate SEEDS [FIRST]` whole nodes, `simulate seed SEED` one of them with its report,
 /// `simulate raft SEEDS [FIRST]` storms over Raft servers alone, `simulate scale NODES` membership, registry and configuration,
-/// `simulate operator SEEDS [FIRST]` clusters that were made by tokens, through an operator's life.
+/// `simulate costs NODES [CORES]` the CPU of its steps, `simulate operator SEEDS [FIRST]` clusters that were made by tokens, through an operator's life.
 @main
 struct Simulate {
   static func main() {
@@ -22,6 +22,14 @@ struct Simulate {
     #endif
     if words.first == "scale", let size = numbers.first {
       Scale.report(Int(clamping: size), seconds: numbers.count > 1 ? Int(clamping: numbers[1]) : 10)
+      exit(0)
+    }
+    if words.first == "costs", let size = numbers.first, (5...4_000).contains(size) {
+      let cores: Int? = numbers.dropFirst().first.map { max(1, Int(clamping: $0)) }
+      do { try Costs.report(Int(size), cores: cores, overrides: words.filter { $0.contains("=") }) } catch {
+        say("\(error)")
+        exit(1)
+      }
       exit(0)
     }
     if words.first == "fan-out", let size = numbers.first {
@@ -40,7 +48,8 @@ struct Simulate {
     guard let count = numbers.first, count > 0 else {
       say(
         "usage: simulate SEEDS [FIRST] | simulate seed SEED | simulate raft SEEDS [FIRST] | simulate scale NODES | "
-          + "simulate fan-out NODES | simulate operator|releases SEEDS [FIRST]"
+          + "simulate costs NODES [CORES] [ITEM=MICROSECONDS ...] | simulate fan-out NODES | "
+          + "simulate operator|releases SEEDS [FIRST]"
       )
       exit(2)
     }

@@ -63,6 +63,7 @@ STAGES = [
     ring("filters", "filters", "filters_host", "filters_scripts"),
     ring("reload"),
     ring("trials"),
+    ring("many-nodes", "many_nodes"),
     ring("task-pages", "task_pages", "gateways"),
     ring("kubernetes"),
     ring("udp", "udp", "error_pages"),

@@ -184,7 +184,7 @@ import Testing
       ["Primitives", "HTTPCodec", "CLinux", "COpenSSL", "Dispatch", "Glibc", "Synchronization", "FoundationEssentials"]
     ),
     ("Simulation", ["Primitives", "Membership", "Consensus", "Telemetry", "Inspection", "Trials"]),
-    ("Simulate", ["Primitives", "Simulation", "Glibc"]),
+    ("Simulate", ["Primitives", "Simulation", "Networking", "Transport", "Glibc", "Dispatch"]),
     (
       "Fuzz",
       [

@@ -26,9 +26,9 @@ struct ControlLog {
     }
   }
 
-  func eventually(_ what: String, _ condition: (ClusterView) -> Bool) async throws {
+  func eventually(_ what: String, _ condition: (ClusterView) async -> Bool) async throws {
     let deadline = ContinuousClock.now + Self.timeout
-    while !condition(cluster.view) {
+    while await !condition(cluster.view) {
       guard ContinuousClock.now < deadline else {
         throw AdminFailure(code: .timeout, message: "waited \(Self.timeout) for \(what); see: mesh-node status")
       }

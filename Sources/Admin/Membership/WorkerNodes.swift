@@ -61,8 +61,8 @@ struct WorkerNodes {
     try await log.eventually("this node to expect worker nodes") { !$0.control.rights.admissions.controlKey.isEmpty }
     let version = cluster.view.control.trust.version.number
     try await log.eventually("all nodes to expect worker nodes") { view in
-      let prepared = Set(view.registry.nodes.filter { $0.row.trustBundleVersion >= version }.map(\.owner))
-      return Self.awaited(view).isSubset(of: prepared)
+      let prepared = await cluster.progress().filter { $0.value.trustBundleVersion >= version }.keys
+      return Self.awaited(view).isSubset(of: Set(prepared))
     }
     return usable
   }

@@ -18,9 +18,9 @@ struct ClusterStatus {
   private var view: ClusterView { node.cluster.view }
 
   func members(_ page: MemberPage = MemberPage()) async -> [MemberInfo] {
+    let served: [NodeName: UInt64] = await node.cluster.progress().mapValues(\.revisionServed)
     let view = view
     let now = EventLoop.monotonicNow()
-    let served = Dictionary(view.registry.nodes.map { ($0.owner, $0.row.revisionServed) }) { first, _ in first }
     let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
     // A node that left for good is no longer a member; one that only stopped is shown as left.
     let staying = view.members.filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
@@ -125,7 +125,10 @@ struct ClusterStatus {
 
   private func links() async -> [LinkInfo] {
     let open = Dictionary(await node.links.statistics().map { ($0.node, $0) }) { first, _ in first }
-    let dialled = Dictionary(view.dialled.map { ($0.name, $0.address.host) }) { first, _ in first }
+    let kept = view.keptLinks
+    let dialled = Dictionary(view.dialled.filter { kept?.contains($0.name) ?? true }.map { ($0.name, $0.address.host) }) {
+      first, _ in first
+    }
     return Set(open.keys).union(dialled.keys).sorted().map { peer in
       guard let link = open[peer] else {
         return LinkInfo(peer: peer.string, state: "down", roundTripMilliseconds: nil, detail: dialled[peer] ?? "")

@@ -61,11 +61,12 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     // Nothing that a worker node says about the log is believed, so none is asked.
     workerCount = raft.state.rights.workers.count
     feed(.peers(peers.filter { !raft.state.rights.isWorker($0) }))
-    announce()
   }
 
-  /// What was said before may have been lost with the link before this one.
-  func linkUp(_ peer: NodeName) {
+  func use(sources: [NodeName]?) { observer.linked = sources }
+
+  /// For a node that is new or back, or whose link is: it may have missed the last word.
+  func greet(_ peer: NodeName) {
     if raft.isLeader, !participants.contains(peer) { send(.head(raft.state.head), to: peer) }
   }
 

@@ -25,7 +25,9 @@ final class VoterDriver {
   private func look() {
     guard !isStopped else { return }
     step()
-    loop.schedule(after: ClusterLimits.voterInterval) { [weak self] in self?.look() }
+    // Only a voter can come to lead before the next look.
+    let interval: Duration = ClusterLimits.voterInterval * (raft.status.configuration.contains(local.name) ? 1 : 8)
+    loop.schedule(after: interval) { [weak self] in self?.look() }
   }
 
   /// Takes one step, if this node leads and one is due.

@@ -64,13 +64,18 @@ extension ClusterView {
       \.owner)
   }
 
-  /// Authorities in the trust bundle that the certificate-authority role may remove.
-  public var replacedAuthorities: [TrustAnchor] {
+  /// Whether the trust bundle has several certificates of one node's authority.
+  public var hasRenewedAuthorities: Bool {
     // Sorted by node.
+    zip(control.trust.anchors, control.trust.anchors.dropFirst()).contains { $0.node == $1.node }
+  }
+
+  /// Authorities in the trust bundle that the certificate-authority role may remove.
+  public func replacedAuthorities(by progress: [NodeName: NodeProgress]) -> [TrustAnchor] {
     let anchors = control.trust.anchors
-    guard zip(anchors, anchors.dropFirst()).contains(where: { $0.node == $1.node }) else { return [] }
-    let known = Dictionary(registry.nodes.map { ($0.owner, $0.row.trustBundleVersion) }) { first, _ in first }
-    let versions = members.filter { $0.state.isLive && !control.rights.isWorker($0.name) }.map { known[$0.name] ?? 0 }
+    let versions = members.filter { $0.state.isLive && !control.rights.isWorker($0.name) }.map {
+      progress[$0.name]?.trustBundleVersion ?? 0
+    }
     return IssuerRule.replaced(anchors: anchors, bundleVersions: versions)
   }
 }

@@ -9,7 +9,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   /// What the core wants of the rest of the cluster.
   struct Outputs {
     var sendStream: (_ message: [UInt8], _ node: NodeName, _ address: NodeAddress) -> Void
-    var memberChanged: (MemberChange) -> Void
+    var membersChanged: ([MemberChange]) -> Void
     var incarnationRaised: (UInt64) -> Void
     var registryDiffers: (NodeName, UInt64) -> Void
     var leaveCompleted: () -> Void
@@ -26,6 +26,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   private var refused = GossipRefusals()
   private var excluded: Set<NodeName> = []
   private var pings = UnansweredPings()
+  private(set) var digests: DigestWatch = DigestWatch()
   private var allowance = WorkerAllowance()
   /// Chooses the pair key of a datagram.
   private var nodeAt: [NodeAddress: NodeName] = [:]
@@ -109,19 +110,34 @@ final class MembershipDriver: EventHandler, TimerHandler {
   }
 
   var members: [Member] { swim.members }
+  var liveCount: Int { swim.liveCount }
+  func member(_ name: NodeName) -> Member? { swim.member(name) }
+  func use(linked: [NodeName]?) { swim.linked = linked }
   var localHealthScore: Int { swim.localHealthScore }
   var unreachedByUDP: [NodeName] { members.filter { $0.state == .alive && pings.isSilent($0.name) }.map(\.name) }
 
   func feed(_ input: SWIM.Input) {
     var effects: [SWIM.Effect] = []
-    swim.handle(input, at: EventLoop.monotonicNow(), into: &effects)
+    let now: Instant = EventLoop.monotonicNow()
+    swim.handle(input, at: now, into: &effects)
+    switch input {
+    case .datagram(let message, _): digests.heard(message.registryDigest, from: message.sender, at: now)
+    case .stream(let message, let peer): digests.heard(message.registryDigest, from: peer, at: now)
+    case .registryDigest(let digest): digests.changed(to: digest, at: now)
+    default: break
+    }
+    var changes: [MemberChange] = []
     for case .memberChanged(let change) in effects {
+      changes.append(change)
       guard let name = change.name else { continue }
       peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts)
       pings.forget(name)
+      if change.new?.state.isLive != true { digests.forget(name) }
       if let old = change.old, nodeAt[old.address] == name { nodeAt[old.address] = nil }
       if let new = change.new, new.state.isLive || nodeAt[new.address] == nil { nodeAt[new.address] = name }
     }
+    // Together: a table brings hundreds, and each look at the members walks them all.
+    if !changes.isEmpty { outputs.membersChanged(changes) }
     for effect in effects { perform(effect) }
     arm()
   }
@@ -139,7 +155,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     switch effect {
     case .sendDatagram(let message, let address): send(message, to: address)
     case .sendStream(let message, let node, let address): outputs.sendStream(message.encoded(), node, address)
-    case .memberChanged(let change): outputs.memberChanged(change)
+    case .memberChanged: break
     case .incarnationRaised(let incarnation): outputs.incarnationRaised(incarnation)
     case .registryDiffers(let node, let digest): outputs.registryDiffers(node, digest)
     case .claimRejected: refused.claims &+= 1

@@ -9,6 +9,10 @@ final class PeerDriver {
   /// Of a token that this process was started with.
   var contacts: [Seed] = []
   private(set) var seeds: [Seed] = []
+  /// Of `seeds`.
+  private(set) var names: Set<NodeName> = []
+  /// Nil while this node keeps links to all of them.
+  private(set) var neighbourhood: Neighbourhood?
   var isUpdateDue = false
 
   private let local: ClusterLocal
@@ -18,6 +22,8 @@ final class PeerDriver {
   private var book: AddressBook
   /// nil after a write that failed.
   private var stored: AddressBook?
+  private var addresses: [NodeName: SocketAddress] = [:]
+  private var isDiallingDue: Bool = false
 
   init(local: ClusterLocal, links: LinkNetwork, membership: MembershipDriver, storage: NodeStorage) {
     self.local = local
@@ -29,7 +35,7 @@ final class PeerDriver {
     stored = book
   }
 
-  /// Whether the nodes to dial have changed.
+  /// Whether the nodes with an address have changed. `keep` dials them.
   @discardableResult
   func update(_ control: ControlState, hasLeader: Bool) -> Bool {
     let known = knowledge(control, hasLeader: hasLeader)
@@ -39,13 +45,27 @@ final class PeerDriver {
     guard next != seeds else { return false }
     seeds = next
     membership.join(next)
-    let addresses = next.compactMap { seed in
+    let reached = next.compactMap { seed in
       seed.hosts.reached(from: local.hosts).flatMap { SocketAddress(endpoint: $0, port: seed.address.port) }.map {
         (seed.name, $0)
       }
     }
-    links.setPeers(Dictionary(addresses) { first, _ in first })
+    names = Set(next.map(\.name))
+    addresses = Dictionary(reached) { first, _ in first }
+    for (node, address) in addresses { links.learn(node, at: address) }
+    isDiallingDue = true
     return true
+  }
+
+  func keep(_ chosen: Neighbourhood?) {
+    guard exchange(&isDiallingDue, with: false) || chosen != neighbourhood else { return }
+    neighbourhood = chosen
+    // A member may have moved since `update`.
+    let wanted: [NodeName: SocketAddress] = (chosen?.linked ?? Array(names)).reduce(into: [:]) { wanted, node in
+      let member: Member? = membership.member(node).flatMap { $0.state.isLive ? $0 : nil }
+      wanted[node] = member.flatMap { membership.peers.destination(for: $0.address) } ?? addresses[node]
+    }
+    links.setPeers(wanted, closingOthersAfter: chosen == nil ? nil : LinkLimits.unusedTime)
   }
 
   private func knowledge(_ control: ControlState, hasLeader: Bool) -> AddressBook.Knowledge {

@@ -48,6 +48,8 @@ final class RegistryDriver: TimerHandler {
     act { registry, now, _ in registry.peersChanged(live, at: now) }
   }
 
+  func use(_ neighbourhood: Neighbourhood?) { registry.neighbourhood = neighbourhood }
+
   /// Gossip showed that a peer holds other rows.
   func heard(digest: UInt64, from peer: NodeName) {
     act { registry, now, effects in registry.heard(digest: digest, from: peer, at: now, into: &effects) }

@@ -8,7 +8,7 @@ import Primitives
 public struct Observer: Sendable, Equatable {
   public enum Input: Sendable, Equatable {
     case tick
-    /// Live members besides this node that a link leads to, sorted.
+    /// Live members besides this node, sorted.
     case peers([NodeName])
     case received(CatchUpMessage, from: NodeName)
   }
@@ -41,6 +41,8 @@ public struct Observer: Sendable, Equatable {
   }
 
   public let local: NodeName
+  /// The peers that this node keeps links to; nil where that is all.
+  public var linked: [NodeName]?
   private var generator: SeededGenerator
   private var peers: [NodeName] = []
   /// The furthest that a voter has said, and who did.
@@ -79,7 +81,7 @@ public struct Observer: Sendable, Equatable {
   ) {
     switch input {
     case .tick:
-      if now - heardAt > Self.silence { ask(believesAnyone ? peers : voters, at: now, into: &effects) }
+      if now - heardAt > Self.silence { ask(believesAnyone ? nearPeers : voters, at: now, into: &effects) }
     case .peers(let live): peers = live
     case .received(.head(let head), let peer), .received(.reached(let head), let peer):
       if believesAnyone || voters.contains(peer) {
@@ -147,10 +149,15 @@ public struct Observer: Sendable, Equatable {
     effects.append(.send(.pull(after: state.head, through: target.head.index), to: peer))
   }
 
-  /// In a small cluster the voter; in a large one every other pull goes to anybody, so that voters are not asked by all.
+  private var nearPeers: [NodeName] {
+    guard let near = linked?.filter(peers.contains), !near.isEmpty else { return peers }
+    return near
+  }
+
+  /// In a small cluster the voter; in a large one every other pull goes to a neighbour, so that voters are not asked by all.
   private mutating func source(_ voter: NodeName) -> NodeName {
     guard peers.count > 16, generator.chance(0.5) else { return voter }
-    let others = peers.filter { distrusted[$0] == nil }
+    let others = nearPeers.filter { distrusted[$0] == nil }
     return others.isEmpty ? voter : others[generator.index(below: others.count)]
   }
 

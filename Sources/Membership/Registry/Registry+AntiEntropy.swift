@@ -12,8 +12,12 @@ extension Registry {
 
   /// A peer showed a digest, by gossip: compare soon if it differs.
   public mutating func heard(digest: UInt64, from peer: NodeName, at now: Instant, into effects: inout [Effect]) {
-    guard digest != digestHash, now >= compareAllowedAt, pulls[peer] == nil, peers.contains(peer) else { return }
-    compare(with: peer, at: now, into: &effects)
+    guard digest != digestHash, now >= compareAllowedAt, peers.contains(peer) else { return }
+    // If this node is the one that lacks a row, its neighbours have it; if not, the peer asks its own.
+    let near: [NodeName] = neighbourhood?.neighbours ?? []
+    let partner: NodeName = near.isEmpty || near.contains(peer) ? peer : near[generator.index(below: near.count)]
+    guard pulls[partner] == nil else { return }
+    compare(with: partner, at: now, into: &effects)
     idleComparisons += 1
   }
 
@@ -25,7 +29,9 @@ extension Registry {
     if now >= nextCompareAt {
       let base = configuration.compareInterval * scale(above: 32)
       nextCompareAt = now + generator.duration(in: (base * 3 / 4)...(base * 5 / 4))
-      if !peers.isEmpty { compare(with: peers[generator.index(below: peers.count)], at: now, into: &effects) }
+      // With the voters, so that neighbours who withhold rows cannot keep them from this node.
+      let partners: [NodeName] = neighbourhood?.linked.filter(peers.contains) ?? peers
+      if !partners.isEmpty { compare(with: partners[generator.index(below: partners.count)], at: now, into: &effects) }
       announceCompaction(at: now, into: &effects)
     }
   }
@@ -164,7 +170,7 @@ extension Registry {
     guard !result.changed.isEmpty else { return }
     idleComparisons = 0
     effects.append(.changed(result.changed))
-    guard peers.count > configuration.pushFanout else { return }
+    guard peers.count > configuration.pushFanout || neighbourhood != nil else { return }
     let news = result.changed.compactMap { $0.new }.compactMap { signedRow($0.key) }
     send(news, toAsManyAs: configuration.forwardFanout, except: peer, into: &effects)
   }

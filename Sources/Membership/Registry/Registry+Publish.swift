@@ -116,6 +116,7 @@ extension Registry {
 
   /// At random, in a time that does not grow with the cluster: each node does it for each row.
   private mutating func choosePeers(_ count: Int, except: NodeName?) -> [NodeName] {
+    let peers: [NodeName] = neighbourhood?.neighbours ?? peers
     guard peers.count > 2 * count + 1 else {
       var all = peers.filter { $0 != except }
       if all.count > count { generator.shuffle(&all) }

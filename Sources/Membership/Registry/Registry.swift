@@ -93,6 +93,8 @@ public struct Registry: Hashable, Sendable {
   public var keepsPreviousRows = false
   /// Nil until the first worker token.
   public private(set) var classes: NodeClasses?
+  /// Nil where this node keeps links to all peers. Otherwise rows and comparisons take the links that it keeps.
+  public var neighbourhood: Neighbourhood?
   var recent = RecentChanges()
 
   var sequence: UInt64 = 0

@@ -6,7 +6,7 @@ public struct RegistryConfiguration: Hashable, Sendable {
   public var compareGap: Duration = .milliseconds(100)
   /// Time after which an unanswered request is given up and others may be asked.
   public var pullTimeout: Duration = .seconds(2)
-  /// Peers that get a local change at once: all, in clusters up to this size.
+  /// Peers that get a local change at once, at most. A node with a `Neighbourhood` tells its neighbours.
   public var pushFanout = 32
   /// Peers to which a node passes news on in larger clusters.
   public var forwardFanout = 4

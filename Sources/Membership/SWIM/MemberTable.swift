@@ -16,6 +16,7 @@ struct MemberTable: Hashable, Sendable {
       var doubters: [NodeName] = []
       var introductionAskedAt: Instant?
       var correctedAt: Instant?
+      var isLinkReset: Bool = false
     }
 
     init(member: Member, ownIncarnation: UInt64? = nil, heardAt: Instant? = nil) {
@@ -46,6 +47,12 @@ struct MemberTable: Hashable, Sendable {
     var correctedAt: Instant? {
       get { special?.value.correctedAt }
       set { change { $0.correctedAt = newValue } }
+    }
+
+    /// Its host has ended its link, and it was not heard since: it is gone rather than slow.
+    var isLinkReset: Bool {
+      get { special?.value.isLinkReset ?? false }
+      set { change { $0.isLinkReset = newValue } }
     }
 
     private mutating func change(_ body: (inout Special) -> Void) {
@@ -113,6 +120,7 @@ struct MemberTable: Hashable, Sendable {
     if let heardAt = entries[place].heardAt, heardAt >= instant { return }
     entries[place].heardAt = instant
     if !entries[place].doubters.isEmpty { entries[place].doubters = [] }
+    if entries[place].isLinkReset { entries[place].isLinkReset = false }
   }
 
   private func place(of name: NodeName) -> Int? {

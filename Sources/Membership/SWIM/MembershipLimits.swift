@@ -21,6 +21,8 @@ public enum MembershipLimits {
   public static let incarnationReserve: UInt64 = 1 << 32
   /// How far above the incarnation heard from its owner a third party's claim may be: many refutations, not a restart.
   public static let hearsayIncarnationsAhead: UInt64 = 4096
+  /// Incarnations by which a member comes back that was only slow: fewer than the milliseconds that a restart takes.
+  static let refutationsInARow: UInt64 = 16
   /// Bytes of an encoded datagram before sealing: below every path's MTU (IPv6 minimum 1280) with room for headers and tag.
   public static let datagramBytesMax = 1200
   /// Rumors read from one message; a datagram's bytes hold fewer.
@@ -36,6 +38,8 @@ public enum MembershipLimits {
   /// Between two refutations, or two exchanges of tables, that worker nodes cause: a worker that waits for one still has it before its
   /// shortest suspicion ends.
   static let hintGap: Duration = .milliseconds(500)
+  /// Without any datagram for this long, UDP counts as blocked: a node is probed about five times a second.
+  static let deafness: Duration = .seconds(2)
   /// Accusers remembered for a suspicion: more change nothing.
   public static let accusersMax = 16
 }

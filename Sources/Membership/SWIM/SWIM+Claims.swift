@@ -49,7 +49,8 @@ extension SWIM {
     table.set(updated)
     changeState(of: record.name, to: .alive, previous: entry.member, at: now, into: &effects)
     rumors.enqueue(.alive(record))
-    if !entry.state.isLive { synchronise(with: record, at: now, into: &effects) }
+    // All nodes hear of a return at once: not all of them dial the member.
+    if !entry.state.isLive, linked == nil || origin == .firstHand { synchronise(with: record, at: now, into: &effects) }
   }
 
   private mutating func isNews(
@@ -261,6 +262,12 @@ extension SWIM {
     }
     table.set(entry)
     if !old.state.isLive, state.isLive { probeOrder.insert(name, at: generator.index(below: probeOrder.count + 1)) }
+    // A restart raises the incarnation by far more than refutations do.
+    if state == .alive, old.state == .suspect || old.state == .dead,
+      entry.incarnation <= old.incarnation + MembershipLimits.refutationsInARow
+    {
+      patience.refuted(old.state, members: liveCount, at: now)
+    }
     if state == .dead { scheduleKnock(at: now) }
     if !state.isLive { probes.removeAll { $0.target == name } }
     if old != entry.member { effects.append(.memberChanged(MemberChange(old: old, new: entry.member))) }

@@ -18,6 +18,7 @@ extension SWIM {
       effects.append(.claimRejected(.senderMismatch(claimed: message.sender, peer: nil)))
       return
     }
+    lastDatagramAt = now
     let known = table[message.sender]?.member
     let isAtItsAddress = known?.address == address
     if isAtItsAddress { table.heard(message.sender, at: now) }
@@ -43,6 +44,11 @@ extension SWIM {
     }
     table.heard(peer, at: now)
     for rumor in message.rumors { apply(rumor, from: peer, at: now, into: &effects) }
+    // Where UDP is blocked, the refutation reaches the nodes without a link to this one only by the peer's gossip.
+    if linked != nil, !isLeaving, let member = table[peer]?.member, message.rumors.contains(where: { $0.subject == local.name })
+    {
+      effects.append(.sendStream(self.message(.introduction(local, wantsReply: false)), to: peer, at: member.address))
+    }
     switch message.body {
     case .ping(let sequence, let target):
       if let member = table[peer]?.member {

@@ -39,7 +39,10 @@ extension SWIM {
   mutating func synchroniseWithSomebody(at now: Instant, into effects: inout [Effect]) {
     let interval = synchroniseInterval
     nextSynchroniseAt = now + generator.duration(in: (interval * 3 / 4)...(interval * 5 / 4))
-    guard let partner = pickWitnesses(1).first else { return }
+    let near: [MemberTable.Entry] = (linked ?? []).compactMap { table[$0] }.filter {
+      $0.state == .alive && isBelieved($0.member.name)
+    }
+    guard let partner = near.isEmpty ? pickWitnesses(1).first : near[generator.index(below: near.count)] else { return }
     synchronise(with: partner.member.record, at: now, into: &effects)
   }
 
@@ -127,6 +130,7 @@ extension SWIM {
 
   /// A lost link is no accusation, but a reason to look at once.
   mutating func linkEnded(with peer: NodeName, _ reason: LinkDownReason, at now: Instant, into effects: inout [Effect]) {
+    if reason == .reset { table.update(peer) { $0.isLinkReset = true } }
     guard table[peer]?.state == .alive, reason != .closed else { return }
     startProbe(of: peer, kind: .verification, at: now, into: &effects)
   }

@@ -83,7 +83,7 @@ extension SWIM {
       if kind == .verification { sendDatagram(.gossip, to: entry.member, telling: extra, into: &effects) }
       return
     }
-    let timeout = awareness.scaled(configuration.probeTimeout)
+    let timeout = awareness.scaled(configuration.probeTimeout) + patience(with: entry, at: now) / 8
     let probe = Probe(
       sequence: takeSequence(), target: name, kind: kind, startedAt: now, indirectAt: now + timeout,
       endAt: now + max(awareness.scaled(configuration.probeInterval), timeout * 2))
@@ -104,21 +104,31 @@ extension SWIM {
       }
       if let due = probe.indirectAt, now >= due {
         probes[index].indirectAt = nil
-        probes[index].askedMembers = askOthers(to: probe, into: &effects)
+        probes[index].askedMembers = askOthers(to: probe, at: now, into: &effects)
       }
       index += 1
     }
   }
 
   /// SWIM §3.1 and memberlist's fallback: k others by datagram, and the member itself on its link.
-  private mutating func askOthers(to probe: Probe, into effects: inout [Effect]) -> [NodeName] {
+  private mutating func askOthers(to probe: Probe, at now: Instant, into effects: inout [Effect]) -> [NodeName] {
     guard let target = table[probe.target]?.member else { return [] }
     let helpers = pickWitnesses(configuration.indirectProbes, except: probe.target)
     for helper in helpers {
       sendDatagram(.pingRequest(sequence: probe.sequence, target: probe.target), to: helper.member, into: &effects)
     }
-    sendStream(.ping(sequence: probe.sequence, target: probe.target), to: target, into: &effects)
+    if mayUseLink(for: probe, at: now) {
+      sendStream(.ping(sequence: probe.sequence, target: probe.target), to: target, into: &effects)
+    }
     return helpers.map(\.member.name)
+  }
+
+  /// All nodes verify a suspicion at once, so only those with a link use it. Without UDP there is no other way.
+  private mutating func mayUseLink(for probe: Probe, at now: Instant) -> Bool {
+    guard let linked, !linked.contains(probe.target), now - lastDatagramAt < MembershipLimits.deafness else { return true }
+    guard probe.kind == .regular, now >= dialAllowedAt else { return false }
+    dialAllowedAt = now + patience.time(members: liveCount, at: now)
+    return true
   }
 
   private mutating func probeFailed(_ probe: Probe, at now: Instant, into effects: inout [Effect]) {

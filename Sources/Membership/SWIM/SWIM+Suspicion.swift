@@ -52,10 +52,25 @@ extension SWIM {
       if let due = suspicion.verifyAt, now >= due {
         table.update(name) { $0.suspicion?.verifyAt = nil }
         startProbe(of: name, kind: .verification, at: now, into: &effects)
-      } else if now >= suspicion.deadline {
+      } else if now >= suspicion.deadline, !prolong(suspicion, of: entry, at: now) {
         decide(suspicion, of: entry, at: now, into: &effects)
       }
     }
+  }
+
+  func patience(with entry: MemberTable.Entry, at now: Instant) -> Duration {
+    entry.isLinkReset ? .zero : patience.time(members: liveCount, at: now)
+  }
+
+  /// Puts a conviction off, once.
+  private mutating func prolong(_ suspicion: Suspicion, of entry: MemberTable.Entry, at now: Instant) -> Bool {
+    let time: Duration = patience(with: entry, at: now)
+    guard time > .zero, !suspicion.isProlonged, entry.heardAt ?? .zero <= suspicion.startedAt else { return false }
+    table.update(entry.member.name) {
+      $0.suspicion?.isProlonged = true
+      $0.suspicion?.allow(time)
+    }
+    return true
   }
 
   /// The time is over: convict, unless the member was heard or was never probed by this node.

@@ -9,6 +9,7 @@ import Primitives
 ///   of this node's own stayed without answer, and no word came from the member since.
 /// - *A stalled node accuses nobody.* A timer that fires late gives every suspicion and probe the time that was missed.
 /// - *Worker nodes only hint.* See `takeHint`.
+/// - *Overload calms itself.* See `Patience`; and a suspicion opens no link, since handshakes would slow the accused further.
 public struct SWIM: Hashable, Sendable {
   public enum Input: Hashable, Sendable {
     /// The armed timer fired. Other inputs also do what is due.
@@ -83,6 +84,8 @@ public struct SWIM: Hashable, Sendable {
 
   /// Nil until the first worker token. With classes, the driver has to prove the sender of every datagram.
   public var classes: NodeClasses?
+  /// The members that this node keeps links to; nil where that is all.
+  public var linked: [NodeName]?
 
   var generator: SeededGenerator
   var table = MemberTable()
@@ -106,6 +109,9 @@ public struct SWIM: Hashable, Sendable {
   var leaveDeadline: Instant?
   var strangerHintAllowedAt: Instant = .zero
   var refutationAllowedAt: Instant = .zero
+  var patience: Patience = Patience()
+  var lastDatagramAt: Instant = .zero
+  var dialAllowedAt: Instant = .zero
   /// Knocks so far: every fourth also tries the link, for networks that drop UDP.
   var knocks: UInt64 = 0
 
@@ -207,8 +213,10 @@ public struct SWIM: Hashable, Sendable {
   /// Lifeguard §IV.A by other means: a timer that fires late shows that this node did not run, so the answers it misses may be
   /// waiting in its own socket. What it missed is given back to everyone it was watching.
   private mutating func noticeStall(at now: Instant, into effects: inout [Effect]) {
-    guard let due = nextDeadline, now > due + configuration.stallTolerance else { return }
+    guard let due = nextDeadline, now > due else { return }
     let late = now - due
+    patience.timerFired(late: late, members: liveCount, at: now)
+    guard late > configuration.stallTolerance else { return }
     awareness.add(late > configuration.probeInterval * 2 ? 2 : 1)
     let allowance = late + configuration.probeTimeout
     for name in table.suspects { table.update(name) { $0.suspicion?.allow(allowance) } }

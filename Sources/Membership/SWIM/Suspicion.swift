@@ -19,6 +19,8 @@ struct Suspicion: Hashable, Sendable {
   var verifyAt: Instant?
   /// Set when the accusation was that the member left, so that it ends as `left`.
   var saidToHaveLeft = false
+  /// Set once it was prolonged by `Patience`.
+  var isProlonged: Bool = false
 
   init(
     incarnation: UInt64, accuser: NodeName, shortest: Duration, longest: Duration, expected: Int, ownProbeFailed: Bool,

@@ -41,6 +41,7 @@ public actor CertificateManager {
   private var trust: TrustBundle
   private var schedule: RenewalSchedule
   private var troubles = Troubles()
+  private let news: Wakeup = Wakeup()
   /// The authority that an operator has brought.
   private var secret = AuthoritySecret()
   /// Roots of those before it, until no certificate is left that needs them.
@@ -87,6 +88,7 @@ public actor CertificateManager {
     // Apart from the renewals: those may wait for a node that is gone, while a forgotten one is refused at once.
     async let following: Void = followTrustChanges()
     async let watching: Void = watchValidity()
+    async let waking: Void = news.signal(atChangesOf: cluster)
     while !Task.isCancelled {
       await followOperator()
       await keepAuthority()
@@ -94,8 +96,14 @@ public actor CertificateManager {
       await removeReplacedAuthorities()
       await renewDue()
       try? await Task.sleep(for: pollsFast ? .milliseconds(50) : .milliseconds(250))
+      if isAtRest { await news.wait(atMost: CertificateRest.renewalInterval) }
     }
-    _ = await (following, watching)
+    _ = await (following, watching, waking)
+  }
+
+  private var isAtRest: Bool {
+    !isSelfIssued && !awaitsCertificates && troubles.isEmpty && renewedAuthority == nil && !cluster.view.hasRenewedAuthorities
+      && CertificateRest.areLongLived([node.leaf] + workloads.values.map(\.leaf))
   }
 
   private func followTrustChanges() async {
@@ -175,7 +183,7 @@ public actor CertificateManager {
         troubles.end(Self.validityName)
       } catch { complain(Self.validityName, "this node cannot certify itself: \(error)") }
       await noteUncertified()
-      try? await Task.sleep(for: .milliseconds(500))
+      try? await Task.sleep(for: isAtRest ? CertificateRest.validityInterval : .milliseconds(500))
     }
   }
 
@@ -325,8 +333,8 @@ public actor CertificateManager {
   /// Under the certificate-authority role: removes certificates of authorities that were renewed, once everybody has the new ones.
   private func removeReplacedAuthorities() async {
     let view = cluster.view
-    guard view.heldRoles.contains(.certificateAuthority) else { return }
-    for anchor in view.replacedAuthorities {
+    guard view.heldRoles.contains(.certificateAuthority), view.hasRenewedAuthorities else { return }
+    for anchor in view.replacedAuthorities(by: await cluster.progress()) {
       guard let epoch = await cluster.epoch(of: .certificateAuthority) else { return }
       _ = try? await cluster.propose(.removeTrustAnchor(fingerprint: anchor.fingerprint, epoch: epoch), within: .seconds(2))
     }
@@ -425,6 +433,7 @@ public actor CertificateManager {
   private func settled(_ name: String) {
     schedule.renewed(name, epoch: authorityEpoch, at: clock.seconds)
     troubles.end(name)
+    news.signal()
   }
 
   private func complain(_ name: String, _ text: String) { if troubles.note(name, text) { report(text) } }

@@ -11,6 +11,8 @@ struct Troubles {
 
   private var all: [String: Trouble] = [:]
 
+  var isEmpty: Bool { all.isEmpty }
+
   subscript(name: String) -> String? { all[name]?.text }
 
   /// Nil when there is no failure, or it has only just begun.

@@ -4,7 +4,7 @@ import Membership
 import Primitives
 import Transport
 
-/// Answers for the registry of this node.
+/// Answers for the registry of this node, where a node of an earlier version holds the discovery role: later ones go by gossip.
 public distributed actor DiscoveryActor: MeshActor {
   public static let name = "discovery"
   public static let targets = ActorTargets.discovery

@@ -8,16 +8,10 @@ import Transport
 /// The work of the discovery role: gives services their addresses and watches that all registries agree.
 public actor DiscoveryController {
   private let cluster: ClusterRuntime
-  private let system: SocketActorSystem
-  /// Since when each node's registry has differed from this one's.
-  private var differingSince: [NodeName: ContinuousClock.Instant] = [:]
   private var absentNames = AbsentNames()
   private let started = ContinuousClock.now
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem) {
-    self.cluster = cluster
-    self.system = system
-  }
+  public init(cluster: ClusterRuntime) { self.cluster = cluster }
 
   /// Gives every host without an address one, and takes those of forgotten names back. Does nothing unless this node holds the role.
   public func settleAddresses(of snapshot: MeshSnapshot) async throws {
@@ -40,25 +34,9 @@ public actor DiscoveryController {
     _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch))
   }
 
-  /// Asks every live node for its digest and returns those that have differed for longer than `gracePeriod`.
+  /// On the holder of the role: the nodes whose registry has differed from this one's for longer than `gracePeriod`.
   public func nodesOutOfStep(gracePeriod: Duration) async -> [NodeName] {
-    guard await cluster.epoch(of: .discovery) != nil else { return [] }
-    let own = cluster.view.registry.digestHash
-    var lagging: [NodeName] = []
-    let alive = Set(cluster.view.aliveNodes)
-    differingSince = differingSince.filter { alive.contains($0.key) }
-    for node in cluster.view.aliveNodes where node != cluster.local.name {
-      let digest = try? await RemoteCall.with(timeout: .seconds(2)) {
-        try await DiscoveryActor.on(node, using: system).registryDigest()
-      }
-      guard let digest, digest != own else {
-        differingSince[node] = nil
-        continue
-      }
-      let since = differingSince[node] ?? .now
-      differingSince[node] = since
-      if since.duration(to: .now) > gracePeriod { lagging.append(node) }
-    }
-    return lagging
+    guard cluster.view.heldRoles.contains(.discovery) else { return [] }
+    return await cluster.nodesWithAnotherRegistry(forOver: gracePeriod)
   }
 }

@@ -122,8 +122,8 @@ extension ClusterRuntime {
     return RateLimitOwners.of(budget, among: keepers.isEmpty ? [local.name] : keepers)
   }
 
-  /// This node and those that it has a link to: one that dies is out of reach before gossip knows it.
+  /// This node, and the others that are alive and that it can dial.
   nonisolated var nodesInReach: [NodeName] {
-    [local.name] + view.aliveNodes.filter { $0 != local.name && links.link(to: $0) != nil }
+    [local.name] + view.aliveNodes.filter { $0 != local.name && links.hasAddress(of: $0) }
   }
 }

@@ -39,6 +39,8 @@ public enum CallRights {
     "ProxyActor.traffic(_:)": Rule(control, "read another node's traffic"),
     "ProxyActor.pastRequests(_:)": Rule(control, "read another node's requests"),
     "ProxyActor.tap(_:)": Rule(control, "tap another node's requests"),
+    "RelayActor.collect(_:)": Rule(control, "have other nodes asked for their revision and traffic"),
+    "RelayActor.awaitRouting(_:)": Rule(members, "wait until other nodes route to a workload"),
     "DiagnosisActor.part(_:)": Rule(control, "read another node's log and diagnosis"),
     "DiagnosisActor.inspect(_:_:)": Rule(control, "inspect another node's routes and ports"),
     "ModuleActor.part(_:_:)": Rule(control, "copy another node's modules"),

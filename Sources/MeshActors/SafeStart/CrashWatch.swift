@@ -23,6 +23,8 @@ public final class CrashWatch: Sendable {
     var own: CrashRecord?
     var hasDeaths: Bool
     var isClosed = false
+    /// The next look, while that is a rare one.
+    var restingLook: TimerToken?
 
     var isStuck: Bool { roundAge ?? .zero >= SafeStartLimits.notReadyAfter }
   }
@@ -65,6 +67,11 @@ public final class CrashWatch: Sendable {
       state.previous = followsOn ? state.revision : control.revisions.all.last?.previous.number ?? max(1, revision) - 1
       (state.revision, state.revisionAge) = (revision, .zero)
       cl_crash_set_revision(revision, state.previous)
+      guard let look = state.restingLook.take() else { return }
+      loop.post { [weak self, loop] in
+        loop.cancel(look)
+        self?.look(after: .zero)
+      }
     }
   }
 
@@ -133,7 +140,16 @@ public final class CrashWatch: Sendable {
     if let reason = stuckReason(now), reason != stuckReason(before) { tell(.bad(reason)) }
     let isClose = now.revisionAge < SafeStartLimits.closeLookTime
     let next = isClose ? SafeStartLimits.closeLookInterval : SafeStartLimits.lookInterval
-    loop.schedule(after: next) { [weak self] in self?.look(after: next) }
+    guard !isClose, now.roundAge == nil, kills == nil else {
+      loop.schedule(after: next) { [weak self] in self?.look(after: next) }
+      return
+    }
+    let token: TimerToken = loop.schedule(after: SafeStartLimits.restingLookInterval) { [weak self] in
+      // A new revision has taken the token, and looks by itself.
+      guard let self, state.withLock({ $0.restingLook.take() }) != nil else { return }
+      look(after: SafeStartLimits.restingLookInterval)
+    }
+    state.withLock { $0.restingLook = token }
   }
 
   private func advance(_ state: inout State, by interval: Duration, in filter: String?, _ kills: CrashRecord.KillCount?) {

@@ -20,6 +20,8 @@ enum SafeStartLimits {
   static let lookInterval: Duration = .milliseconds(250)
   static let closeLookInterval: Duration = .milliseconds(50)
   static let closeLookTime: Duration = .seconds(10)
+  /// While the compiler rests and the process is small. A new revision ends the wait.
+  static let restingLookInterval: Duration = .seconds(1)
   /// A process below this, and below a quarter of its limit, is not the one that the kernel kills for want of memory.
   static let suspectBytes = 128 << 20
 }

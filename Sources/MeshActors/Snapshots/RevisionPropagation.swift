@@ -40,7 +40,18 @@ public struct RevisionPropagation: Sendable {
     let members = cluster.view.members
     var outcome = Outcome()
     outcome.unreached = members.filter { $0.state == .dead }.map { Unreached(node: $0.name, state: .dead) }
-    let replies = await askAll(members.filter(\.state.isLive).map(\.name)) { await answer(of: $0, about: revision, deadline) }
+    let replies = await Relays(cluster: cluster, system: system).wait(
+      for: members.filter(\.state.isLive).map(\.name), until: deadline
+    ) {
+      relay, request in
+      var request: RelayRequest = request
+      request.revision = revision
+      return try await relay.collect(request)
+    } confirmed: { node, reply in
+      Answer.serves(reply.unopened?[node] ?? [])
+    } directly: { node in
+      await answer(of: node, about: revision, deadline)
+    }
     for reply in replies {
       switch reply.value {
       case .serves(let unopened):
@@ -54,6 +65,21 @@ public struct RevisionPropagation: Sendable {
     outcome.lagging.sort()
     outcome.unreached.sort { $0.node < $1.node }
     return outcome
+  }
+
+  /// For a relay: the nodes that serve the revision in time, with the ports that they could not open.
+  func serving(_ revision: UInt64, among nodes: [NodeName], within time: Duration) async -> [NodeName: [UnopenedPort]] {
+    let replies = await askAll(nodes) { node -> [UnopenedPort]? in
+      // Whichever of the two calls fails, the asker makes both again.
+      await result(by: .now + time) {
+        guard let proxy = try? ProxyActor.on(node, using: system),
+          let served = try? await proxy.awaitServing(revision: revision),
+          served >= revision
+        else { return nil }
+        return try? await proxy.unopenedPorts()
+      }
+    }
+    return replies.reduce(into: [:]) { $0[$1.key] = $1.value }
   }
 
   private func answer(of node: NodeName, about revision: UInt64, _ deadline: ContinuousClock.Instant) async -> Answer {

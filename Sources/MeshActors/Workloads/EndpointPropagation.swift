@@ -21,8 +21,28 @@ public struct EndpointPropagation: Sendable {
       if let row = await cluster.signedRow(namespace: key.namespace, name: key.name) { rows.append(row) }
     }
     let wanted = rows
-    let replies = await askAll(cluster.view.aliveNodes) { await agreesInTime($0, wanted, deadline) }
+    let replies = await Relays(cluster: cluster, system: system).wait(for: cluster.view.aliveNodes, until: deadline) {
+      relay, request in
+      var request: RelayRequest = request
+      request.rows = wanted
+      return try await relay.awaitRouting(request)
+    } confirmed: { _, _ in
+      true
+    } directly: { node in
+      await agreesInTime(node, wanted, deadline)
+    }
     return replies.filter { !$0.value }.map(\.key).sorted()
+  }
+
+  /// For a relay: the nodes that confirm the rows in time. Whether one that does not is gone is for the asker to judge.
+  func routing(by rows: [[UInt8]], among nodes: [NodeName], until deadline: ContinuousClock.Instant) async -> [NodeName] {
+    let replies = await askAll(nodes) { node -> Bool? in
+      await result(by: deadline) {
+        for row in rows where (try? await ProxyActor.on(node, using: system).awaitRouting(row: row)) == nil { return nil }
+        return true
+      }
+    }
+    return replies.filter { $0.value == true }.map(\.key)
   }
 
   /// Waits until this node routes by the workload's current row, at most for `limit`.
@@ -31,18 +51,8 @@ public struct EndpointPropagation: Sendable {
     _ = await agreesInTime(cluster.local.name, [row], .now + limit)
   }
 
-  /// A call on this node itself has no time limit of its own.
   private func agreesInTime(_ node: NodeName, _ rows: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {
-    await withTaskGroup(of: Bool.self) { group in
-      group.addTask { await agrees(node, rows, deadline) }
-      group.addTask {
-        try? await Task.sleep(until: deadline)
-        return false
-      }
-      let first = await group.next() ?? false
-      group.cancelAll()
-      return first
-    }
+    await result(by: deadline) { await agrees(node, rows, deadline) } ?? false
   }
 
   private func agrees(_ node: NodeName, _ rows: [[UInt8]], _ deadline: ContinuousClock.Instant) async -> Bool {

@@ -91,7 +91,12 @@ struct TimerWheel {
   /// what it calls: a call would copy the wheel.
   @inline(__always) var nextDeadline: Instant? {
     if lists[Self.due].first >= 0 { return .zero }
-    guard let start = nextSlot()?.start else { return nil }
+    guard let (list, begin) = nextSlot() else { return nil }
+    var start: UInt64 = begin
+    // A timer that is alone in its slot needs no wake-up for changing levels. Not in the top level, where later ones wait.
+    if list < Self.due - Self.slotsPerLevel, lists[list].first == lists[list].last {
+      start = max(start, nodes[Int(lists[list].first)].when)
+    }
     let (nanoseconds, overflow) = start.multipliedReportingOverflow(by: Self.tick)
     return overflow ? .distantFuture : Instant(nanoseconds: nanoseconds)
   }

@@ -50,16 +50,20 @@ public struct Departed: Error, CustomStringConvertible {
 public enum NodeProcess {
   /// Stops a node that is started again at once: `RestartKillSignal` of its unit.
   public static let restartSignal = SIGUSR1
-  /// Each poll wakes several threads, and is the most frequent work of an idle node.
+  /// While a replaced process finishes its connections.
   private static let pollInterval: Duration = .milliseconds(200)
+  /// The control loop tells of signals at once. This is for a loop that hangs.
+  private static let signalInterval: Duration = .seconds(3)
 
   /// Returns the signals that have arrived since it was last called.
   public typealias PendingSignals = @Sendable () -> [Int32]
 
   /// Runs until a signal, `mesh-node leave` or `mesh-node reload`. A second signal ends it at once.
+  ///
+  /// - Parameter signals: a descriptor that becomes readable when `pending` has something.
   public static func run(
     file: ClusterFile, node: ClusterFile.Node, options: StartOptions, replacing predecessor: Predecessor?,
-    pending: @escaping PendingSignals
+    signals: Int32, pending: @escaping PendingSignals
   ) async throws {
     Allocator.limitArenas(workers: options.workers)
     let log = try NodeLog(node: node.name.string, path: options.logFile)
@@ -85,6 +89,7 @@ public enum NodeProcess {
     ServiceManager.notify("READY=1")
     await runtime.startUpkeep()
     let moving = Task { await runtime.stopWhenMoved(placement) }
+    runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(runtime.attention)) }
     try await serve(runtime, pending)
     moving.cancel()
     log.info("stopped")
@@ -111,7 +116,7 @@ public enum NodeProcess {
         }
         return await finishConnections(of: runtime, within: drain, pending)
       }
-      try? await Task.sleep(for: pollInterval)
+      await runtime.attention.wait(atMost: signalInterval)
     }
     await stop(runtime, pending)
   }
@@ -143,4 +148,12 @@ public enum NodeProcess {
   }
 
   private static func isEnd(_ signal: Int32) -> Bool { [SIGTERM, SIGINT, restartSignal].contains(signal) }
+}
+
+private final class SignalWatch: EventHandler {
+  private let attention: Wakeup
+
+  init(_ attention: Wakeup) { self.attention = attention }
+
+  func ready(_ readiness: Readiness) { attention.signal() }
 }

@@ -55,12 +55,14 @@ actor NodeRuntime {
   var servers: [LoopBound<SmallHTTPServer>] = []
   var grpcServers: [LoopBound<LocalGRPCServer>] = []
   var tasks: [Task<Void, Never>] = []
-  private(set) var isAskedToLeave = false
+  /// Ends the wait of `NodeProcess` for a signal, or for one of the three values that end the process.
+  nonisolated let attention: Wakeup = Wakeup()
+  private(set) var isAskedToLeave = false { didSet { attention.signal() } }
   var isStopping = false
   var isResuming = false
-  var reload = ReloadState.idle
+  var reload = ReloadState.idle { didSet { attention.signal() } }
   /// Why this node may not go on.
-  private(set) var reasonToEnd: String?
+  private(set) var reasonToEnd: String? { didSet { attention.signal() } }
   private(set) var outOfStep: [NodeName] = []
   private var isSeeding = false
   /// After a change has been compiled: before that, the snapshot lacks its new services.
@@ -102,11 +104,12 @@ actor NodeRuntime {
       parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
         LoginActor(keeper: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
         ModuleActor(loader: modules, actorSystem: system),
+        RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
     proxy.budgets.borrow(from: RateLimitBorrower(cluster: cluster, system: system))
     configuration = ConfigurationClient(cluster: cluster, system: system)
     serving = RevisionPropagation(cluster: cluster, system: system)
-    discovery = DiscoveryController(cluster: cluster, system: system)
+    discovery = DiscoveryController(cluster: cluster)
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())

@@ -23,8 +23,11 @@ struct Reachability {
     var wasUnreachable = false
     while !Task.isCancelled {
       try? await Task.sleep(for: Self.retryInterval)
-      let own = cluster.view.registry.nodes.first { $0.owner == cluster.local.name }
-      guard ContinuousClock.now >= due || own?.row.unreachableFrom.isEmpty == false else { continue }
+      let isUnreached: Bool =
+        if case .node(let own)? = cluster.view.registry.row(.node(cluster.local.name))?.content {
+          !own.unreachableFrom.isEmpty
+        } else { false }
+      guard ContinuousClock.now >= due || isUnreached else { continue }
       let found = await survey()
       if let problem = found.problem, !wasUnreachable { log.warning(problem) }
       wasUnreachable = found.problem != nil

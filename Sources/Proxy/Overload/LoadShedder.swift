@@ -51,6 +51,9 @@ final class LoadShedder {
   func watchMemory() {
     let level = worker.overload.measured(memoryBytes: MemoryGauge.usedBytes(), groupPercent: MemoryGauge.fullestGroup())
     if level > .normal { evictIdle() }
-    worker.loop.schedule(after: OverloadLimits.interval) { [worker] in worker.shedder.watchMemory() }
+    let isAtRest: Bool = level == .normal && worker.overload.connectionCount == 0
+    worker.loop.schedule(after: isAtRest ? OverloadLimits.restingInterval : OverloadLimits.interval) { [worker] in
+      worker.shedder.watchMemory()
+    }
   }
 }

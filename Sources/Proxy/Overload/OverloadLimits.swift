@@ -25,6 +25,8 @@ public struct OverloadLimits: Sendable, Hashable {
   static let ownDescriptors = 64
   /// Between two looks at memory.
   static let interval: Duration = .milliseconds(250)
+  /// The same on a node without clients: a look reads several files of the kernel.
+  static let restingInterval: Duration = .seconds(1)
   /// Before idle connections are looked for again, after there were none.
   static let evictionPause: Duration = .milliseconds(10)
   /// Idle connections that go at once, as a part of all: looking through all of them is worth it then.

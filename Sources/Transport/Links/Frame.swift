@@ -33,6 +33,10 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
   case lease = 19
   /// Committed revisions for nodes that do not vote, and snapshots.
   case catchUp = 20
+  /// The revision that a node serves, and the version of its trust bundle.
+  case progress = 21
+  /// Offers to close a link that is not used, or agrees to that.
+  case unused = 22
 
   /// A remote call.
   case request = 32
@@ -63,6 +67,8 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
     case .registry: 4 << 20
     case .lease: 65_536
     case .catchUp: 32 << 20
+    case .progress: 1 << 20
+    case .unused: 0
     case .request, .reply: CallLimits.bodyBytesMax
     case .cancel, .unwatch: 0
     case .route: 2_048
@@ -121,7 +127,7 @@ public struct Frame: Hashable, Sendable {
   /// Whether the receiver may reply to this frame. No reply is expected to an answer or a notice.
   var mayBeAnswered: Bool {
     switch kind {
-    case .pong, .reply, .goodbye: false
+    case .pong, .reply, .goodbye, .progress, .unused: false
     case .catchUp: lane == .bulk
     default: true
     }

@@ -32,7 +32,7 @@ final class Link: EventHandler, TurnHandler {
   let isReplacement: Bool
   private unowned let owner: any LinkOwner
   private let descriptor: Int32
-  private let security: LinkSecurity
+  let security: LinkSecurity
   private let local: LinkHandshake.Local
 
   private var phase: Phase
@@ -65,6 +65,10 @@ final class Link: EventHandler, TurnHandler {
   /// This side, and the peer, have said that another link took over.
   var isRetired = false
   var isRetiredByPeer = false
+  /// When the last frame came that was not about the link itself.
+  var usedAt: Instant = .zero
+  /// When this side last offered to close it.
+  var offeredAt: Instant = .zero
 
   /// Takes over a connected or connecting descriptor.
   init(

@@ -57,6 +57,8 @@ final class LinkChannel: Sendable {
     case .endOfStream: return .failed("the peer closed the connection")
     case .failed(let code):
       guard let failure = session.failure else { return .failed(SystemError.text(code), LinkDownCause(errorNumber: code)) }
+      // A process that ends a link says so in TLS; the kernel, for a process that was killed, does not.
+      if case .truncated = failure { return .failed(failure.description, .reset) }
       guard case .system(let error) = failure else { return .failed(failure.description) }
       return .failed(failure.description, LinkDownCause(errorNumber: error.code))
     }

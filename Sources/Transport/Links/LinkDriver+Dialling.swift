@@ -97,6 +97,16 @@ extension LinkDriver {
     for handler in handlers { handler(LinkPeer(node: outbox.node, link: outbox.id), reason) }
   }
 
+  /// Replaces the link unless it has ended by then, or was made anew with the present certificate.
+  func scheduleRenewal(_ node: NodeName, within spread: Duration) {
+    loop.schedule(after: random.duration(in: .zero...spread)) { [weak self] in
+      guard let self, let link = peers[node]?.link,
+        link.security.credentials.identity.chain.first != security.credentials.identity.chain.first
+      else { return }
+      dial(node, isReplacement: true)
+    }
+  }
+
   /// Spread in time, or all nodes that renew together would dial together.
   func scheduleReplacement(_ node: NodeName, within range: ClosedRange<Duration>) {
     loop.schedule(after: random.duration(in: range)) { [weak self] in

@@ -18,6 +18,8 @@ final class LinkDriver: LinkOwner {
   var memberKeys: MemberKeys?
   /// This node is a member: the token that it came with is shown no more, and makes it believe nobody.
   var isTokenRetired = false
+  /// Nil where this node keeps all its links.
+  var unusedTime: Duration?
 
   private var listeners: [Acceptor] = []
   var peers: [NodeName: PeerLinks] = [:]
@@ -214,7 +216,7 @@ final class LinkDriver: LinkOwner {
   }
 
   /// Leaves the link to the calls that are open on it.
-  private func retire(_ link: Link) {
+  func retire(_ link: Link) {
     guard let node = link.peer?.node, !link.isRetired else { return }
     link.isRetired = true
     with(node) { $0.retired.append(link) }
@@ -250,9 +252,11 @@ final class LinkDriver: LinkOwner {
       link.roundTrip = link.roundTrip.map { $0 * 7 / 8 + sample / 8 } ?? sample
     case .goodbye:
       receivedGoodbye(frame, on: link, node)
+    case .unused: receivedUnused(frame, on: link, node)
     case .hello, .welcome, .reject:
       link.finish(.failed("\(node) sent \(frame.kind) on an established link"))
     default:
+      link.usedAt = loop.now
       if let count = link.held?.count {
         if count < LinkLimits.heldFramesMax, frame.body.count <= LinkLimits.fragmentBytesMax { link.held?.append(frame) }
         return
@@ -299,7 +303,8 @@ final class LinkDriver: LinkOwner {
     let stalled = loop.now - nextTick > LinkLimits.keepaliveInterval
     let unixSeconds = Int64(time(nil))
     noticeClockChange()
-    for peer in peers.values {
+    for (node, peer) in peers where peer.link != nil || !peer.retired.isEmpty {
+      if let link = peer.link, link.isEstablished { offerToClose(link, with: node) }
       for link in [peer.link].compactMap({ $0 }) + peer.retired where link.isEstablished {
         if !stalled, let end = complaint(about: link, unixSeconds) {
           link.finish(end)
@@ -338,15 +343,23 @@ final class LinkDriver: LinkOwner {
   // MARK: Credentials, end, numbers
 
   func update(_ new: LinkSecurity) {
-    let isRenewed = new.credentials.identity.chain.first != security.credentials.identity.chain.first
+    let former: Certificate? = security.credentials.identity.chain.first
     security = new
-    if isRenewed { replaceLinks() }
+    guard new.credentials.identity.chain.first != former else { return }
+    // Peers end a link when the certificate that it began with expires.
+    let left: Duration = .seconds(max(0, (former?.notAfter ?? 0) - wallSeconds()))
+    guard unusedTime != nil, left / 4 > LinkLimits.replacementSpread else { return replaceLinks() }
+    for node in peers.keys.sorted() where shared.address(node) != nil && peers[node]?.link != nil {
+      scheduleRenewal(node, within: min(LinkLimits.renewalSpread, left / 4))
+    }
   }
 
   private func replaceLinks(where isWanted: (LinkHandshake.Peer) -> Bool = { _ in true }) {
-    for node in peers.keys.sorted() where shared.address(node) != nil && (peers[node]?.link?.peer).map(isWanted) == true {
-      scheduleReplacement(node, within: .zero...(.milliseconds(500)))
+    let nodes: [NodeName] = peers.keys.sorted().filter {
+      shared.address($0) != nil && (peers[$0]?.link?.peer).map(isWanted) == true
     }
+    let spread: Duration = LinkLimits.replacementSpread * max(1, nodes.count / LinkLimits.replacementsPerSpread)
+    for node in nodes { scheduleReplacement(node, within: .zero...spread) }
   }
 
   func belong(to cluster: ClusterID) {

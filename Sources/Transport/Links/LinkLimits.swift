@@ -81,6 +81,13 @@ public enum LinkLimits {
   public static let clockToleranceSeconds: Int64 = 5
   /// A peer that has owed no answer for this long is alive: nobody else gets its name.
   public static let aliveWindow: Duration = .milliseconds(1_500)
+  /// A link that neither side keeps is closed after this long without use: a dashboard that is open keeps its links.
+  public static let unusedTime: Duration = .seconds(20)
+  /// In which a node makes its links anew, for each `replacementsPerSpread` of them: a handshake takes some milliseconds.
+  static let replacementSpread: Duration = .milliseconds(500)
+  static let replacementsPerSpread: Int = 16
+  /// The same after a renewal in a large cluster, whose nodes may all renew in the same minute.
+  static let renewalSpread: Duration = .seconds(120)
   /// A retired link that still owes replies.
   public static let retirementTimeout: Duration = .seconds(300)
   /// The delay before dialling again after connect errors.

@@ -56,11 +56,19 @@ public final class LinkNetwork: FrameCarrier {
     return address
   }
 
-  /// Keeps a link to each of these nodes, and to no other of its own accord. Links that exist stay.
-  public func setPeers(_ peers: [NodeName: SocketAddress]) {
+  /// Keeps a link to each of these nodes, and to no other of its own accord.
+  ///
+  /// - Parameter unusedTime: after which other links are closed, unless their peers keep them. Nil: they stay.
+  public func setPeers(_ peers: [NodeName: SocketAddress], closingOthersAfter unusedTime: Duration? = nil) {
     shared.learn(peers)
-    loop.post { [driver] in driver.value.setWanted(peers) }
+    loop.post { [driver] in
+      driver.value.unusedTime = unusedTime
+      driver.value.setWanted(peers)
+    }
   }
+
+  /// Whether frames for the node can be sent; dials nobody.
+  public func hasAddress(of node: NodeName) -> Bool { shared.address(node) != nil || shared.current(node) != nil }
 
   /// Learns where a node accepts links, so that frames for it can be sent.
   public func learn(_ node: NodeName, at address: SocketAddress) { shared.learn([node: address]) }
@@ -200,6 +208,11 @@ final class SharedLinks: Sendable {
     state.current[node] = outbox
     state.all[outbox.id] = outbox
     return outbox
+  }
+
+  /// Leaves a queue to the calls that are open on it: new frames get another.
+  func takeOutOfUse(_ outbox: Outbox) {
+    state.withLock { if $0.current[outbox.node] === outbox { $0.current[outbox.node] = nil } }
   }
 
   /// Drops a queue with what waits in it.

@@ -68,7 +68,9 @@ extension Command {
     let lasting = ["workers", "drain", "log"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
     options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting
     do {
-      try await NodeProcess.run(file: file, node: node, options: options, replacing: predecessor) { Signals.pending() }
+      try await NodeProcess.run(file: file, node: node, options: options, replacing: predecessor, signals: Signals.descriptor) {
+        Signals.pending()
+      }
     } catch let error as Departed {
       Terminal.errorLine(error.description)
       return .departed

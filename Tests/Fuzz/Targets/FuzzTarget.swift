@@ -35,6 +35,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case addressStances = "address-stances"
   case neighbourPacket = "neighbour-packet"
   case interfaceList = "interface-list"
+  case progress
   case raft
   case catchUp = "catch-up"
   case controlCommands = "control-commands"
@@ -104,6 +105,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .addressStances: fuzzAddressStances(bytes)
     case .neighbourPacket: fuzzNeighbourPacket(bytes)
     case .interfaceList: fuzzInterfaceList(bytes)
+    case .progress: fuzzProgress(bytes)
     case .raft: fuzzRaft(bytes)
     case .catchUp: fuzzCatchUp(bytes)
     case .controlCommands: fuzzControlCommands(bytes)

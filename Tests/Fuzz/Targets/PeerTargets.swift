@@ -75,6 +75,11 @@ func fuzzRegistry(_ bytes: [UInt8]) {
   promise(restored != nil, "rows that were taken can be saved and restored")
 }
 
+func fuzzProgress(_ bytes: [UInt8]) {
+  guard let message = try? ProgressMessage(decoding: bytes) else { return }
+  promise((try? ProgressMessage(decoding: message.encoded())) == message, "others can read what is passed on")
+}
+
 /// The first byte says whether the messages meet a follower or a leader.
 func fuzzRaft(_ bytes: [UInt8]) {
   let tag = ClusterTag(1)

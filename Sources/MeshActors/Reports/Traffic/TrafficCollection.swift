@@ -37,30 +37,41 @@ public struct MeshTraffic: Sendable {
     storageTroubles[node] = report.storageTrouble
     problems[node] = report.problems
   }
+
+  fileprivate mutating func add(_ sum: TrafficSum, _ tables: [[ServiceCall?]], receivedAt received: UInt64) {
+    for part in sum.parts where tables.indices.contains(part.table) {
+      if let recent = try? RecentCalls(decoding: part.recent) { calls.add(recent, tables[part.table], at: time) }
+    }
+    for (node, report) in sum.rest.sorted(by: { $0.key < $1.key }) { add(report, of: node, []) }
+    refusals += sum.refusals
+    for (node, lead) in sum.clockLeads { clockLeads[node] = (lead + (Int64(sum.time) - Int64(clamping: received))) / 1000 }
+  }
 }
 
 /// Asks all nodes who calls whom. Any number of viewers share one question a second.
 public actor TrafficCollection {
-  private struct Known {
-    var names: [ServiceCall?] = []
-    var version: UInt64?
-    var report: TrafficReport?
+  /// What is remembered of a relay's answers.
+  private struct Relayed {
+    var versions: TrafficSum.Versions = TrafficSum.Versions()
+    var tables: [[ServiceCall?]] = []
     var events: [ClusterEvent] = []
-    var eventsVersion: UInt64?
-    var heard: Instant = .zero
+  }
 
-    /// Another life of the node begins its events anew.
-    mutating func take(_ report: TrafficReport) {
-      if eventsVersion.map({ $0 >> 20 }) != report.eventsVersion.map({ $0 >> 20 }) { events = [] }
-      events = (events + (report.events ?? [])).suffix(ClusterRecord.eventsMax)
-      eventsVersion = report.eventsVersion
-    }
+  private struct GroupAnswer: Sendable {
+    var sum: TrafficSum?
+    var receivedAt: UInt64
+    /// The nodes that were asked directly instead, and the errors of those that did not answer.
+    var direct: [NodeName]
+    var errors: [NodeName: MeshError]
   }
 
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
   private let clock: WallClock
-  private var nodes: [NodeName: Known] = [:]
+  private var nodes: [NodeName: NodeTraffic] = [:]
+  private var groups: [RelayTree.Group: Relayed] = [:]
+  /// Of the events in `last`.
+  private var eventsVersions: [UInt64?] = []
   private var last: (traffic: MeshTraffic, at: Instant)?
   private var collecting: Task<MeshTraffic, Never>?
   private var histories: [String: (at: Instant, task: Task<[[CallNumbers]], Never>)] = [:]
@@ -86,44 +97,101 @@ public actor TrafficCollection {
   }
 
   private func collect() async -> MeshTraffic {
-    var questions: [NodeName: TrafficQuestion] = [:]
-    for node in liveNodes {
-      var question = TrafficQuestion()
-      question.recent = true
-      question.knownNames = nodes[node]?.version
-      question.knownEvents = nodes[node]?.eventsVersion
-      questions[node] = question
-    }
-    var hasNews = nodes.contains { questions[$0.key] == nil }
-    nodes = nodes.filter { questions[$0.key] != nil }
-    let answers = await ask(questions, within: Self.timeout)
-    let now = EventLoop.monotonicNow()
+    let tree: RelayTree = tree(asking: liveNodes)
+    groups = groups.filter { tree.groups.contains($0.key) }
+    async let own: [NodeName: MeshError] = refresh(tree.direct, within: Self.timeout)
+    let answers: [TaskResult<RelayTree.Group, GroupAnswer>] = await askAll(tree.groups) { await self.ask($0) }
+    var (direct, errors): ([NodeName], [NodeName: MeshError]) = (tree.direct, await own)
     var traffic = MeshTraffic(number: (last?.traffic.number ?? 0) + 1, time: clock.milliseconds())
-    for (node, answer) in answers.sorted(by: { $0.key < $1.key }) {
-      var known = nodes[node] ?? Known()
-      switch answer {
-      case .success(let report):
-        if let names = report.names { known.names = names }
-        (known.version, known.report, known.heard) = (report.namesVersion, report, now)
-        if report.eventsVersion != known.eventsVersion { hasNews = true }
-        known.take(report)
-        traffic.clockLeads[node] = report.time.map { Int64($0 / 1000) - Int64(traffic.time / 1000) }
-      case .failure(let error):
-        if error.code == .unknownTarget {
-          traffic.silent[node] = "its version does not tell them"
-        } else if now - known.heard > Self.silence {
-          known.report = nil
-          traffic.silent[node] = error.message
-        }
+    var records: [[ClusterEvent]] = []
+    var versions: [UInt64?] = []
+    for answer in answers {
+      direct += answer.value.direct
+      errors.merge(answer.value.errors) { $1 }
+      guard let sum = answer.value.sum else { continue }
+      let before: Relayed = groups[answer.key] ?? Relayed()
+      let known: Relayed = Relayed(
+        versions: sum.versions, tables: sum.tables ?? before.tables, events: sum.events ?? before.events)
+      groups[answer.key] = known
+      traffic.add(sum, known.tables, receivedAt: answer.value.receivedAt)
+      records.append(known.events)
+      versions.append(sum.versions.events.map(UInt64.init(truncatingIfNeeded:)))
+    }
+    for node in direct.sorted() {
+      if let error = errors[node], nodes[node]?.report == nil {
+        traffic.silent[node] = error.code == .unknownTarget ? "its version does not tell them" : error.message
       }
-      nodes[node] = known
+      guard let known = nodes[node] else { continue }
       if let report = known.report { traffic.add(report, of: node, known.names) }
+      traffic.clockLeads[node] = known.clockLead.map { $0 / 1000 }
+      records.append(known.events)
+      versions.append(known.eventsVersion)
     }
     traffic.refusals = RecentRefusal.merged(traffic.refusals)
-    traffic.events = hasNews ? ClusterEvent.merged(nodes.values.map(\.events)) : last?.traffic.events ?? []
-    last = (traffic, now)
+    traffic.events =
+      exchange(&eventsVersions, with: versions) == versions ? last?.traffic.events ?? [] : ClusterEvent.merged(records)
+    last = (traffic, EventLoop.monotonicNow())
     return traffic
   }
+
+  /// Each node counts once: in the relay's sum, or by its own answer.
+  private func ask(_ group: RelayTree.Group) async -> GroupAnswer {
+    let known: TrafficSum.Versions = groups[group]?.versions ?? TrafficSum.Versions()
+    let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.timeout) { relay, request in
+      var request: RelayRequest = request
+      request.known = known
+      return try await relay.collect(request)
+    }
+    let receivedAt: UInt64 = clock.milliseconds()
+    let left: [NodeName] = group.nodes.filter { reply?.traffic == nil || reply?.answered.contains($0) != true }
+    return GroupAnswer(
+      sum: reply?.traffic, receivedAt: receivedAt, direct: left, errors: await refresh(left, within: Self.timeout))
+  }
+
+  /// Asks the nodes for their recent traffic, and returns the errors of those that did not answer.
+  private func refresh(_ asked: [NodeName], within timeout: Duration) async -> [NodeName: MeshError] {
+    guard !asked.isEmpty else { return [:] }
+    let live: Set<NodeName> = Set(liveNodes)
+    nodes = nodes.filter { live.contains($0.key) }
+    let questions: [NodeName: TrafficQuestion] = asked.reduce(into: [:]) { $0[$1] = (nodes[$1] ?? NodeTraffic()).question }
+    let answers: [NodeName: Result<TrafficReport, MeshError>] = await askDirectly(questions, within: timeout)
+    let now: Instant = EventLoop.monotonicNow()
+    var errors: [NodeName: MeshError] = [:]
+    for (node, answer) in answers {
+      switch answer {
+      case .success(let report):
+        nodes[node, default: NodeTraffic()].take(report, at: now, wallMilliseconds: clock.milliseconds())
+      case .failure(let error):
+        errors[node] = error
+        nodes[node]?.clockLead = nil
+        if let heard = nodes[node]?.heard, now - heard > Self.silence { nodes[node]?.report = nil }
+      }
+    }
+    return errors
+  }
+
+  // MARK: As a relay
+
+  func sum(of asked: [NodeName], besides known: TrafficSum.Versions, within timeout: Duration) async -> RelayReply {
+    _ = await refresh(asked, within: timeout)
+    let heard: [(name: NodeName, traffic: NodeTraffic)] = asked.compactMap { name in
+      nodes[name].flatMap { $0.report == nil ? nil : (name, $0) }
+    }
+    return RelayReply(answered: heard.map(\.name), traffic: TrafficSum(of: heard, besides: known, at: clock.milliseconds()))
+  }
+
+  /// The first report has the histories of all, added up, and the rules, which are the same wherever they are known.
+  func reports(_ questions: [NodeName: TrafficQuestion], within timeout: Duration) async -> RelayReply {
+    let answers = await askDirectly(questions, within: timeout).compactMapValues { try? $0.get() }.sorted { $0.key < $1.key }
+    let all: [TrafficReport] = answers.map(\.value)
+    var reports: [TrafficReport] = all
+    for index in reports.indices { (reports[index].history, reports[index].rules) = (nil, nil) }
+    if all.contains(where: { $0.history != nil }) { reports[0].history = Self.histories(of: all).map(CallNumbers.encode) }
+    if let rules = all.lazy.compactMap(\.rules).first { reports[0].rules = rules }
+    return RelayReply(answered: answers.map(\.key), reports: reports)
+  }
+
+  // MARK: Other questions
 
   private var liveNodes: [NodeName] { cluster.view.members.filter(\.state.isLive).map(\.name) }
 
@@ -140,9 +208,13 @@ public actor TrafficCollection {
   private func collectHistory(of id: String) async -> [[CallNumbers]] {
     var question = TrafficQuestion()
     question.history = id
+    return Self.histories(of: Array(await ask(all: question).values))
+  }
+
+  private static func histories(of reports: [TrafficReport]) -> [[CallNumbers]] {
     var sums = [[CallNumbers]](repeating: Array(repeating: CallNumbers(), count: CallSeriesSteps.count), count: 2)
-    for (_, answer) in await ask(all: question, within: Self.timeout) {
-      for (list, packed) in ((try? answer.get())?.history ?? []).prefix(sums.count).enumerated() {
+    for report in reports {
+      for (list, packed) in (report.history ?? []).prefix(sums.count).enumerated() {
         for (step, numbers) in ((try? CallNumbers.history(decoding: packed)) ?? []).enumerated() {
           sums[list][step].add(numbers)
         }
@@ -162,9 +234,9 @@ public actor TrafficCollection {
       return question
     }
     var received: [String: ReceivedRequests] = [:]
-    for (node, answer) in await ask(questions, within: Self.timeout) {
+    for (node, report) in await ask(questions) {
       // Earlier versions tell them unasked, with their recent calls.
-      for one in (try? answer.get())?.received ?? nodes[node]?.report?.received ?? [] {
+      for one in report.received ?? nodes[node]?.report?.received ?? [] {
         received["\(one.workload)@\(node)"] = one
       }
     }
@@ -175,7 +247,7 @@ public actor TrafficCollection {
   public func certificates() async -> [NodeName: [CertificateSpan]] {
     var question = TrafficQuestion()
     question.certificates = true
-    return await ask(all: question, within: Self.timeout).compactMapValues { (try? $0.get())?.certificates }
+    return await ask(all: question).compactMapValues(\.certificates)
   }
 
   /// The rules for calls to a service: any node with a caller knows them. Empty: requests go to all of its endpoints.
@@ -183,19 +255,45 @@ public actor TrafficCollection {
     var question = TrafficQuestion()
     question.rules = id
     let local = cluster.local.name
-    if let own = try? await ask([local: question], within: Self.timeout)[local]?.get().rules { return own }
-    return await ask(all: question, within: Self.timeout).values.lazy.compactMap { (try? $0.get())?.rules }.first ?? []
+    if let own = await ask([local: question])[local]?.rules { return own }
+    return await ask(all: question).values.lazy.compactMap(\.rules).first ?? []
   }
 
   // MARK: Asking
 
-  private func ask(
-    all question: TrafficQuestion, within timeout: Duration
-  ) async -> [NodeName: Result<TrafficReport, MeshError>] {
-    await ask(Dictionary(uniqueKeysWithValues: liveNodes.map { ($0, question) }), within: timeout)
+  private var relays: Relays { Relays(cluster: cluster, system: system) }
+
+  /// A worker node reads nobody's reports, by a relay either.
+  private func tree(asking asked: [NodeName]) -> RelayTree {
+    cluster.isWorker ? RelayTree(asking: asked, from: cluster.local.name, relays: []) : relays.tree(asking: asked)
   }
 
-  private func ask(
+  private func ask(all question: TrafficQuestion) async -> [NodeName: TrafficReport] {
+    await ask(Dictionary(uniqueKeysWithValues: liveNodes.map { ($0, question) }))
+  }
+
+  private func ask(_ questions: [NodeName: TrafficQuestion]) async -> [NodeName: TrafficReport] {
+    let tree: RelayTree = tree(asking: Array(questions.keys))
+    async let own: [NodeName: TrafficReport] = reports(of: tree.direct, questions)
+    let answers = await askAll(tree.groups) { [relays] group -> [NodeName: TrafficReport] in
+      let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.timeout) { relay, request in
+        var request: RelayRequest = request
+        request.questions = request.nodes.compactMap { questions[$0] }
+        return try await relay.collect(request)
+      }
+      let relayed: [NodeName: TrafficReport] = Dictionary(zip(reply?.answered ?? [], reply?.reports ?? [])) { $1 }
+      return await self.reports(of: group.nodes.filter { relayed[$0] == nil }, questions).merging(relayed) { $1 }
+    }
+    return answers.reduce(into: await own) { $0.merge($1.value) { $1 } }
+  }
+
+  private func reports(of asked: [NodeName], _ questions: [NodeName: TrafficQuestion]) async -> [NodeName: TrafficReport] {
+    await askDirectly(asked.reduce(into: [:]) { $0[$1] = questions[$1] }, within: Self.timeout).compactMapValues {
+      try? $0.get()
+    }
+  }
+
+  private func askDirectly(
     _ questions: [NodeName: TrafficQuestion], within timeout: Duration
   ) async -> [NodeName: Result<TrafficReport, MeshError>] {
     let grants = cluster.isWorker ? [:] : cluster.view.control.rights.workers

@@ -1,0 +1,71 @@
+import Membership
+import Networking
+import Primitives
+
+/// Tells the voters this node's `NodeProgress`, keeps that of others where this node votes, and fetches a voter's table for those who
+/// read it. Confined to the control loop.
+final class ProgressDriver {
+  private let loop: EventLoop
+  private let local: NodeName
+  private let send: (_ message: ProgressMessage, _ node: NodeName) -> Void
+
+  /// With this node's own.
+  private(set) var table: [NodeName: NodeProgress] = [:]
+  /// The voters that have this node's present progress.
+  private var told: Set<NodeName> = []
+  private var nextNumber: UInt64 = 0
+  private var questions: [UInt64: (voter: NodeName, answered: (Bool) -> Void)] = [:]
+
+  init(loop: EventLoop, local: NodeName, send: @escaping (ProgressMessage, NodeName) -> Void) {
+    self.loop = loop
+    self.local = local
+    self.send = send
+  }
+
+  func advance(to progress: NodeProgress) {
+    let before: NodeProgress? = table.updateValue(progress, forKey: local)
+    if before?.revisionServed != progress.revisionServed || before?.trustBundleVersion != progress.trustBundleVersion {
+      told = []
+    }
+  }
+
+  func tell(_ voters: [NodeName]) {
+    told.formIntersection(voters)
+    guard let own = table[local] else { return }
+    for voter in voters where told.insert(voter).inserted { send(.report(own), voter) }
+  }
+
+  /// A report may have been lost with the link before this one, or with the voter's process.
+  func linkUp(_ node: NodeName) { told.remove(node) }
+
+  func forget(_ node: NodeName) { if node != local { table[node] = nil } }
+
+  /// Whether the voter's table has come in time.
+  func fetch(from voter: NodeName, then answered: @escaping (Bool) -> Void) {
+    nextNumber &+= 1
+    let number: UInt64 = nextNumber
+    questions[number] = (voter, answered)
+    send(.ask(number: number), voter)
+    loop.schedule(after: ClusterLimits.progressTimeout) { [weak self] in
+      self?.questions.removeValue(forKey: number)?.answered(false)
+    }
+  }
+
+  func receive(_ message: ProgressMessage, from node: NodeName) {
+    switch message {
+    case .report(let progress): if table[node] != nil || table.count < MembershipLimits.membersMax { table[node] = progress }
+    case .ask(let number): send(.table(table, number: number), node)
+    case .table(let theirs, let number):
+      guard let question = questions[number], question.voter == node else { return }
+      questions[number] = nil
+      for (name, progress) in theirs where name != local && (table[name] != nil || table.count < MembershipLimits.membersMax) {
+        if table[name].map({ Self.isEarlier(progress, than: $0) }) != true { table[name] = progress }
+      }
+      question.answered(true)
+    }
+  }
+
+  private static func isEarlier(_ a: NodeProgress, than b: NodeProgress) -> Bool {
+    (a.row, a.trustBundleVersion, a.revisionServed) < (b.row, b.trustBundleVersion, b.revisionServed)
+  }
+}

@@ -1,0 +1,91 @@
+import Primitives
+
+/// How far a node has come. Both numbers change on all nodes at once, so they are told to the voters: in a row, each node would verify
+/// and store those of every other.
+public struct NodeProgress: Hashable, Sendable {
+  public var revisionServed: UInt64
+  public var trustBundleVersion: UInt64
+  /// The version of the node's own row at that moment. A later row has later numbers, also after a restart.
+  public var row: RowVersion
+
+  public init(revisionServed: UInt64, trustBundleVersion: UInt64, row: RowVersion) {
+    self.revisionServed = revisionServed
+    self.trustBundleVersion = trustBundleVersion
+    self.row = row
+  }
+}
+
+extension Registry {
+  /// The later of what a node's row and its report say; nil for a node without a row here.
+  public func progress(of node: NodeName, reported: NodeProgress?) -> NodeProgress? {
+    guard let stored = row(.node(node)), case .node(let row) = stored.content else { return nil }
+    if let reported, reported.row >= stored.version { return reported }
+    return NodeProgress(revisionServed: row.revisionServed, trustBundleVersion: row.trustBundleVersion, row: stored.version)
+  }
+}
+
+/// The frames of kind *progress*.
+public enum ProgressMessage: Hashable, Sendable {
+  /// The sender's own, to a voter.
+  case report(NodeProgress)
+  case ask(number: UInt64)
+  /// The reports that a voter has, and its own.
+  case table([NodeName: NodeProgress], number: UInt64)
+
+  private static let format: UInt8 = 1
+
+  public func encoded() -> [UInt8] {
+    var writer: ByteWriter = ByteWriter(reserving: 48)
+    writer.uint8(Self.format)
+    switch self {
+    case .report(let progress):
+      writer.uint8(1)
+      progress.encode(into: &writer)
+    case .ask(let number):
+      writer.uint8(2)
+      writer.varint(number)
+    case .table(let table, let number):
+      writer.uint8(3)
+      writer.varint(number)
+      writer.count(table.count)
+      for (node, progress) in table.sorted(by: { $0.key < $1.key }) {
+        writer.string(node.string)
+        progress.encode(into: &writer)
+      }
+    }
+    return writer.bytes
+  }
+
+  /// What a newer version appends is ignored.
+  public init(decoding bytes: [UInt8]) throws(ByteError) {
+    var reader: ByteReader = ByteReader(bytes)
+    guard try reader.uint8() == Self.format else { throw .malformed }
+    switch try reader.uint8() {
+    case 1: self = .report(try NodeProgress(from: &reader))
+    case 2: self = .ask(number: try reader.varint())
+    case 3:
+      let number: UInt64 = try reader.varint()
+      var table: [NodeName: NodeProgress] = [:]
+      for _ in 0..<(try reader.count(max: MembershipLimits.membersMax + 1)) {
+        let node: NodeName = try reader.nodeName()
+        table[node] = try NodeProgress(from: &reader)
+      }
+      self = .table(table, number: number)
+    default: throw .malformed
+    }
+  }
+}
+
+extension NodeProgress {
+  fileprivate func encode(into writer: inout ByteWriter) {
+    writer.varint(revisionServed)
+    writer.varint(trustBundleVersion)
+    row.encode(into: &writer)
+  }
+
+  fileprivate init(from reader: inout ByteReader) throws(ByteError) {
+    revisionServed = try reader.varint()
+    trustBundleVersion = try reader.varint()
+    row = try RowVersion(from: &reader)
+  }
+}

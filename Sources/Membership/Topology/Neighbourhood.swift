@@ -1,0 +1,52 @@
+import Primitives
+
+/// The few nodes that a member of a large cluster keeps links to.
+///
+/// All nodes stand on several rings, each in the order of another hash of their names, and a node's neighbours are those before and
+/// behind it. Nodes that know the same members choose each other, the rings together are an expander (Suresh et al. 2018, Rapid), and a
+/// node that comes or goes changes the neighbours of eight others.
+public struct Neighbourhood: Hashable, Sendable {
+  /// Live members that rows are passed on to, sorted.
+  public let neighbours: [NodeName]
+  /// Those, the voters, and while few members are live the nodes to look for them at; sorted.
+  public let linked: [NodeName]
+
+  /// Nil for a cluster so small that a node keeps links to all.
+  ///
+  /// - Parameters:
+  ///   - live: the live members besides `local`.
+  ///   - known: the other nodes with an address, live or not.
+  ///   - voters: a new leader has its links already, and needs no handshake with every node.
+  public init?(of local: NodeName, live: [NodeName], known: Set<NodeName>, voters: [NodeName]) {
+    guard max(live.count, known.count) > TopologyLimits.keptLinksMax else { return nil }
+    let near: Set<NodeName> = Self.neighbours(of: local, among: live)
+    var all: Set<NodeName> = near.union(voters.filter { $0 != local })
+    if live.count < 2 * TopologyLimits.rings {
+      all.formUnion(Self.neighbours(of: local, among: known).sorted().prefix(max(0, TopologyLimits.keptLinksMax - all.count)))
+    }
+    neighbours = near.sorted()
+    linked = all.sorted()
+  }
+
+  private static func neighbours(of local: NodeName, among others: some Collection<NodeName>) -> Set<NodeName> {
+    let own: UInt64 = FNV1a.hash(local.string.utf8)
+    let hashed: [(name: NodeName, hash: UInt64)] = others.filter { $0 != local }.map { ($0, FNV1a.hash($0.string.utf8)) }
+    var found: Set<NodeName> = []
+    for ring in 0..<UInt64(TopologyLimits.rings) {
+      let start: UInt64 = place(of: own, on: ring)
+      let distances: [UInt64] = hashed.map { place(of: $0.hash, on: ring) &- start }
+      for distance in [distances.min(), distances.max()] {
+        if let index = distance.flatMap(distances.firstIndex) { found.insert(hashed[index].name) }
+      }
+    }
+    return found
+  }
+
+  /// The finaliser of SplitMix64: names that differ in a digit land far apart.
+  private static func place(of hash: UInt64, on ring: UInt64) -> UInt64 {
+    var mixed: UInt64 = hash &+ (ring &+ 1) &* 0x9E37_79B9_7F4A_7C15
+    mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
+    mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
+    return mixed ^ (mixed >> 31)
+  }
+}

@@ -1,0 +1,67 @@
+import Cluster
+import Distributed
+import Membership
+import Primitives
+import Transport
+
+/// Puts another node's question to a group of nodes, so that nobody needs a link to all.
+public distributed actor RelayActor: MeshActor {
+  public static let name: String = "relay"
+  public static let targets: [MeshTarget] = ActorTargets.relay
+
+  private let cluster: ClusterRuntime
+  private let traffic: TrafficCollection
+
+  public init(cluster: ClusterRuntime, traffic: TrafficCollection, actorSystem: SocketActorSystem) {
+    self.cluster = cluster
+    self.traffic = traffic
+    self.actorSystem = actorSystem
+  }
+
+  /// Waits for the nodes to serve a revision, or collects their traffic.
+  public distributed func collect(_ request: RelayRequest) async throws -> RelayReply {
+    let nodes: [NodeName] = try members(of: request)
+    if let revision = request.revision {
+      let propagation: RevisionPropagation = RevisionPropagation(cluster: cluster, system: actorSystem)
+      let serving: [NodeName: [UnopenedPort]] = await propagation.serving(revision, among: nodes, within: request.time)
+      return RelayReply(answered: serving.keys.sorted(), unopened: serving.filter { !$0.value.isEmpty })
+    }
+    if let known = request.known { return await traffic.sum(of: nodes, besides: known, within: request.time) }
+    guard let questions = request.questions else {
+      throw MeshError(.invalid, "\(cluster.local.name) does not know the question")
+    }
+    let asked: [NodeName: TrafficQuestion] = Dictionary(zip(request.nodes, questions).filter { nodes.contains($0.0) }) { $1 }
+    return await traffic.reports(asked, within: request.time)
+  }
+
+  /// Waits for the nodes to route by rows. Apart from `collect`, since worker nodes withdraw workloads, too.
+  public distributed func awaitRouting(_ request: RelayRequest) async throws -> RelayReply {
+    let nodes: [NodeName] = try members(of: request)
+    let deadline: ContinuousClock.Instant = .now + request.time
+    let propagation: EndpointPropagation = EndpointPropagation(cluster: cluster, system: actorSystem)
+    // Here first: rows that do not exist would keep calls of a control node waiting on all the others.
+    guard let rows = request.rows, await propagation.routing(by: rows, among: [cluster.local.name], until: deadline).count == 1
+    else { return RelayReply() }
+    return RelayReply(answered: await propagation.routing(by: rows, among: nodes, until: deadline))
+  }
+
+  /// Those of the nodes that this one's log has, and so knows the rights of.
+  private func members(of request: RelayRequest) throws -> [NodeName] {
+    guard !cluster.isWorker else { throw MeshError(.unavailable, "\(cluster.local.name) is a worker node, and relays nothing") }
+    let view: ClusterView = cluster.view
+    return request.nodes.filter { view.isTrusted($0) && view.member($0)?.state.isLive == true }
+  }
+}
+
+extension ActorTargets {
+  static let relay: [MeshTarget] = [
+    // collect(_:); waits for other nodes.
+    MeshTarget("$s10MeshActors10RelayActorC7collectyAA0C5ReplyVAA0C7RequestVYaKFTE", order: .concurrent) {
+      (actor: RelayActor, request: RelayRequest) in try await actor.collect(request)
+    },
+    // awaitRouting(_:); waits for other nodes.
+    MeshTarget("$s10MeshActors10RelayActorC12awaitRoutingyAA0C5ReplyVAA0C7RequestVYaKFTE", order: .concurrent) {
+      (actor: RelayActor, request: RelayRequest) in try await actor.awaitRouting(request)
+    },
+  ]
+}

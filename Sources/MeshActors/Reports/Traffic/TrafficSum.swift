@@ -1,0 +1,96 @@
+import Inspection
+import Primitives
+
+/// The recent traffic of a relay's group.
+struct TrafficSum: Sendable, Codable {
+  /// Of the parts that seldom change, and are left out for an asker that has them. Only their relay compares them.
+  struct Versions: Sendable, Codable, Hashable {
+    var tables: Int?
+    var events: Int?
+  }
+
+  struct Part: Sendable, Codable {
+    var table: Int
+    /// `RecentCalls`, packed.
+    var recent: [UInt8]
+  }
+
+  var versions: Versions = Versions()
+  var tables: [[ServiceCall?]]?
+  var events: [ClusterEvent]?
+  var parts: [Part] = []
+  /// What cannot be added up, of the nodes that have any: ejections, problems and the like.
+  var rest: [NodeName: TrafficReport] = [:]
+  var refusals: [RecentRefusal] = []
+  /// Milliseconds by which the nodes' wall clocks are ahead of the relay's, and the relay's own.
+  var clockLeads: [NodeName: Int64] = [:]
+  var time: UInt64 = 0
+
+  init(of nodes: [(name: NodeName, traffic: NodeTraffic)], besides known: Versions, at milliseconds: UInt64) {
+    var calls: CallSum = CallSum()
+    time = milliseconds
+    for (name, traffic) in nodes {
+      guard let report = traffic.report else { continue }
+      if let recent = report.recent.flatMap({ try? RecentCalls(decoding: $0) }) { calls.add(recent, traffic.names) }
+      refusals += report.refusals ?? []
+      clockLeads[name] = traffic.clockLead
+      rest[name] = report.troubles
+    }
+    refusals = RecentRefusal.merged(refusals)
+    parts = calls.parts.map { Part(table: $0.table, recent: $0.recent.encode()) }
+    let merged: [ClusterEvent] = ClusterEvent.merged(nodes.map(\.traffic.events))
+    versions = Versions(tables: calls.tables.hashValue, events: merged.hashValue)
+    if versions.tables != known.tables { tables = calls.tables }
+    if versions.events != known.events { events = merged }
+  }
+
+  var isWithinLimits: Bool {
+    var own: TrafficReport = TrafficReport()
+    own.events = events
+    return own.isWithinLimits && rest.values.allSatisfy(\.isWithinLimits) && time < 1 << 62
+      && clockLeads.values.allSatisfy { $0.magnitude < 1 << 62 }
+  }
+}
+
+/// What an asker or a relay remembers of a node, so that the node need not tell it again.
+struct NodeTraffic: Sendable {
+  private(set) var names: [ServiceCall?] = []
+  private var namesVersion: UInt64?
+  private(set) var events: [ClusterEvent] = []
+  private(set) var eventsVersion: UInt64?
+  var report: TrafficReport?
+  private(set) var heard: Instant = .zero
+  /// Milliseconds by which its wall clock was ahead at its last answer; nil when it has missed a question since.
+  var clockLead: Int64?
+
+  var question: TrafficQuestion {
+    var question: TrafficQuestion = TrafficQuestion()
+    question.recent = true
+    question.knownNames = namesVersion
+    question.knownEvents = eventsVersion
+    return question
+  }
+
+  mutating func take(_ new: TrafficReport, at now: Instant, wallMilliseconds: UInt64) {
+    // The answer to another asker's question has come in between, with other names.
+    guard new.names != nil || new.namesVersion == namesVersion else { return }
+    (names, namesVersion, report, heard) = (new.names ?? names, new.namesVersion, new, now)
+    clockLead = new.time.map { Int64(min($0, 1 << 60)) - Int64(min(wallMilliseconds, 1 << 60)) }
+    // Another life of the node begins its events anew.
+    if eventsVersion.map({ $0 >> 20 }) != new.eventsVersion.map({ $0 >> 20 }) { events = [] }
+    if eventsVersion != new.eventsVersion { events = (events + (new.events ?? [])).suffix(ClusterRecord.eventsMax) }
+    eventsVersion = new.eventsVersion
+  }
+}
+
+extension TrafficReport {
+  /// Nil for a node that is well.
+  fileprivate var troubles: TrafficReport? {
+    let counts: [Int?] = [ejected?.count, missing?.count, certificateNotes?.count, problems?.count, storageTrouble?.count]
+    guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
+    var kept: TrafficReport = TrafficReport()
+    (kept.ejected, kept.missing, kept.certificateNotes) = (ejected, missing, certificateNotes)
+    (kept.problems, kept.storageTrouble) = (problems, storageTrouble)
+    return kept
+  }
+}

@@ -1,0 +1,17 @@
+/// Ends the wait of a task that has nothing to do until something happens. A signal that comes before the wait is kept for it.
+public struct Wakeup: Sendable {
+  private let stream: AsyncStream<Void>
+  private let continuation: AsyncStream<Void>.Continuation
+
+  public init() { (stream, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1)) }
+
+  public func signal() { continuation.yield() }
+
+  /// For one task, and only until that is cancelled.
+  public func wait(atMost limit: Duration) async {
+    let timer: Task<Void, Never> = Task { if (try? await Task.sleep(for: limit)) != nil { signal() } }
+    defer { timer.cancel() }
+    var iterator: AsyncStream<Void>.Iterator = stream.makeAsyncIterator()
+    await iterator.next()
+  }
+}

@@ -1,0 +1,71 @@
+import Primitives
+import Simulation
+import Testing
+
+@testable import Membership
+
+@Suite struct OverloadTests {
+  /// Twenty nodes, all of which have just been stalled again and again.
+  private func strained(seed: UInt64) throws -> MembershipCluster {
+    var cluster = try MembershipCluster(size: 20, seed: seed)
+    _ = try #require(cluster.run(within: .seconds(10)) { $0.finallyAllAgreeOnLife })
+    for _ in 0..<8 {
+      for index in 0..<20 { cluster.network.pause(index, for: .milliseconds(400)) }
+      cluster.run(for: .milliseconds(500))
+    }
+    return cluster
+  }
+
+  private func convictions(_ cluster: MembershipCluster) -> Int {
+    cluster.nodes.flatMap(\.history).count { $0.change.new?.state == .dead }
+  }
+
+  @Test func `nodes that are short of CPU forgive a stall of 2.5 s`() throws {
+    var cluster = try strained(seed: 1)
+    cluster.network.pause(19, for: .milliseconds(2_500))
+    cluster.run(for: .seconds(4))
+    #expect(convictions(cluster) == 0)
+  }
+
+  @Test func `the slowing has a bound, and a closed link is none of it`() throws {
+    var times: [Duration] = []
+    for resetsLinks in [true, false] {
+      var cluster = try strained(seed: 2)
+      cluster.run(for: .seconds(1))
+      cluster.kill(19, resetsLinks: resetsLinks)
+      times.append(try #require(cluster.run(within: .seconds(6)) { $0.eventuallyAllSee(19, .dead) }))
+    }
+    #expect(times[0] <= .milliseconds(1_500) && times[1] > times[0], "\(times)")
+  }
+
+  @Test func `patience wears off, and a cluster of five has none`() {
+    var patience = Patience()
+    for _ in 0..<100 { patience.refuted(.dead, members: 1_000, at: .zero) }
+    #expect(patience.time(members: 1_000, at: .zero) == .seconds(6))
+    #expect(patience.time(members: 1_000, at: .zero + .seconds(30)) == .zero)
+    #expect(patience.time(members: 5, at: .zero) == .zero)
+  }
+
+  @Test(arguments: [true, false]) func `a suspicion opens no link, unless no datagram arrives`(hearsDatagrams: Bool) throws {
+    let records = try (0..<20).map {
+      MemberRecord(name: try NodeName("n\($0)"), address: NodeAddress(host: "10.0.0.\($0 + 1)", port: 1), incarnation: 1)
+    }
+    var now = Instant.zero + .seconds(100)
+    var configuration = SWIMConfiguration()
+    configuration.probeInterval = .seconds(1_000)
+    var swim = SWIM(local: records[0], knowing: records, configuration: configuration, seed: 1, at: now)
+    swim.linked = [records[1].name]
+    var effects: [SWIM.Effect] = []
+    let rumor = Rumor.suspect(records[2].name, incarnation: 1, accuser: records[1].name)
+    let message = SWIMMessage(sender: records[1].name, registryDigest: 0, body: .gossip, rumors: [rumor])
+    swim.handle(
+      hearsDatagrams ? .datagram(message, from: records[1].address) : .stream(message, from: records[1].name), at: now,
+      into: &effects)
+    for _ in 0..<50 {
+      now = now + .milliseconds(10)
+      swim.handle(.tick, at: now, into: &effects)
+    }
+    let dials = effects.contains { if case .sendStream(_, let node, _) = $0 { node == records[2].name } else { false } }
+    #expect(dials == !hearsDatagrams)
+  }
+}
