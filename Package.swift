@@ -86,6 +86,7 @@ let package = Package(
     .target(
       name: "MeshCompiler", dependencies: ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"],
       swiftSettings: strict + small),
+    .target(name: "ACME", dependencies: ["Primitives"], swiftSettings: pure + small),
     .target(name: "JOSE", dependencies: ["Primitives", "COpenSSL"], swiftSettings: strict + small),
     .target(
       name: "Traffic", dependencies: ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE"],
@@ -124,7 +125,7 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
-        "Capture", "Cluster", "Proxy", "CLinux", "Trials",
+        "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME",
       ], swiftSettings: strict + small),
     .target(
       name: "EnvoyAPI",
@@ -195,6 +196,7 @@ let package = Package(
       name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection"],
       swiftSettings: strict),
     .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
+    .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
     .testTarget(name: "JOSETests", dependencies: ["JOSE", "Primitives"], swiftSettings: strict),
     .testTarget(name: "HTTP2Tests", dependencies: ["HTTP2", "HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(
@@ -280,7 +282,7 @@ let package = Package(
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
-  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials",
+  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

@@ -157,6 +157,7 @@ extension SnapshotCompiler {
       changed.insert(.gatewayAPI)
     case .ipAddressPool, .l2Advertisement: changed.insert(.gatewayAPI)
     case .configMap: changed.formUnion(key == GatewayScope.key ? [.gateways] : [.gatewayAPI, .policies])
+    case .issuer, .clusterIssuer, .certificate: break
     // Ingresses are compiled as the objects that they are made into.
     case .workloadGroup, .serviceAccount, .ingress, .ingressClass: break
     }

@@ -50,6 +50,11 @@ import Transport
     #expect(Set(recorded) == signatures(LoginActor.targets))
   }
 
+  @Test func `the targets of ChallengeActor are the calls it takes`() async throws {
+    let recorded = try await ChallengeActor.recordTargets { actor in _ = try? await actor.serve(0) }
+    #expect(Set(recorded) == signatures(ChallengeActor.targets))
+  }
+
   @Test func `the targets of ReachabilityActor are the calls it takes`() async throws {
     let recorded = try await ReachabilityActor.recordTargets { actor in _ = try? await actor.connectBack() }
     #expect(Set(recorded) == signatures(ReachabilityActor.targets))

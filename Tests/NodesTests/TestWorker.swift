@@ -19,6 +19,7 @@ struct TestWorker {
     ModuleActor.self, JoinSecretActor.self, ReachabilityActor.self, DiagnosisActor.self, CredentialActor.self,
     LoginActor.self,
     RelayActor.self,
+    ChallengeActor.self,
   ]
 
   let node: NodeRuntime

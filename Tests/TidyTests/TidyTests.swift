@@ -16,7 +16,7 @@ import Testing
 
   static let pureTargets: Set<String> = [
     "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-    "Traffic", "Inspection", "Trials", "Simulation",
+    "Traffic", "Inspection", "Trials", "Simulation", "ACME",
   ]
 
   static let bans: [Ban] = [
@@ -112,6 +112,7 @@ import Testing
     ("SnapshotModel", ["Primitives", "Telemetry", "CRE2", "Synchronization"]),
     ("MeshObjects", ["Primitives", "Telemetry", "SnapshotModel", "CYAML", "Synchronization"]),
     ("MeshCompiler", ["Primitives", "Telemetry", "SnapshotModel", "MeshObjects"]),
+    ("ACME", ["Primitives"]),
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
     ("Inspection", ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
@@ -138,7 +139,7 @@ import Testing
       [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
-        "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials",
+        "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials", "ACME",
       ]
     ),
     (
@@ -191,7 +192,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
-        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials",
+        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),

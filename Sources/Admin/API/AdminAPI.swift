@@ -13,6 +13,7 @@ public enum AdminAPI {
   public static let members = Route<NoBody, [MemberInfo]>("GET", "/v1/members", .read)
   public static let roles = Route<NoBody, [RoleInfo]>("GET", "/v1/roles", .read)
   public static let certificates = Route<NoBody, [CertificateInfo]>("GET", "/v1/certificates", .read)
+  public static let orderedCertificates = Route<NoBody, [CertificateReport]>("GET", "/v1/certificates/acme", .read)
   public static let traffic = Route<NoBody, TrafficInfo>("GET", "/v1/traffic", .read)
   public static let reachability = Route<NoBody, ReachabilityInfo>("GET", "/v1/reachability", .read)
   public static let diagnosis = Route<NoBody, DiagnosisAnswer>("GET", "/v1/diagnosis", .read)

@@ -54,13 +54,16 @@ struct ConfigurationReader {
     let asked = Self.asked(filter, in: control)
     let form = query["form"].flatMap(ObjectForm.init)
     let hasStatus = form != .row && asked.contains { GatewayAPI.Status.groups.contains($0.key.group) }
-    let status = ObjectStatus(gateways: hasStatus ? await gatewayStatus() : nil, control: control)
+    var status = ObjectStatus(gateways: hasStatus ? await gatewayStatus() : nil, control: control)
+    if form != .row, asked.contains(where: { $0.key.group == CertManager.group }) {
+      status.certificates = node.certificateReports
+    }
     return asked.compactMap { StoredObjectInfo($0.key, $0.object, status, form: form) }
   }
 
   /// The status that the mesh adds to written objects.
   func objectStatus() async -> ObjectStatus {
-    ObjectStatus(gateways: await gatewayStatus(), control: node.cluster.view.control)
+    ObjectStatus(gateways: await gatewayStatus(), control: node.cluster.view.control, certificates: node.certificateReports)
   }
 
   /// The status of Gateway API objects; nil where there are none.

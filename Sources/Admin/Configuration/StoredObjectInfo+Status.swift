@@ -13,6 +13,7 @@ public enum ObjectForm: String, Sendable {
 struct ObjectStatus {
   let gateways: GatewayAPI.Status?
   let control: ControlState
+  var certificates: CertificateReports?
 
   var addresses: AddressTable { control.addresses }
 
@@ -34,9 +35,8 @@ extension StoredObjectInfo {
     let isPlain = kind.isAlwaysEnforced && !hasAddresses && kind != .kubernetesGateway
     let object = isPlain ? nil : try? MeshObject.decode(canonical: stored.bytes)
     let allocated = object?.allocatedAddresses { all.addresses[$0].map { "\($0)" } } ?? []
-    let status =
-      all.gateways?.status(of: ObjectKey(kind: kind, namespace: key.namespace, name: key.name))
-      ?? .status(of: allocated)
+    let name = ObjectKey(kind: kind, namespace: key.namespace, name: key.name)
+    let status = all.gateways?.status(of: name) ?? all.certificates?.status(of: name) ?? .status(of: allocated)
     self.init(
       kind: kind.documentKind, apiVersion: kind.apiVersion, namespace: key.namespace, name: key.name, labels: shown.labels,
       creationIndex: stored.created.number, resourceVersion: stored.version.number,

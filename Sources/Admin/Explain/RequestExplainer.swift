@@ -69,7 +69,8 @@ struct RequestExplainer {
     let trial = await TrialDesk(node: node).note()
     return ExplainAnswer(
       text: explanation.text + (trial.map { "trial         \($0)\n" } ?? ""), explanation: explanation,
-      notes: await node.notes(about: host),
+      notes: await node.notes(about: host)
+        + (request.gatewayPort == nil ? [] : node.certificateReports.notes(about: target.host)),
       caller: request.caller == nil ? nil : "\(caller.identity)")
   }
 
@@ -118,12 +119,13 @@ struct RequestExplainer {
     -> GatewayListener
   {
     let all = snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all)
+    let orders = target.isHTTPS ? node.certificateReports.notes(about: target.host).map { "; \($0)" }.joined() : ""
     guard !all.isEmpty else {
       let open = Set(snapshot.gateways.map(\.place.name)).sorted().joined(separator: ", ")
       throw AdminFailure(
         code: .notFound,
         message:
-          "node \(node.name) opens no gateway port \(port)\(open.isEmpty ? "" : "; it opens \(open)"); try --node")
+          "node \(node.name) opens no gateway port \(port)\(open.isEmpty ? "" : "; it opens \(open)"); try --node\(orders)")
     }
     let fitting = all.filter { $0.role.isTLS == target.isHTTPS }
     guard !fitting.isEmpty else {
@@ -136,12 +138,13 @@ struct RequestExplainer {
     guard let chosen = named.min(by: { ServerNamePattern.isMoreSpecific($0.1, $1.1) })?.0 else {
       let names = fitting.flatMap(\.serverNames).map(\.text).joined(separator: ", ")
       throw AdminFailure(
-        code: .notFound, message: "no server of gateway port \(port) answers for \(target.host): they answer for \(names)")
+        code: .notFound,
+        message: "no server of gateway port \(port) answers for \(target.host): they answer for \(names)\(orders)")
     }
     if case .https(let tls) = chosen.role {
       for case .missing(let reason) in tls.sources {
         throw AdminFailure(
-          code: .notFound, message: "TLS handshakes on gateway port \(port) for \(target.host) fail: \(reason)")
+          code: .notFound, message: "TLS handshakes on gateway port \(port) for \(target.host) fail: \(reason)\(orders)")
       }
     }
     guard case .https = chosen.role else {

@@ -1,6 +1,7 @@
 import Glibc
 import HTTPCodec
 import HTTPServer
+import MeshActors
 
 extension AdminHandler {
   /// One handler for each route of `AdminAPI`.
@@ -11,6 +12,7 @@ extension AdminHandler {
     AdminHandler(AdminAPI.members) { try await ClusterStatus(node: $0.node).members(MemberPage($0.query)) },
     AdminHandler(AdminAPI.roles) { ClusterStatus(node: $0.node).roles() },
     AdminHandler(AdminAPI.certificates) { await ClusterStatus(node: $0.node).certificates() },
+    AdminHandler(AdminAPI.orderedCertificates) { $0.node.certificateReports.all }.afterCatchUp(),
     AdminHandler(AdminAPI.traffic) { await TrafficSummary(node: $0.node).traffic() },
     AdminHandler(AdminAPI.reachability) { await $0.node.control.surveyReachability() },
     AdminHandler(AdminAPI.diagnosis) { try await NodeReport(node: $0.node).diagnosis($0.query) },

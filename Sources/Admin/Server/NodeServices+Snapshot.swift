@@ -1,3 +1,4 @@
+import Cluster
 import MeshActors
 import MeshObjects
 import SnapshotModel
@@ -19,6 +20,8 @@ extension NodeServices {
       "\($0.object)\($0.path.isEmpty ? "" : " \($0.path)"): \($0.reason)"
     }
   }
+
+  var certificateReports: CertificateReports { CertificateReports(cluster.view, at: clock.seconds) }
 
   func sharedAccounts() async -> [SharedAccount] {
     await snapshots.serving.map { SharedAccount.all(among: $0.snapshot.workloads) } ?? []

@@ -41,6 +41,8 @@ struct Catalog: Sendable {
     if GatewayAPI.Status.groups.contains(kind.group) {
       resource.categories = [kind.group == GatewayAPI.group ? "gateway-api" : "envoy-gateway"]
       resource.hasStatusSubresource = kind != .referenceGrant
+    } else if kind.group == CertManager.group {
+      (resource.categories, resource.hasStatusSubresource) = (["cert-manager"], true)
     } else if resource.isExtension {
       resource.categories = ["istio-io", kind.group.replacing(".", with: "-")]
       resource.hasStatusSubresource = true

@@ -84,6 +84,8 @@ extension Column {
         Column("AddressType", ".addressType"), Column("Ports", ".ports[*].port"),
         Column("Endpoints", ".endpoints[*].addresses[*]"),
       ]
+    case .issuer, .clusterIssuer: [condition("Ready")]
+    case .certificate: [condition("Ready"), Column("Secret", ".spec.secretName"), Column("Expires", ".status.notAfter")]
     case .ingress: [Column("Class", ".spec.ingressClassName"), Column("Hosts", ".spec.rules[*].host")]
     default: []
     }

@@ -18,8 +18,8 @@ struct CustomResourceDefinition {
   /// Such a definition is kept, because charts and installation guides bring it, and is not used.
   var isOfBuiltInKind: Bool {
     let (plural, kind) = (names.string(at: "plural"), names.string(at: "kind"))
-    // Of Envoy Gateway's kinds only some are built in.
-    let isWholeGroup = group != ObjectKind.backendTrafficPolicy.group
+    // Of Envoy Gateway's and cert-manager's kinds only some are built in.
+    let isWholeGroup = group != ObjectKind.backendTrafficPolicy.group && group != CertManager.group
     return Catalog.builtIn.contains {
       $0.group == group && ($0.isExtension && isWholeGroup || $0.plural == plural || $0.kind == kind)
     }

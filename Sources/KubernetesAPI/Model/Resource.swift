@@ -67,7 +67,9 @@ struct Resource: Sendable {
   var isDefinition: Bool { view == .definitions }
   var isEvent: Bool { !isCustom && kind == "Event" }
   /// Whether a Kubernetes cluster has this kind by a CustomResourceDefinition.
-  var isExtension: Bool { isCustom || group.hasSuffix(".istio.io") || GatewayAPI.Status.groups.contains(group) }
+  var isExtension: Bool {
+    isCustom || group.hasSuffix(".istio.io") || GatewayAPI.Status.groups.contains(group) || group == CertManager.group
+  }
 
   var verbs: [Verb] {
     switch storage {

@@ -25,7 +25,8 @@ struct StoredEntry {
     // Without the cluster's name, which a restore changes: owner references have to outlast it.
     json[metadata: "uid"] = APIObject.uid(of: "\(resource.key(json.objectName))", "\(object.created.number)")
     if resource.isSecret { json = Self.opened(json, with: mesh.secrets) }
-    if let patch = auxiliary?.json { json = MergePatch.apply(patch, to: json) }
+    // A record with a spec is a custom resource from before its kind was built in.
+    if let patch = auxiliary?.json, patch["spec"] == nil { json = MergePatch.apply(patch, to: json) }
     // The mark of a deletion is a new generation, which the configuration does not count.
     if json.isTerminating { json = json.inNextGeneration }
     return resource.defaulted(json.withoutEmptyMetadata)
@@ -75,6 +76,8 @@ extension ControlState {
 
   func keys(of resource: Resource) -> [RecordKey] {
     switch resource.storage {
+    case .configuration(let kind) where kind.group == CertManager.group:
+      Array(Set(objects.keys.filter(resource.owns)).union(auxiliary.records.keys.filter(resource.owns)))
     case .configuration: objects.keys.filter(resource.owns)
     case .auxiliary, .inert: auxiliary.records.keys.filter(resource.owns)
     case .view, .review: []

@@ -5,6 +5,7 @@ import Primitives
 enum MeshView {
   case nodes, pods, deployments, otherControllers, namespaces, services, endpoints, endpointSlices
   case rootCertificate, definitions, gatewayStatus, serviceEntryStatus
+  case certificateStatus
 
   /// Marks objects that are not stored.
   static let annotation = "mesh-node.io/view"
@@ -24,6 +25,7 @@ enum MeshView {
     case "EndpointSlice": self = .endpointSlices
     case "ConfigMap": self = .rootCertificate
     case "CustomResourceDefinition": self = .definitions
+    case _ where resource.group == CertManager.group: self = .certificateStatus
     case "ServiceEntry": self = .serviceEntryStatus
     case _ where GatewayAPI.Status.groups.contains(resource.group) && resource.hasStatusSubresource && !resource.isCustom:
       self = .gatewayStatus
@@ -32,7 +34,7 @@ enum MeshView {
   }
 
   /// Whether such a view only stands in until somebody defines an object of its name.
-  var isImplied: Bool { self == .services || self == .deployments || self == .definitions }
+  var isImplied: Bool { self == .services || self == .deployments || self == .definitions || self == .certificateStatus }
   /// Whether any change of such a view, a label for instance, makes it a stored object.
   var yieldsToChanges: Bool { self == .namespaces || self == .services }
   var readsControllers: Bool { self == .pods || self == .deployments || self == .otherControllers }

@@ -28,6 +28,7 @@ struct ViewBuilder {
     case .rootCertificate: ComputedObjects(views: [Self.rootCertificate(mesh)])
     case .definitions: ComputedObjects(views: Catalog.builtIn.filter(\.isExtension).map { Self.definition(of: $0, mesh) })
     case .gatewayStatus: gatewayStatus(of: resource, mesh)
+    case .certificateStatus: mesh.certificateViews(of: resource)
     case .serviceEntryStatus:
       Self.status(of: objects(.serviceEntry, mesh)) { entry in
         .status(of: entry.object.allocatedAddresses { mesh.control.addresses[$0]?.description })

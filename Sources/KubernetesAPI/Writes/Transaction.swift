@@ -26,8 +26,11 @@ struct Transaction {
 
   /// - Parameter old: as `StoredEntry.json` gives it.
   mutating func put(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource) {
-    guard object != old else { return }
     let key = resource.key(object.objectName)
+    // A custom resource from before its kind was built in becomes an object at its next write.
+    let old =
+      resource.group == CertManager.group && resource.configurationKind != nil && control.objects[key] == nil ? nil : old
+    guard object != old else { return }
     guard let kind = resource.configurationKind else { return putAuxiliary(resource.record(of: object), at: key) }
     var patch: JSONValue = [:]
     for path in Self.auxiliaryPaths { patch[path: path] = object[path: path] }

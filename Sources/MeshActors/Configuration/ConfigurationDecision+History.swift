@@ -17,9 +17,10 @@ extension ConfigurationDecision {
     }
     // What comes back is a new generation, and what differs in its generation alone stays.
     let puts = target.filter { control.objects[$0.key]?.bytes != $0.value.bytes }
+      .filter { !IssuedSecrets.outlastsRollback($0.key, in: control) }
       .map { Self.put($0.key, $0.value.bytes, control, now) }
       .filter { control.objects[$0.key]?.bytes != $0.bytes }.sorted { $0.key < $1.key }
-    let deletes = control.objects.keys.filter { target[$0] == nil }.sorted()
+    let deletes = control.objects.keys.filter { target[$0] == nil && !IssuedSecrets.outlastsRollback($0, in: control) }.sorted()
     func change(_ key: RecordKey, _ action: String) -> ObjectChange {
       let lines = showsDifference ? StoredDifference.lines(key, control.objects[key]?.bytes, target[key]?.bytes) : []
       return ObjectChange(

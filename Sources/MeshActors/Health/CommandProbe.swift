@@ -35,6 +35,13 @@ final class CommandProbe: EventHandler {
   deinit { close(end) }
 
   static func probe(_ arguments: [String], _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
+    await run(arguments, rights: check.rights, limit: check.timeout, on: loop)
+  }
+
+  /// - Parameter input: can be read from the command's output, which is a socket. It has to fit into that socket's buffer.
+  static func run(
+    _ arguments: [String], input: [UInt8]? = nil, rights: HealthCheck.Rights? = nil, limit: Duration, on loop: EventLoop
+  ) async -> HealthVerdict {
     await withCheckedContinuation { continuation in
       // The loop's thread lives as long as the node: a command that is tied to it ends with the node.
       loop.post {
@@ -42,7 +49,11 @@ final class CommandProbe: EventHandler {
           let (near, far) = try Socket.pair()
           let output = Socket(adopting: near)
           defer { close(far) }
-          let child = start(arguments, check.rights, output: far)
+          if let input {
+            _ = input.withUnsafeBytes { Socket.write(near, $0) }
+            output.shutdownWrite()
+          }
+          let child = start(arguments, rights, output: far)
           guard child > 0 else { throw SystemError("start \(arguments.first ?? "")", code: -child) }
           let end = cl_child_descriptor(child)
           guard end >= 0 else {
@@ -50,7 +61,7 @@ final class CommandProbe: EventHandler {
             waitpid(child, nil, 0)
             throw SystemError("watch \(arguments.first ?? "")", code: -end)
           }
-          CommandProbe(loop: loop, child: child, output: output, end: end).begin(limit: check.timeout, continuation)
+          CommandProbe(loop: loop, child: child, output: output, end: end).begin(limit: limit, continuation)
         } catch {
           continuation.resume(returning: .unhealthy(error.description))
         }

@@ -29,6 +29,7 @@ public enum CallRights {
     "ConfigActor.secretsKey()": Rule(admittedControl, "get the key of the Secrets"),
     "CertificateAuthorityActor.issueNodeCertificate(request:)": Rule(members, "get a node's certificate"),
     "CertificateAuthorityActor.issueWorkloadCertificate(request:row:)": Rule(members, "get a workload's certificate"),
+    "ChallengeActor.serve(_:)": Rule(control, "wait for another node's challenges"),
     "DiscoveryActor.registryDigest()": Rule(control, "compare registries"),
     "ProxyActor.awaitServing(revision:)": Rule(control, "wait for another node's revision"),
     "ProxyActor.awaitRouting(row:)": Rule(members, "wait until a workload is routed to"),

@@ -351,6 +351,7 @@ public actor SnapshotPublisher {
       ProxyState(
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
         keySets: allKeySets, options: layout.options(for: snapshot.settings),
+        challenges: CertificateLedger.gatewayChallenges(in: control),
         transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
         confinement: confinedFeed.rules, portUsers: confinedFeed.rules.isHardened ? portUsers : nil))
     runtime.watch(names: compiler.namesToResolve) { [weak self] in

@@ -32,7 +32,9 @@ enum KindRecognition: Hashable {
     let version = parts.last ?? ""
     if let supported = ObjectKind(group: group, documentKind: kind) {
       let known = supported.versions.contains(version)
-      self = known ? .supported(supported) : .unknownVersion(supported, expected: supported.versions)
+      // The versions before cert-manager's v1 have other schemas.
+      let other: Self = group == CertManager.group ? .foreign : .unknownVersion(supported, expected: supported.versions)
+      self = known ? .supported(supported) : other
     } else if let kinds = Self.notEnforcedKinds[group], kinds.contains(kind) {
       self = .notEnforced
     } else if let hint = Self.hint(for: kind, of: group) {
@@ -46,7 +48,9 @@ enum KindRecognition: Hashable {
   private static func hint(for kind: String, of group: String) -> String? {
     let others = foreignKinds[group]
     if others?.contains(kind) == true { return nil }
-    let namesakes = ObjectKind.allCases.filter { $0.documentKind.lowercased() == kind.lowercased() }
+    let namesakes = ObjectKind.allCases.filter {
+      $0.documentKind.lowercased() == kind.lowercased() && $0.group != CertManager.group
+    }
     guard others != nil || closedGroups.contains(group) else {
       // Anybody may have a group of their own, with kinds that are called as ours.
       let near = Spelling.nearest(to: group, among: namesakes.map(\.group).filter { !$0.isEmpty })

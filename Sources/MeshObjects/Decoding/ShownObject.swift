@@ -107,6 +107,7 @@ extension ObjectKind {
       .serviceAccount, .namespace, .secret, .configMap, .endpoints, .endpointSlice, .ingressClass:
       true
     case .ipAddressPool, .l2Advertisement: false
+    case .issuer, .clusterIssuer, .certificate: false
     case .workloadGroup, .proxyConfig, .envoyFilter, .peerAuthentication, .authorizationPolicy, .requestAuthentication,
       .telemetry, .wasmPlugin, .trafficExtension, .ingress, .udpRoute, .backendTrafficPolicy:
       false

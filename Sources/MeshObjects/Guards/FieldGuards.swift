@@ -63,10 +63,7 @@ enum FieldGuards {
       places.append((document["spec"]["infrastructure"]["annotations"], .spec / "infrastructure" / "annotations"))
     case .service(let service) where service.selector["istio"] != nil: break
     case .ingress(let ingress) where ingress.className == Ingress.istioClass:
-      let others = places[0].0.textMap.keys.filter { AnnotationGuards.controllerSetting($0) != nil }
-      if let first = others.min() {
-        report.notEnforced(.annotations / first, "annotations of other ingress controllers are not read")
-      }
+      ControllerAnnotations.note(places[0].0, into: &report)
     default: return
     }
     for (annotations, path) in places { notePrivateAddress(in: annotations, at: path, into: &report) }

@@ -189,6 +189,8 @@ struct DocumentDecoder {
     case .configMap: return decodeWhole(MeshObject.Spec.configMap)
     case .endpoints: return decodeWhole { (fields: EndpointsFields) in .endpoints(fields.value) }
     case .endpointSlice: return decodeWhole { (fields: EndpointSliceFields) in .endpoints(fields.value) }
+    case .issuer, .clusterIssuer: return decode(MeshObject.Spec.issuer)
+    case .certificate: return decode(MeshObject.Spec.certificate)
     case .ingress: return decodeWhole { (fields: IngressFields) in .ingress(fields.value) }
     case .ingressClass: return decode(MeshObject.Spec.ingressClass)
     }

@@ -77,6 +77,9 @@ public struct MeshObject: Hashable, Sendable {
     case configMap(ConfigMap)
     /// Endpoints and EndpointSlice.
     case endpoints(KubernetesEndpoints)
+    /// Issuer and ClusterIssuer.
+    case issuer(CertManager.Issuer)
+    case certificate(CertManager.Certificate)
     case ingress(Ingress)
     case ingressClass(IngressClass)
   }

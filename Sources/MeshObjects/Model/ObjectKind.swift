@@ -35,6 +35,9 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
 
   case ipAddressPool = "IPAddressPool"
   case l2Advertisement = "L2Advertisement"
+  case issuer = "Issuer"
+  case clusterIssuer = "ClusterIssuer"
+  case certificate = "Certificate"
 
   case service = "Service"
   case serviceAccount = "ServiceAccount"
@@ -52,7 +55,9 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   public var documentKind: String { self == .kubernetesGateway ? "Gateway" : rawValue }
 
   /// Whether objects of this kind live in a namespace.
-  public var isNamespaced: Bool { self != .namespace && self != .gatewayClass && self != .ingressClass }
+  public var isNamespaced: Bool {
+    self != .namespace && self != .gatewayClass && self != .ingressClass && self != .clusterIssuer
+  }
 
   /// The kind that documents of this API group call so; nil when this version has none.
   public init?(group: String, documentKind: String) {
@@ -77,6 +82,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .backendTrafficPolicy: "gateway.envoyproxy.io"
     case .endpointSlice: "discovery.k8s.io"
     case .ingress, .ingressClass: "networking.k8s.io"
+    case .issuer, .clusterIssuer, .certificate: CertManager.group
     case .service, .serviceAccount, .namespace, .secret, .configMap, .endpoints: ""
     }
   }
@@ -100,6 +106,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .ipAddressPool, .l2Advertisement: ["v1beta1"]
     case .endpointSlice: ["v1", "v1beta1"]
     case .ingress, .ingressClass: ["v1"]
+    case .issuer, .clusterIssuer, .certificate: ["v1"]
     case .service, .serviceAccount, .namespace, .secret, .configMap, .endpoints: ["v1"]
     }
   }
@@ -165,6 +172,9 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .configMap: ["cm"]
     case .endpoints: ["ep"]
     case .ingress: ["ing"]
+    case .issuer: ["iss"]
+    case .clusterIssuer: ["ciss"]
+    case .certificate: ["cert", "certs"]
     case .sidecar, .proxyConfig, .envoyFilter, .telemetry, .wasmPlugin, .trafficExtension, .httpRoute, .grpcRoute, .tlsRoute,
       .tcpRoute, .udpRoute, .secret, .endpointSlice, .ingressClass:
       []

@@ -62,6 +62,13 @@ public struct TeamRules {
       else { return [] }
       return [refusal(.spec / "exportTo", "choose the credentials of other namespaces' gateways", hint: Self.keepHome)]
     case .serviceEntry(let entry): return problems(of: entry)
+    case .certificate(let certificate) where certificate.issuer.isOfCluster:
+      // No error: earlier versions accepted it.
+      let reason = "\(namespace) is a team's namespace, for which a ClusterIssuer orders nothing"
+      return [
+        Problem(
+          severity: .warning, code: Finding.Code.beyondTeam, path: .spec / "issuerRef", reason: reason, hint: "write an Issuer")
+      ]
     case .service(let service): return problems(of: service, object)
     case .workloadEntry(let entry):
       return exportedServices.filter { $0.spec.selects(entry) }.prefix(1).map { writtenEndpoints(behind: $0.name) }

@@ -11,6 +11,8 @@ enum Enforcement {
     case .proxyConfig:
       "a node has one proxy, set by its command line; only Lua scripts and resource detectors read environmentVariables"
     case .ingress(let ingress): ingress.className == nil ? "it names no class: write ingressClassName: istio" : nil
+    case .issuer(let issuer): issuer.obstacle
+    case .certificate(let certificate): certificate.obstacle
     case .workloadGroup: "workloads take it with mesh-node run --group"
     case .ipAddressPool, .l2Advertisement:
       key.namespace == IPAddressPool.namespace ? nil : "it counts only in the namespace \(IPAddressPool.namespace)"

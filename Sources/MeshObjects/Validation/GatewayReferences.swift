@@ -132,7 +132,7 @@ extension References {
     _ name: String, in namespace: String, at path: FieldPath, writtenIn own: String, _ index: ConfigurationIndex
   ) -> Problem? {
     func exists(_ namespace: String) -> Bool { index[ObjectKey(kind: .secret, namespace: namespace, name: name)] != nil }
-    if exists(namespace) { return nil }
+    if exists(namespace) || index.awaitsCertificate(in: name, namespace: namespace) { return nil }
     let advice = exists(own) ? "the one in \(own) is not read: write it with namespace: \(namespace); " : ""
     return missing(
       path, "there is no Secret \(namespace)/\(name.prefix(253))", hint: advice + "until there is one, TLS handshakes fail")

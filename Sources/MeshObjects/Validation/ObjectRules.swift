@@ -9,6 +9,7 @@ enum ObjectRules {
         hint: "use 63 at most")
     }
     if kind.group.hasSuffix("istio.io") { checkAnnotations(kind, meta, into: &report) }
+    CertificateAnnotations(meta, spec).check(into: &report)
     switch spec {
     case .virtualService(let value): VirtualServiceRules.check(value, namespace: meta.namespace, into: &report)
     case .destinationRule(let value): DestinationRuleRules.check(value, namespace: meta.namespace, into: &report)

@@ -158,6 +158,8 @@ final class CertificateDraft {
     try check(X509_set_subject_name(pointer, X509_get_subject_name(other.handle.pointer)))
   }
 
+  func setSubject(commonName: String) throws(CertificateError) { try addName(X509_get_subject_name(pointer), "CN", commonName) }
+
   private func addName(_ name: OpaquePointer?, _ field: String, _ text: String) throws(CertificateError) {
     let bytes = Array(text.utf8)
     try check(X509_NAME_add_entry_by_txt(name, field, 0x1000, bytes, Int32(bytes.count), -1, 0))

@@ -171,6 +171,14 @@ extension NodeParts {
       allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts", clock: clock, warn: { [log] in log.warning($0) })
   }
 
+  func certificateOrders(of node: NodeRuntime) -> CertificateOrders {
+    CertificateOrders(
+      on: OrderingNode(
+        cluster: node.cluster, system: node.system, snapshots: node.snapshots, secrets: node.borrowedSecrets, proxy: node.proxy,
+        http: Self.client(resolvingBy: node.proxy, on: node.loop), hooks: file.dnsHooks.programs, clock: clock,
+        tell: { [log] in log.note($0) }))
+  }
+
   func modules(_ system: SocketActorSystem, _ cluster: ClusterRuntime, for proxy: ProxyRuntime, on loop: EventLoop)
     -> WasmModuleLoader
   {

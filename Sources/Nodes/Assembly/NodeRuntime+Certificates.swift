@@ -53,7 +53,7 @@ extension NodeRuntime {
   private func endingCertificates(at now: Int64) async -> [CertificateNote] {
     await certificates.compactMap { held in
       held.note(at: now).map { CertificateNote(text: $0, hasEnded: !held.state(at: now).isUsable) }
-    }
+    } + CertificateReports(cluster.view, at: now).notes
   }
 
   /// Why certificates, or the clock by which they are judged, keep calls between nodes from working.

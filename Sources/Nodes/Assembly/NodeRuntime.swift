@@ -175,6 +175,7 @@ actor NodeRuntime {
     tasks.append(Task { await Self.returnMemory() })
     tasks.append(Task { await self.joinSecretSynchronizer.run() })
     tasks.append(Task { await self.watchCertificates() })
+    tasks.append(Task { await self.parts.certificateOrders(of: self).run() })
     tasks.append(Task { await self.watchTLSFiles() })
     tasks.append(Task { await MetricsPush(node: self).run() })
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }

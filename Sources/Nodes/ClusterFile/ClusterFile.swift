@@ -56,6 +56,7 @@ public struct ClusterFile: Sendable {
   /// The same for the servers and registries of WebAssembly modules.
   public var moduleHosts: [String] = []
   public var hostGrants = HostGrants()
+  var dnsHooks = DNSHooks()
   /// The cluster is hardened from its first start on.
   public var beginsHardened = false
   /// Registries that are asked without TLS.
@@ -126,6 +127,7 @@ public struct ClusterFile: Sendable {
     keySetHosts = try object.optionalStrings("keySetHosts") ?? []
     moduleHosts = try object.optionalStrings("moduleHosts") ?? []
     hostGrants = try HostGrants(of: &object)
+    dnsHooks = try DNSHooks(of: &object)
     beginsHardened = try object.optionalBool("hardened") ?? false
     insecureRegistries = try object.optionalStrings("insecureRegistries") ?? []
     wasmtimeLibrary = try object.optionalString("wasmtimeLibrary")

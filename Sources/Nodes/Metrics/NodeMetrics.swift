@@ -22,6 +22,7 @@ struct NodeMetrics {
     ]
       + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
       + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
+      + OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.parts.clock.seconds).all)
   }
 
   /// Numbers of the node itself, beside Istio's of its traffic.

@@ -169,6 +169,7 @@ extension Exchange {
     }
     let selected = state.filters == nil ? nil : selectClientFilters()
     if isGateway {
+      if let answer = state.challenges?.reply(to: head, at: caller.port, in: snapshot) { return reply(answer) }
       guard let gateway = caller.gateway(in: state) else { return reply(.noRoute) }
       if !caller.server.isEmpty, caller.isMisdirected(head, gateway, in: state) { return reply(ProxyReply.misdirected) }
       let policies = GatewayRouting.begin(self, at: gateway, isRouted: selected != nil)

@@ -125,7 +125,9 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     case .gateway:
       guard let servers else { return close() }
       if !servers.isTLS { return servePlain(servers) }
-      guard servers.hasPassthrough else { return beginTLS(servers.context, missing: "no server has a certificate") }
+      guard servers.hasPassthrough || state.challenges?.needsClientHello == true else {
+        return beginTLS(servers.context, missing: "no server has a certificate")
+      }
       phase = .hello
       readHello()
     }
@@ -168,6 +170,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     switch TLSInspector.read(descriptor) {
     case .needMore: return
     case .complete(let hello):
+      if let context = state.challenges?.context(for: hello, at: port, in: state.snapshot) {
+        return beginTLS(context, missing: "the connection has ended")
+      }
+      guard servers.hasPassthrough else { return beginTLS(servers.context, missing: "no server has a certificate") }
       guard let (index, cluster) = AutoPassthrough.route(hello, at: servers, in: state.snapshot) else {
         return chooseServer(hello.serverName, servers)
       }
@@ -230,6 +236,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
       return serveOwn()
     }
     guard case .gateway = port.listener.kind else { return serveMesh() }
+    if state.challenges?.isOwn(stream?.tlsContext) == true { return close() }
     guard let context = stream?.tlsContext, let index = state.tls.listenerByContext[ObjectIdentifier(context)],
       state.snapshot.gateways.indices.contains(index)
     else { return fail("no server for the name asked for") }

@@ -14,6 +14,7 @@ public struct ProxyState: Sendable {
   /// The JWKS that were fetched for the snapshot's token rules.
   public var keySets: [TokenRule.KeySource: JSONWebKeySet]
   public var options: ProxyOptions
+  var challenges: [GatewayChallenge]
   /// `namespace/name` of the workloads in the host's network that can be called from their clients' addresses.
   public var transparentWorkloads: Set<String>
   public var confinement: HostConfinement
@@ -23,6 +24,7 @@ public struct ProxyState: Sendable {
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),
     keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions(),
+    challenges: [GatewayChallenge] = [],
     transparentWorkloads: Set<String> = [], confinement: HostConfinement = HostConfinement(), portUsers: PortUsers? = nil
   ) {
     self.portUsers = portUsers
@@ -32,6 +34,7 @@ public struct ProxyState: Sendable {
     self.listeners = listeners
     self.identities = identities
     self.keySets = keySets
+    self.challenges = challenges
     self.options = options
   }
 }

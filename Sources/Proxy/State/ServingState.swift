@@ -18,6 +18,7 @@ final class ServingState: Sendable {
   /// Logs, or labels of metrics, need values that have to be kept until a request's end.
   let asksForPast: Bool
   let knownNodes: KnownNodes?
+  let challenges: ChallengeAnswers?
   /// The parts of each cluster that the workers share.
   let loads: LoadTable
   /// The limits of local workloads' ports, parallel to `snapshot.inbound`.
@@ -103,6 +104,7 @@ final class ServingState: Sendable {
       state.options.logsAskForPast || scopedLogs?.asksForPast ?? false
       || state.snapshot.localWorkloads.contains { $0.telemetry?.labelsAskForPast ?? false }
     knownNodes = state.identities.nodes
+    challenges = ChallengeAnswers(state.challenges, for: state.snapshot, after: old?.challenges)
     self.generation = generation
     policyNumber = old.flatMap { state.snapshot.hasSamePolicies(as: $0.snapshot) ? $0.policyNumber : nil } ?? generation
     sourceLines = state.snapshot.localWorkloads.map { local in

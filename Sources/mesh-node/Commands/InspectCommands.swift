@@ -74,8 +74,13 @@ extension Command {
   }
 
   static let certificates = Command(
-    "certificates", .inspect, summary: "list the certificates a node holds and when they expire"
+    "certificates", .inspect, summary: "list the certificates a node holds and when they expire",
+    options: [.flag("acme", "those that the cluster orders by ACME, with the state of their orders")]
   ) { arguments in
+    if arguments.flag("acme") {
+      try show(AdminClient(arguments).call(AdminAPI.orderedCertificates), as: arguments.format, table: orderedCertificateLines)
+      return .done
+    }
     let list = try AdminClient(arguments).call(AdminAPI.certificates)
     try show(list, as: arguments.format, table: certificateLines)
     return .done

@@ -1,0 +1,28 @@
+/// An issuer's account at its authority, as the log has it. Times are seconds since 1970.
+public struct AccountRecord: Hashable, Sendable {
+  /// A digest of the settings and keys that it holds for.
+  public internal(set) var request: String = ""
+  public internal(set) var url: String?
+  public internal(set) var thumbprint: String = ""
+  public internal(set) var problem: String?
+  var failures: Int = 0
+  var pauseEnd: Int64 = 0
+
+  public init() {}
+
+  /// When to register; nil when the account is there.
+  public func due(for wanted: String) -> Int64? { wanted != request ? 0 : url == nil ? pauseEnd : nil }
+
+  public mutating func register(_ account: String, thumbprint: String, for wanted: String) {
+    self = AccountRecord()
+    (request, url, self.thumbprint) = (wanted, account, thumbprint)
+  }
+
+  /// Also for an account that the authority has forgotten.
+  public mutating func fail(_ error: ACMEProblem, for wanted: String, at now: Int64) {
+    if wanted != request { failures = 0 }
+    let pause = ACMELimits.registrationPauses[min(failures, ACMELimits.registrationPauses.count - 1)]
+    (request, url, problem, pauseEnd) = (wanted, nil, error.text, now + max(pause, error.retryAfter ?? 0))
+    failures += 1
+  }
+}

@@ -1,0 +1,251 @@
+import Primitives
+
+extension Issuance {
+  /// Each may be repeated by the next node, if this one dies before the outcome is in the log.
+  public enum Step: Hashable, Sendable {
+    /// Nil: until something changes.
+    case rest(until: Int64?)
+    /// Nothing is to be done outside.
+    case note
+    case cleanUp([Challenge])
+    case inspect
+    case askForWindow(String)
+    case makeKey
+    case place(replacing: String?)
+    case read
+    case present
+    case check
+    case tell
+    case finalize
+    case download
+    /// Nobody wants the certificate any more, and nothing is left of it.
+    case forget
+  }
+
+  public enum Outcome: Sendable {
+    case done
+    case inspected(Held?)
+    case window(Range<Int64>?, retryAfter: Int64?)
+    case key([UInt8])
+    case placed(HTTPURL)
+    case order(ACMEOrder, [ACMEAuthorization])
+    case failed(ACMEProblem)
+  }
+
+  /// - Parameter goal: nil when the certificate is gone, or cannot be ordered.
+  public func next(_ goal: IssuanceGoal?, at now: Int64) -> Step {
+    if !leftovers.isEmpty { return .cleanUp(leftovers) }
+    if order != nil, goal?.request != request { return .note }
+    guard let goal else {
+      // Otherwise deleting a Certificate and applying it again would lift the limits.
+      let end = max(validations.map { $0.time + ACMELimits.validationWindow }.max() ?? 0, embargo)
+      return end > now ? .rest(until: end) : .forget
+    }
+    if goal.request != request || goal.secretVersion != secretVersion { return .inspect }
+    guard goal.thumbprint != nil else { return .rest(until: nil) }
+    if let order { return pauseEnd > now ? .rest(until: pauseEnd) : next(in: order, goal, at: now) }
+    let start = max(renewalTime(goal.renewal) ?? 0, pauseEnd, validationsFree(goal, at: now))
+    if start <= now { return .makeKey }
+    guard goal.renewal.asksAuthority, let held, let identifier = held.identifier, now < held.notAfter else {
+      return .rest(until: start)
+    }
+    return advice.nextQuestion <= now ? .askForWindow(identifier) : .rest(until: min(start, advice.nextQuestion))
+  }
+
+  private func next(in order: Order, _ goal: IssuanceGoal, at now: Int64) -> Step {
+    switch order.phase {
+    case .keyed: return .place(replacing: goal.renewal.asksAuthority ? held?.identifier : nil)
+    case .placed, .told: return .read
+    case .chosen: return .present
+    case .presented:
+      let end = order.since + (order.challenges.compactMap { goal.ways[$0.name]?.wait }.max() ?? 0)
+      return end > now ? .rest(until: end) : .check
+    case .checked: return .tell
+    case .validated: return .finalize
+    case .issued: return .download
+    }
+  }
+
+  /// From when on every name may be validated once more.
+  public func validationsFree(_ goal: IssuanceGoal, at now: Int64) -> Int64 {
+    let recent = (validations + goal.validations).filter {
+      goal.ways[$0.name] != nil && $0.time + ACMELimits.validationWindow > now
+    }
+    return Dictionary(grouping: recent, by: \.name).values.compactMap { own in
+      own.map(\.time).sorted(by: >).dropFirst(ACMELimits.validationsMax - 1).first.map { $0 + ACMELimits.validationWindow }
+    }.max() ?? 0
+  }
+
+  /// - Parameter draw: from 0 up to 1; chooses the time within a renewal window.
+  public mutating func take(_ outcome: Outcome, of step: Step, _ goal: IssuanceGoal?, at now: Int64, draw: Double) {
+    if case .cleanUp = step {
+      // A value that cannot be deleted does no harm, and must not hold up the certificate.
+      leftovers = []
+      return
+    }
+    guard let goal, step != .note else { return dropOrder() }
+    switch (step, outcome) {
+    case (_, .inspected(let found)): take(found, goal)
+    case (_, .window(let window, let retryAfter)): take(window, retryAfter: retryAfter, at: now, draw: draw)
+    case (.askForWindow, _): take(nil, retryAfter: nil, at: now, draw: draw)
+    case (_, .key(let key)): order = Order(key: key, since: now)
+    case (_, .placed(let url)):
+      order?.url = url.description
+      enter(.placed, at: now)
+    case (_, .order(let state, let authorizations)): take(state, authorizations, goal, at: now)
+    case (.check, .failed(let warning)):
+      order?.warning = warning.text
+      if now - (order?.since ?? 0) >= ACMELimits.selfCheckMax { beginValidation(goal, at: now) }
+    case (_, .failed(let problem)): stumble(over: problem, at: now)
+    case (.present, .done): enter(.presented, at: now)
+    case (.check, .done):
+      order?.warning = nil
+      beginValidation(goal, at: now)
+    case (.tell, .done): enter(.told, at: now)
+    case (.download, .done):
+      dropOrder()
+      (failures, problem, pauseEnd, issuedAt) = (0, nil, 0, now)
+    case (_, .done): break
+    }
+  }
+
+  private mutating func take(_ found: Held?, _ goal: IssuanceGoal) {
+    if goal.server != server { embargo = 0 }
+    // Whoever has corrected the settings need not wait.
+    if goal.request != request { (failures, problem, pauseEnd) = embargo > 0 ? (failures, problem, embargo) : (0, nil, 0) }
+    if found != held { advice = Advice() }
+    (request, issuer, server, secretVersion, held) = (goal.request, goal.issuer, goal.server, goal.secretVersion, found)
+  }
+
+  private mutating func take(_ window: Range<Int64>?, retryAfter: Int64?, at now: Int64, draw: Double) {
+    let bounds = ACMELimits.adviceIntervals
+    let asked = min(max(retryAfter ?? ACMELimits.adviceInterval, bounds.lowerBound), bounds.upperBound)
+    advice.nextQuestion = now + min(asked, max(2, held.map { ($0.notAfter - $0.notBefore) / 20 } ?? asked))
+    // Drawing again for the same window would favour its start.
+    guard let window, window != advice.window else { return }
+    advice.window = window
+    advice.renewal = window.lowerBound + Int64(Double(window.upperBound - window.lowerBound) * draw)
+  }
+
+  private mutating func take(_ state: ACMEOrder, _ authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64) {
+    guard var current = order else { return }
+    if current.stumbles > 0 { (current.stumbles, current.warning) = (0, nil) }
+    order = current
+    let valid = Set(authorizations.filter { $0.status == .valid }.map(\.name))
+    let isProven = state.status != .pending && state.status != .invalid
+    if current.phase == .told { release(current.challenges.map(\.name).filter { isProven || valid.contains($0) }, of: current) }
+    if let refused = authorizations.first(where: { $0.status == .invalid }) { return fail(validating: refused, at: now) }
+    if state.status == .invalid {
+      return fail("the authority has given up the order: \(state.problem ?? "it has expired")", at: now)
+    }
+    if state.status == .valid, let certificate = state.certificate {
+      withdrawChallenges()
+      order?.url = certificate.description
+      enter(.issued, at: now)
+    } else if isProven, current.phase != .validated {
+      withdrawChallenges()
+      enter(.validated, at: now)
+    } else if current.phase == .placed {
+      choose(among: authorizations.filter { $0.status == .pending }, goal, at: now)
+    } else if now - current.since >= ACMELimits.pollingMax {
+      if let open = authorizations.first(where: { $0.status != .valid }) { return fail(validating: open, at: now) }
+      fail("the authority has not issued the certificate within \(ACMELimits.pollingMax) s", at: now)
+    }
+  }
+
+  /// Validations that have succeeded do not count.
+  private mutating func release(_ names: [String], of current: Order) {
+    for name in names { validations.removeAll { $0.name == name && $0.time == current.since } }
+  }
+
+  private mutating func choose(among authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64) {
+    var challenges: [Challenge] = []
+    for authorization in authorizations {
+      guard let way = goal.ways[authorization.name], !challenges.contains(where: { $0.name == authorization.name }) else {
+        return fail("the authority asks for a proof of \(authorization.name), which was not ordered", at: now)
+      }
+      let kinds = way.kinds.filter { $0 != failedKind } + way.kinds.filter { $0 == failedKind }
+      guard let offer = kinds.lazy.compactMap({ kind in authorization.offers.first { $0.kind == kind } }).first else {
+        let wanted = way.kinds.map(\.rawValue).joined(separator: " or ")
+        return fail("the authority does not offer \(wanted) for \(authorization.name): use another solver", at: now)
+      }
+      challenges.append(
+        Challenge(
+          kind: offer.kind, name: authorization.name, url: offer.url.description,
+          proof: "\(offer.token).\(goal.thumbprint ?? "")", solver: way.solver))
+    }
+    order?.challenges = challenges
+    enter(.chosen, at: now)
+  }
+
+  /// Validations are counted before the authority hears of them.
+  private mutating func beginValidation(_ goal: IssuanceGoal, at now: Int64) {
+    guard validationsFree(goal, at: now) <= now else {
+      return fail("other certificates are validating the same names", at: now)
+    }
+    validations.removeAll { $0.time + ACMELimits.validationWindow <= now }
+    validations += order?.challenges.map { Validation(name: $0.name, time: now) } ?? []
+    enter(.checked, at: now)
+  }
+
+  private mutating func enter(_ phase: Phase, at now: Int64) {
+    guard var current = order else { return }
+    if phase == .told {
+      // The authority counts from the moment at which it was told, which a takeover delays.
+      let counted = Set(current.challenges.map { Validation(name: $0.name, time: current.since) })
+      validations = validations.map { counted.contains($0) ? Validation(name: $0.name, time: now) : $0 }
+    }
+    if current.stumbles > 0 || phase == .validated { current.warning = nil }
+    (current.phase, current.since, current.stumbles) = (phase, now, 0)
+    order = current
+  }
+
+  private mutating func stumble(over error: ACMEProblem, at now: Int64) {
+    guard error.isTransient, var current = order else { return fail(error.text, retryAfter: error.retryAfter, at: now) }
+    current.warning = error.text
+    current.stumbles += 1
+    if current.stumbles <= ACMELimits.stumblesMax {
+      pauseEnd = now + max(1 << Int64(current.stumbles - 1), error.retryAfter ?? 0)
+      order = current
+      return
+    }
+    fail(error.text, retryAfter: error.retryAfter, at: now)
+    // The certificate may exist already, and count against the authority's limits.
+    if current.phase == .validated || current.phase == .issued {
+      (current.stumbles, current.since) = (0, pauseEnd)
+      order = current
+    }
+  }
+
+  private mutating func fail(validating authorization: ACMEAuthorization, at now: Int64) {
+    let kind = order?.challenges.first { $0.name == authorization.name }?.kind
+    if kind != .dns { failedKind = kind }
+    let advice =
+      switch kind {
+      case .http: "; all its A and AAAA records have to lead to port 80 of a gateway"
+      case .tls: "; all its A and AAAA records have to lead to port 443 of a gateway"
+      case .dns: "; if the name servers are slow to follow, set waitInsteadOfSelfCheck"
+      case nil: ""
+      }
+    let reason = authorization.problem ?? "no verdict within \(ACMELimits.pollingMax) s"
+    fail("\(authorization.name) has failed \(kind?.rawValue ?? "its validation"): \(reason.prefix(400))\(advice)", at: now)
+  }
+
+  private mutating func fail(_ reason: String, retryAfter: Int64? = nil, at now: Int64) {
+    dropOrder()
+    problem = ACMEProblem(reason).text
+    embargo = retryAfter.map { now + $0 } ?? 0
+    pauseEnd = max(now + ACMELimits.pauses[min(failures, ACMELimits.pauses.count - 1)], embargo)
+    failures += 1
+  }
+
+  private mutating func withdrawChallenges() {
+    leftovers += order?.challenges.filter { $0.kind == .dns } ?? []
+    order?.challenges = []
+  }
+
+  private mutating func dropOrder() {
+    withdrawChallenges()
+    order = nil
+  }
+}

@@ -1,0 +1,38 @@
+import Primitives
+
+/// Why a step has failed: a problem document of the authority (RFC 8555 6.7), or a fault on this side.
+public struct ACMEProblem: Error, Hashable, Sendable {
+  /// Without `urn:ietf:params:acme:error:`; empty where the authority has named none.
+  public private(set) var type: String = ""
+  public let text: String
+  /// The same step may succeed in a moment.
+  public let isTransient: Bool
+  /// Seconds.
+  public private(set) var retryAfter: Int64?
+
+  public init(_ text: String, isTransient: Bool = false) {
+    let scalars = text.unicodeScalars.prefix(ACMELimits.problemCharactersMax)
+    self.text = String(String.UnicodeScalarView(scalars.map { $0.steersTerminals ? " " : $0 }))
+    self.isTransient = isTransient
+  }
+
+  public init(status: Int, body: [UInt8], retryAfter: Int64?) {
+    let document = try? JSONValue(parsing: body, limits: ACMELimits.answer)
+    let type = Self.type(of: document)
+    let words = document.flatMap(Self.words) ?? "status \(status)"
+    self.init("the authority answers: \(words)", isTransient: status >= 500 || type == "badNonce")
+    self.type = status == 429 ? "rateLimited" : type
+    self.retryAfter = retryAfter
+  }
+
+  private static func type(of document: JSONValue?) -> String {
+    String(document?["type"]?.string?.split(separator: ":").last?.prefix(40) ?? "")
+  }
+
+  static func words(of document: JSONValue) -> String? {
+    let details = ([document] + (document["subproblems"]?.array ?? [])).compactMap { $0["detail"]?.string }
+    let type = type(of: document)
+    if details.isEmpty { return type.isEmpty ? nil : type }
+    return details.joined(separator: "; ") + (type.isEmpty ? "" : " (\(type))")
+  }
+}

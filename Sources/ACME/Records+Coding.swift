@@ -1,0 +1,119 @@
+import Primitives
+
+// Records are JSON, so that a later version can add fields. What is missing or malformed is read as empty.
+
+extension JSONValue {
+  fileprivate init(record: [UInt8]) { self = (try? JSONValue(parsing: record, limits: ACMELimits.answer)) ?? .null }
+
+  fileprivate static func fields(_ members: [String: JSONValue?]) -> JSONValue { .object(members.compactMapValues(\.self)) }
+  fileprivate static func count(_ value: some BinaryInteger) -> JSONValue { .number("\(UInt64(clamping: value))") }
+
+  /// Bounded, so that sums of times cannot overflow.
+  fileprivate func time(_ name: String) -> Int64? { self[name]?.unsigned.map { Int64(min($0, 1 << 40)) } }
+  fileprivate func words(_ name: String) -> String { self[name]?.string ?? "" }
+  fileprivate func challenges(_ name: String) -> [Issuance.Challenge] {
+    (self[name]?.array ?? []).compactMap { item in
+      ChallengeKind(rawValue: item.words("kind")).map {
+        Issuance.Challenge(
+          kind: $0, name: item.words("name"), url: item.words("url"), proof: item.words("proof"),
+          solver: Int(item.time("solver") ?? 0))
+      }
+    }
+  }
+
+  fileprivate init(_ challenges: [Issuance.Challenge]) {
+    self = .array(
+      challenges.map {
+        .object([
+          "kind": .string($0.kind.rawValue), "name": .string($0.name), "url": .string($0.url), "proof": .string($0.proof),
+          "solver": .count($0.solver),
+        ])
+      })
+  }
+}
+
+extension Issuance {
+  public init(record: [UInt8]) {
+    let json = JSONValue(record: record)
+    (request, issuer, server) = (json.words("request"), json.words("issuer"), json.words("server"))
+    secretVersion = json["secretVersion"]?.unsigned
+    if let start = json.time("notBefore"), let end = json.time("notAfter") {
+      held = Held(notBefore: start, notAfter: end, identifier: json["identifier"]?.string)
+    }
+    if let start = json.time("windowStart"), let end = json.time("windowEnd"), start < end { advice.window = start..<end }
+    (advice.renewal, advice.nextQuestion) = (json.time("renewal"), json.time("nextQuestion") ?? 0)
+    if let item = json["order"], let phase = Phase(rawValue: item.words("phase")), let key = Base64.decode(item.words("key")) {
+      order = Order(
+        key: key, phase: phase, since: item.time("since") ?? 0, url: item.words("url"),
+        challenges: item.challenges("challenges"),
+        stumbles: Int(item.time("stumbles") ?? 0), warning: item["warning"]?.string)
+    }
+    leftovers = json.challenges("leftovers")
+    validations = (json["validations"]?.array ?? []).map { Validation(name: $0.words("name"), time: $0.time("time") ?? 0) }
+    failedKind = ChallengeKind(rawValue: json.words("failedKind"))
+    (failures, problem) = (Int(json.time("failures") ?? 0), json["problem"]?.string)
+    (pauseEnd, embargo, issuedAt) = (json.time("pauseEnd") ?? 0, json.time("embargo") ?? 0, json.time("issuedAt") ?? 0)
+  }
+
+  public var record: [UInt8] {
+    var fields: [String: JSONValue?] = [
+      "request": .string(request), "issuer": .string(issuer), "server": .string(server), "leftovers": JSONValue(leftovers),
+      "failures": .count(failures), "pauseEnd": .count(pauseEnd), "embargo": .count(embargo), "issuedAt": .count(issuedAt),
+      "nextQuestion": .count(advice.nextQuestion),
+    ]
+    let times: [String: Int64?] = [
+      "notBefore": held?.notBefore, "notAfter": held?.notAfter, "windowStart": advice.window?.lowerBound,
+      "windowEnd": advice.window?.upperBound, "renewal": advice.renewal,
+    ]
+    let texts: [String: String?] = ["identifier": held?.identifier, "failedKind": failedKind?.rawValue, "problem": problem]
+    for (name, time) in times { fields[name] = time.map { JSONValue.count($0) } }
+    for (name, text) in texts { fields[name] = text.map(JSONValue.string) }
+    fields["secretVersion"] = secretVersion.map { JSONValue.count($0) }
+    fields["validations"] = JSONValue.array(validations.map { .object(["name": .string($0.name), "time": .count($0.time)]) })
+    if let order {
+      fields["order"] = JSONValue.fields([
+        "key": .string(Base64.encode(order.key)), "phase": .string(order.phase.rawValue), "since": .count(order.since),
+        "url": .string(order.url), "challenges": JSONValue(order.challenges), "stumbles": .count(order.stumbles),
+        "warning": order.warning.map(JSONValue.string),
+      ])
+    }
+    return JSONValue.fields(fields).text
+  }
+}
+
+extension AccountRecord {
+  public init(record: [UInt8]) {
+    let json = JSONValue(record: record)
+    (request, url, thumbprint, problem) = (
+      json.words("request"), json["url"]?.string, json.words("thumbprint"), json["problem"]?.string
+    )
+    (failures, pauseEnd) = (Int(json.time("failures") ?? 0), json.time("pauseEnd") ?? 0)
+  }
+
+  public var record: [UInt8] {
+    JSONValue.fields([
+      "request": .string(request), "url": url.map(JSONValue.string), "thumbprint": .string(thumbprint),
+      "problem": problem.map(JSONValue.string), "failures": .count(failures), "pauseEnd": .count(pauseEnd),
+    ]).text
+  }
+}
+
+/// The record from which gateways answer the challenges of one certificate.
+public struct ServedChallenges: Hashable, Sendable {
+  public let challenges: [Issuance.Challenge]
+  /// Only the gateways of this namespace answer; nil: all.
+  public let namespace: String?
+
+  public init(_ challenges: [Issuance.Challenge], namespace: String?) {
+    (self.challenges, self.namespace) = (challenges, namespace)
+  }
+
+  public init(record: [UInt8]) {
+    let json = JSONValue(record: record)
+    self.init(json.challenges("challenges"), namespace: json["namespace"]?.string)
+  }
+
+  public var record: [UInt8] {
+    JSONValue.fields(["challenges": JSONValue(challenges), "namespace": namespace.map(JSONValue.string)]).text
+  }
+}

@@ -1,0 +1,128 @@
+import ACME
+import Cluster
+import HTTPClient
+import HTTPCodec
+import MeshObjects
+import Networking
+import Primitives
+
+/// The requests of one account to its ACME authority (RFC 8555 6).
+actor AuthorityClient {
+  private let http: HTTPClient
+  private let server: HTTPURL
+  private let rules: HTTPClient.Rules
+  private let key: PrivateKey
+  private let clock: WallClock
+  private var nonces: [String] = []
+  private var known: (directory: ACMEDirectory, until: ContinuousClock.Instant)?
+
+  /// - Parameter mayBeLocal: of the server itself. Other hosts that it names never may.
+  init(_ account: CertManager.Account, key: PrivateKey, mayBeLocal: Bool, http: HTTPClient, clock: WallClock) throws {
+    guard let server = account.server else { throw ACMEProblem("its server is not an https URL") }
+    var rules = HTTPClient.Rules(bodyBytesMax: ACMELimits.answer.bytes)
+    rules.addresses = .outward(exceptions: mayBeLocal ? [server.host] : [])
+    if let pem = account.authorities {
+      guard let authorities = try? Certificate.parse(pem: pem) else {
+        throw ACMEProblem("its caBundle holds no PEM certificate")
+      }
+      rules.trust = .authorities(authorities)
+    }
+    (self.http, self.server, self.rules, self.key, self.clock) = (http, server, rules, key, clock)
+  }
+
+  private nonisolated var webKey: JSONValue { .object((key.webKey ?? [:]).mapValues(JSONValue.string)) }
+
+  /// RFC 7638.
+  nonisolated var thumbprint: String { Base64.encode(SHA256.hash(webKey.text), .url) }
+
+  func directory() async throws -> ACMEDirectory {
+    if let known, known.until > .now { return known.directory }
+    let directory = try ACMEDirectory(parsing: try await send(HTTPClient.Request(server)).body)
+    known = (directory, .now + OrderLimits.directoryLife)
+    return directory
+  }
+
+  /// Returns the account's URL. With a key that the authority knows, that is the account which exists.
+  func register(email: String?, binding: (id: String, key: [UInt8])?) async throws -> String {
+    let directory = try await directory()
+    let contact = JSONValue.array(email.map { [.string("mailto:\($0)")] } ?? [])
+    var request: [String: JSONValue] = ["termsOfServiceAgreed": .bool(true), "contact": contact]
+    if let binding {
+      let header = ["alg": "HS256", "kid": binding.id, "url": directory.newAccount.description].mapValues(JSONValue.string)
+      request["externalAccountBinding"] = Self.signed(header, webKey) { HMACSHA256.authenticate($0, key: binding.key) }
+    } else if directory.needsBinding {
+      // Only an account that exists needs none.
+      request["onlyReturnExisting"] = .bool(true)
+    }
+    let response: HTTPClient.Response
+    do { response = try await post(.object(request), to: directory.newAccount, as: nil) } catch let problem as ACMEProblem
+      where problem.type == "accountDoesNotExist"
+    {
+      throw ACMEProblem("the authority needs an externalAccountBinding: get its keyID and key from the provider")
+    }
+    let account = try location(of: response)
+    let stored = try? JSONValue(parsing: response.body, limits: ACMELimits.answer)
+    if response.status == 200, email != nil, let known = stored?["contact"], known != contact {
+      _ = try await post(.object(["contact": contact]), to: account, as: account.description)
+    }
+    return account.description
+  }
+
+  nonisolated func location(of response: HTTPClient.Response) throws -> HTTPURL {
+    guard let url = response.header("location").flatMap({ try? server.redirected(to: $0) }) else {
+      throw ACMEProblem("the authority's answer has no Location")
+    }
+    return url
+  }
+
+  /// Nil where the authority gives no advice.
+  func renewalInformation(of identifier: String) async throws -> HTTPClient.Response? {
+    guard let base = try await directory().renewalInfo?.description else { return nil }
+    return try await send(HTTPClient.Request(try HTTPURL(parsing: base + (base.hasSuffix("/") ? "" : "/") + identifier)))
+  }
+
+  /// - Parameter payload: nil reads the resource (POST-as-GET).
+  func post(_ payload: JSONValue?, to url: HTTPURL, as account: String?) async throws -> HTTPClient.Response {
+    var header: [String: JSONValue] = ["url": .string(url.description)]
+    header["alg"] = if case .rsa = key.kind { .string("RS256") } else { .string("ES256") }
+    header[account == nil ? "jwk" : "kid"] = account.map(JSONValue.string) ?? webKey
+    var refused = 0
+    while true {
+      header["nonce"] = .string(try await nonce())
+      let body = Self.signed(header, payload, by: key.webSignature).text
+      do {
+        return try await send(
+          HTTPClient.Request(url, method: "POST", headers: [HTTPField("content-type", "application/jose+json")], body: body))
+      } catch let problem as ACMEProblem where problem.type == "badNonce" && refused < OrderLimits.noncesMax {
+        refused += 1
+      }
+    }
+  }
+
+  private static func signed(_ header: [String: JSONValue], _ payload: JSONValue?, by sign: ([UInt8]) -> [UInt8]) -> JSONValue {
+    let (head, body) = (Base64.encode(JSONValue.object(header).text, .url), Base64.encode(payload?.text ?? [], .url))
+    let signature = Base64.encode(sign(Array("\(head).\(body)".utf8)), .url)
+    return .object(["protected": .string(head), "payload": .string(body), "signature": .string(signature)])
+  }
+
+  private func nonce() async throws -> String {
+    if let nonce = nonces.popLast() { return nonce }
+    let response = try await send(HTTPClient.Request(try await directory().newNonce, method: "HEAD"), keepsNonce: false)
+    guard let nonce = response.header("replay-nonce") else { throw ACMEProblem("the authority gives no nonce") }
+    return nonce
+  }
+
+  /// Throws for any answer but a success.
+  private func send(_ request: HTTPClient.Request, keepsNonce: Bool = true) async throws -> HTTPClient.Response {
+    let response: HTTPClient.Response
+    do throws(HTTPClientError) { response = try await http.send(request, rules, within: OrderLimits.requestTime) } catch {
+      throw ACMEProblem(error.description, isTransient: true)
+    }
+    if keepsNonce, let nonce = response.header("replay-nonce") { nonces = (nonces + [nonce]).suffix(OrderLimits.stepsMax) }
+    guard response.status / 100 != 2 else { return response }
+    if response.status == 404 { known = nil }
+    throw ACMEProblem(
+      status: response.status, body: response.body,
+      retryAfter: WrittenTime.delay(response.header("retry-after"), at: clock.seconds))
+  }
+}

@@ -1,0 +1,147 @@
+import ACME
+import Cluster
+import Consensus
+import MeshObjects
+import Primitives
+import Proxy
+import SnapshotModel
+
+/// What one state of the log says about the accounts and certificates that the cluster orders. It needs no key, so any node reads it.
+public struct CertificateLedger: Sendable {
+  static let orders: MeshRecords.Kind = .kept("Issuance")
+  static let accounts: MeshRecords.Kind = .kept("Registration")
+  static let challenges: MeshRecords.Kind = .served("Challenges")
+
+  let control: ControlState
+  public let plan: CertificatePlan
+  /// By Certificate, also of those that are gone.
+  let issuances: [ObjectKey: Issuance]
+
+  public init(_ control: ControlState) { self.init(control, after: nil) }
+
+  /// - Parameter old: what has not changed since is not read again.
+  init(_ control: ControlState, after old: CertificateLedger?) {
+    self.control = control
+    let same = old.flatMap {
+      $0.control.revision == control.revision && $0.control.rights.teams == control.rights.teams ? $0 : nil
+    }
+    plan = same?.plan ?? Self.plan(of: control)
+    var issuances: [ObjectKey: Issuance] = [:]
+    for (record, stored) in control.auxiliary.mesh[Self.orders] {
+      let key = ObjectKey(kind: .certificate, namespace: record.namespace, name: record.name)
+      let known = old?.control.version(of: record) == stored.version ? old?.issuances[key] : nil
+      issuances[key] = known ?? Issuance(record: stored.bytes)
+    }
+    self.issuances = issuances
+  }
+
+  private static func plan(of control: ControlState) -> CertificatePlan {
+    guard control.objects.keys.contains(where: { $0.group == CertManager.group }) else { return CertificatePlan() }
+    let (kinds, classes) = (Set(CertificatePlan.kinds.map(\.rawValue)), RecordKey(AdoptedClasses.key))
+    let objects = control.objects.inKeyOrder { kinds.contains($0.kind) || $0 == classes }.compactMap { _, stored in
+      (try? MeshObject.decode(canonical: stored.bytes)).map { StoredObject($0, created: stored.created.number) }
+    }
+    return CertificatePlan(objects, teams: control.rights.teamNames)
+  }
+
+  /// Differs between two states whose records differ.
+  public static func version(in control: ControlState) -> UInt64 {
+    [orders, accounts].flatMap { control.auxiliary.mesh[$0].values }.reduce(0) { $0 &+ $1.version.number }
+  }
+
+  static func gatewayChallenges(in control: ControlState) -> [GatewayChallenge] {
+    control.auxiliary.mesh[challenges].values.map { ServedChallenges(record: $0.bytes) }.flatMap { served in
+      served.challenges.map { GatewayChallenge($0, namespace: served.namespace) }
+    }
+  }
+
+  func version(of key: ObjectKey) -> UInt64 { control.objects[RecordKey(key)]?.version.number ?? 0 }
+
+  // MARK: Accounts
+
+  func registration(of issuer: ObjectKey) -> AccountRecord {
+    control.auxiliary.mesh[Self.accounts][Self.accounts.key(issuer)].map { AccountRecord(record: $0.bytes) } ?? AccountRecord()
+  }
+
+  /// Changes with whatever could change the account.
+  func request(of issuer: CertificatePlan.Issuer) -> String {
+    let secrets = [issuer.spec.acme?.key, issuer.spec.acme?.binding?.key].compactMap { $0.map(issuer.secret) }
+    return "\(([issuer.key] + secrets).map(version))"
+  }
+
+  /// Nil while the record is of other settings.
+  func currentRegistration(of issuer: CertificatePlan.Issuer) -> AccountRecord? {
+    let stored = registration(of: issuer.key)
+    return stored.request == request(of: issuer) ? stored : nil
+  }
+
+  // MARK: Certificates
+
+  /// Nil for one that is gone or cannot be ordered. It has no thumbprint.
+  func goal(of key: ObjectKey) -> IssuanceGoal? {
+    guard let certificate = plan.certificates[key], certificate.obstacle == nil, let issuer = plan.issuers[certificate.issuer],
+      let account = issuer.spec.acme
+    else { return nil }
+    var ways: [String: IssuanceGoal.Way] = [:]
+    var settings = "\(version(of: certificate.origin)) \(version(of: issuer.key))"
+    for name in certificate.spec.names {
+      guard let position = account.solver(for: name, labels: certificate.labels) else { return nil }
+      let solver = account.solvers[position]
+      let kinds = solver.method == .gateway ? gatewayKinds : [.dns]
+      ways[name] = IssuanceGoal.Way(solver: position, kinds: kinds, wait: solver.wait?.components.seconds)
+      settings += kinds.map(\.rawValue).joined()
+      if case .dns(let dns) = solver.method, case .update(let update) = dns.provider, let secret = update.secret {
+        settings += " \(version(of: issuer.secret(secret)))"
+      }
+    }
+    var goal = IssuanceGoal(
+      request: String(FNV1a.hash(settings.utf8), radix: 16), issuer: issuer.key.description,
+      server: account.server?.description ?? "", secretVersion: version(of: certificate.secret), ways: ways)
+    goal.renewal = RenewalRule(
+      before: certificate.spec.renewBefore?.components.seconds, percentage: certificate.spec.renewBeforePercentage,
+      asksAuthority: account.asksForRenewalTimes)
+    return goal
+  }
+
+  /// Authorities call ports 80 and 443. Where a gateway has neither, something before it may lead them to another.
+  private var gatewayKinds: [ChallengeKind] {
+    let usual: [ChallengeKind] = (plan.plainPorts.contains(80) ? [.http] : []) + (plan.securePorts.contains(443) ? [.tls] : [])
+    let others: [ChallengeKind] = (plan.plainPorts.isEmpty ? [] : [.http]) + (plan.securePorts.isEmpty ? [] : [.tls])
+    return usual.isEmpty ? others : usual
+  }
+
+  /// Why an order could not succeed now; it is not begun, since the authority counts failures.
+  func hindrance(to certificate: CertificatePlan.Certificate, in view: ClusterView) -> String? {
+    guard let issuer = plan.issuers[certificate.issuer], let account = issuer.spec.acme else { return nil }
+    let registration = currentRegistration(of: issuer)
+    if registration?.url == nil { return "\(issuer.key) has no account\(registration?.problem.map { ": \($0)" } ?? " yet")" }
+    let solvers = certificate.spec.names.compactMap { account.solver(for: $0, labels: certificate.labels) }
+    guard solvers.contains(where: { account.solvers[$0].method == .gateway }) else { return nil }
+    if gatewayKinds.isEmpty { return "no Gateway or Ingress opens a port for the authority: add a listener on port 80" }
+    let nodes = view.gatewayNodes(for: certificate)
+    if nodes.isEmpty { return "no gateway runs that could answer the authority; see: mesh-node gateway list" }
+    let older = view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter(nodes.contains)
+    return older.first.map { "the gateway of \($0) is of a version that answers no challenge: upgrade it" }
+  }
+}
+
+extension MeshRecords.Kind {
+  func key(_ object: ObjectKey) -> RecordKey { key(namespace: object.namespace, name: object.name) }
+}
+
+extension GatewayChallenge {
+  init(_ challenge: Issuance.Challenge, namespace: String?) {
+    self.init(isTLS: challenge.kind == .tls, name: challenge.name, proof: challenge.proof, namespace: namespace)
+  }
+}
+
+extension CertificatePlan.Certificate {
+  /// A team proves names only at its own gateways: a shared one has the names of others.
+  var gatewayNamespace: String? { isOfTeam ? key.namespace : nil }
+}
+
+extension ClusterView {
+  func gatewayNodes(for certificate: CertificatePlan.Certificate) -> [NodeName] {
+    Set(gateways.filter { certificate.gatewayNamespace ?? $0.namespace == $0.namespace }.map(\.node)).sorted()
+  }
+}

@@ -1,0 +1,116 @@
+import ACME
+import Cluster
+import Consensus
+import MeshObjects
+import Primitives
+
+/// How the accounts and certificates of a cluster stand, for status, metrics and notes.
+public struct CertificateReports: Sendable {
+  private let ledger: CertificateLedger
+  private let view: ClusterView
+  private let now: Int64
+
+  /// - Parameter now: seconds since 1970.
+  public init(_ view: ClusterView, at now: Int64) {
+    (ledger, self.view, self.now) = (CertificateLedger(view.control), view, now)
+  }
+
+  public var all: [CertificateReport] { ledger.plan.certificates.keys.sorted().compactMap(report) }
+
+  /// Of an Issuer, a ClusterIssuer or a Certificate.
+  public func status(of key: ObjectKey) -> YAMLNode? {
+    guard let issuer = ledger.plan.issuers[key] else { return report(of: key)?.status }
+    let registration = ledger.currentRegistration(of: issuer)
+    return .status(ofAccount: registration?.url, problem: issuer.spec.obstacle ?? registration?.problem ?? standstill)
+  }
+
+  /// Certificates that are missing, or whose renewal fails.
+  public var notes: [CertificateNote] {
+    let troubled = all.filter { $0.problem != nil && ledger.plan.certificates[$0.key]?.spec.obstacle == nil }
+    var notes = troubled.prefix(OrderLimits.notesMax).map { CertificateNote(text: $0.note, hasEnded: !$0.ready) }
+    if troubled.count > notes.count {
+      let text =
+        "\(troubled.count - notes.count) more certificates are not issued or renewed; see: mesh-node certificates --acme"
+      notes.append(CertificateNote(text: text, hasEnded: false))
+    }
+    let inert = view.control.auxiliary.records.keys.filter { key in
+      key.group == CertManager.group && ObjectKind(rawValue: key.kind) != nil && view.control.objects[key] == nil
+    }
+    if let first = inert.min() {
+      let text =
+        "an earlier version has stored \(first) without effect (\(inert.count) such in all): apply it again, or delete it"
+      notes.append(CertificateNote(text: text, hasEnded: false))
+    }
+    return notes
+  }
+
+  /// About the certificates for a host that are not in order.
+  public func notes(about host: String) -> [String] {
+    all.filter { report in (!report.ready || report.problem != nil) && report.names.contains { HostName.covers($0, host) } }
+      .map(\.note)
+  }
+
+  /// Why nobody orders.
+  private var standstill: String? {
+    if !view.quorum.isReachable { return "nothing is ordered without a quorum" }
+    guard let holder = view.control.roles[.certificateAuthority].holder,
+      view.nodes(belowCommandVersion: MeshRecords.commandVersion).contains(holder)
+    else { return nil }
+    return "\(holder) holds the role certificate-authority, and its version orders no certificates: upgrade it"
+  }
+
+  private func report(of key: ObjectKey) -> CertificateReport? {
+    guard let certificate = ledger.plan.certificates[key] else { return nil }
+    var report = CertificateReport(certificate)
+    guard var goal = ledger.goal(of: key) else { return report }
+    let stored = ledger.issuances[key] ?? Issuance()
+    let issuance = stored.request == goal.request ? stored : Issuance()
+    if let held = issuance.held, issuance.secretVersion == ledger.version(of: certificate.secret) {
+      (report.notBefore, report.notAfter, report.renewalTime) = (
+        held.notBefore, held.notAfter, issuance.renewalTime(goal.renewal)
+      )
+      report.ready = now < held.notAfter
+    }
+    (report.failures, report.problem) = (issuance.failures, issuance.problem)
+    guard issuance.order != nil || report.renewalTime ?? 0 <= now else { return report }
+    if let reason = standstill ?? ledger.hindrance(to: certificate, in: view) {
+      // An account is registered within moments.
+      let account = ledger.plan.issuers[certificate.issuer].map(ledger.currentRegistration)
+      if standstill == nil, account??.url == nil, account??.problem == nil {
+        report.progress = "registering the account"
+      } else {
+        report.problem = reason
+      }
+    } else if let order = issuance.order {
+      report.progress = order.progress + (order.warning.map { ": \($0)" } ?? "")
+    } else {
+      goal.validations = ledger.issuances.filter { $0.key != key }.flatMap(\.value.validations)
+      let free = issuance.validationsFree(goal, at: now)
+      if free > now, report.problem == nil { report.problem = "its names have failed too many validations within an hour" }
+      report.nextAttempt = max(free, issuance.pauseEnd) > now ? max(free, issuance.pauseEnd) : nil
+    }
+    return report
+  }
+}
+
+extension CertificateReport {
+  public var key: ObjectKey { ObjectKey(kind: .certificate, namespace: namespace, name: name) }
+
+  fileprivate var note: String {
+    let end = notAfter.map { ready ? "ends at \(Self.time($0)) and is not renewed" : "has expired" } ?? "is not issued"
+    return "\(key) \(end): \(summary)"
+  }
+}
+
+extension Issuance.Order {
+  fileprivate var progress: String {
+    let kinds = Set(challenges.map(\.kind.rawValue)).sorted().joined(separator: " and ")
+    return switch phase {
+    case .keyed, .placed: "ordering"
+    case .chosen: "presenting \(kinds)"
+    case .presented: "checking \(kinds)"
+    case .checked, .told: "the authority validates \(kinds)"
+    case .validated, .issued: "the authority issues"
+    }
+  }
+}

@@ -1,0 +1,56 @@
+import Cluster
+import Consensus
+import Distributed
+import Membership
+import Primitives
+import Transport
+
+/// Tells the node that orders a certificate when this node's gateways answer its challenges.
+public distributed actor ChallengeActor: MeshActor {
+  public static let name = "challenge"
+  public static let targets = ActorTargets.challenge
+
+  private let cluster: ClusterRuntime
+  private let snapshots: SnapshotPublisher
+  private let secrets: SecretBorrower
+
+  init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, secrets: SecretBorrower, actorSystem: SocketActorSystem) {
+    self.cluster = cluster
+    self.snapshots = snapshots
+    self.secrets = secrets
+    self.actorSystem = actorSystem
+  }
+
+  /// Returns when the workers serve the records and objects up to an entry of the log; false when the entry has not come yet.
+  public distributed func serve(_ entry: UInt64) async throws -> Bool {
+    guard cluster.view.control.storeRevision.number >= entry else { return false }
+    await snapshots.refresh()
+    if await secrets.settle() { await snapshots.refresh() }
+    return true
+  }
+
+  /// Returns the nodes that do not serve the entry in time. One that has died meanwhile gets no validation.
+  static func lagging(_ nodes: [NodeName], behind entry: UInt64, _ node: OrderingNode) async -> [NodeName] {
+    let deadline = ContinuousClock.now + OrderLimits.clusterTime
+    let answers = await askAll(nodes) { name in
+      while ContinuousClock.now < deadline, !Task.isCancelled {
+        let serves = try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
+          try await ChallengeActor.on(name, using: node.system).serve(entry)
+        }
+        if serves == true || node.cluster.view.member(name)?.state.isLive != true { return true }
+        try? await Task.sleep(for: .milliseconds(50))
+      }
+      return false
+    }
+    return answers.filter { !$0.value }.map(\.key)
+  }
+}
+
+extension ActorTargets {
+  static let challenge = [
+    // serve(_:); waits for the workers.
+    MeshTarget("$s10MeshActors14ChallengeActorC5serveySbs6UInt64VYaKFTE", order: .concurrent) {
+      (actor: ChallengeActor, entry: UInt64) in try await actor.serve(entry)
+    }
+  ]
+}

@@ -1,0 +1,262 @@
+import ACME
+import Cluster
+import Consensus
+import HTTPClient
+import HTTPCodec
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+
+/// Carries out one step of an order, and writes its outcome to the log.
+struct OrderStep: Sendable {
+  let key: ObjectKey
+  let step: Issuance.Step
+  let issuance: Issuance
+  let goal: IssuanceGoal?
+  let ledger: CertificateLedger
+  let client: AuthorityClient?
+  let node: OrderingNode
+
+  private var secrets: IssuedSecrets { IssuedSecrets(control: ledger.control, seal: node.cluster.secrets) }
+  private var certificate: CertificatePlan.Certificate? { ledger.plan.certificates[key] }
+  private var issuer: CertificatePlan.Issuer? { certificate.flatMap { ledger.plan.issuers[$0.issuer] } }
+
+  /// Whether the order has moved; otherwise the step is due again after a pause.
+  func run() async -> Bool {
+    guard step != .forget else {
+      await node.write(
+        [CertificateLedger.orders.key(key): nil, CertificateLedger.challenges.key(key): nil], over: ledger.control)
+      return true
+    }
+    var secret: IssuedSecrets.Document?
+    var outcome: Issuance.Outcome
+    do { outcome = try await perform(&secret) } catch {
+      outcome = .failed(ACMEProblem(error))
+      await noteLostAccount(ACMEProblem(error))
+    }
+    guard !Task.isCancelled else { return true }
+    var next = state(after: outcome)
+    if let refusal = await write(next, secret) {
+      next = state(after: .failed(ACMEProblem("its Secret is refused: \(refusal)")))
+      await write(next, nil)
+    }
+    if next.failures > issuance.failures, let problem = next.problem {
+      node.tell(.bad("\(key) is not issued: \(problem); next attempt at \(CertificateReport.time(next.pauseEnd))"))
+    } else if step == .download, next.order == nil {
+      node.tell(.good("\(key) is issued for \(certificate?.spec.names.joined(separator: ", ") ?? "")"))
+    } else if let warning = next.order?.warning, issuance.order?.warning == nil {
+      node.tell(.bad("\(key): \(warning)"))
+    } else if case .cleanUp = step, case .failed(let problem) = outcome {
+      node.tell(.bad("\(key): a TXT value stays in the DNS: \(problem.text)"))
+    }
+    return next.order?.phase != issuance.order?.phase || next != issuance && next.order == nil
+  }
+
+  private func state(after outcome: Issuance.Outcome) -> Issuance {
+    var next = issuance
+    next.take(outcome, of: step, goal, at: node.clock.seconds, draw: .random(in: 0..<1))
+    return next
+  }
+
+  @discardableResult private func write(_ next: Issuance, _ secret: IssuedSecrets.Document?) async -> String? {
+    guard next != issuance else { return nil }
+    var records: [RecordKey: [UInt8]?] = [CertificateLedger.orders.key(key): next.record]
+    if next.served != issuance.served {
+      let served = ServedChallenges(next.served, namespace: certificate?.gatewayNamespace)
+      records.updateValue(next.served.isEmpty ? nil : served.record, forKey: CertificateLedger.challenges.key(key))
+    }
+    return await node.write(records, secret, over: ledger.control)
+  }
+
+  private func noteLostAccount(_ problem: ACMEProblem) async {
+    guard problem.type == "accountDoesNotExist", let issuer else { return }
+    var registration = ledger.registration(of: issuer.key)
+    registration.fail(problem, for: registration.request, at: node.clock.seconds)
+    await node.write([CertificateLedger.accounts.key(issuer.key): registration.record], over: ledger.control)
+  }
+
+  private func perform(_ secret: inout IssuedSecrets.Document?) async throws -> Issuance.Outcome {
+    if case .cleanUp(let challenges) = step { try await cleanUp(challenges) }
+    guard let certificate, let issuer, let account = issuer.spec.acme else { return .done }
+    let server = account.server?.description ?? ""
+    switch step {
+    case .rest, .note, .forget, .cleanUp: break
+    case .inspect: return .inspected(secrets.held(certificate, from: server))
+    case .askForWindow(let identifier):
+      let response = try await authority().renewalInformation(of: identifier)
+      return .window(
+        response.flatMap { RenewalInformation.window(parsing: $0.body) },
+        retryAfter: WrittenTime.delay(response?.header("retry-after"), at: node.clock.seconds))
+    case .makeKey:
+      let kept = certificate.spec.privateKey.rotates ? nil : secrets.key(of: certificate)
+      return .key(node.cluster.secrets.seal(try (kept ?? PrivateKey(generating: certificate.keyKind)).pem()))
+    case .place(let replaced): return .placed(try await place(certificate, account, replacing: replaced))
+    case .read: return try await read()
+    case .present: try await present(certificate, issuer)
+    case .check: try await check(issuer)
+    case .tell: try await tell()
+    case .finalize: return try await finalize(certificate)
+    case .download:
+      let (chain, key) = (try await download(preferring: account.preferredChain), try orderKey())
+      guard let leaf = chain.first, certificate.fits(leaf, key), leaf.notAfter > node.clock.seconds else {
+        throw ACMEProblem("the authority has issued a certificate for another key or other names, or one that has expired")
+      }
+      secret = secrets.document(of: certificate, chain, key, from: server)
+    }
+    return .done
+  }
+
+  // MARK: The authority
+
+  private func authority() throws -> AuthorityClient {
+    guard let client else { throw ACMEProblem("the key of the account cannot be read") }
+    return client
+  }
+
+  private func post(_ payload: JSONValue? = nil, to url: String?) async throws -> HTTPClient.Response {
+    let account = issuer.flatMap { ledger.registration(of: $0.key).url }
+    return try await authority().post(payload, to: try HTTPURL(parsing: url ?? "", onlySecure: true), as: account ?? "")
+  }
+
+  private func orderKey() throws -> PrivateKey {
+    guard let pem = issuance.order.flatMap({ node.cluster.secrets.open($0.key) }) else {
+      throw ACMEProblem("the key of the order was sealed by another cluster")
+    }
+    return try PrivateKey(pem: pem)
+  }
+
+  private func place(_ certificate: CertificatePlan.Certificate, _ account: CertManager.Account, replacing replaced: String?)
+    async throws -> HTTPURL
+  {
+    let directory = try await authority().directory()
+    let identifiers = certificate.spec.names.map {
+      JSONValue.object(["type": .string(AddressForm.isAddress($0) ? "ip" : "dns"), "value": .string($0)])
+    }
+    var request: [String: JSONValue] = ["identifiers": .array(identifiers)]
+    if let profile = account.profile {
+      guard directory.profiles.contains(profile) else {
+        let known = directory.profiles.isEmpty ? "none" : directory.profiles.joined(separator: ", ")
+        throw ACMEProblem("the authority has no profile '\(profile)'; it has \(known)")
+      }
+      request["profile"] = .string(profile)
+    }
+    if let replaced, directory.renewalInfo != nil {
+      do {
+        let renewal = JSONValue.object(request.merging(["replaces": .string(replaced)]) { $1 })
+        return try authority().location(of: try await post(renewal, to: directory.newOrder.description))
+      } catch let problem as ACMEProblem where !problem.isTransient && problem.type != "rateLimited" {
+        // A lost order may have replaced it already, or another account has got it.
+      }
+    }
+    return try authority().location(of: try await post(.object(request), to: directory.newOrder.description))
+  }
+
+  private func read() async throws -> Issuance.Outcome {
+    let order = try ACMEOrder(parsing: try await post(to: issuance.order?.url).body)
+    var authorizations: [ACMEAuthorization] = []
+    for url in order.authorizations where order.status == .pending || order.status == .invalid {
+      authorizations.append(try ACMEAuthorization(parsing: try await post(to: url.description).body))
+    }
+    return .order(order, authorizations)
+  }
+
+  /// The former holder may have told some already, and authorities refuse a second time.
+  private func tell() async throws {
+    guard case .order(_, let authorizations) = try await read() else { return }
+    let open = Set(authorizations.flatMap(\.offers).filter { $0.status == .pending }.map(\.url.description))
+    for challenge in issuance.order?.challenges ?? [] where open.contains(challenge.url) {
+      _ = try await post(.object([:]), to: challenge.url)
+    }
+  }
+
+  /// Reads first, for the same reason.
+  private func finalize(_ certificate: CertificatePlan.Certificate) async throws -> Issuance.Outcome {
+    let order = try ACMEOrder(parsing: try await post(to: issuance.order?.url).body)
+    guard order.status == .ready else { return .order(order, []) }
+    let request = try orderKey().certificateRequest(for: certificate.spec.names, commonName: certificate.spec.commonName)
+    do {
+      let answer = try await post(.object(["csr": .string(Base64.encode(request, .url))]), to: order.finalize?.description)
+      return .order(try ACMEOrder(parsing: answer.body), [])
+    } catch let problem as ACMEProblem where problem.type == "orderNotReady" {
+      return .order(order, [])
+    }
+  }
+
+  /// - Parameter root: the common name of the issuer of a chain's last certificate.
+  private func download(preferring root: String?) async throws -> [Certificate] {
+    func chain(_ response: HTTPClient.Response) throws -> [Certificate] {
+      try Certificate.parse(pem: response.body, max: OrderLimits.chainCertificatesMax)
+    }
+    func isPreferred(_ chain: [Certificate]) -> Bool { ",\(chain.last?.issuer ?? ""),".contains(",CN=\(root ?? ""),") }
+    let response = try await post(to: issuance.order?.url)
+    let usual = try chain(response)
+    guard root != nil, !isPreferred(usual) else { return usual }
+    let links = response.headers.filter { $0.name == "link" }.flatMap { alternateLinks(in: $0.value) }
+    for link in links.prefix(OrderLimits.chainsMax) {
+      if let other = try? chain(try await post(to: link.description)), isPreferred(other) { return other }
+    }
+    return usual
+  }
+
+  // MARK: Challenges
+
+  private func present(_ certificate: CertificatePlan.Certificate, _ issuer: CertificatePlan.Issuer) async throws {
+    for challenge in issuance.order?.challenges ?? [] where challenge.kind == .dns {
+      try await DNSSolver(challenge, of: issuer, on: node)?.change(adding: true, secrets)
+    }
+    guard !issuance.served.isEmpty else { return }
+    // A listener of the Gateway API opens its port only with a certificate.
+    if issuance.served.contains(where: { $0.kind == .tls }), ledger.version(of: certificate.secret) == 0,
+      ledger.plan.listenerSecrets.contains(certificate.secret)
+    {
+      let key = PrivateKey.generate()
+      let temporary = try key.selfSigned(for: certificate.spec.names, now: node.clock.seconds)
+      await node.write([:], secrets.document(of: certificate, [temporary], key, from: nil), over: ledger.control)
+    }
+    let view = node.cluster.view
+    let lagging = await ChallengeActor.lagging(
+      view.gatewayNodes(for: certificate), behind: view.control.storeRevision.number, node)
+    if let first = lagging.first {
+      throw ACMEProblem("the gateway of \(first) does not serve the challenge yet", isTransient: true)
+    }
+  }
+
+  private func check(_ issuer: CertificatePlan.Issuer) async throws {
+    let checked = (issuance.order?.challenges ?? []).filter { $0.kind != .tls && goal?.ways[$0.name]?.wait == nil }
+    let failures = await askAll(checked) { challenge -> String? in
+      do {
+        if challenge.kind == .http { try await fetch(challenge, issuer) }
+        try await DNSSolver(challenge, of: issuer, on: node)?.check()
+        return nil
+      } catch { return ACMEProblem(error).text }
+    }
+    if let failure = failures.compactMap(\.value).first { throw ACMEProblem("the self-check fails (\(failure))") }
+  }
+
+  private func fetch(_ challenge: Issuance.Challenge, _ issuer: CertificatePlan.Issuer) async throws {
+    let path = GatewayChallenge(challenge, namespace: nil).path
+    let url = try HTTPURL(parsing: "http://\(AddressForm.hostPort(challenge.name, 80))\(path)")
+    var rules = HTTPClient.Rules(bodyBytesMax: challenge.proof.utf8.count + 1)
+    rules.cutsBody = true
+    rules.addresses = .outward(exceptions: node.mayCallLocally(issuer) ? [url.host] : [])
+    let response = try await node.http.send(HTTPClient.Request(url), rules, within: OrderLimits.questionTime)
+    guard response.body.elementsEqual(challenge.proof.utf8) else {
+      throw ACMEProblem(
+        "http://\(url.authority) is not a gateway of this cluster: it answers \(response.status) without the proof")
+    }
+  }
+
+  /// Orders of one account for one name share a challenge: its value stays while one of them needs it.
+  private func cleanUp(_ challenges: [Issuance.Challenge]) async throws {
+    guard let issuer = ledger.plan.issuers.values.first(where: { $0.key.description == issuance.issuer }) else {
+      throw ACMEProblem("\(issuance.issuer) is gone")
+    }
+    let needed = Set(ledger.issuances.values.flatMap { $0.order?.challenges ?? [] }.map(\.proof))
+    var failure: (any Error)?
+    for challenge in challenges where !needed.contains(challenge.proof) {
+      do { try await DNSSolver(challenge, of: issuer, on: node)?.change(adding: false, secrets) } catch { failure = error }
+    }
+    if let failure { throw failure }
+  }
+}

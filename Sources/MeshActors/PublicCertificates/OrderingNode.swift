@@ -1,0 +1,90 @@
+import ACME
+import Cluster
+import Consensus
+import HTTPClient
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Transport
+
+/// The parts of a node that ordering certificates works with.
+public struct OrderingNode: Sendable {
+  let cluster: ClusterRuntime
+  let system: SocketActorSystem
+  let snapshots: SnapshotPublisher
+  let secrets: SecretBorrower
+  let proxy: ProxyRuntime
+  let http: HTTPClient
+  /// Programs by `solverName`.
+  let hooks: [String: String]
+  let clock: WallClock
+  let tell: @Sendable (DocumentNews) -> Void
+
+  public init(
+    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, secrets: SecretBorrower,
+    proxy: ProxyRuntime,
+    http: HTTPClient, hooks: [String: String], clock: WallClock, tell: @escaping @Sendable (DocumentNews) -> Void
+  ) {
+    (self.cluster, self.system, self.snapshots, self.secrets, self.proxy) = (cluster, system, snapshots, secrets, proxy)
+    (self.http, self.hooks, self.clock, self.tell) = (http, hooks, clock, tell)
+  }
+
+  var loop: EventLoop { cluster.links.loop }
+  var configuration: ConfigurationClient { ConfigurationClient(cluster: cluster, system: system) }
+
+  /// In a hardened cluster and for teams, an Issuer is held to the same rule as a ServiceEntry.
+  func mayCallLocally(_ issuer: CertificatePlan.Issuer) -> Bool {
+    issuer.key.kind == .clusterIssuer
+      || HostConfinement(snapshots.hostGrants, cluster.view.control.rights).allowsLocalEndpoints(in: issuer.key.namespace)
+  }
+
+  func addresses(of host: String) async -> [IPAddress] {
+    if let address = IPAddress(host) { return [address] }
+    let (answers, sink) = AsyncStream.makeStream(of: [IPAddress].self)
+    proxy.lookUp(host) { sink.yield($0) }
+    let timer = Task {
+      try? await Task.sleep(for: OrderLimits.questionTime)
+      sink.finish()
+    }
+    defer { timer.cancel() }
+    for await answer in answers { return answer }
+    return []
+  }
+
+  /// Writes records, and perhaps a Secret, in one entry, unless one of them has changed since `control`: a former holder of the role
+  /// can then overwrite nothing. It tries for as long as this node holds the role, since repeating a step may cost an order.
+  ///
+  /// - Parameter records: nil deletes.
+  /// - Returns: why the Secret is refused.
+  @discardableResult
+  func write(_ records: [RecordKey: [UInt8]?], _ secret: IssuedSecrets.Document? = nil, over control: ControlState) async
+    -> String?
+  {
+    var auxiliary = AuxiliaryChange()
+    for (key, bytes) in records.sorted(by: { $0.key < $1.key }) {
+      auxiliary.preconditions[key] = control.version(of: key)
+      if let bytes { auxiliary.puts.append(ObjectPut(key: key, bytes: bytes)) } else { auxiliary.deletes.append(key) }
+    }
+    if let secret { auxiliary.preconditions[RecordKey(secret.key)] = control.version(of: RecordKey(secret.key)) }
+    var change = ConfigChange(.apply(secret.map { [$0.source] } ?? [], isStrict: false), author: "\(cluster.local.name): ACME")
+    change.auxiliary = auxiliary
+    var pauses = OrderLimits.polling
+    repeat {
+      do {
+        let reply = try await configuration.submit(change, deadline: .now + OrderLimits.clusterTime)
+        try await configuration.reachDecided(deadline: .now + OrderLimits.clusterTime, includingAuxiliary: true)
+        return reply.findings.first { $0.severity == .error && $0.code != Finding.Code.conflict }?.reason
+      } catch {
+        if pauses.isReset, !Task.isCancelled { tell(.bad("the state of a certificate's order cannot be stored: \(error)")) }
+        try? await Task.sleep(for: pauses.next())
+      }
+    } while !Task.isCancelled && cluster.view.control.roles[.certificateAuthority].holder == cluster.local.name
+    return nil
+  }
+}
+
+extension ACMEProblem {
+  init(_ error: any Error) { self = error as? ACMEProblem ?? ACMEProblem("\(error)") }
+}

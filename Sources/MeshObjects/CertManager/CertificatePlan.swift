@@ -1,0 +1,116 @@
+import Primitives
+
+/// The accounts and certificates that a configuration asks for.
+public struct CertificatePlan: Sendable {
+  /// The kinds that it is made of, besides `AdoptedClasses.key`.
+  public static let kinds: Set<ObjectKind> = [
+    .issuer, .clusterIssuer, .certificate, .ingress, .ingressClass, .gateway, .kubernetesGateway, .gatewayClass, .listenerSet,
+  ]
+
+  public struct Issuer: Sendable {
+    public let key: ObjectKey
+    public let spec: CertManager.Issuer
+
+    public var secretNamespace: String { key.kind == .clusterIssuer ? CertManager.clusterNamespace : key.namespace }
+
+    public func secret(_ value: CertManager.SecretValue) -> ObjectKey {
+      ObjectKey(kind: .secret, namespace: secretNamespace, name: value.name)
+    }
+  }
+
+  public struct Certificate: Sendable {
+    /// One of annotations has the name of its Secret.
+    public let key: ObjectKey
+    /// The object that asks for it.
+    public let origin: ObjectKey
+    public let labels: [String: String]
+    public let spec: CertManager.Certificate
+    public let isOfTeam: Bool
+    /// Why it cannot be ordered, with the remedy.
+    public fileprivate(set) var obstacle: String?
+
+    public var issuer: ObjectKey { spec.issuer.key(from: key.namespace) }
+    public var secret: ObjectKey { ObjectKey(kind: .secret, namespace: key.namespace, name: spec.secretName) }
+  }
+
+  public private(set) var issuers: [ObjectKey: Issuer] = [:]
+  public private(set) var certificates: [ObjectKey: Certificate] = [:]
+  /// Of all Gateways and Ingresses.
+  public private(set) var plainPorts: Set<UInt16> = []
+  public private(set) var securePorts: Set<UInt16> = []
+  /// Secrets without which a listener of the Gateway API stays closed.
+  public private(set) var listenerSecrets: Set<ObjectKey> = []
+
+  public init(_ objects: [StoredObject] = [], teams: Set<String> = []) {
+    let byKey = Dictionary(objects.map { ($0.key, $0.object) }) { first, _ in first }
+    let served = objects.sorted(by: StoredObject.isOlder).map(\.object).filter { object in
+      if case .ingress(let ingress) = object.spec, ingress.className == nil { return false }
+      return object.foreignClass { byKey[$0] } == nil
+    }
+    for object in served {
+      if case .issuer(let spec) = object.spec { issuers[object.key] = Issuer(key: object.key, spec: spec) }
+      addPorts(of: object)
+    }
+    var owners: [ObjectKey: ObjectKey] = [:]
+    for object in served.filter({ $0.key.kind == .certificate }) + served.filter({ $0.key.kind != .certificate }) {
+      for spec in object.askedCertificates {
+        let (namespace, isWritten) = (object.key.namespace, object.key.kind == .certificate)
+        let key = isWritten ? object.key : ObjectKey(kind: .certificate, namespace: namespace, name: spec.secretName)
+        var certificate = Certificate(
+          key: key, origin: object.key, labels: object.meta.labels, spec: spec, isOfTeam: teams.contains(namespace))
+        let owner = owners[certificate.secret]
+        // Annotations yield to whoever orders that Secret already.
+        guard isWritten || owner == nil && certificates[key] == nil else { continue }
+        certificate.obstacle = owner.map { "the older \($0) has the same secretName" } ?? obstacle(of: certificate)
+        if certificate.obstacle == nil, owners.count >= ConfigLimits.managedCertificatesMax {
+          certificate.obstacle = "a cluster orders at most \(ConfigLimits.managedCertificatesMax) certificates"
+        }
+        if certificate.obstacle == nil { owners[certificate.secret] = key }
+        certificates[key] = certificate
+      }
+    }
+  }
+
+  private func obstacle(of certificate: Certificate) -> String? {
+    if let obstacle = certificate.spec.obstacle { return obstacle }
+    if certificate.isOfTeam, certificate.spec.issuer.isOfCluster {
+      return "a ClusterIssuer proves names that are not the team's: write an Issuer in \(certificate.key.namespace)"
+    }
+    guard let issuer = issuers[certificate.issuer] else { return "there is no \(certificate.issuer)" }
+    guard let account = issuer.spec.acme, issuer.spec.obstacle == nil else {
+      return "\(issuer.key): \(issuer.spec.obstacle ?? "")"
+    }
+    if account.key.map(issuer.secret) == certificate.secret { return "its Secret holds the account key of \(issuer.key)" }
+    for name in certificate.spec.names {
+      guard let position = account.solver(for: name, labels: certificate.labels) else {
+        let need =
+          name.hasPrefix("*.") ? "; a wildcard needs dns01" : AddressForm.isAddress(name) ? "; an address needs http01" : ""
+        return "\(issuer.key) has no solver for \(name)\(need)"
+      }
+      guard case .dns(let dns) = account.solvers[position].method else { continue }
+      if case .unsupported(let reason) = dns.provider { return "\(issuer.key): \(reason)" }
+      if case .hook = dns.provider, certificate.isOfTeam { return "a team's Issuer runs no program on a node: use rfc2136" }
+    }
+    return nil
+  }
+
+  private mutating func addPorts(of object: MeshObject) {
+    for listener in object.spec.gatewayListeners {
+      if listener.protocol == "HTTP" { plainPorts.insert(listener.port) }
+      guard let tls = listener.tls else { continue }
+      securePorts.insert(listener.port)
+      for secret in tls.certificates {
+        listenerSecrets.insert(ObjectKey(kind: .secret, namespace: secret.namespace ?? object.key.namespace, name: secret.name))
+      }
+    }
+    switch object.spec {
+    case .gateway(let gateway):
+      plainPorts.formUnion(gateway.servers.filter(\.protocol.isPlaintextHTTP).map(\.port))
+      securePorts.formUnion(gateway.servers.filter(\.protocol.needsTLS).map(\.port))
+    case .ingress(let ingress):
+      plainPorts.insert(80)
+      if !ingress.tls.isEmpty { securePorts.insert(443) }
+    default: break
+    }
+  }
+}

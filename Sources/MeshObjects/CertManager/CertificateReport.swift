@@ -1,0 +1,76 @@
+import Telemetry
+
+/// How a certificate that the cluster orders stands. Times are seconds since 1970.
+public struct CertificateReport: Codable, Hashable, Sendable {
+  public var namespace: String
+  public var name: String
+  /// The object that asks for it.
+  public var origin: String
+  public var issuer: ObjectKey
+  public var secretName: String
+  public var names: [String]
+  /// Its Secret holds a valid certificate for these names.
+  public var ready: Bool = false
+  /// What the order under way waits for.
+  public var progress: String?
+  /// Why it cannot be ordered, or why the last order has failed.
+  public var problem: String?
+  public var failures: Int = 0
+  public var nextAttempt: Int64?
+  public var notBefore: Int64?
+  public var notAfter: Int64?
+  public var renewalTime: Int64?
+
+  public init(_ certificate: CertificatePlan.Certificate) {
+    (namespace, name, origin) = (certificate.key.namespace, certificate.key.name, certificate.origin.description)
+    (issuer, secretName, names) = (certificate.issuer, certificate.spec.secretName, certificate.spec.names)
+    problem = certificate.obstacle
+  }
+
+  public var summary: String {
+    let attempt = nextAttempt.map { "; next attempt at \(Self.time($0))" } ?? ""
+    return progress ?? problem.map { $0 + attempt } ?? (ready ? "issued" : "waiting for an order")
+  }
+
+  /// RFC 3339.
+  public static func time(_ seconds: Int64) -> String {
+    var bytes: [UInt8] = []
+    UTCTime.append(milliseconds: UInt64(min(max(0, seconds), Int64.max / 1000)) * 1000, to: &bytes)
+    return String(decoding: bytes.dropLast(".000Z".utf8.count), as: UTF8.self) + "Z"
+  }
+
+  /// As cert-manager writes it.
+  public var status: YAMLNode {
+    var conditions = [YAMLNode.condition("Ready", ready, ready ? "Ready" : "NotIssued", ready ? "issued" : summary)]
+    if progress != nil || problem != nil {
+      conditions.append(.condition("Issuing", progress != nil, progress != nil ? "InProgress" : "Failed", summary))
+    }
+    var fields: [(String, YAMLNode)] = [("conditions", .list(conditions))]
+    for (name, seconds) in [("notBefore", notBefore), ("notAfter", notAfter), ("renewalTime", renewalTime)] {
+      if let seconds { fields.append((name, .text(Self.time(seconds)))) }
+    }
+    if failures > 0 { fields.append(("failedIssuanceAttempts", .number(failures))) }
+    return .map(fields)
+  }
+}
+
+extension YAMLNode {
+  /// `status` of an issuer.
+  ///
+  /// - Parameter account: its URL, once it is registered.
+  public static func status(ofAccount account: String?, problem: String?) -> YAMLNode {
+    guard let account else {
+      let reason = problem == nil ? "Pending" : "ErrRegisterACMEAccount"
+      return .map([("conditions", .list([.condition("Ready", false, reason, problem ?? "the account is not registered yet")]))])
+    }
+    let ready = YAMLNode.condition("Ready", true, "ACMEAccountRegistered", "the account is registered")
+    return .map([("acme", .map([("uri", .text(account))])), ("conditions", .list([ready]))])
+  }
+
+  fileprivate static func condition(_ type: String, _ holds: Bool, _ reason: String, _ message: String) -> YAMLNode {
+    .map([
+      ("type", .text(type)), ("status", .text(holds ? "True" : "False")), ("reason", .text(reason)),
+      ("message", .text(message)),
+    ])
+  }
+}

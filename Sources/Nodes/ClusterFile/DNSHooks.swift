@@ -1,0 +1,13 @@
+/// The programs that solvers of type `webhook` may run, by `solverName`. No object ever holds a command.
+struct DNSHooks: Sendable, Hashable {
+  private(set) var programs: [String: String] = [:]
+
+  init() {}
+
+  init(of object: inout ClusterFileObject) throws(ClusterFileError) {
+    programs = try object.optionalStringMap("dnsHooks") ?? [:]
+    if let name = programs.filter({ !$0.value.hasPrefix("/") }).keys.min() {
+      throw object.problem("dnsHooks", "the program of '\(name.prefix(80))' needs an absolute path")
+    }
+  }
+}

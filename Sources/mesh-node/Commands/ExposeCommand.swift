@@ -1,0 +1,215 @@
+import Admin
+import MeshObjects
+import Primitives
+
+extension Command {
+  static let expose = Command(
+    "expose", .configure, operands: "SERVICE HOST ...", summary: "serve a service by HTTPS, with a certificate by ACME",
+    discussion: """
+      Writes a Certificate, a Gateway, a route and a redirect from HTTP for each host, shows them, and waits for the certificates.
+      The host's DNS records have to lead to the gateways. The first time, name the certificate authority with --acme, which accepts
+      its terms of service; later the cluster's issuer is taken. Run it again after a failure to try at once.
+      examples:
+        mesh-node expose web shop.example --acme letsencrypt --email you@example.com
+        mesh-node expose web www.shop.example
+        mesh-node expose web shop.example --dry-run | mesh-node delete -f -
+      """,
+    options: [
+      .value("acme", "URL", "write a ClusterIssuer for this ACME directory, or for letsencrypt or letsencrypt-staging"),
+      .value("email", "ADDRESS", "with --acme: the account's contact"),
+      .value("acme-ca", "FILE", "with --acme: the CA certificates that verify a private authority's server"),
+      .value("issuer", "NAME", "an Issuer or ClusterIssuer that exists (default: the only one)"),
+      .value("port", "PORT", "the port of the service (default: its only one)"),
+      .value("http-port", "PORT", "the gateway's port for HTTP (default: 80)"),
+      .value("https-port", "PORT", "the gateway's port for HTTPS (default: 443)"),
+      .value("address", "IP", "an address that the Gateway asks for; repeatable"),
+      .flag("dry-run", "only print the objects"),
+      .value("timeout", "TIME", "stop waiting after this time (default: 3m); the order goes on"), namespaceOption,
+    ]
+  ) { arguments in try await ExposeCommand(arguments).run() }
+}
+
+private struct ExposeCommand {
+  private struct Answer: Encodable {
+    var objects: String
+    var report: ApplyReport?
+    var certificates: [CertificateReport] = []
+  }
+
+  private static let directories: [String: String] = [
+    "letsencrypt": "https://acme-v02.api.letsencrypt.org/directory",
+    "letsencrypt-staging": "https://acme-staging-v02.api.letsencrypt.org/directory",
+  ]
+  private static let pollInterval: Duration = .milliseconds(200)
+
+  private let arguments: Arguments
+  private let format: OutputFormat
+  private let client: AdminClient
+  private let service: String
+  private let hosts: [String]
+  private var namespace: String { arguments.value("namespace") ?? "default" }
+
+  init(_ arguments: Arguments) throws {
+    guard arguments.operands.count >= 2, let service = arguments.operands.first else {
+      throw UsageError("name a service and its host: mesh-node expose web shop.example")
+    }
+    hosts = Set(arguments.operands.dropFirst().map { $0.lowercased() }).sorted()
+    for host in hosts where !Exposure.isHost(host) {
+      throw UsageError("'\(host)' is not a host name: write it like shop.example, in ASCII and without scheme, port or path")
+    }
+    for option in ["email", "acme-ca"] where arguments.value(option) != nil && arguments.value("acme") == nil {
+      throw UsageError("--\(option) goes with --acme")
+    }
+    if arguments.value("acme") != nil, arguments.value("issuer") != nil { throw UsageError("give either --acme or --issuer") }
+    (self.arguments, self.service, format) = (arguments, service, try arguments.format)
+    client = try AdminClient(arguments)
+  }
+
+  func run() async throws -> ExitStatus {
+    let deadline = ContinuousClock.now + (try arguments.duration("timeout", default: .seconds(180)))
+    var answer = Answer(objects: try documents().joined(separator: "---\n"))
+    let source = ConfigSource(name: "expose", text: answer.objects)
+    if format == .table { Terminal.line(answer.objects) }
+    guard !arguments.flag("dry-run") else {
+      try show(answer, as: format) { _ in [] }
+      return .done
+    }
+    try refuseToReplace(ChangeSet([source]).objects.map(\.key))
+    var report = try apply(source)
+    if format == .table { for line in reportLines(report, dryRun: false, waited: true) { Terminal.line(line) } }
+    (answer.report, answer.certificates) = (report, try await awaitCertificates(until: deadline))
+    let isIssued = answer.certificates.allSatisfy(\.ready)
+    // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
+    if isIssued { report = try apply(source) }
+    let port = try port("https-port").map { $0 == 443 ? "" : ":\($0)" } ?? ""
+    try show(answer, as: format) { answer in
+      answer.certificates.filter { $0.ready && report.lagging.isEmpty }.map {
+        "https://\($0.names.joined())\(port) leads to \(service)"
+      }
+    }
+    guard isIssued else {
+      throw CommandFailure("the objects stay, and the cluster keeps trying; see: mesh-node certificates --acme")
+    }
+    guard report.lagging.isEmpty else { throw CommandFailure(report.shortfalls.joined(separator: "\n")) }
+    return .done
+  }
+
+  private func apply(_ source: ConfigSource) throws -> ApplyReport {
+    let request = ApplyRequest(sources: [source], dryRun: false, wait: true, timeoutMilliseconds: 30_000, namespace: namespace)
+    return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
+  }
+
+  private func port(_ option: String) throws(UsageError) -> UInt16? {
+    arguments.value(option) == nil ? nil : UInt16(try arguments.number(option, default: 0, in: 1...65_535))
+  }
+
+  // MARK: Objects
+
+  private func documents() throws -> [String] {
+    let new = try newIssuer()
+    var exposure = Exposure(namespace: namespace, service: service, port: try servicePort(), issuer: try new?.key ?? issuer())
+    (exposure.plainPort, exposure.securePort) = (try port("http-port") ?? 80, try port("https-port") ?? 443)
+    guard exposure.plainPort != exposure.securePort else { throw UsageError("--http-port and --https-port have to differ") }
+    exposure.addresses = arguments.allValues("address")
+    let failed = try reports().filter { !$0.ready && $0.failures > 0 }
+    return [new?.document].compactMap(\.self)
+      + hosts.flatMap { host in
+        exposure.documents(for: host, retrying: failed.first { $0.names == [host] }.map { $0.nextAttempt ?? 0 })
+      }
+  }
+
+  private func servicePort() throws -> UInt16 {
+    let services = try client.call(AdminAPI.services).filter { $0.namespace == namespace }
+    let written = try port("port")
+    guard let found = services.first(where: { $0.name == service }) else {
+      // With a port, the service may start later.
+      if let written { return written }
+      let near = Spelling.nearest(to: service, among: services.map(\.name)).map { "did you mean '\($0)'?" }
+      throw CommandFailure("there is no service '\(service)' in \(namespace); \(near ?? "start it first, or name its --port")")
+    }
+    let ports = Set(found.ports.compactMap { UInt16($0.prefix { $0 != "/" }) }).sorted()
+    guard let port = written ?? (ports.count == 1 ? ports.first : nil), ports.contains(port) else {
+      throw CommandFailure("choose a port of \(service) with --port: it has \(ports.map { "\($0)" }.joined(separator: ", "))")
+    }
+    return port
+  }
+
+  private func newIssuer() throws -> (key: ObjectKey, document: String)? {
+    guard let written = arguments.value("acme") else { return nil }
+    guard let server = try? HTTPURL(parsing: Self.directories[written] ?? written, onlySecure: true) else {
+      throw UsageError("--acme is an https URL, letsencrypt or letsencrypt-staging, not '\(written)'")
+    }
+    let authorities = try arguments.value("acme-ca").map { try ConfigSources.source($0, reading: $0).bytes }
+    let name = Self.directories[written] == nil ? "acme-\(Exposure.name(of: server.host.replacing(":", with: "-")))" : written
+    return (
+      ObjectKey(kind: .clusterIssuer, namespace: "", name: name),
+      Exposure.clusterIssuer(name, server: server, email: arguments.value("email"), authorities: authorities)
+    )
+  }
+
+  /// The one that is named, that the hosts have already, or the only one.
+  private func issuer() throws -> ObjectKey {
+    let all = try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
+      try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
+        .filter { $0.enforced && (kind == .clusterIssuer || $0.namespace == namespace) }
+        .map { ObjectKey(kind: kind, namespace: $0.namespace, name: $0.name) }
+    }
+    let known = all.map(\.name).joined(separator: ", ")
+    if let name = arguments.value("issuer") {
+      if let named = all.first(where: { $0.name == name }) { return named }
+      throw CommandFailure("there is no issuer '\(name)' of type acme\(all.isEmpty ? "" : "; there is \(known)")")
+    }
+    let used = Set(try reports().map(\.issuer)).filter(all.contains)
+    if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
+    throw CommandFailure(
+      all.isEmpty
+        ? "name the certificate authority once, for example: --acme letsencrypt --email you@example.com"
+        : "choose an issuer with --issuer: \(known)")
+  }
+
+  private func refuseToReplace(_ keys: [ObjectKey]) throws {
+    for key in keys {
+      let stored = try client.objects("kind=\(key.kind.rawValue)&name=\(key.name)&form=row").filter {
+        $0.namespace == key.namespace
+      }
+      guard stored.contains(where: { $0.labels[Exposure.label.key] != Exposure.label.value }) else { continue }
+      throw CommandFailure(
+        "\(key) exists, and expose has not written it; delete it, or edit what --dry-run prints and apply that")
+    }
+  }
+
+  // MARK: Waiting
+
+  private func reports() throws -> [CertificateReport] {
+    let names = hosts.map(Exposure.name)
+    return try client.call(AdminAPI.orderedCertificates).filter { $0.namespace == namespace && names.contains($0.name) }
+  }
+
+  /// Until each is issued or has failed.
+  private func awaitCertificates(until deadline: ContinuousClock.Instant) async throws -> [CertificateReport] {
+    var shown: [String: String] = [:]
+    while true {
+      let reports = try reports()
+      for report in reports where shown.updateValue(report.summary, forKey: report.name) != report.summary {
+        Terminal.errorLine(Terminal.clean("\(report.names.joined()): \(report.summary)"))
+      }
+      let isSettled = reports.count == hosts.count && reports.allSatisfy { $0.ready || $0.problem != nil && $0.progress == nil }
+      if isSettled { return reports }
+      guard ContinuousClock.now < deadline else {
+        throw CommandFailure("no certificate yet; the order goes on, see: mesh-node certificates --acme")
+      }
+      try await Task.sleep(for: Self.pollInterval)
+    }
+  }
+}
+
+/// The table of `certificates --acme`.
+func orderedCertificateLines(_ reports: [CertificateReport]) -> [String] {
+  var table = Table("CERTIFICATE", "NAMESPACE", "NAMES", "READY", "EXPIRES", "RENEWAL", "STATE")
+  for report in reports {
+    table.row(
+      report.name, report.namespace, report.names.joined(separator: ","), report.ready ? "yes" : "no",
+      report.notAfter.map(CertificateReport.time) ?? "", report.renewalTime.map(CertificateReport.time) ?? "", report.summary)
+  }
+  return table.isEmpty ? ["No certificates are ordered. Get one with: mesh-node expose SERVICE HOST"] : table.lines
+}
