@@ -98,6 +98,9 @@ xds-schema: ## generate the field numbers of the Envoy messages that Sources/Env
 filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=1: the cost of an empty plug-in (wrk)
 	$(if $(MEASURE),scripts/with-xds-clients Tests/RealProcesses/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
 
+login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quorum, beside oauth2-proxy where that is installed
+	$(call rings,login login_life -s)
+
 shared-limit: $(BUILT) ## a rate limit that three gateways share, under load and through the death of each
 	$(call rings,shared_limit -s)
 
@@ -227,7 +230,7 @@ tools:
 
 # A test that misses one of these reports it.
 test-packages: tools
-	@scripts/install-tools shellcheck eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol h2load pgrep valgrind
+	@scripts/install-tools shellcheck eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
 	@ldconfig -p | grep -q libluajit-5.1 || scripts/install-packages --no-password libluajit-5.1-2 || true
 	@for modules in "pip pytest" grpc authlib; do scripts/find-python $$modules; done || true
 

@@ -135,6 +135,13 @@ groups:
         annotations:
           summary: "{{ $labels.filter }} fails at {{ $labels.workload }}; requests pass a script that fails"
           action: mesh-node top
+      - alert: MeshLoginFails
+        expr: mesh_login_working == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The login {{ $labels.policy }} has a problem at {{ $labels.instance }}"
+          action: mesh-node status
       # The clients of gateways (source "unknown") and rate limits are refused as a matter of course.
       - alert: MeshRefusesCalls
         expr: >-

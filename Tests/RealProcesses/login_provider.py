@@ -31,7 +31,7 @@ GROUPS: dict[str, list[str]] = {
     "bob": [str(uuid.uuid5(uuid.NAMESPACE_DNS, f"group-{number}")) for number in range(200)],
     "cy": [str(uuid.uuid5(uuid.NAMESPACE_DNS, f"many-{number}")) for number in range(700)],
 }
-SCHEMA: str = "/usr/share/dbconfig-common/data/glewlwyd/install/sqlite3"
+SCHEMA: str = "share/dbconfig-common/data/glewlwyd/install/sqlite3"
 NAVIGATION: dict[str, str] = {"accept": "text/html", "sec-fetch-mode": "navigate"}
 # Browsers drop a cookie whose name and value have more.
 COOKIE_BYTES_MAX: int = 4096
@@ -142,8 +142,10 @@ class Provider:
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def prepare(self) -> None:
+        # The package may be installed, or only unpacked.
+        usr = pathlib.Path(shutil.which("glewlwyd")).resolve().parents[1]
         database = sqlite3.connect(self.folder / "provider.db")
-        database.executescript(pathlib.Path(SCHEMA).read_text())
+        database.executescript((usr / SCHEMA).read_text())
         groups = json.dumps({"multiple": True, "read": True, "write": True})
         database.execute("UPDATE g_user_module_instance SET gumi_parameters = json_set(gumi_parameters, '$.data-format.groups', json(?))",
                          [groups])
@@ -152,8 +154,8 @@ class Provider:
         settings = {
             "bind_address": self.address, "external_url": f"http://{self.address}:{self.port}", "login_url": "login.html",
             "api_prefix": "api", "log_mode": "console", "log_level": "INFO", "admin_scope": "g_admin", "profile_scope": "g_profile",
-            "hash_algorithm": "SHA512", "user_auth_scheme_module_path": "/usr/lib/glewlwyd/scheme",
-            **{f"{kind}_module_path": f"/usr/lib/glewlwyd/{kind}" for kind in ("user", "client", "plugin")},
+            "hash_algorithm": "SHA512", "user_auth_scheme_module_path": f"{usr}/lib/glewlwyd/scheme",
+            **{f"{kind}_module_path": f"{usr}/lib/glewlwyd/{kind}" for kind in ("user", "client", "plugin")},
         }
         lines = [f'{name}="{value}"' for name, value in settings.items()]
         lines += [f"port={self.port}", "cookie_secure=0", f'database = {{ type = "sqlite3"; path = "{self.folder}/provider.db"; }};']

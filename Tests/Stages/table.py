@@ -62,6 +62,7 @@ STAGES = [
     ring("chaos-bootstrap", "chaos_bootstrap", "--seed=1"),
     ring("filters", "filters", "filters_host", "filters_scripts"),
     ring("reload"),
+    ring("login"),
     ring("trials"),
     ring("many-nodes", "many_nodes"),
     ring("task-pages", "task_pages", "gateways"),

@@ -15,6 +15,12 @@ enum OlderNodeGuards {
   /// They are numbered from zero without a gap, and there is one as long as there is a policy.
   static func key(_ number: Int) -> RecordKey { RecordKey(group: "mesh-node.io", kind: kind, namespace: "", name: "\(number)") }
 
+  /// A node that has never been heard of finds the guards when it comes.
+  static func nodes(in view: ClusterView) -> [NodeName] {
+    let heard: Set<NodeName> = Set(view.registry.nodes.map(\.owner))
+    return view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter(heard.contains)
+  }
+
   static func objects(for attachments: LoginAttachments, among objects: [ObjectKey: StoredObject], teams: Set<String>)
     -> [MeshObject]
   {
@@ -98,9 +104,7 @@ extension ConfigurationDecision {
   }
 
   private func refusal(of policy: RecordKey, beside view: ClusterView) -> ConfigurationDecision? {
-    // A node that has never been heard of finds the guards when it comes.
-    let heard: Set<NodeName> = Set(view.registry.nodes.map(\.owner))
-    let older: [NodeName] = view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter(heard.contains)
+    let older: [NodeName] = OlderNodeGuards.nodes(in: view)
     if older.isEmpty { return nil }
     return refusal(with: [
       Finding(

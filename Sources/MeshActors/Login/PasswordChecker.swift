@@ -36,7 +36,7 @@ final class PasswordChecker: Sendable {
   private func answer(_ password: [UInt8], _ hash: String) -> LoginAnswer {
     if isRemembered(password, hash) { return .done }
     guard hash.hasPrefix("$apr1$") || PasswordHash.hasCrypt else {
-      return .failed(.misconfigured("this host lacks libcrypt.so.1, which checks passwords; install libcrypt1"))
+      return .failed(.misconfigured(PasswordHash.lackOfCrypt))
     }
     guard PasswordHash.matches(password, hash) else { return .failed(.refused("wrong password")) }
     right.withLock { $0.insert(password, for: hash, at: EventLoop.monotonicNow()) }
@@ -60,6 +60,7 @@ enum PasswordHash {
   }
 
   static var hasCrypt: Bool { crypt != nil }
+  static let lackOfCrypt: String = "this host lacks libcrypt.so.1, which checks passwords; install libcrypt1"
 
   static func matches(_ password: [UInt8], _ hash: String) -> Bool {
     let salt: Substring = hash.dropFirst("$apr1$".count).prefix { $0 != "$" }

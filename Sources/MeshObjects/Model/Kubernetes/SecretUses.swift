@@ -22,7 +22,8 @@ package struct SecretUses: Sendable {
     let ofIngresses = IngressRules(all, domain: "", rootNamespace: "", adopted: AdoptedClasses(among: all)).objects
     objects = (all + ofIngresses).filter { [.gateway, .destinationRule, .wasmPlugin, .trafficExtension].contains($0.key.kind) }
     scope = GatewayScope(among: all)
-    topology = GatewayAPI.Topology(objects: all, services: [], domain: "")
+    topology = GatewayAPI.Topology(
+      objects: all.filter { ![.httpRoute, .grpcRoute].contains($0.key.kind) }, services: [], domain: "")
     logins = LoginAttachments(all, teams: []).policies
     for stored in all {
       guard case .backendTLSPolicy(let policy) = stored.object.spec else { continue }
