@@ -101,6 +101,9 @@ filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=
 login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quorum, beside oauth2-proxy where that is installed
 	$(call rings,login login_life -s)
 
+acme: $(BUILT) ## certificates from Pebble, through the death of the node that orders: MINUTES=n (10) of short ones under load (root)
+	$(call rings,acme -s --minutes=$(or $(MINUTES),10))
+
 shared-limit: $(BUILT) ## a rate limit that three gateways share, under load and through the death of each
 	$(call rings,shared_limit -s)
 
@@ -231,6 +234,7 @@ tools:
 # A test that misses one of these reports it.
 test-packages: tools
 	@scripts/install-tools shellcheck eslint chromium curl debootstrap dig dnsmasq dpkg-gencontrol glewlwyd h2load pgrep valgrind
+	@scripts/install-tools pebble knotd knsupdate
 	@ldconfig -p | grep -q libluajit-5.1 || scripts/install-packages --no-password libluajit-5.1-2 || true
 	@for modules in "pip pytest" grpc authlib; do scripts/find-python $$modules; done || true
 

@@ -66,6 +66,21 @@ groups:
         annotations:
           summary: "The certificate {{ $labels.name }} ({{ $labels.kind }}) ends in {{ $value | humanizeDuration }}: renew it"
           action: mesh-node certificates
+      - alert: MeshCertificateNotIssued
+        expr: max by (namespace, name) (mesh_acme_certificate_ready) == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "Certificate {{ $labels.namespace }}/{{ $labels.name }} is not issued, or has expired"
+          action: mesh-node certificates --acme
+      - alert: MeshCertificateRenewalOverdue
+        expr: >-
+          max by (namespace, name) (mesh_acme_certificate_expiry_timestamp_seconds) - time() > 0
+          and max by (namespace, name) (mesh_acme_certificate_renewal_timestamp_seconds) < time() - 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Certificate {{ $labels.namespace }}/{{ $labels.name }} is not renewed, and ends in {{ $value | humanizeDuration }}"
+          action: mesh-node certificates --acme
       - alert: MeshNodeRefusesClients
         expr: rate(mesh_proxy_connections_refused_total[5m]) > 0
         for: 5m

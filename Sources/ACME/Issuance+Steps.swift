@@ -105,6 +105,7 @@ extension Issuance {
     case (.download, .done):
       dropOrder()
       (failures, problem, pauseEnd, issuedAt) = (0, nil, 0, now)
+      secretVersion = nil
     case (_, .done): break
     }
   }

@@ -57,7 +57,7 @@ public struct Issuance: Hashable, Sendable {
 
   /// A digest of the settings that all this holds for.
   public internal(set) var request: String = ""
-  /// The version of the Secret that `held` was read from.
+  /// The version of the Secret that `held` was read from; nil after an order has written it.
   public internal(set) var secretVersion: UInt64?
   /// Nil unless the Secret has a certificate that fits the request.
   public internal(set) var held: Held?

@@ -48,6 +48,7 @@ import Testing
     "Gateway API": ObjectKind.allCases.filter { $0.group == GatewayAPI.group }.map(\.rawValue),
     "MetalLB": ["IPAddressPool", "L2Advertisement"],
     "BackendTrafficPolicy": ["BackendTrafficPolicy"],
+    "Certificates": ["Issuer", "ClusterIssuer", "Certificate"],
     "Kubernetes": ["Service", "Endpoints", "EndpointSlice", "Ingress", "IngressClass"],
     "Security": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"], "Telemetry": ["Telemetry"],
     "Extensions": ["WasmPlugin", "TrafficExtension"],

@@ -46,7 +46,11 @@ struct FieldScene {
       try Fixture.workload(nil, namespace: "istio-system", labels: ["istio": "ingressgateway"], isGateway: true),
     ])
     let (snapshot, findings) = compiler.compile(revision: 1, registryVersion: 1)
-    return (fingerprint(of: (snapshot, compiler.namesToResolve, compiler.movingAddresses)), findings)
+    let orders = CertificatePlan(objects.map { StoredObject($0, created: 0) })
+    return (
+      fingerprint(of: (snapshot, compiler.namesToResolve, compiler.movingAddresses, orders.issuers, orders.certificates)),
+      findings
+    )
   }
 }
 

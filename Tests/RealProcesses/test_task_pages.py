@@ -12,6 +12,7 @@ import subprocess
 import time
 from pathlib import Path
 
+import needs
 import pytest
 
 TASKS = Path(__file__).resolve().parents[2] / "docs" / "tasks"
@@ -107,6 +108,8 @@ def objects(shell):
 
 @pytest.mark.parametrize("name", PAGES)
 def test_page(name, shell):
+    if name == "certificates":
+        needs.programs("pebble")
     before = objects(shell)
     for commands, shown in steps((TASKS / f"{name}.md").read_text()):
         output = shell.run(commands)

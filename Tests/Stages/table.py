@@ -18,7 +18,7 @@ POOLS = {
 PROGRAM = ".build/release/mesh-node"
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
 CONFIGURATION = r"^(MeshObjects|MeshCompiler|SnapshotModel|KubernetesAPI|EnvoyAPI|Tidy)Tests\."
-PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|Filter|Traffic|Membership|Consensus|Trials)Tests\."
+PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|ACME|Filter|Traffic|Membership|Consensus|Trials)Tests\."
 SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus|Trials)Tests\."
                r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation|ReleaseSimulation|TrialFigure)Tests/")
 PROCESSES = r"^(Nodes|Conformance)Tests\."
@@ -63,6 +63,7 @@ STAGES = [
     ring("filters", "filters", "filters_host", "filters_scripts"),
     ring("reload"),
     ring("login"),
+    ring("acme"),
     ring("trials"),
     ring("many-nodes", "many_nodes"),
     ring("task-pages", "task_pages", "gateways"),

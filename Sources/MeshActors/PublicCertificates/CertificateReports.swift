@@ -65,7 +65,8 @@ public struct CertificateReports: Sendable {
     guard var goal = ledger.goal(of: key) else { return report }
     let stored = ledger.issuances[key] ?? Issuance()
     let issuance = stored.request == goal.request ? stored : Issuance()
-    if let held = issuance.held, issuance.secretVersion == ledger.version(of: certificate.secret) {
+    let version = ledger.version(of: certificate.secret)
+    if let held = issuance.held, issuance.secretVersion ?? version == version {
       (report.notBefore, report.notAfter, report.renewalTime) = (
         held.notBefore, held.notAfter, issuance.renewalTime(goal.renewal)
       )

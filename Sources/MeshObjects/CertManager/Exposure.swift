@@ -14,6 +14,8 @@ public struct Exposure: Sendable {
   public var plainPort: UInt16 = 80
   public var securePort: UInt16 = 443
   public var addresses: [String] = []
+  /// Writes Istio's objects instead of the Gateway API's: the two share no port of a gateway.
+  public var isIstio: Bool = false
 
   public init(namespace: String, service: String, port: UInt16, issuer: ObjectKey) {
     (self.namespace, self.service, self.port, self.issuer) = (namespace, service, port, issuer)
@@ -21,6 +23,24 @@ public struct Exposure: Sendable {
 
   public static func isHost(_ text: String) -> Bool {
     !AddressForm.isAddress(text) && CertManager.Certificate.isCertifiable(text)
+  }
+
+  /// Whether Istio's Gateways or Ingresses have one of these ports of the default gateway.
+  public static func isIstio(at ports: Set<UInt16>, among objects: [MeshObject]) -> Bool {
+    objects.contains { object in
+      switch object.spec {
+      case .gateway(let gateway):
+        Labels.match(gateway.selector, GatewayDefinition.nodeDefault.labels)
+          && gateway.servers.contains { ports.contains($0.port) }
+      case .ingress(let ingress): ports.contains(80) || ports.contains(443) && !ingress.tls.isEmpty
+      default: false
+      }
+    }
+  }
+
+  /// Istio's Gateway reads Secrets where its gateway runs.
+  public static func certificateNamespace(for namespace: String, isIstio: Bool) -> String {
+    isIstio ? GatewayDefinition.defaultNamespace : namespace
   }
 
   /// The name of a host's objects. Hosts that dashes would confuse, or that are cut, differ by a hash.
@@ -46,6 +66,41 @@ public struct Exposure: Sendable {
   ///   the pause.
   public func documents(for host: String, retrying attempt: Int64? = nil) -> [String] {
     let name = Self.name(of: host)
+    let secret = YAMLNode.text("\(name)-tls")
+    let reference = YAMLNode.map([("kind", .text(issuer.kind.rawValue)), ("name", .text(issuer.name))])
+    let certificate = Self.document(
+      .certificate, name, in: Self.certificateNamespace(for: namespace, isIstio: isIstio),
+      [("secretName", secret), ("dnsNames", .list([.text(host)])), ("issuerRef", reference)],
+      annotations: attempt.map { [("mesh-node.io/retried-before", .text(CertificateReport.time($0)))] } ?? [])
+    return [certificate] + (isIstio ? istioDocuments(name, host, secret) : gatewayAPIDocuments(name, host, secret))
+  }
+
+  private func istioDocuments(_ name: String, _ host: String, _ secret: YAMLNode) -> [String] {
+    let hosts = ("hosts", YAMLNode.list([.text(host)]))
+    func server(_ scheme: String, _ port: UInt16, _ tls: [(String, YAMLNode)]) -> YAMLNode {
+      let port = YAMLNode.map([
+        ("number", .number(Int(port))), ("name", .text(scheme)), ("protocol", .text(scheme.uppercased())),
+      ])
+      return .map([("port", port), hosts] + (tls.isEmpty ? [] : [("tls", .map(tls))]))
+    }
+    let servers = [
+      server("http", plainPort, []), server("https", securePort, [("mode", .text("SIMPLE")), ("credentialName", secret)]),
+    ]
+    // `httpsRedirect` would lead to port 443 only.
+    var target: [(String, YAMLNode)] = [("scheme", .text("https"))]
+    target.append(securePort == 443 ? ("derivePort", .text("FROM_PROTOCOL_DEFAULT")) : ("port", .number(Int(securePort))))
+    let redirect = YAMLNode.map([("match", .list([.map([("port", .number(Int(plainPort)))])])), ("redirect", .map(target))])
+    let destination = YAMLNode.map([("host", .text(service)), ("port", .map([("number", .number(Int(port)))]))])
+    let route = YAMLNode.map([("route", .list([.map([("destination", destination)])]))])
+    return [
+      Self.document(
+        .gateway, name, in: namespace, [("selector", .map([("istio", .text("ingressgateway"))])), ("servers", .list(servers))]),
+      Self.document(
+        .virtualService, name, in: namespace, [hosts, ("gateways", .list([.text(name)])), ("http", .list([redirect, route]))]),
+    ]
+  }
+
+  private func gatewayAPIDocuments(_ name: String, _ host: String, _ secret: YAMLNode) -> [String] {
     func listener(_ scheme: String, _ port: UInt16, _ more: [(String, YAMLNode)] = []) -> YAMLNode {
       let fields: [(String, YAMLNode)] = [
         ("name", .text(scheme)), ("hostname", .text(host)), ("port", .number(Int(port))),
@@ -59,7 +114,6 @@ public struct Exposure: Sendable {
         .httpRoute, own, in: namespace,
         [("parentRefs", .list([parent])), ("hostnames", .list([.text(host)])), ("rules", .list([.map([rule])]))])
     }
-    let secret = YAMLNode.text("\(name)-tls")
     let tls = YAMLNode.map([("certificateRefs", .list([.map([("name", secret)])]))])
     var gateway: [(String, YAMLNode)] = [
       ("gatewayClassName", .text(GatewayAPI.className)),
@@ -70,12 +124,7 @@ public struct Exposure: Sendable {
     if securePort != 443 { target.append(("port", .number(Int(securePort)))) }
     let redirect = YAMLNode.map([("type", .text("RequestRedirect")), ("requestRedirect", .map(target))])
     let backend = YAMLNode.map([("name", .text(service)), ("port", .number(Int(port)))])
-    let reference = YAMLNode.map([("kind", .text(issuer.kind.rawValue)), ("name", .text(issuer.name))])
     return [
-      Self.document(
-        .certificate, name, in: namespace,
-        [("secretName", secret), ("dnsNames", .list([.text(host)])), ("issuerRef", reference)],
-        annotations: attempt.map { [("mesh-node.io/retried-before", .text(CertificateReport.time($0)))] } ?? []),
       Self.document(.kubernetesGateway, name, in: namespace, gateway),
       route(name, at: "https", ("backendRefs", .list([backend]))),
       route("\(name).redirect", at: "http", ("filters", .list([redirect]))),

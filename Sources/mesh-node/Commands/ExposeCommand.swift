@@ -47,7 +47,10 @@ private struct ExposeCommand {
   private let client: AdminClient
   private let service: String
   private let hosts: [String]
+  private let ports: (plain: UInt16, secure: UInt16)
+  private let isIstio: Bool
   private var namespace: String { arguments.value("namespace") ?? "default" }
+  private var certificateNamespace: String { Exposure.certificateNamespace(for: namespace, isIstio: isIstio) }
 
   init(_ arguments: Arguments) throws {
     guard arguments.operands.count >= 2, let service = arguments.operands.first else {
@@ -62,7 +65,17 @@ private struct ExposeCommand {
     }
     if arguments.value("acme") != nil, arguments.value("issuer") != nil { throw UsageError("give either --acme or --issuer") }
     (self.arguments, self.service, format) = (arguments, service, try arguments.format)
+    ports = (try Self.port("http-port", arguments) ?? 80, try Self.port("https-port", arguments) ?? 443)
+    guard ports.plain != ports.secure else { throw UsageError("--http-port and --https-port have to differ") }
     client = try AdminClient(arguments)
+    let others =
+      try client.objects("kind=gw&form=yaml&consistent=true") + client.objects("kind=ingress&form=yaml").filter(\.enforced)
+    let objects = others.flatMap { ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects }
+    isIstio = Exposure.isIstio(at: [ports.plain, ports.secure], among: objects)
+    if isIstio, arguments.value("address") != nil {
+      throw CommandFailure(
+        "--address needs the Gateway API, and Istio's Gateways or Ingresses have these ports: choose other ports")
+    }
   }
 
   func run() async throws -> ExitStatus {
@@ -81,7 +94,7 @@ private struct ExposeCommand {
     let isIssued = answer.certificates.allSatisfy(\.ready)
     // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
     if isIssued { report = try apply(source) }
-    let port = try port("https-port").map { $0 == 443 ? "" : ":\($0)" } ?? ""
+    let port = ports.secure == 443 ? "" : ":\(ports.secure)"
     try show(answer, as: format) { answer in
       answer.certificates.filter { $0.ready && report.lagging.isEmpty }.map {
         "https://\($0.names.joined())\(port) leads to \(service)"
@@ -99,7 +112,7 @@ private struct ExposeCommand {
     return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
   }
 
-  private func port(_ option: String) throws(UsageError) -> UInt16? {
+  private static func port(_ option: String, _ arguments: Arguments) throws(UsageError) -> UInt16? {
     arguments.value(option) == nil ? nil : UInt16(try arguments.number(option, default: 0, in: 1...65_535))
   }
 
@@ -108,8 +121,8 @@ private struct ExposeCommand {
   private func documents() throws -> [String] {
     let new = try newIssuer()
     var exposure = Exposure(namespace: namespace, service: service, port: try servicePort(), issuer: try new?.key ?? issuer())
-    (exposure.plainPort, exposure.securePort) = (try port("http-port") ?? 80, try port("https-port") ?? 443)
-    guard exposure.plainPort != exposure.securePort else { throw UsageError("--http-port and --https-port have to differ") }
+    (exposure.plainPort, exposure.securePort) = ports
+    exposure.isIstio = isIstio
     exposure.addresses = arguments.allValues("address")
     let failed = try reports().filter { !$0.ready && $0.failures > 0 }
     return [new?.document].compactMap(\.self)
@@ -120,7 +133,7 @@ private struct ExposeCommand {
 
   private func servicePort() throws -> UInt16 {
     let services = try client.call(AdminAPI.services).filter { $0.namespace == namespace }
-    let written = try port("port")
+    let written = try Self.port("port", arguments)
     guard let found = services.first(where: { $0.name == service }) else {
       // With a port, the service may start later.
       if let written { return written }
@@ -151,7 +164,7 @@ private struct ExposeCommand {
   private func issuer() throws -> ObjectKey {
     let all = try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
       try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
-        .filter { $0.enforced && (kind == .clusterIssuer || $0.namespace == namespace) }
+        .filter { $0.enforced && (kind == .clusterIssuer || $0.namespace == certificateNamespace) }
         .map { ObjectKey(kind: kind, namespace: $0.namespace, name: $0.name) }
     }
     let known = all.map(\.name).joined(separator: ", ")
@@ -182,7 +195,9 @@ private struct ExposeCommand {
 
   private func reports() throws -> [CertificateReport] {
     let names = hosts.map(Exposure.name)
-    return try client.call(AdminAPI.orderedCertificates).filter { $0.namespace == namespace && names.contains($0.name) }
+    return try client.call(AdminAPI.orderedCertificates).filter {
+      $0.namespace == certificateNamespace && names.contains($0.name)
+    }
   }
 
   /// Until each is issued or has failed.

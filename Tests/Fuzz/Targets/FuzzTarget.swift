@@ -55,6 +55,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case moduleArchive = "module-archive"
   case imageName = "image-name"
   case spiffeBundle = "spiffe-bundle"
+  case acmeAnswer = "acme-answer"
+  case acmeRecord = "acme-record"
+  case dnsReply = "dns-reply"
   case clientAnswer = "client-answer"
   case url
   case json
@@ -125,6 +128,9 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .moduleArchive: fuzzModuleArchive(bytes)
     case .imageName: fuzzImageName(bytes)
     case .spiffeBundle: fuzzSPIFFEBundle(bytes)
+    case .acmeAnswer: fuzzACMEAnswer(bytes)
+    case .acmeRecord: fuzzACMERecord(bytes)
+    case .dnsReply: fuzzDNSReply(bytes)
     case .clientAnswer: fuzzClientAnswer(bytes)
     case .url: fuzzURL(bytes)
     case .json: fuzzJSON(bytes)

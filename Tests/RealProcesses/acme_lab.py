@@ -1,0 +1,246 @@
+"""Three gateways behind one address, with Pebble as their ACME authority and Knot as their name server."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import select
+import socket
+import ssl
+import subprocess
+import threading
+from collections.abc import Callable
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+from mesh import Mesh, eventually
+
+ZONE: str = "door.test"
+# Every name of the zone leads here, and from here to the living gateways by turns.
+FRONT: str = "127.0.0.80"
+TSIG: str = base64.b64encode(b"the secret of the zone's updates").decode()
+BINDING: str = base64.urlsafe_b64encode(b"the key of the external account.").decode().rstrip("=")
+DIRECTORY: str = "https://127.0.0.1:14443/dir"
+Answer = tuple[int, list[tuple[str, str]], bytes]
+
+
+def is_listening(address: str, port: int) -> bool:
+    with contextlib.suppress(OSError), socket.create_connection((address, port), 1):
+        return True
+    return False
+
+
+class Balancer:
+    """Passes connections on to the first gateway that takes them, beginning with another one each time."""
+
+    def __init__(self, port: int, gateways: list[str]) -> None:
+        self.listener: socket.socket = socket.create_server((FRONT, port))
+        self.port: int = port
+        self.gateways: list[str] = gateways
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self) -> None:
+        with contextlib.suppress(OSError):
+            for turn in itertools.count():
+                threading.Thread(target=self.relay, args=(self.listener.accept()[0], turn), daemon=True).start()
+
+    def relay(self, client: socket.socket, turn: int) -> None:
+        with client:
+            for step in range(len(self.gateways)):
+                try:
+                    server = socket.create_connection((self.gateways[(turn + step) % len(self.gateways)], self.port), 10)
+                except OSError:
+                    continue
+                with server, contextlib.suppress(OSError):
+                    while data := (ready := select.select([client, server], [], [])[0][0]).recv(65536):
+                        (server if ready is client else client).sendall(data)
+                return
+
+    def close(self) -> None:
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+
+class Witness(ThreadingHTTPServer):
+    """Stands before Pebble. It notes what succeeds, gives renewal windows, and lets a test act before an answer is passed on."""
+
+    def __init__(self, folder: str) -> None:
+        super().__init__(("127.0.0.1", 14443), Passing)
+        self.context: ssl.SSLContext = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.context.load_cert_chain(f"{folder}/api.crt", f"{folder}/api.key")
+        self.trust: ssl.SSLContext = ssl.create_default_context(cafile=f"{folder}/api.crt")
+        # The first part of the path, the status and the payload.
+        self.seen: list[tuple[str, int, dict[str, Any]]] = []
+        self.windows: dict[str, bytes] = {}
+        self.questions: list[str] = []
+        self.before_answer: Callable[[str, dict[str, Any] | None], None] = lambda _step, _payload: None
+        self.instead: Callable[[str, dict[str, Any] | None], Answer | None] = lambda _step, _payload: None
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, request: Any, client_address: Any) -> None:
+        # Nodes are killed in the middle of requests.
+        with contextlib.suppress(OSError), self.context.wrap_socket(request, server_side=True) as secured:
+            super().finish_request(secured, client_address)
+
+    def orders(self, name: str) -> list[dict[str, Any]]:
+        return [payload for step, _, payload in self.seen
+                if step == "order-plz" and any(each["value"] == name for each in payload["identifiers"])]
+
+    def count(self, step: str, status: int) -> int:
+        return sum((step, status) == entry[:2] for entry in self.seen)
+
+    def answer(self, method: str, path: str, headers: dict[str, str], body: bytes) -> Answer:
+        step = path.split("/")[1]
+        if step == "windows":
+            self.questions.append(name := path.split("/")[2])
+            return (200, [], self.windows[name]) if name in self.windows else (404, [], b"")
+        text = json.loads(body)["payload"] if body else ""
+        payload = json.loads(base64.urlsafe_b64decode(text + "==")) if text else None
+        if made := self.instead(step, payload):
+            return made
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", 14000, context=self.trust, timeout=30)) as pebble:
+            pebble.request(method, path, body, headers)
+            response = pebble.getresponse()
+            content = response.read()
+        if step == "dir":
+            content = json.dumps({**json.loads(content), "renewalInfo": "https://127.0.0.1:14443/windows"}).encode()
+        if response.status < 300:
+            if payload is not None:
+                self.seen.append((step, response.status, payload))
+            self.before_answer(step, payload)
+        return response.status, response.getheaders(), content
+
+
+class Passing(BaseHTTPRequestHandler):
+    server: Witness
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+    def do_GET(self) -> None:
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        status, headers, content = self.server.answer(self.command, self.path, dict(self.headers), body)
+        self.send_response_only(status)
+        for name, value in headers:
+            if name.lower() not in ("content-length", "transfer-encoding", "connection"):
+                self.send_header(name, value)
+        self.send_header("Content-Length", str(len(content)))
+        self.end_headers()
+        self.wfile.write(content)
+
+    do_POST = do_HEAD = do_GET
+
+
+class Door(Mesh):
+    """Needs a network and mounts of its own: it takes ports 53, 80 and 443, and the host's resolver."""
+
+    def __init__(self, program: str) -> None:
+        super().__init__(program, nodes=3, gateways=("n1", "n2", "n3"), start_options=["--workers", "1"])
+        hook = self.write("hook", f"""#!/bin/sh
+tee -a {self.directory}/hook.log | python3 -c 'import json, sys
+r = json.load(sys.stdin)
+print("server 127.0.0.1", "key hmac-sha256:acme " + r["config"]["secret"], "zone " + r["resolvedZone"], sep="\\n")
+print("add" if r["action"] == "Present" else "del", r["resolvedFQDN"], "10 TXT", json.dumps(r["key"]), "\\nsend")' | knsupdate
+""")
+        os.chmod(hook, 0o755)
+        self.write("cluster.json", json.dumps({**json.loads(Path(self.cluster_file).read_text()), "dnsHooks": {"knot": hook}}))
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
+                        "-subj", "/CN=pebble", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "api.key", "-out", "api.crt"],
+                       cwd=self.directory, check=True, capture_output=True)
+        self.witness: Witness = Witness(self.directory)
+        self.balancers: list[Balancer] = [Balancer(port, list(self.addresses.values())) for port in (80, 443)]
+        self.clients: ssl.SSLContext = ssl.create_default_context()
+
+    def __exit__(self, *details: Any) -> None:
+        self.witness.shutdown()
+        self.witness.server_close()
+        for balancer in self.balancers:
+            balancer.close()
+        subprocess.run(["umount", "/etc/resolv.conf"], capture_output=True)
+        super().__exit__(*details)
+
+    def write(self, name: str, text: str) -> str:
+        Path(self.directory, name).write_text(text)
+        return f"{self.directory}/{name}"
+
+    def start(self) -> None:
+        zone = self.write("zone", f"$ORIGIN {ZONE}.\n$TTL 10\n@ SOA ns admin 1 60 60 600 10\n@ NS ns\nns A 127.0.0.1\n@ A {FRONT}\n"
+                          f"* A {FRONT}\nnowhere A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n")
+        self.spawn("knot", ["knotd", "-c", self.write("knot.conf", f"""server:\n  listen: 127.0.0.1@53\n  rundir: {self.directory}
+database:\n  storage: {self.directory}
+key:\n  - id: acme\n    algorithm: hmac-sha256\n    secret: {TSIG}\n  - id: old\n    algorithm: hmac-md5\n    secret: {TSIG}
+acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain: {ZONE}\n    file: {zone}\n    acl: acme\n""")])
+        subprocess.run(["mount", "--bind", self.write("resolv.conf", "nameserver 127.0.0.1\n"), "/etc/resolv.conf"], check=True)
+        eventually(lambda: is_listening("127.0.0.1", 53), "Knot listens")
+        self.start_pebble()
+        super().start()
+
+    def start_pebble(self, life: int = 7_776_000, needs_binding: bool = False) -> None:
+        """A new Pebble knows no account of the one before, and has another root."""
+        if former := self.processes.get("pebble"):
+            former.kill()
+            former.wait()
+        settings = {"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:14001", "httpPort": 80, "tlsPort": 443,
+                    "certificate": "api.crt", "privateKey": "api.key", "externalAccountBindingRequired": needs_binding,
+                    "externalAccountMACKeys": {"door": BINDING}, "certificateValidityPeriod": life,
+                    "profiles": {"default": {"description": "the only one", "validityPeriod": life}}}
+        self.spawn("pebble", ["pebble", "-config", self.write("pebble.json", json.dumps({"pebble": settings})), "-dnsserver", "127.0.0.1:53"],
+                   env={"PATH": os.environ["PATH"], "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "30", "PEBBLE_AUTHZREUSE": "0",
+                        "PEBBLE_ALTERNATE_ROOTS": "1"})
+        eventually(lambda: is_listening("127.0.0.1", 14000) and is_listening("127.0.0.1", 14001), "Pebble listens", 60)
+        self.clients = ssl.create_default_context(cadata=self.root(0))
+
+    def root(self, number: int) -> str:
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", 14001, context=self.witness.trust, timeout=30)) as pebble:
+            pebble.request("GET", f"/roots/{number}")
+            return pebble.getresponse().read().decode()
+
+    def attempt(self, *arguments: str, node: str = "n1") -> tuple[int, str]:
+        """The exit code and all output of a command."""
+        done = subprocess.run([self.program, *arguments, "--config", self.cluster_file, "--node", node],
+                              cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=200)
+        return done.returncode, done.stdout
+
+    def apply(self, *documents: str) -> str:
+        code, output = self.attempt("apply", "-f", self.write("objects.yaml", "\n---\n".join(documents)))
+        assert code == 0, output
+        return output
+
+    def issuer(self, name: str, solvers: str = "[{http01: {ingress: {}}}]", more: str = "", namespace: str = "") -> str:
+        bundle = base64.b64encode(Path(self.directory, "api.crt").read_bytes()).decode()
+        head = f"kind: Issuer\nmetadata: {{name: {name}, namespace: {namespace}}}" if namespace else f"kind: ClusterIssuer\nmetadata: {{name: {name}}}"
+        return (f"apiVersion: cert-manager.io/v1\n{head}\nspec:\n  acme: {{server: '{DIRECTORY}', caBundle: {bundle}, "
+                f"privateKeySecretRef: {{name: {name}-account}}, {more} solvers: {solvers}}}")
+
+    def report(self, name: str, node: str = "n1") -> dict[str, Any]:
+        reports = json.loads(self.command("certificates", "--acme", "-o", "json", node=node))
+        return next((report for report in reports if report["name"] == name), {})
+
+    def shown(self, name: str, node: str, context: ssl.SSLContext | None = None) -> bytes | None:
+        """The certificate that a gateway shows, where a client accepts it."""
+        with contextlib.suppress(OSError), socket.create_connection((self.addresses[node], 443), 10) as plain, \
+                (context or self.clients).wrap_socket(plain, server_hostname=name) as secured:
+            return secured.getpeercert(binary_form=True)
+        return None
+
+    def served(self, name: str, other_than: bytes | None = None, seconds: int = 60) -> bytes:
+        """Waits until all living gateways show one valid certificate."""
+        def common() -> bytes | None:
+            shown = {self.shown(name, node) for node in self.addresses if self.processes[node].poll() is None}
+            return shown.pop() if len(shown) == 1 and other_than not in shown else None
+        return eventually(common, f"all gateways serve {name}", seconds)
+
+    def orderer(self, asking: str = "n1") -> str | None:
+        roles = json.loads(self.command("roles", "-o", "json", node=asking))
+        return next(role.get("holder") for role in roles if role["role"] == "certificate-authority")
+
+    def texts(self, name: str) -> str:
+        return subprocess.run(["kdig", "@127.0.0.1", "+short", "TXT", name], capture_output=True, text=True, check=True).stdout
+
+    def logs(self) -> str:
+        return self.attempt("certificates", "--acme")[1] + super().logs()
