@@ -1,0 +1,86 @@
+import Primitives
+
+/// The record of a Canary in the log: which workloads stand behind its Service, and how far the latest release has come.
+///
+/// Nodes of other versions read it: whatever is added later is optional.
+public struct Release: Hashable, Sendable, Codable {
+  public typealias Selector = [String: String]
+
+  /// As Flagger names them.
+  public enum Phase: String, Sendable, Codable, CaseIterable {
+    case initializing = "Initializing"
+    case initialized = "Initialized"
+    case waiting = "Waiting"
+    case progressing = "Progressing"
+    case succeeded = "Succeeded"
+    case failed = "Failed"
+
+    public var isUnderWay: Bool { self == .waiting || self == .progressing }
+  }
+
+  /// The name of the Canary.
+  public var canary: String
+  public private(set) var phase: Phase
+  /// The Service's selector as it was last seen: another one begins a release.
+  public var written: Selector
+  /// The promoted workloads when the latest release began.
+  public private(set) var baseline: Selector
+  /// Those of the latest release; empty before the first.
+  public private(set) var candidate: Selector = [:]
+  /// Percent of the requests that go to the candidate.
+  public private(set) var weight: Int = 0
+  /// Why it waits, or why it has ended.
+  public var message: String = ""
+  /// The id of a request that failed at the candidate.
+  public var failedRequest: String?
+  /// In milliseconds since 1970, as all moments here. It tells this release from others of the Service.
+  public private(set) var began: UInt64 = 0
+  /// Of the last change of phase or weight.
+  public private(set) var changed: UInt64 = 0
+  /// Since when the candidate has no healthy endpoint.
+  public internal(set) var unhealthySince: UInt64?
+  /// The sums up to and with the step `judged`.
+  public internal(set) var judges: ReleaseJudges = ReleaseJudges()
+  public internal(set) var judged: UInt64 = 0
+  /// The attempts of those steps, by the node that made them.
+  public internal(set) var callers: [String: UInt64] = [:]
+
+  /// - Parameter selector: of the Service; empty where there is none.
+  public init(canary: String, selector: Selector) {
+    (self.canary, written, baseline) = (canary, selector, selector)
+    phase = selector.isEmpty ? .initializing : .initialized
+    if selector.isEmpty { message = "there is no Service with a selector" }
+  }
+
+  /// The workloads that get all requests but the candidate's.
+  public var primary: Selector { phase == .succeeded ? candidate : baseline }
+
+  /// `v1` and `v2`: the values in which the selectors differ.
+  public var names: (baseline: String, candidate: String) {
+    func name(_ own: Selector, beside other: Selector) -> String {
+      let values = own.filter { other[$0.key] != $0.value }.sorted { $0.key < $1.key }.map(\.value)
+      return values.isEmpty ? "the others" : values.joined(separator: ",")
+    }
+    guard !candidate.isEmpty else { return (baseline["version"] ?? name(baseline, beside: [:]), "") }
+    return (name(baseline, beside: candidate), name(candidate, beside: baseline))
+  }
+
+  // MARK: Transitions
+
+  /// Replaces a release that is under way.
+  public mutating func begin(_ selector: Selector, at now: UInt64) {
+    var next = Release(canary: canary, selector: primary)
+    (next.written, next.candidate, next.phase) = (written, selector, .waiting)
+    (next.began, next.changed, next.message) = (max(now, began + 1), now, "about to begin")
+    next.judged = max(1, CallSeriesSteps.step(at: now).number) - 1
+    self = next
+  }
+
+  public mutating func end(isPromoted: Bool, because reason: String, at now: UInt64) {
+    unhealthySince = nil
+    move(to: isPromoted ? .succeeded : .failed, weight: 0, at: now)
+    message = reason
+  }
+
+  mutating func move(to phase: Phase, weight: Int, at now: UInt64) { (self.phase, self.weight, changed) = (phase, weight, now) }
+}

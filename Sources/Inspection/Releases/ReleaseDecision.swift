@@ -1,0 +1,156 @@
+import Primitives
+
+/// The next state of a release. It follows from the record and the nodes' counts alone, so a successor of the leader decides alike.
+public struct ReleaseDecision: Sendable {
+  /// What is known of the cluster when a release is judged.
+  public struct Facts: Sendable {
+    /// In milliseconds since 1970.
+    public var now: UInt64
+    /// The Service's; empty where there is none.
+    public var selector: Release.Selector
+    public var hasHealthyCandidate: Bool = true
+    /// By node; the steps after `Release.judged`.
+    public var reports: [String: ReleaseReport] = [:]
+    /// Members that were asked and have not answered.
+    public var silent: Set<String> = []
+    /// Members whose version knows no releases.
+    public var olderNodes: [String] = []
+
+    public init(now: UInt64, selector: Release.Selector) {
+      self.now = now
+      self.selector = selector
+    }
+  }
+
+  /// With the sums and the sentence of this moment.
+  public private(set) var release: Release
+  /// Whether `release` has to go into the log, on condition that the record is still the one that was judged.
+  public private(set) var needsEntry: Bool = false
+
+  private let plan: ReleasePlan
+  private let facts: Facts
+
+  public init(_ stored: Release, _ plan: ReleasePlan, _ facts: Facts) {
+    (release, self.plan, self.facts) = (stored, plan, facts)
+    followSelector()
+    // The facts are of the stored candidate: a new one is judged in the next round.
+    if release.phase.isUnderWay, release.began == stored.began {
+      addSteps()
+      judge()
+    }
+    let isMoved =
+      (release.phase, release.weight, release.began, release.written, release.unhealthySince)
+      != (stored.phase, stored.weight, stored.began, stored.written, stored.unhealthySince)
+    needsEntry = isMoved || release.judged >= stored.judged + InspectionLimits.unrecordedStepsMax
+  }
+
+  private mutating func followSelector() {
+    let selector = facts.selector
+    guard selector != release.written else { return }
+    release.written = selector
+    if selector.isEmpty || release.primary.isEmpty {
+      release = Release(canary: release.canary, selector: selector)
+    } else if selector == release.primary {
+      guard release.phase.isUnderWay else { return }
+      release.end(isPromoted: false, because: "the Service selects \(release.names.baseline) again", at: facts.now)
+    } else if selector != release.candidate || !release.phase.isUnderWay {
+      release.begin(selector, at: facts.now)
+    }
+  }
+
+  private mutating func addSteps() {
+    let current = CallSeriesSteps.step(at: facts.now).number
+    var sums: [UInt64: ReleaseStep] = [:]
+    for (node, report) in facts.reports {
+      for step in report.steps where step.number > release.judged && step.number < current {
+        sums[step.number, default: ReleaseStep(number: step.number)].add(step)
+        release.callers[node, default: 0] &+= step.attempts
+      }
+    }
+    for step in sums.values.sorted(by: { $0.number < $1.number }) {
+      release.judges.observe(step, failureLimit: plan.failureLimit)
+      release.judged = step.number
+    }
+  }
+
+  private mutating func judge() {
+    let verdict = verdict
+    if verdict.decision == .takeBack { return release.end(isPromoted: false, because: verdict.sentence, at: facts.now) }
+    if let stopped = weighty(Set(facts.reports.filter(\.value.hasStopped).keys)) {
+      let reason = "\(stopped) stopped calling \(release.names.candidate) because of its failures there; \(verdict.sentence)"
+      return release.end(isPromoted: false, because: reason, at: facts.now)
+    }
+    if let reason = reasonToHold {
+      if release.phase != .waiting { release.move(to: .waiting, weight: release.weight, at: facts.now) }
+      (release.message, release.unhealthySince) = (reason, nil)
+      return
+    }
+    guard facts.hasHealthyCandidate else { return awaitEndpoint() }
+    if plan.skipsAnalysis { return release.end(isPromoted: true, because: "the analysis was skipped", at: facts.now) }
+    if release.phase == .waiting || release.unhealthySince != nil {
+      release.unhealthySince = nil
+      return raise(to: max(release.weight, plan.weights[0]))
+    }
+    if let reason = reasonToWait(verdict) {
+      release.message = reason
+    } else if let next = plan.weights.first(where: { $0 > release.weight }) {
+      raise(to: next)
+    } else {
+      release.end(isPromoted: true, because: verdict.sentence, at: facts.now)
+    }
+  }
+
+  private mutating func raise(to weight: Int) {
+    release.move(to: .progressing, weight: weight, at: facts.now)
+    release.message = reasonToWait(verdict) ?? verdict.sentence
+  }
+
+  private mutating func awaitEndpoint() {
+    let since = release.unhealthySince ?? facts.now
+    let lack = "\(release.names.candidate) has no healthy endpoint"
+    guard elapsed(since: since) < plan.deadline else {
+      return release.end(isPromoted: false, because: "\(lack) after \(plan.deadline.components.seconds) s", at: facts.now)
+    }
+    (release.unhealthySince, release.message) = (since, "\(lack), and gets no requests")
+  }
+
+  /// Of the metric with the greater doubt.
+  private var verdict: Verdict {
+    let (names, judges) = (release.names, release.judges)
+    var words = Verdict.Words(candidate: names.candidate, baseline: names.baseline)
+    let needed = plan.requestsNeeded(at: release.weight)
+    guard let limit = plan.slowAfter, judges.slowness.doubt > judges.failures.doubt else {
+      return judges.failures.verdict(needing: needed, words)
+    }
+    words.failed = "took more than \(Int(limit / .milliseconds(1))) ms"
+    return judges.slowness.verdict(needing: needed, words)
+  }
+
+  private var reasonToHold: String? {
+    if plan.isSuspended { return "the Canary is suspended" }
+    guard !facts.olderNodes.isEmpty else { return nil }
+    return "the version of \(Self.list(facts.olderNodes)) knows no releases; upgrade or forget such nodes"
+  }
+
+  private func reasonToWait(_ verdict: Verdict) -> String? {
+    if let silent = weighty(facts.silent) { return "no counts from \(silent), which made a fifth of the requests or more" }
+    if verdict.decision == .wait { return verdict.sentence }
+    // Judgements are a step apart, give or take: without the allowance, every other interval would take a step longer.
+    guard elapsed(since: release.changed) + .seconds(CallSeriesSteps.seconds / 5) < plan.interval else { return nil }
+    return "the interval of \(plan.interval.components.seconds) s has not passed; \(verdict.sentence)"
+  }
+
+  /// The names of the callers among some nodes, if these made a fifth of the attempts.
+  private func weighty(_ nodes: Set<String>) -> String? {
+    let own = release.callers.filter { nodes.contains($0.key) }
+    let (part, whole) = (own.values.reduce(0.0) { $0 + Double($1) }, release.callers.values.reduce(0.0) { $0 + Double($1) })
+    return part > 0 && part * 5 >= whole ? Self.list(Array(own.keys)) : nil
+  }
+
+  private func elapsed(since moment: UInt64) -> Duration { .milliseconds(facts.now - min(facts.now, moment)) }
+
+  private static func list(_ nodes: [String]) -> String {
+    let more = nodes.count - InspectionLimits.namedNodesMax
+    return nodes.sorted().prefix(InspectionLimits.namedNodesMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+  }
+}

@@ -1,0 +1,89 @@
+/// The attempts that callers made at both sides of a release in one step of `CallSeriesSteps`.
+public struct ReleaseStep: Hashable, Sendable, Codable {
+  public struct Side: Hashable, Sendable, Codable {
+    public var attempts: UInt32
+    public var failed: UInt32
+    public var slow: UInt32
+
+    public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0) {
+      (self.attempts, self.failed, self.slow) = (attempts, failed, slow)
+    }
+
+    var failures: Tally { Tally(requests: UInt64(attempts), failures: UInt64(failed)) }
+    var slowness: Tally { Tally(requests: UInt64(attempts), failures: UInt64(slow)) }
+
+    fileprivate mutating func add(_ other: Side) {
+      func sum(_ a: UInt32, _ b: UInt32) -> UInt32 { UInt32(clamping: UInt64(a) + UInt64(b)) }
+      self = Side(attempts: sum(attempts, other.attempts), failed: sum(failed, other.failed), slow: sum(slow, other.slow))
+    }
+  }
+
+  public var number: UInt64
+  public var canary: Side
+  public var primary: Side
+
+  public init(number: UInt64, canary: Side = Side(), primary: Side = Side()) {
+    (self.number, self.canary, self.primary) = (number, canary, primary)
+  }
+
+  public var attempts: UInt64 { UInt64(canary.attempts) + UInt64(primary.attempts) }
+
+  mutating func add(_ other: ReleaseStep) {
+    canary.add(other.canary)
+    primary.add(other.primary)
+  }
+}
+
+/// The judges of a release's two metrics.
+public struct ReleaseJudges: Hashable, Sendable, Codable {
+  public private(set) var failures: Judge = Judge()
+  public private(set) var slowness: Judge = Judge()
+
+  public init() {}
+
+  public mutating func observe(_ step: ReleaseStep, failureLimit: Double) {
+    failures.observe(candidate: step.canary.failures, baseline: step.primary.failures, limit: failureLimit)
+    slowness.observe(candidate: step.canary.slowness, baseline: step.primary.slowness)
+  }
+
+  public var doubt: Double { max(failures.doubt, slowness.doubt) }
+}
+
+/// What one node has counted for one release.
+public struct ReleaseReport: Hashable, Sendable, Codable {
+  /// The closed steps with attempts, oldest first.
+  public var steps: [ReleaseStep]
+  /// The node's own counts have reached `Judge.takeBackDoubt`, and it sends the canary nothing.
+  public var hasStopped: Bool
+
+  public init(steps: [ReleaseStep] = [], hasStopped: Bool = false) {
+    self.steps = steps
+    self.hasStopped = hasStopped
+  }
+}
+
+/// One node's last 15 minutes of a release, and its own judgement, which needs no leader.
+public struct ReleaseLedger: Sendable {
+  private var report: ReleaseReport = ReleaseReport()
+  private var judges: ReleaseJudges = ReleaseJudges()
+
+  public init() {}
+
+  public var hasStopped: Bool { report.hasStopped }
+
+  public mutating func close(_ step: ReleaseStep, failureLimit: Double) {
+    guard step.attempts > 0 else { return }
+    report.steps = report.steps.suffix(CallSeriesSteps.count - 1) + [step]
+    judges.observe(step, failureLimit: failureLimit)
+    if judges.doubt >= Judge.takeBackDoubt { report.hasStopped = true }
+  }
+
+  /// At a new weight: the counts of all nodes outweigh those of one.
+  public mutating func resume() {
+    if report.hasStopped { (report.hasStopped, judges) = (false, ReleaseJudges()) }
+  }
+
+  public func report(after step: UInt64) -> ReleaseReport {
+    ReleaseReport(steps: report.steps.filter { $0.number > step }, hasStopped: report.hasStopped)
+  }
+}
