@@ -136,6 +136,9 @@ bench-compile: libraries ## what changes of a mesh of 1,000 services and 10,000 
 bench-changes: build ## the cost of a change at up to 10,000 services, and the time until 10 nodes serve it: QUICK=1, ONLY=name
 	$(call python) Tests/RealProcesses/changes.py $(RELEASE)/mesh-node $(if $(QUICK),--quick) $(if $(ONLY),--only $(ONLY))
 
+releases: $(BUILT) ## canaries in their own time, with leaders that die: eleven minutes
+	$(call rings,releases_long -s)
+
 dual-stack: $(BUILT) ## nodes on IPv6-only and dual-stack hosts (root)
 	$(call rings,dual_stack ipv6_only)
 

@@ -143,6 +143,14 @@ groups:
         annotations:
           summary: A change of the configuration was tried and dropped
           action: mesh-node trial list
+      - alert: MeshReleaseTakenBack
+        expr: >-
+          max by (cluster, namespace, service) (mesh_release_phase{phase="Failed"}) == 1
+          unless min by (cluster, namespace, service) (min_over_time(mesh_release_phase{phase="Failed"}[1h])) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The release of {{ $labels.namespace }}/{{ $labels.service }} was taken back"
+          action: "mesh-node rollout status {{ $labels.service }} -n {{ $labels.namespace }}"
       - alert: MeshFilterFails
         expr: sum by (workload_namespace, workload, filter) (rate(mesh_filter_failures_total[5m])) > 0
         for: 5m

@@ -1,5 +1,7 @@
 /// Bounds of the admin API.
 public enum AdminLimits {
+  /// For the entry that starts or ends a release, and until the nodes serve it: room for an election.
+  static let releaseChangeTime: Duration = .seconds(15)
   /// Bytes of a request body on the admin socket: the largest change that `apply` accepts, as JSON.
   public static let bodyBytesMax = 24 << 20
   /// The same on the registration socket, where every user of the host can make the node hold some: far above a registration.

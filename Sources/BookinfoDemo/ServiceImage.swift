@@ -29,6 +29,7 @@ struct ServiceImage: Sendable {
     case (.reviews, "v1"): ["ENABLE_RATINGS": "false"]
     case (.reviews, "v2"): ["ENABLE_RATINGS": "true"]
     case (.reviews, "v3"): ["ENABLE_RATINGS": "true", "STAR_COLOR": "red"]
+    case (.reviews, "v-failing"): ["FAIL_REVIEWS": "true"]
     case (.details, "v2"): ["ENABLE_EXTERNAL_BOOK_SERVICE": "true"]
     case (.productpage, "v-flooding"): ["FLOOD_FACTOR": "100"]
     case (.ratings, "v2-mysql"), (.ratings, "v2-mysql-vm"): ["SERVICE_VERSION": "v2", "DB_TYPE": "mysql"]

@@ -160,6 +160,7 @@ public actor XDSServer {
   private func countRequests(_ call: GRPCExchange, of owner: Registrar) async {
     while let message = await call.receive(), let logs = try? V3.StreamAccessLogsMessage(parsing: message) {
       guard let envoy = catalog?.source(for: owner) as? EnvoyResources else { continue }
+      for entry in logs.httpLogs.logEntry { envoy.countForRelease(entry) }
       await traffic.count(logs.httpLogs.logEntry.compactMap(envoy.reportedCall))
     }
     call.end()

@@ -30,6 +30,7 @@ final class ClusterCompiler: Sendable {
       members: input.members, addresses: input.addresses, trustDomain: settings.trustDomain)
     var members = endpoints.endpoints(of: entry, port: port)
     if let subset { members = members.filter { Labels.match(subset.labels, $0.labels) } }
+    if let release = entry.release { members = release.endpoints(among: members, isSubset: subset != nil) }
     if blocks.tls?.mode == .istioMutual, let name = blocks.tls?.sni {
       for index in members.indices { members[index].endpoint.askGateway(for: name) }
     }
@@ -55,6 +56,7 @@ final class ClusterCompiler: Sendable {
         serverName: name.isEmpty ? Cluster.serverName(host: cluster.host, port: cluster.port, subset: cluster.subset) : name,
         subjectAltNames: names + accounts)
     }
+    if subset == nil { cluster.release = entry.release?.split }
     cluster.proxyProtocol = subset?.trafficPolicy?.proxyProtocol ?? input.rule?.trafficPolicy?.proxyProtocol
     if cluster.discovery == .originalDestination, case .entry(let written) = entry.source {
       cluster.resolvesRequestedName = written.resolution == .dynamicDNS

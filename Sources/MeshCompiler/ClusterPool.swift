@@ -143,7 +143,7 @@ struct ClusterPool {
     if let known = members[entry.id], known.entry === entry {
       (_, behind, addresses) = known
     } else {
-      behind = workloads.members(of: entry)
+      behind = workloads.membersWithCanary(of: entry)
       addresses = endpointAddresses(of: entry)
       members[entry.id] = (entry, behind, addresses)
     }

@@ -61,7 +61,9 @@ struct EndpointCompiler {
       let record = workload.record
       let target = record.isNodeGateway ? nil : Self.target(of: entry, port: port, in: record)
       guard let place = target.map({ workload.places[$0] }) ?? workload.gatewayPlace(for: entry, port: port) else { return nil }
-      return Labelled(endpoint: Endpoint(place, weight: max(1, record.weight), health: record.health), labels: record.labels)
+      var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health)
+      if entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
+      return Labelled(endpoint: endpoint, labels: record.labels)
     }
   }
 
@@ -71,8 +73,8 @@ struct EndpointCompiler {
     let isNamed = entry.service.origin != .serviceEntry && record.service == entry.service.name
     switch entry.source {
     case .workloads(let selector):
-      if selector.isEmpty { return isNamed }
-      return Labels.match(selector, record.labels) || isNamed && selector.allSatisfy { record.says($0.value, under: $0.key) }
+      if let release = entry.release { return release.side(of: record, behind: entry.service.name) != nil }
+      return record.isSelected(by: selector, isNamed: isNamed)
     case .entry(let written): return written.workloadSelector.map { !$0.isEmpty && Labels.match($0, record.labels) } ?? false
     case .alias: return isNamed
     }
@@ -179,10 +181,16 @@ struct EndpointCompiler {
 }
 
 extension WorkloadRecord {
+  /// - Parameter isNamed: it was registered for the service whose selector this is.
+  func isSelected(by selector: [String: String], isNamed: Bool) -> Bool {
+    if selector.isEmpty { return isNamed }
+    return Labels.match(selector, labels) || isNamed && selector.allSatisfy { says($0.value, under: $0.key) }
+  }
+
   /// Whether a workload that was registered for a service is meant by a label of the service's selector. Where it has no such label,
   /// the service and version that it was registered with count under whatever name, and what Kubernetes' recommended labels say of how
   /// something was deployed is nobody's business here.
-  fileprivate func says(_ value: String, under key: String) -> Bool {
+  private func says(_ value: String, under key: String) -> Bool {
     if let own = labels[key] { return own == value }
     switch key {
     case "app.kubernetes.io/name": return value == service || value == labels["app"]

@@ -3,7 +3,7 @@ import Primitives
 import SnapshotModel
 
 extension ServiceCatalog {
-  static func entries(of stored: StoredObject, _ settings: MeshSettings) -> [Entry] {
+  static func entries(of stored: StoredObject, _ settings: MeshSettings, release: ServiceRelease? = nil) -> [Entry] {
     let namespace = stored.key.namespace
     let reach = settings.reach(of: namespace)
     switch stored.object.spec {
@@ -21,15 +21,18 @@ extension ServiceCatalog {
       compiled.isHeadless = service.isHeadless
       compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil
+      let release = service.externalName == nil ? release : nil
+      let selector = release?.primary ?? service.selector
       let isPrivate = reach?.keepsPrivate(service) == true
       return [
         Entry(
           service: compiled, targets: ports.map(\.targetPort),
-          source: service.externalName.map { .alias(of: $0.lowercased()) } ?? .workloads(selector: service.selector),
+          source: service.externalName.map { .alias(of: $0.lowercased()) } ?? .workloads(selector: selector),
           exportTo: Visibility.resolve(isPrivate ? ["."] : names, own: namespace, byDefault: settings.exportTo.services),
           definition: stored.key, created: stored.created, subjectAltNames: [],
           distribution: TrafficDistribution(stored.object.meta.annotations, service.trafficDistribution),
-          isSticky: service.isSticky, translatesGatewayPorts: stored.object.meta.labels[GatewaySite.untranslatedLabel] == nil)
+          isSticky: service.isSticky, translatesGatewayPorts: stored.object.meta.labels[GatewaySite.untranslatedLabel] == nil,
+          release: release)
       ]
     case .serviceEntry(var entry):
       if let reach {

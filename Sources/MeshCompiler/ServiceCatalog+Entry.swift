@@ -26,12 +26,15 @@ extension ServiceCatalog {
     let translatesGatewayPorts: Bool
     /// Where several ServiceEntries define it: each of them, the first of all first.
     let parts: [Entry]
+    /// Of a Service with a Canary. `source` has the primary's selector.
+    let release: ServiceRelease?
 
     init(
       service: Service, targets: [IntOrString?], source: Source, exportTo: Set<String>, definition: ObjectKey?,
       created: UInt64, subjectAltNames: [String], distribution: TrafficDistribution? = nil, isSticky: Bool = false,
-      translatesGatewayPorts: Bool = true
+      translatesGatewayPorts: Bool = true, release: ServiceRelease? = nil
     ) {
+      self.release = release
       self.translatesGatewayPorts = translatesGatewayPorts
       self.service = service
       self.targets = targets
@@ -56,6 +59,7 @@ extension ServiceCatalog {
       self.subjectAltNames = subjectAltNames ?? other.subjectAltNames
       self.written = written ?? other.written
       self.parts = parts ?? other.parts
+      release = other.release
       (source, exportTo, definition, created) = (other.source, other.exportTo, other.definition, other.created)
       (distribution, isSticky, translatesGatewayPorts) = (other.distribution, other.isSticky, other.translatesGatewayPorts)
     }
@@ -99,6 +103,9 @@ extension ServiceCatalog.Entry {
       WorkloadStore.LabelValue(namespace: service.namespace, key: $0.key, value: $0.value)
     }
   }
+
+  /// Those of its selector and of its canary's.
+  var indexLabels: Set<WorkloadStore.LabelValue> { Set([selector, release?.candidate ?? [:]].compactMap(firstLabel)) }
 
   /// Names whose addresses are its endpoints, each in lower case.
   var resolvedNames: Set<String> {

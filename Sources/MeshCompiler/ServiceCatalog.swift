@@ -69,7 +69,7 @@ struct ServiceCatalog {
     insert(into: &byHost[entry.service.host, default: []])
     if let target = entry.aliasTarget { insert(into: &aliases[target, default: []]) }
     if let name = entry.registeredName { byName[name, default: []].append(index) }
-    if let label = entry.firstLabel(of: entry.selector) { bySelector[label, default: []].append(index) }
+    for label in entry.indexLabels { bySelector[label, default: []].append(index) }
     for name in entry.resolvedNames { byResolvedName[name, default: []].append(entry.id) }
     for address in entry.memberAddresses { byMemberAddress[address, default: []].append(entry.id) }
     if entry.service.isAddressless { addressless.insert(index) }
@@ -81,7 +81,7 @@ struct ServiceCatalog {
     byHost.remove(index, at: entry.service.host)
     if let target = entry.aliasTarget { aliases.remove(index, at: target) }
     if let name = entry.registeredName { byName.remove(index, at: name) }
-    if let label = entry.firstLabel(of: entry.selector) { bySelector.remove(index, at: label) }
+    for label in entry.indexLabels { bySelector.remove(index, at: label) }
     for name in entry.resolvedNames { byResolvedName.remove(entry.id, at: name) }
     for address in entry.memberAddresses { byMemberAddress.remove(entry.id, at: address) }
     if entry.service.isAddressless { addressless.remove(index) }

@@ -12,6 +12,8 @@ struct ServiceDefinitions {
 
   /// Virtual addresses that were allocated, by host.
   private(set) var allocated: [String: String] = [:]
+  /// By the keys of their Services.
+  var releases: [ObjectKey: ServiceRelease] = [:]
   /// All definitions of each service.
   private var byID: [ServiceID: [Entry]] = [:]
   private var byObject: [ObjectKey: [ServiceID]] = [:]
@@ -46,7 +48,7 @@ struct ServiceDefinitions {
     var groups: Set<ConfiguredEndpoints.Group> = []
     for key in keys {
       groups.formUnion(written.update(key, to: objects[key]))
-      let made = objects[key].map { ServiceCatalog.entries(of: $0.stored, settings) } ?? []
+      let made = objects[key].map { ServiceCatalog.entries(of: $0.stored, settings, release: releases[key]) } ?? []
       replace(byObject[key] ?? [], of: key, with: made)
       byObject[key] = made.isEmpty ? nil : made.map(\.id)
     }

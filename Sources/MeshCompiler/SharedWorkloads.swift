@@ -68,6 +68,7 @@ struct SharedWorkloads {
 extension ServiceCatalog.Entry {
   /// What the workloads behind it are labelled with; `mesh-node run --service NAME` labels them `app: NAME`.
   fileprivate var impliedSelector: [String: String] {
+    if let common = release?.commonLabels, !common.isEmpty { return common }
     if !selector.isEmpty || service.origin == .serviceEntry { return selector }
     if case .alias = source { return [:] }
     return ["app": service.name]

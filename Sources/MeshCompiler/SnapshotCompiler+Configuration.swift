@@ -101,6 +101,7 @@ extension SnapshotCompiler {
     fresh.pool.workloads = pool.workloads
     fresh.pool.workloads.use(fresh.settings)
     fresh.pool.names = pool.names
+    fresh.definitions.releases = definitions.releases
     fresh.use(allocated: definitions.allocated)
     for entry in pool.workloads.entries { fresh.markServices(of: entry.record) }
     fresh.discovery = discovery
@@ -160,6 +161,8 @@ extension SnapshotCompiler {
     case .issuer, .clusterIssuer, .certificate: break
     // Ingresses are compiled as the objects that they are made into.
     case .workloadGroup, .serviceAccount, .ingress, .ingressClass: break
+    // The record of its release is compiled.
+    case .canary: break
     }
   }
 }

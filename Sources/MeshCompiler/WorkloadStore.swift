@@ -76,10 +76,19 @@ struct WorkloadStore {
     (byAddress[address] ?? []).map { entries[$0] }.sorted { $0.record.key < $1.record.key }
   }
 
-  /// Workloads behind a service, in the order of their indices.
+  /// Workloads behind a service, in the order of their indices; not its canary's, which only a split may lead to.
   func members(of entry: ServiceCatalog.Entry) -> [Entry] {
+    let all = membersWithCanary(of: entry)
+    guard let release = entry.release else { return all }
+    return all.filter { release.side(of: $0.record, behind: entry.service.name) == .primary }
+  }
+
+  func membersWithCanary(of entry: ServiceCatalog.Entry) -> [Entry] {
     let service = entry.service
-    let selected = indices(in: service.namespace, selector: entry.selector)
+    var selected = indices(in: service.namespace, selector: entry.selector)
+    if let release = entry.release {
+      selected = Set(selected + indices(in: service.namespace, selector: release.candidate)).sorted()
+    }
     guard service.origin != .serviceEntry else { return selected.sorted().map { entries[$0] } }
     let named = indices(named: ServiceName(namespace: service.namespace, name: service.name)).filter {
       EndpointCompiler.selects(entry, entries[$0].record)

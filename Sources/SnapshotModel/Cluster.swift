@@ -29,6 +29,8 @@ public struct Cluster: Sendable {
   public var resolvesRequestedName = false
   /// Its port is one of the service's `udpPorts`.
   public var isUDP = false
+  /// Set while a canary gets a share of its requests.
+  public var release: ReleaseSplit?
 
   /// The name that Istio's clients ask for in mutual TLS.
   public static func serverName(host: String, port: UInt16, subset: String?) -> String {

@@ -9,6 +9,8 @@ public struct Endpoint: Sendable, Hashable {
   /// Share of the endpoint's locality when localities share by weight (`distribute`); 0 when they do not.
   public var localityShare: UInt32 = 0
   public var health: EndpointHealth
+  /// nil unless its cluster has a `release`.
+  public var side: ReleaseSide?
 
   /// 0 is nearest (Istio, locality load balancing); all 0 without outlier detection.
   public var priority: Int {

@@ -64,6 +64,9 @@ public struct Explanation: Hashable, Sendable, Codable {
     public var endpoints: [EndpointView]
     /// Endpoints beyond the limit of the list.
     public var endpointsNotShown: Int
+    /// The percentage of the canary, during a release.
+    public var canaryWeight: Int?
+    public var canary: String?
   }
 
   public struct EndpointView: Hashable, Sendable, Codable {
@@ -282,7 +285,8 @@ extension Explanation.ClusterView {
           weight: endpoint.weight, health: endpoint.health,
           isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable,
           isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil)
-      }, endpointsNotShown: cluster.endpoints.count - shown.count)
+      }, endpointsNotShown: cluster.endpoints.count - shown.count, canaryWeight: cluster.release?.weight,
+      canary: cluster.release?.canaryName)
   }
 }
 

@@ -61,6 +61,7 @@ public final class LoadBalancer {
   private var policy = LoadBalancerPolicy()
   private var outliers: OutlierPolicy?
   private var discovery = Cluster.Discovery.listed
+  private var canaryWeight: Int?
   private var levels = PriorityLevels([], [], minHealthPercent: 0, warmup: nil, at: .zero)
   /// The state of `load` that `levels` were made from; nil asks for new ones.
   private var seen: UInt64?
@@ -80,6 +81,7 @@ public final class LoadBalancer {
     policy = cluster.loadBalancer
     outliers = cluster.outlierDetection
     discovery = cluster.discovery
+    canaryWeight = cluster.release?.weight
     seen = nil
   }
 
@@ -87,9 +89,14 @@ public final class LoadBalancer {
     load.sweepIfDue(hosts, outliers, at: now)
     let version = load.version
     guard seen != version || now >= levels.validUntil else { return }
-    levels = PriorityLevels(
-      endpoints, hosts, minHealthPercent: outliers?.minHealthPercent ?? 0, warmup: policy.warmupInForce, at: now)
+    levels = currentLevels(at: now)
     seen = version
+  }
+
+  @inline(never) private func currentLevels(at now: Instant) -> PriorityLevels {
+    let (least, warmup) = (outliers?.minHealthPercent ?? 0, policy.warmupInForce)
+    guard let canaryWeight else { return PriorityLevels(endpoints, hosts, minHealthPercent: least, warmup: warmup, at: now) }
+    return PriorityLevels(endpoints, hosts, canaryWeight: canaryWeight, minHealthPercent: least, warmup: warmup, at: now)
   }
 
   // MARK: Choosing

@@ -46,7 +46,7 @@ struct PriorityLevels {
   /// True while some priority ignores health because too few of its endpoints are healthy.
   private(set) var isPanicking = false
   /// When the passing of time alone changes this value.
-  private(set) var validUntil = Instant.distantFuture
+  var validUntil = Instant.distantFuture
 
   /// - Parameter hosts: what is known of `endpoints`, in the same order.
   init(

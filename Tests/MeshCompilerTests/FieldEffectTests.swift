@@ -51,6 +51,7 @@ import Testing
     "Certificates": ["Issuer", "ClusterIssuer", "Certificate"],
     "Kubernetes": ["Service", "Endpoints", "EndpointSlice", "Ingress", "IngressClass"],
     "Security": ["AuthorizationPolicy", "PeerAuthentication", "RequestAuthentication"], "Telemetry": ["Telemetry"],
+    "Canary": ["Canary"],
     "Extensions": ["WasmPlugin", "TrafficExtension"],
     "SecurityPolicy": ["SecurityPolicy"],
   ]

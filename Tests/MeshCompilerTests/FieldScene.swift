@@ -46,9 +46,12 @@ struct FieldScene {
       try Fixture.workload(nil, namespace: "istio-system", labels: ["istio": "ingressgateway"], isGateway: true),
     ])
     let (snapshot, findings) = compiler.compile(revision: 1, registryVersion: 1)
+    // Canaries act through the judge of releases, which ReleaseDecisionTests shows.
+    let canaries = objects.compactMap { if case .canary(let canary) = $0.spec { canary } else { nil } }
     let orders = CertificatePlan(objects.map { StoredObject($0, created: 0) })
     return (
-      fingerprint(of: (snapshot, compiler.namesToResolve, compiler.movingAddresses, orders.issuers, orders.certificates)),
+      fingerprint(of: (snapshot, compiler.namesToResolve, compiler.movingAddresses, orders.issuers, orders.certificates))
+        ^ canaries.hashValue,
       findings
     )
   }

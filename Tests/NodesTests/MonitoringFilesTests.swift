@@ -55,7 +55,16 @@ struct MonitoringFilesTests {
             - {series: 'mesh_refusals_total{source="batch",destination="db",reason="denied"}', values: '4x20'}
             - {series: 'mesh_refusals_total{source="unknown",destination="edge",reason="no_route"}', values: '0+9x20'}
             - {series: 'mesh_trials_total{cluster="c",node="n1",outcome="dropped"}', values: '2x10 3x10'}
+            - {series: 'mesh_release_phase{namespace="shop",service="new",phase="Failed"}', values: '0x5 1x15'}
+            - {series: 'mesh_release_phase{namespace="shop",service="old",phase="Failed"}', values: '1x20'}
           alert_rule_test:
+            - eval_time: 15m
+              alertname: MeshReleaseTakenBack
+              exp_alerts:
+                - exp_labels: {severity: warning, namespace: shop, service: new}
+                  exp_annotations:
+                    summary: The release of shop/new was taken back
+                    action: mesh-node rollout status new -n shop
             - eval_time: 15m
               alertname: MeshRefusesCalls
               exp_alerts:

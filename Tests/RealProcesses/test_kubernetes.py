@@ -358,8 +358,13 @@ def test_canary(cluster):
     kubectl("delete canary reviews")
     left = kubectl("get service,vs,dr -o name")
     assert "reviews-" not in left and "virtualservice.networking.istio.io/reviews" not in left, left
+    kubectl("apply -f -", stdin=manifest("flagger.app/v1beta1", "Canary", "own", {**spec, "provider": "mesh-node"}))
+    kubectl("wait --for=condition=Promoted canary/own")
     kubectl("delete -f -", stdin=kubernetes_canary.definitions())
-    cluster.api()("GET", kubernetes_canary.CANARIES, status=404)
+    assert "Initialized" in cluster.command("rollout", "status", "own")
+    cluster.command("delete", "canary", "own")
+    cluster.api()("GET", f"{kubernetes_canary.GROUP}/metrictemplates", status=404)
+    kubectl("apply -f -", stdin=manifest("flagger.app/v1beta1", "Canary", "reviews", spec), status=1, says="install Flagger's")
 
 
 def gateway_objects(name, controller, port, host):

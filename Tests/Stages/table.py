@@ -66,6 +66,7 @@ STAGES = [
     ring("acme"),
     ring("trials"),
     ring("many-nodes", "many_nodes"),
+    ring("releases"),
     ring("task-pages", "task_pages", "gateways"),
     ring("kubernetes"),
     ring("udp", "udp", "error_pages"),

@@ -34,6 +34,10 @@ public enum AdminAPI {
   public static let trials = Route<NoBody, [TrialInfo]>("GET", "/v1/trials", .read)
   public static let beginTrial = Route<TrialRequest, TrialReport>("POST", "/v1/trials", .administer)
   public static let abortTrial = Route<NoBody, TrialInfo>("POST", "/v1/trials/abort", .administer)
+  public static let releases = Route<NoBody, [ReleaseInfo]>("GET", "/v1/releases", .read)
+  public static let startRelease = Route<ReleaseRequest, ReleaseReply>("POST", "/v1/releases/start", .administer)
+  public static let promoteRelease = Route<ReleaseName, ReleaseReply>("POST", "/v1/releases/promote", .administer)
+  public static let abortRelease = Route<ReleaseName, ReleaseReply>("POST", "/v1/releases/abort", .administer)
 
   // MARK: The proxy and its requests
 

@@ -10,6 +10,7 @@ struct DashboardRoutes {
       throw node.refuse(AdminPermission.administer.denial(of: "make changes on the dashboard", to: viewer.client.credentials))
     }
   }
+  private var releases: Releases { get throws { Releases(node: node, client: try changes.client) } }
   private var configuration: ConfigurationPanel { ConfigurationPanel(node: node) }
 
   func respond(to request: HTTPRequest) async throws -> HTTPResponse {
@@ -27,6 +28,8 @@ struct DashboardRoutes {
     case ("GET", "change"): try HTTPResponse(json: await configuration.change(of: UInt64(query["revision"] ?? "") ?? 0))
     case ("POST", "weights"): try HTTPResponse(json: await changes.shift(request.decodedJSON()))
     case ("POST", "rollback"): try HTTPResponse(json: await changes.goBack(request.decodedJSON()))
+    case ("POST", "promote"): try HTTPResponse(json: await releases.end(request.decodedJSON(), isPromoted: true))
+    case ("POST", "abort"): try HTTPResponse(json: await releases.end(request.decodedJSON(), isPromoted: false))
     case ("POST", "explain"): try HTTPResponse(json: await ExplainPanel(node: node).explain(request.decodedJSON()))
     default: throw AdminFailure(code: .notFound, message: "the page asks for something that this version does not know")
     }

@@ -34,6 +34,10 @@ extension AdminHandler {
     AdminHandler(AdminAPI.trials) { await TrialDesk(node: $0.node).list($0.query) },
     AdminHandler(AdminAPI.beginTrial) { try await TrialDesk(node: $0.node, client: $0.client).begin($1) },
     AdminHandler(AdminAPI.abortTrial) { try await TrialDesk(node: $0.node, client: $0.client).abort() },
+    AdminHandler(AdminAPI.releases) { await Releases(node: $0.node, client: nil).list($0.query) }.afterCatchUp(),
+    AdminHandler(AdminAPI.startRelease) { try await Releases(node: $0.node, client: $0.client).start($1) },
+    AdminHandler(AdminAPI.promoteRelease) { try await Releases(node: $0.node, client: $0.client).end($1, isPromoted: true) },
+    AdminHandler(AdminAPI.abortRelease) { try await Releases(node: $0.node, client: $0.client).end($1, isPromoted: false) },
   ]
 
   private static let requests: [AdminHandler] = [

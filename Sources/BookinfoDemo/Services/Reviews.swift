@@ -5,6 +5,8 @@ import Primitives
 struct Reviews: Service {
   let ratings: ServiceAddress
   let isRated: Bool
+  /// For releases that are taken back: it passes its health check, and fails all other requests.
+  let isFailing: Bool
   let starColor: String
   let podName: String
   let clusterName: String
@@ -19,6 +21,7 @@ struct Reviews: Service {
   init(environment: Environment, backend: any Backend, timeouts: CallTimeouts? = nil) throws(UsageError) {
     ratings = try ServiceAddress(of: "ratings", in: environment)
     isRated = environment.isTrue("ENABLE_RATINGS", anyCase: true)
+    isFailing = environment.isTrue("FAIL_REVIEWS", anyCase: true)
     starColor = environment["STAR_COLOR"] ?? "black"
     podName = environment["HOSTNAME"] ?? "null"
     clusterName = environment["CLUSTER_NAME"] ?? "null"
@@ -33,6 +36,7 @@ struct Reviews: Service {
       return .notFound
     }
     guard request.isRead else { return .methodNotAllowed(allow: "GET, HEAD") }
+    if isFailing { return .json(500, #"{"error": "this version of reviews fails"}"#) }
     guard isRated else { return .json(200, document(product: product, ratingParts: ["", ""])) }
     let ratings = ratings(product: product, headers: ForwardedHeaders.fromService(request.headers))
     let parts = ["Reviewer1", "Reviewer2"].map { ratingPart(stars: ratings?[$0]?.integer) }

@@ -69,6 +69,9 @@ static const unsigned char plan_js[] = {
 static const unsigned char question_js[] = {
 #embed "../Page/question.js"
 };
+static const unsigned char release_js[] = {
+#embed "../Page/release.js"
+};
 static const unsigned char service_js[] = {
 #embed "../Page/service.js"
 };
@@ -90,6 +93,7 @@ static const dashboard_file files[] = {
     FILE_OF(icon, svg), FILE_OF(index, html), FILE_OF(layout, js), FILE_OF(lines, js),
     FILE_OF(map, js), FILE_OF(nodes, js), FILE_OF(panel, js), FILE_OF(parts, js),
     FILE_OF(picture, js), FILE_OF(place, js), FILE_OF(plan, js), FILE_OF(question, js),
+    FILE_OF(release, js),
     FILE_OF(service, js), FILE_OF(services, js), FILE_OF(state, js), FILE_OF(style, css),
     FILE_OF(condition, js), FILE_OF(flowing, js),
 };

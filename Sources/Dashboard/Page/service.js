@@ -8,6 +8,7 @@ import { badge, cautions, difference, icon, levels, objectLink, outcome, service
 import { callId } from './panel.js'
 import { read } from './picture.js'
 import { to } from './place.js'
+import { release } from './release.js'
 import { got, keep, keyOf, state } from './state.js'
 
 export const service = {
@@ -28,6 +29,7 @@ export const service = {
         badge(tone, words),
         h('a', { class: 'end', href: to('map', { focus: s.id }) }, 'On the map'),
         s.isTCP ? null : h('a', { href: to('ask', { url: `http://${s.name}${s.port ? `:${s.port}` : ''}/` }) }, 'Ask about a request')),
+      release(s),
       h('section', { class: `charts ${s.isTCP ? 'pair' : ''}`, key: 'charts', 'aria-label': 'Last 15 minutes' },
         one(calls, s.series.rate, rate), one('Failures', s.series.failed, percent, { kind: 'failures', least: 5 }),
         s.isTCP ? null : chart({ title: 'Time, p99 and p50', lines: [{ name: 'p99', values: s.series.p99 }, { name: 'p50', values: s.series.p50 }], write: time, marks, share,
@@ -42,7 +44,7 @@ export const service = {
         table('Refused by the mesh', ['Caller', 'Service', 'Reason', 'Detail', ['Last minute', 'number'], ['15 minutes', 'number']],
           refused.map(one => ({ key: `${one.from} ${one.into} ${one.reason}`, level: one.minute ? 1 : 0,
             cells: [one.from, one.into, reasonOf(one), h('code', { title: one.detail }, one.detail), one.minute, one.all] })))) : null,
-      s.kind === 'service' ? versions(s) : null,
+      s.kind === 'service' && !s.release?.isUnderWay ? versions(s) : null,
       s.kind === 'service' && !s.isTCP ? h('section', { key: 'routes' }, h('h2', null, 'Routes in force'), routes(s)) : null,
       s.endpoints.length ? h('section', { key: 'endpoints' }, h('h2', null, 'Endpoints'),
         table('Endpoints', ['Endpoint', 'Version', 'Node', 'Reached by', 'Health', [calls, 'number'], ['Failures', 'number'], ...s.isTCP ? [] : [['p99', 'number']]],
@@ -63,7 +65,7 @@ const requests = (title, list) => list.length ? h('p', null, title, list.map((on
 const isFailed = one => !one.status || one.status >= 400
 
 function routes(s) {
-  if (!s.rules.length) return h('p', { class: 'sub' }, 'No rule: requests are spread over all versions.')
+  if (!s.rules.length) return h('p', { class: 'sub' }, s.release ? 'No rule: the release decides between the versions.' : 'No rule: requests are spread over all versions.')
   return [h('p', { class: 'sub' }, 'The first that matches decides.'), h('ol', { class: 'rules' }, s.rules.map((rule, i) => h('li', { key: i },
     h('b', null, rule.name), h('span', null, rule.matches.length ? rule.matches.join(', or ') : 'every request'),
     h('span', null, rule.split.map((part, n) => [n ? ', ' : '',

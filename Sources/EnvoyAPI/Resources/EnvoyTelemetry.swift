@@ -93,6 +93,15 @@ extension EnvoyResources {
       duration: common.duration ?? .zero)
   }
 
+  /// Envoy logs the last attempt of a request only.
+  func countForRelease(_ entry: V3.HTTPAccessLogEntry) {
+    let common = entry.commonProperties
+    guard let index = reference(common.upstreamCluster)?.index, let release = snapshot.clusters[index].release else { return }
+    let id = common.upstreamRemoteAddress.envoyInternalAddress.endpointId
+    guard let side = snapshot.clusters[index].endpoints.first(where: { $0.mesh?.endpointID == id })?.side else { return }
+    release.count(side, isFailed: entry.response.responseCode ?? 0 >= 500, duration: common.duration)
+  }
+
   private func side(_ common: V3.AccessLogCommon) -> ReportedCall.Side? {
     let own = snapshot.workloads[workload.workload]
     if common.upstreamCluster.hasPrefix(EnvoyListeners.inboundPrefix) { return .received("\(own.namespace)/\(own.name)") }

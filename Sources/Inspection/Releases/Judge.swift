@@ -1,3 +1,5 @@
+import Primitives
+
 /// Requests, and those among them that failed.
 public struct Tally: Hashable, Sendable, Codable {
   public var requests: UInt64
@@ -67,6 +69,20 @@ public struct Judge: Hashable, Sendable, Codable {
 
   /// High only if the candidate is worse than both baseline and limit: an outage that hits both sides is no fault of a release.
   public var doubt: Double { min(sums.map(\.worse).max() ?? 0, sums.map(\.over).max() ?? 0) }
+
+  func encode(to writer: inout ByteWriter) {
+    for sum in sums.flatMap({ [$0.worse, $0.over] }) { writer.uint64(sum.bitPattern) }
+    for count in [candidate, baseline].flatMap({ [$0.requests, $0.failures] }) { writer.varint(count) }
+  }
+
+  init(from reader: inout ByteReader) throws(ByteError) {
+    for index in sums.indices {
+      let (worse, over) = (Double(bitPattern: try reader.uint64()), Double(bitPattern: try reader.uint64()))
+      sums[index] = Sums(worse: worse.isFinite ? worse : 0, over: over.isFinite ? over : 0)
+    }
+    candidate = Tally(requests: try reader.varint(), failures: try reader.varint())
+    baseline = Tally(requests: try reader.varint(), failures: try reader.varint())
+  }
 
   /// The natural logarithm of a number from 1 on. Basic arithmetic alone gives the same bits on every host, which libm does not
   /// promise, and a successor has to reach the sums of its predecessor.

@@ -2,12 +2,12 @@ import Primitives
 
 /// The record of a Canary in the log: which workloads stand behind its Service, and how far the latest release has come.
 ///
-/// Nodes of other versions read it: whatever is added later is optional.
-public struct Release: Hashable, Sendable, Codable {
+/// Nodes of other versions read it: fields are appended.
+public struct Release: Hashable, Sendable {
   public typealias Selector = [String: String]
 
   /// As Flagger names them.
-  public enum Phase: String, Sendable, Codable, CaseIterable {
+  public enum Phase: String, Sendable, CaseIterable {
     case initializing = "Initializing"
     case initialized = "Initialized"
     case waiting = "Waiting"
@@ -20,23 +20,23 @@ public struct Release: Hashable, Sendable, Codable {
 
   /// The name of the Canary.
   public var canary: String
-  public private(set) var phase: Phase
+  public internal(set) var phase: Phase
   /// The Service's selector as it was last seen: another one begins a release.
   public var written: Selector
   /// The promoted workloads when the latest release began.
-  public private(set) var baseline: Selector
+  public internal(set) var baseline: Selector
   /// Those of the latest release; empty before the first.
-  public private(set) var candidate: Selector = [:]
+  public internal(set) var candidate: Selector = [:]
   /// Percent of the requests that go to the candidate.
-  public private(set) var weight: Int = 0
+  public internal(set) var weight: Int = 0
   /// Why it waits, or why it has ended.
   public var message: String = ""
   /// The id of a request that failed at the candidate.
   public var failedRequest: String?
   /// In milliseconds since 1970, as all moments here. It tells this release from others of the Service.
-  public private(set) var began: UInt64 = 0
+  public internal(set) var began: UInt64 = 0
   /// Of the last change of phase or weight.
-  public private(set) var changed: UInt64 = 0
+  public internal(set) var changed: UInt64 = 0
   /// Since when the candidate has no healthy endpoint.
   public internal(set) var unhealthySince: UInt64?
   /// The sums up to and with the step `judged`.
@@ -63,6 +63,14 @@ public struct Release: Hashable, Sendable, Codable {
     }
     guard !candidate.isEmpty else { return (baseline["version"] ?? name(baseline, beside: [:]), "") }
     return (name(baseline, beside: candidate), name(candidate, beside: baseline))
+  }
+
+  /// This phase and weight with the counts and the sentence of a later judgement, which the log may never get.
+  public func counted(as judged: Release) -> Release {
+    var release = self
+    (release.judges, release.judged, release.callers) = (judged.judges, judged.judged, judged.callers)
+    release.message = judged.message
+    return release
   }
 
   // MARK: Transitions

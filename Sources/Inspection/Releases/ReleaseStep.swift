@@ -41,6 +41,8 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
 
   public init() {}
 
+  init(failures: Judge, slowness: Judge) { (self.failures, self.slowness) = (failures, slowness) }
+
   public mutating func observe(_ step: ReleaseStep, failureLimit: Double) {
     failures.observe(candidate: step.canary.failures, baseline: step.primary.failures, limit: failureLimit)
     slowness.observe(candidate: step.canary.slowness, baseline: step.primary.slowness)

@@ -51,6 +51,9 @@ extension Explanation {
       }
     }
     if cluster.endpointsNotShown > 0 { lines.append("    \(cluster.endpointsNotShown) more") }
+    if let canary = cluster.canary, let weight = cluster.canaryWeight {
+      lines.append("    a release is under way: \(weight) % go to \(canary) while it has a healthy endpoint")
+    }
     if cluster.endpoints.isEmpty { lines.append("    no endpoints") }
     return lines
   }

@@ -4,7 +4,9 @@ import MeshObjects
 struct Catalog: Sendable {
   let resources: [Resource]
 
-  init(custom: [Resource] = []) { resources = Self.builtIn + custom }
+  init(custom: [Resource] = []) {
+    resources = Self.builtIn + custom + (custom.contains(where: \.isCanaries) ? [] : [Self.canaries])
+  }
 
   func resource(group: String, plural: String) -> Resource? { resources.first { $0.plural == plural && $0.group == group } }
 
@@ -12,7 +14,16 @@ struct Catalog: Sendable {
     Resource("apiextensions.k8s.io", "CustomResourceDefinition", .auxiliary, isNamespaced: false, shortNames: ["crd", "crds"]))
 
   static let builtIn: [Resource] =
-    (ObjectKind.allCases.map(configuration) + others + InertKind.resources).map(described) + [definitions]
+    (ObjectKind.allCases.filter { $0 != .canary }.map(configuration) + others + InertKind.resources).map(described)
+    + [definitions]
+
+  /// Stands in until Flagger's own definition is installed. Under either, the mesh's Canaries are objects of the configuration.
+  private static let canaries: Resource = {
+    var resource = Resource(ObjectKind.canary.group, ObjectKind.canary.documentKind, .auxiliary)
+    (resource.versions, resource.hasStatusSubresource) = (ObjectKind.canary.versions, true)
+    resource.columns = [Column("Status", ".status.phase"), Column("Weight", ".status.canaryWeight"), .age]
+    return resource
+  }()
 
   private static let others = [
     Resource("", "Event", .auxiliary, shortNames: ["ev"]),

@@ -59,6 +59,11 @@ struct Resource: Sendable {
 
   var qualifiedName: String { group.isEmpty ? plural : "\(plural).\(group)" }
   var configurationKind: ObjectKind? { if case .configuration(let kind) = storage { kind } else { nil } }
+  /// Flagger's Canaries are auxiliary records, and those of the mesh objects of the configuration.
+  var isCanaries: Bool { kind == ObjectKind.canary.documentKind && group == ObjectKind.canary.group }
+  func configurationKind(of object: JSONValue) -> ObjectKind? {
+    isCanaries && object.string(at: "spec", "provider") == Canary.provider ? .canary : configurationKind
+  }
   var inertKind: InertKind? { if case .inert(let kind) = storage { kind } else { nil } }
   var isCustom: Bool { definitionVersion != nil }
   /// Whether a write of the object leaves its status as it is.

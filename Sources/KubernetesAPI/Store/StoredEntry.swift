@@ -79,6 +79,8 @@ extension ControlState {
     case .configuration(let kind) where kind.group == CertManager.group:
       Array(Set(objects.keys.filter(resource.owns)).union(auxiliary.records.keys.filter(resource.owns)))
     case .configuration: objects.keys.filter(resource.owns)
+    case .auxiliary where resource.isCanaries:
+      Array(Set(objects.keys.filter(resource.owns) + auxiliary.records.keys.filter(resource.owns)))
     case .auxiliary, .inert: auxiliary.records.keys.filter(resource.owns)
     case .view, .review: []
     }
@@ -87,7 +89,7 @@ extension ControlState {
   /// Oldest first, and equal on all nodes; nil when the history does not reach back to `start`.
   func changes(of resource: Resource, after start: LogIndex) -> [StoredChange]? {
     if resource.storage == .view || start >= storeRevision { return [] }
-    let reach = resource.configurationKind == nil ? .zero : revisions.all.first?.previous ?? revision
+    let reach = resource.configurationKind == nil && !resource.isCanaries ? .zero : revisions.all.first?.previous ?? revision
     guard max(reach, auxiliary.compacted) <= start else { return nil }
     var undoing: [LogIndex: [RecordKey: [(inout StoredEntry) -> Void]]] = [:]
     for revision in revisions.all.reversed().prefix(while: { $0.number > start }) {

@@ -80,6 +80,8 @@ struct Deletion {
     var keys: [RecordKey] = []
     if Catalog.definitions.owns(key) {
       keys = catalog.resources.filter { $0.isCustom && $0.qualifiedName == key.name }.flatMap(mesh.control.keys)
+      // The mesh's own Canaries outlast Flagger.
+      keys.removeAll { mesh.control.objects[$0] != nil }
     } else if key.group.isEmpty, key.kind == ObjectKind.namespace.rawValue {
       guard !MeshView.permanentNamespaces.contains(key.name) else { throw StatusError(.forbidden, "\(key) may not be deleted") }
       if let running = mesh.workloads.first(where: { $0.record.namespace == key.name })?.record {

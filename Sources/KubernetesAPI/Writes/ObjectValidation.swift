@@ -26,6 +26,7 @@ struct ObjectValidation {
     {
       validation.refuse("kind", "\(found) [\(Finding.Code.unenforcedGuard)]")
     }
+    if resource.isCanaries { validation.checkCanary(object, replacing: old, as: resource) }
     if resource.isEvent, resource.record(of: object)["involvedObject"] == nil {
       validation.refuse(resource.group.isEmpty ? "involvedObject" : "regarding", "required")
     }
@@ -56,6 +57,17 @@ struct ObjectValidation {
       for field in ["apiVersion", "kind", "name", "uid"] where owner.string(at: field).isEmpty {
         refuse("metadata.ownerReferences[\(index)].\(field)", "required")
       }
+    }
+  }
+
+  private mutating func checkCanary(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource) {
+    let isOwn = resource.configurationKind(of: object) != nil
+    if let old, isOwn != (resource.configurationKind(of: old) != nil) {
+      refuse("spec.provider", "cannot change to or from \(Canary.provider); delete the Canary first")
+    } else if !isOwn, !resource.isCustom {
+      refuse("spec.provider", "write \(Canary.provider), or install Flagger's CustomResourceDefinitions for another provider")
+    } else if isOwn, let old, object["status"] != old["status"] {
+      refuse("status", "is written by the mesh; use mesh-node rollout promote or abort")
     }
   }
 

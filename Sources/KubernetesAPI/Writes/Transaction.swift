@@ -31,7 +31,7 @@ struct Transaction {
     let old =
       resource.group == CertManager.group && resource.configurationKind != nil && control.objects[key] == nil ? nil : old
     guard object != old else { return }
-    guard let kind = resource.configurationKind else { return putAuxiliary(resource.record(of: object), at: key) }
+    guard let kind = resource.configurationKind(of: object) else { return putAuxiliary(resource.record(of: object), at: key) }
     var patch: JSONValue = [:]
     for path in Self.auxiliaryPaths { patch[path: path] = object[path: path] }
     putAuxiliary(patch, at: key)

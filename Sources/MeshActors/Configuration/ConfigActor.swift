@@ -94,16 +94,18 @@ public distributed actor ConfigActor: MeshActor {
     guard cluster.secrets.isShared else {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
-    let decision = CrashWatch.excusing("validating a change") {
-      decide(change, on: pending.base(cluster.view.control), reusing: served)
+    let base = pending.base(cluster.view.control)
+    let admission = CrashWatch.excusing("validating a change") {
+      CanaryAdmission(decide(change, on: base, reusing: served), of: change, on: base) { cluster.view }
     }
+    let decision = admission.decision
     guard !change.isDryRun, decision.reply.isAccepted else { return .answered(decision.reply) }
     // A change without effect goes through the log as well: only that shows that no other holder has changed the objects
     // meanwhile.
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
       id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
-      author: change.author, auxiliary: change.auxiliary)
+      author: change.author, auxiliary: admission.auxiliary)
     guard cluster.view.raft.state == .leader else {
       return try await commit(entry).map { .answered(decision.reply(at: $0.number)) } ?? .overtaken
     }

@@ -58,7 +58,11 @@ public distributed actor ProxyActor: MeshActor {
   public distributed func dryRunCounts() async -> [DryRunCount] { await publisher.dryRunCounts() }
 
   /// The traffic from this node, and the cluster events that it has seen.
-  public distributed func traffic(_ question: TrafficQuestion) async -> TrafficReport { await traffic.report(question) }
+  public distributed func traffic(_ question: TrafficQuestion) async -> TrafficReport {
+    var report = await traffic.report(question)
+    report.release = question.release.flatMap(publisher.releases.report)
+    return report
+  }
 
   /// Requests that have passed here, as far as they are kept.
   public distributed func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {

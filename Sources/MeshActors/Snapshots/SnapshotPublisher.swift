@@ -60,6 +60,7 @@ public actor SnapshotPublisher {
   public nonisolated let keyServers = KeyServers()
   public nonisolated let movingAddresses = MovingAddresses()
   nonisolated let logins: ServedLogins = ServedLogins()
+  public nonisolated let releases: LocalReleases = LocalReleases()
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public private(set) var trustedDomains: TrustedDomains?
   private var outboundPorts: [WorkloadKey: UInt16] = [:]
@@ -409,6 +410,7 @@ public actor SnapshotPublisher {
   private func feed(_ control: ControlState, _ rights: Rights) {
     compiler.use(isolatesTenants: control.settings.isolatesTenants ?? layout.settings.isolatesTenants)
     compiler.use(teams: control.rights.teamNames)
+    compiler.use(releases: releases.splits(in: control))
     if control.addresses != allocated {
       let changes = control.addresses.changes(since: allocated)
       allocated = control.addresses

@@ -143,7 +143,7 @@ public struct AnalysisInput {
   func all(_ kind: AnalyzedKind) -> [AnalyzedResource] { byKind[kind] ?? [] }
   /// All that configures the mesh, by kind.
   var configuration: [AnalyzedResource] {
-    let kinds = Set(ObjectKind.allCases.map(\.documentKind))
+    let kinds = Set(ObjectKind.allCases.filter { $0 != .canary }.map(\.documentKind))
     return byKind.sorted { "\($0.key)" < "\($1.key)" }.flatMap(\.value).filter { kinds.contains($0.kind) }
   }
   var pods: [AnalyzedResource] { all("Pod") }

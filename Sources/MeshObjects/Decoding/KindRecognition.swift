@@ -44,6 +44,15 @@ enum KindRecognition: Hashable {
     }
   }
 
+  /// A Canary of another provider belongs to a real Flagger.
+  func byProvider(of document: YAMLNode) -> KindRecognition {
+    switch self {
+    case .supported(.canary), .unknownVersion(.canary, _):
+      DocumentTree(document)["spec"]["provider"].text == Canary.provider ? self : .foreign
+    default: self
+    }
+  }
+
   /// What was probably meant; nil when nothing says that it concerns the mesh.
   private static func hint(for kind: String, of group: String) -> String? {
     let others = foreignKinds[group]

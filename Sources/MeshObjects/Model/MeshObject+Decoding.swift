@@ -46,7 +46,7 @@ struct DocumentDecoder {
     }
     let name = "\(kind) \(Self.label(document))"
     report.object = name
-    switch KindRecognition(apiVersion: apiVersion, kind: kind) {
+    switch KindRecognition(apiVersion: apiVersion, kind: kind).byProvider(of: document) {
     case .supported(let kind):
       return decode(document, kind, &report)
     case .notEnforced:
@@ -169,6 +169,7 @@ struct DocumentDecoder {
     case .telemetry: return decode(MeshObject.Spec.telemetry)
     case .wasmPlugin: return decode { (fields: WasmPluginFields) in .proxyExtension(fields.value) }
     case .trafficExtension: return decode { (fields: ExtensionFields) in .proxyExtension(fields.value) }
+    case .canary: return decode(MeshObject.Spec.canary)
     case .gatewayClass: return decode(MeshObject.Spec.gatewayClass)
     case .kubernetesGateway: return decode(MeshObject.Spec.kubernetesGateway)
     case .listenerSet: return decode(MeshObject.Spec.listenerSet)

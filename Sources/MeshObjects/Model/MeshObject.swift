@@ -58,6 +58,7 @@ public struct MeshObject: Hashable, Sendable {
     case securityPolicy(LoginPolicy)
     case telemetry(TelemetryPolicy)
     case proxyExtension(ProxyExtension)
+    case canary(Canary)
     case gatewayClass(GatewayAPI.GatewayClass)
     case kubernetesGateway(GatewayAPI.Gateway)
     case listenerSet(GatewayAPI.ListenerSet)

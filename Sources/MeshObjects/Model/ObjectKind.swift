@@ -19,6 +19,8 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   case telemetry = "Telemetry"
   case wasmPlugin = "WasmPlugin"
   case trafficExtension = "TrafficExtension"
+  /// Only with `provider: mesh-node`.
+  case canary = "Canary"
 
   case gatewayClass = "GatewayClass"
   /// Shares its kind's name with Istio's Gateway, so here it carries its group as kubectl writes it.
@@ -74,6 +76,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .peerAuthentication, .authorizationPolicy, .requestAuthentication: "security.istio.io"
     case .securityPolicy: LoginPolicy.group
     case .telemetry: "telemetry.istio.io"
+    case .canary: "flagger.app"
     case .wasmPlugin, .trafficExtension: "extensions.istio.io"
     case .gatewayClass, .kubernetesGateway, .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .udpRoute,
       .referenceGrant, .backendTLSPolicy:
@@ -93,7 +96,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .virtualService, .destinationRule, .gateway, .serviceEntry, .workloadEntry, .workloadGroup, .sidecar:
       ["v1", "v1beta1", "v1alpha3"]
     case .envoyFilter: ["v1alpha3"]
-    case .proxyConfig: ["v1beta1"]
+    case .proxyConfig, .canary: ["v1beta1"]
     case .peerAuthentication, .authorizationPolicy, .requestAuthentication: ["v1", "v1beta1"]
     case .securityPolicy: ["v1alpha1"]
     case .telemetry: ["v1", "v1alpha1"]
@@ -175,6 +178,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .issuer: ["iss"]
     case .clusterIssuer: ["ciss"]
     case .certificate: ["cert", "certs"]
+    case .canary: []
     case .sidecar, .proxyConfig, .envoyFilter, .telemetry, .wasmPlugin, .trafficExtension, .httpRoute, .grpcRoute, .tlsRoute,
       .tcpRoute, .udpRoute, .secret, .endpointSlice, .ingressClass:
       []

@@ -169,6 +169,7 @@ actor NodeRuntime {
     await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
     tasks.append(Task { await self.ownTraffic.run() })
     tasks.append(Task { await TrialDuties(node: self).run() })
+    tasks.append(Task { await NodeReleases(node: self).run() })
     tasks.append(Task { await self.catchingUp.run(self.configuration) })
     await kubernetes.openIfWanted(on: self)
     tasks.append(Task { await self.watchRegistry() })

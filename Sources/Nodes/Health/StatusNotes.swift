@@ -30,6 +30,7 @@ struct StatusNotes {
       notes += node.proxy.compressionProblems
     }
     notes += node.proxy.logins.problems
+    notes += NodeReleases(node: node).notes
     let lagging = await node.outOfStep
     if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }
     for (name, seconds) in view.clockLeads.sorted(by: { $0.key < $1.key }) {

@@ -16,8 +16,9 @@ struct NodeMetrics {
 
   func families() async -> [MetricFamily] {
     let statistics = await node.proxy.statistics()
+    let releases = NodeReleases(node: node).metrics
     let trials = await TrialDuties(node: node).metrics()
-    return own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
+    return own(statistics) + releases + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
       certificates(await node.certificates), await node.ownTraffic.refusalMetric(), await udpPorts(),
     ]
       + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
@@ -163,7 +164,7 @@ struct NodeMetrics {
     ]
   }
 
-  private func gauge(_ name: String, _ help: String, _ labels: [String], _ values: [([String], Double)]) -> MetricFamily {
+  func gauge(_ name: String, _ help: String, _ labels: [String], _ values: [([String], Double)]) -> MetricFamily {
     MetricFamily(
       name: name, help: help, kind: .gauge, labelNames: labels,
       series: values.map { MetricSeries(labelValues: $0.0, value: .number($0.1)) })

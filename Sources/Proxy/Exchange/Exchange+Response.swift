@@ -230,6 +230,7 @@ extension Exchange: UpstreamObserver {
       if attempt.isCounted, let ticket = attempt.ticket {
         routing.clusterState?.balancer.report(.connectFailed, ticket, now: now)
       }
+      countForRelease(status: 0)
       info.transportFailure = Self.text(why)
       outcome = .connectFailed
     case .notProcessed: outcome = .notProcessed
@@ -328,6 +329,7 @@ extension Exchange: UpstreamObserver {
 
   private func leaveAttempt(after outcome: AttemptOutcome) {
     pastRequests.note(failedAttempt: outcome)
+    countForRelease(dropped: outcome)
     dropUpstream()
     if trace != nil { tracing.endAttemptSpan(after: outcome) }
     uncount()
@@ -351,6 +353,7 @@ extension Exchange: UpstreamObserver {
     guard let clusterState = routing.clusterState, let ticket = attempt.ticket, attempt.isCounted else { return }
     clusterState.balancer.report(
       status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: now)
+    countForRelease(status: status)
   }
 
   func uncount(wakingOthers: Bool = true) {

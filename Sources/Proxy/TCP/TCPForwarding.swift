@@ -307,6 +307,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   private func settle(_ result: HostResult) {
     guard let ticket, let clusterState else { return }
     clusterState.balancer.report(result, ticket, now: now)
+    if let side = endpoint?.side { cluster?.release?.count(side, isFailed: result == .connectFailed) }
     if result == .connectFailed { release() }
   }
 

@@ -81,6 +81,7 @@ extension PastRequest.Routing {
     } else {
       words.append("\(cluster.loadBalancer.algorithm.word) among \(fit) fit of \(cluster.endpoints.count) endpoints")
     }
+    if let release = cluster.release, endpoint.side == .canary { words.append("the canary, which gets \(release.weight) %") }
     if fit == 0 { words.append("none is fit, so any may be tried") }
     if endpoint.priority > 0 { words.append("of priority \(endpoint.priority): nearer ones are unfit") }
     if tried > 0 { words.append("after \(tried) that failed") }

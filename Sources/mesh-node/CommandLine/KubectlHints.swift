@@ -16,7 +16,7 @@ enum KubectlHints {
     case "wait": "that is: mesh-node apply --wait -f FILE"
     case "exec", "cp", "debug", "port-forward": "applications are programs of their host: use them there"
     case "stat", "viz": "that is: mesh-node top, and mesh-node edges for who calls whom"
-    case "scale", "autoscale", "rollout", "expose": "instances are started by mesh-node run, on as many hosts as you like"
+    case "scale", "autoscale", "expose": "instances are started by mesh-node run, on as many hosts as you like"
     case "cordon", "uncordon", "taint": "that is: mesh-node drain NODE and mesh-node undrain NODE"
     case "precheck": "that is: mesh-node check --pre"
     case "cluster-info", "check-inject": "that is: mesh-node members and mesh-node status"

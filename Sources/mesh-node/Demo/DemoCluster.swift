@@ -56,21 +56,29 @@ final class DemoCluster {
         kind: .node(node.name.string),
         arguments: [programs.meshNode, "start", "--node", node.name.string, "--workers", "1"] + config)
     }
-    let workloads = plan.workloads.map { workload in
-      let run =
-        [
-          "run", "--node", workload.node, "--service", workload.service, "--version", workload.version, "--port",
-          "\(workload.port)",
-          "--service-port", "9080", "--service-account", workload.serviceAccount, "--health-path", "/health", "--stop-timeout",
-          "3s",
-        ] + (capturesCalls ? ["--capture", "private"] : [])
-      let application = [
-        programs.bookinfo, workload.service, "--version", workload.version, "--port", "\(workload.port)", "--address",
-        workload.address,
-      ]
-      return Child(kind: .workload(workload), arguments: [programs.meshNode] + run + config + ["--"] + application)
-    }
-    return nodes + workloads
+    return nodes + plan.workloads.map(child)
+  }
+
+  private func child(_ workload: DemoPlan.Workload) -> Child {
+    let config = ["--config", plan.file.path]
+    let run =
+      [
+        "run", "--node", workload.node, "--service", workload.service, "--version", workload.version, "--port",
+        "\(workload.port)",
+        "--service-port", "9080", "--service-account", workload.serviceAccount, "--health-path", "/health", "--stop-timeout",
+        "3s",
+      ] + (capturesCalls ? ["--capture", "private"] : [])
+    let application = [
+      programs.bookinfo, workload.service, "--version", workload.version, "--port", "\(workload.port)", "--address",
+      workload.address,
+    ]
+    return Child(kind: .workload(workload), arguments: [programs.meshNode] + run + config + ["--"] + application)
+  }
+
+  /// Starts a workload beside those of the plan.
+  func add(_ workload: DemoPlan.Workload) throws {
+    children.append(child(workload))
+    try start(children.count - 1)
   }
 
   func startAll() throws {

@@ -55,6 +55,7 @@ final class Tour {
       ("kill -9 the holder of configuration under load", { [self] in try killHolder(of: "configuration") }),
       ("kill -9 the holder of certificate-authority under load", { [self] in try killHolder(of: "certificate-authority") }),
       ("kill a workload under load", killWorkload),
+      ("a release of a failing version of reviews takes itself back", releaseFailingReviews),
     ]
   }
 

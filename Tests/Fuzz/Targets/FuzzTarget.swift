@@ -8,6 +8,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case labelQuery = "label-query"
   case joinToken = "join-token"
   case backup
+  case release
   case redaction
   case protobufBody = "protobuf-body"
   case jsonPatch = "json-patch"
@@ -83,6 +84,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .logFormat: fuzzLogFormat(bytes)
     case .labelQuery: fuzzLabelQuery(bytes)
     case .joinToken: fuzzJoinToken(bytes)
+    case .release: fuzzRelease(bytes)
     case .backup: fuzzBackup(bytes)
     case .redaction: fuzzRedaction(bytes)
     case .protobufBody: fuzzProtobufBody(bytes)

@@ -50,6 +50,7 @@ struct ServiceView: Encodable {
   var series: RecentSeries
   var changes: [MeshRecent.Change]
   var versions: [Version]
+  var release: ReleaseInfo?
   var rules: [ServiceRule]
   var endpoints: [EndpointView]
   var policies: [Policy]
@@ -68,6 +69,7 @@ struct ServicePanel {
     async let histories = node.meshTraffic.history(of: id)
     async let rules = node.meshTraffic.rules(of: id)
     async let latest = RequestsPanel(node: node).failures(of: id)
+    async let release = Releases(node: node, client: nil).info(of: id)
     let places = overview.endpoints.places[id] ?? []
     async let receivedRequests = node.meshTraffic.received(by: Self.workloads(at: places))
     let service = overview.graph.services[index]
@@ -89,7 +91,8 @@ struct ServicePanel {
         ServiceView.Version(
           name: version.name, share: DashboardTable.short(share), up: version.endpointsUp,
           all: overview.endpoints.count(of: id, version: version.name))
-      }, rules: await rules, endpoints: places.map { endpoint($0, of: id, received[$0.workload], overview) },
+      }, release: await release, rules: await rules,
+      endpoints: places.map { endpoint($0, of: id, received[$0.workload], overview) },
       policies: known.flatMap { service in snapshot.map { Self.policies(of: service, $0) } } ?? [],
       ignored: await ignored(known?.host), failures: await latest)
   }

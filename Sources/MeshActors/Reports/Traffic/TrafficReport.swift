@@ -16,6 +16,7 @@ public struct TrafficQuestion: Sendable, Codable {
   /// The number of the node's events that the caller has already.
   public var knownEvents: UInt64?
   public var certificates = false
+  public var release: ReleaseQuestion?
   /// They also come with `recent`.
   public var refusals: Bool?
   public var trial: TrialQuestion?
@@ -51,6 +52,7 @@ public struct TrafficReport: Sendable, Codable {
   /// The events that the caller does not have yet.
   public var events: [ClusterEvent]?
   public var certificates: [CertificateSpan]?
+  public var release: ReleaseReport?
   /// nil where nobody calls the service.
   public var rules: [ServiceRule]?
 

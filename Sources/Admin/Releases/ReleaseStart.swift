@@ -1,0 +1,115 @@
+import Consensus
+import Inspection
+import MeshActors
+import MeshCompiler
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Plans `rollout start`: the Canary, a Service that selects the old version, and the record with the new one.
+///
+/// The Service selects the new version only once it is promoted. So a release that is taken back leaves nothing behind, and older
+/// nodes, which go by the Service alone, send the new version nothing.
+struct ReleaseStart {
+  private static let label: String = "version"
+
+  let request: ReleaseRequest
+  let control: ControlState
+  /// Of the Service's namespace.
+  let workloads: [WorkloadRecord]
+  /// As this node has compiled it; workloads may imply it.
+  let compiled: Service?
+
+  private var service: ObjectKey { ObjectKey(kind: .service, namespace: request.namespace, name: request.service) }
+
+  func change(author: String, at now: UInt64) throws(AdminFailure) -> ConfigChange {
+    for version in [request.to, request.from].compactMap(\.self) {
+      let problem = version.isEmpty ? "it is empty" : NameForm.labelProblem(key: Self.label, value: version)
+      if let problem { throw invalid("'\(version.prefix(80))' is not a version: \(problem)") }
+    }
+    let stored = ReleaseEntry.document(service, in: control)
+    guard let document = stored ?? impliedService else {
+      throw AdminFailure(code: .notFound, message: "there is no \(service); see: mesh-node services")
+    }
+    let selector = stored == nil ? ["app": request.service] : ReleaseRecord.selector(of: service, in: control)
+    guard !selector.isEmpty else { throw invalid("\(service) has no selector; give it one, such as app: \(request.service)") }
+    var release = ReleaseRecord(of: service, in: control)?.release ?? Release(canary: request.service, selector: selector)
+    var documents: [JSONValue] = []
+    let promoted = release.primary.isEmpty ? selector : release.primary
+    let primary = try self.primary(within: promoted)
+    release.written = selector
+    if primary != release.primary || stored == nil {
+      release = Release(canary: release.canary, selector: primary)
+      documents.append(document.setting(["spec", "selector"], to: .object(primary.mapValues { .string($0) })))
+    }
+    let candidate = primary.merging([Self.label: request.to]) { $1 }
+    if !release.phase.isUnderWay || release.candidate != candidate { release.begin(candidate, at: now) }
+    let record = ReleaseRecord(service: service, release: release)
+    let entry = ReleaseEntry(record, over: control)
+    documents.append(entry.annotated(try canary(record.canary)))
+    return entry.change(writing: documents, author: "\(author): \(entry.event)")
+  }
+
+  /// The promoted selector, narrowed to one version.
+  private func primary(within promoted: Release.Selector) throws(AdminFailure) -> Release.Selector {
+    if let version = promoted[Self.label] {
+      guard version != request.to else { throw invalid("\(request.service) serves \(version) already") }
+      guard request.from ?? version == version else { throw invalid("\(request.service) serves \(version); leave --from out") }
+      return promoted
+    }
+    let sides = ServiceRelease(primary: promoted, candidate: [:])
+    let behind = workloads.filter { sides.side(of: $0, behind: request.service) != nil }
+    let others = Set(behind.map { $0.labels[Self.label] ?? "" }).subtracting([request.to])
+    guard let version = request.from ?? (others.count == 1 ? others.first : nil), others.contains(version), !version.isEmpty
+    else {
+      let running = others.sorted().map { $0.isEmpty ? "workloads without a version" : $0 }.joined(separator: ", ")
+      throw invalid(
+        "name the running version that \(request.to) replaces with --from; beside it, \(request.service) has "
+          + (running.isEmpty ? "no workloads" : running))
+    }
+    return promoted.merging([Self.label: version]) { $1 }
+  }
+
+  private var impliedService: JSONValue? {
+    guard let compiled else { return nil }
+    let ports = compiled.ports.map { port -> JSONValue in
+      JSONValue.object(["name": .string(port.name.isEmpty ? "port-\(port.number)" : port.name), "port": number(port.number)])
+        .setting(["appProtocol"], to: port.protocol == .auto ? nil : .string(port.protocol.rawValue))
+    }
+    return head(of: service).setting(["spec", "ports"], to: .array(ports))
+  }
+
+  private func canary(_ key: ObjectKey) throws(AdminFailure) -> JSONValue {
+    let target = ["apiVersion": "v1", "kind": "Service", "name": request.service]
+    var canary =
+      ReleaseEntry.document(key, in: control)
+      ?? head(of: key).setting(["spec", "provider"], to: .string(Canary.provider))
+      .setting(["spec", "targetRef"], to: .object(target.mapValues { .string($0) }))
+    guard canary["spec"]?["targetRef"]?["name"]?.string == request.service else {
+      throw invalid("\(key) is for another Service; write a Canary of another name for this one")
+    }
+    func set(_ name: String, _ value: JSONValue?) { canary = canary.setting(["spec", "analysis", name], to: value) }
+    func set(metric name: String, _ bound: String, _ value: String) {
+      let others = canary["spec"]?["analysis"]?["metrics"]?.array?.filter { $0["name"]?.string != name } ?? []
+      set("metrics", .array(others + [.object(["name": .string(name), "thresholdRange": .object([bound: .number(value)])])]))
+    }
+    if let seconds = request.intervalSeconds { set("interval", .string("\(seconds)s")) }
+    for case (let name, let weight?) in [("stepWeight", request.stepWeight), ("maxWeight", request.maxWeight)] {
+      set(name, number(weight))
+      set("stepWeights", nil)
+    }
+    if let rate = request.successRate { set(metric: "request-success-rate", "min", "\(rate)") }
+    if let most = request.durationMilliseconds { set(metric: "request-duration", "max", "\(most)") }
+    return canary
+  }
+
+  private func head(of key: ObjectKey) -> JSONValue {
+    .object([
+      "apiVersion": .string(key.kind.apiVersion), "kind": .string(key.kind.documentKind),
+      "metadata": .object(["name": .string(key.name), "namespace": .string(key.namespace)]),
+    ])
+  }
+
+  private func number(_ value: some BinaryInteger) -> JSONValue { .number(String(value)) }
+  private func invalid(_ message: String) -> AdminFailure { AdminFailure(code: .invalid, message: message) }
+}

@@ -1,0 +1,74 @@
+/// The latest release of a Service that has a Canary.
+public struct ReleaseInfo: Codable, Sendable, Equatable {
+  public struct Side: Codable, Sendable, Equatable {
+    /// The values in which the selectors differ, such as `v2`.
+    public var name: String
+    public var selector: [String: String]
+    /// Percent of the requests that it gets now.
+    public var weight: Int
+    public var healthyWorkloads: Int
+    /// Attempts of callers since the release began.
+    public var requests: UInt64
+    public var failures: UInt64
+    public var slow: UInt64
+  }
+
+  public var namespace: String
+  public var service: String
+  /// The name of the Canary.
+  public var name: String
+  /// Initializing, Initialized, Waiting, Progressing, Succeeded or Failed.
+  public var phase: String
+  public var isUnderWay: Bool
+  /// Why it waits, or why it has ended.
+  public var message: String
+  /// The version that was promoted when the release began.
+  public var primary: Side
+  /// nil before the first release.
+  public var canary: Side?
+  /// The canary's weights, one after another.
+  public var weights: [Int]
+  /// The judge's; at `doubtMax` the release is taken back.
+  public var doubt: Double
+  public var doubtMax: Double
+  /// A response that takes longer is slow.
+  public var slowMilliseconds: Double?
+  /// The id of a request that failed at the canary, for `explain`.
+  public var failedRequest: String?
+  /// Milliseconds since 1970; nil before the first release.
+  public var began: UInt64?
+
+  public var isFailed: Bool { phase == "Failed" }
+}
+
+/// Names a Service that has a Canary, or the Canary.
+public struct ReleaseName: Codable, Sendable {
+  public var namespace: String
+  public var name: String
+
+  public init(namespace: String, name: String) { (self.namespace, self.name) = (namespace, name) }
+}
+
+/// Begins a release. What is nil stays as the Canary has it.
+public struct ReleaseRequest: Codable, Sendable {
+  public var namespace: String
+  public var service: String
+  /// Values of the label `version`.
+  public var to: String
+  public var from: String?
+  public var intervalSeconds: UInt64?
+  public var stepWeight: UInt64?
+  public var maxWeight: UInt64?
+  /// Percent.
+  public var successRate: Double?
+  public var durationMilliseconds: UInt64?
+
+  public init(namespace: String, service: String, to: String) {
+    (self.namespace, self.service, self.to) = (namespace, service, to)
+  }
+}
+
+public struct ReleaseReply: Codable, Sendable {
+  public var release: ReleaseInfo
+  public var warnings: [String]
+}

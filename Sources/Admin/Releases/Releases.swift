@@ -1,0 +1,169 @@
+import Cluster
+import Consensus
+import Inspection
+import MeshActors
+import MeshCompiler
+import MeshObjects
+import Primitives
+import Proxy
+import SnapshotModel
+import Telemetry
+
+/// Shows, starts and ends releases.
+struct Releases {
+  let node: NodeServices
+  let client: AuditedClient?
+
+  private var observer: ReleaseObserver { ReleaseObserver(cluster: node.cluster, system: node.system, clock: node.clock) }
+  private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
+
+  // MARK: Showing
+
+  /// - Parameter query: `namespace` and `name`, of a Service or its Canary; both optional.
+  func list(_ query: QueryParameters) async -> [ReleaseInfo] {
+    // A script asks right after its `apply`, perhaps at another node. Without a leader, what this node has is shown.
+    try? await node.configuration.reachDecided(deadline: .now + .seconds(1), includingAuxiliary: true)
+    let view = node.cluster.view
+    let records = Self.records(named: query["name"], in: query["namespace"], view.control)
+    return await askAll(records) { await self.info($0, view) }.map(\.value)
+  }
+
+  /// - Parameter id: `namespace/name` of a Service.
+  func info(of id: String) async -> ReleaseInfo? {
+    let view = node.cluster.view
+    guard let record = ReleaseRecord.all(in: view.control).first(where: { $0.id == id }) else { return nil }
+    return await info(record, view)
+  }
+
+  private static func records(named name: String?, in namespace: String?, _ control: ControlState) -> [ReleaseRecord] {
+    let all = ReleaseRecord.all(in: control).filter { namespace ?? $0.service.namespace == $0.service.namespace }
+    guard let name else { return all }
+    let ofService = all.filter { $0.service.name == name }
+    return ofService.isEmpty ? all.filter { $0.release.canary == name } : ofService
+  }
+
+  /// The phase and the weight that the log has, with the counts of this moment.
+  private func current(_ record: ReleaseRecord, _ view: ClusterView) async -> Release {
+    guard let plan = record.plan(in: view.control) else { return record.release }
+    let decided = await observer.decide(record, plan, in: view).release
+    // A new selector has begun a release, even if the leader has yet to say so.
+    guard decided.began == record.release.began else { return decided }
+    // A worker node may not ask the others for their counts.
+    return node.cluster.isWorker ? record.release : record.release.counted(as: decided)
+  }
+
+  private func info(_ record: ReleaseRecord, _ view: ClusterView) async -> ReleaseInfo {
+    let release = await current(record, view)
+    let plan = record.plan(in: view.control)
+    let sides = ServiceRelease(primary: release.baseline, candidate: release.candidate)
+    let healthy = ReleaseObserver.workloads(in: record.service.namespace, view).filter { $0.health == .healthy }
+      .map { sides.side(of: $0, behind: record.service.name) }
+    let weight = release.phase == .succeeded ? 100 : healthy.contains(.canary) ? release.weight : 0
+    func side(_ side: ReleaseSide, _ name: String, _ selector: Release.Selector, _ tally: (Judge) -> Tally) -> ReleaseInfo.Side
+    {
+      ReleaseInfo.Side(
+        name: name, selector: selector, weight: side == .canary ? weight : 100 - weight,
+        healthyWorkloads: healthy.count { $0 == side }, requests: tally(release.judges.failures).requests,
+        failures: tally(release.judges.failures).failures, slow: tally(release.judges.slowness).failures)
+    }
+    let isHalted = release.phase.isUnderWay && !view.quorum.isReachable
+    return ReleaseInfo(
+      namespace: record.service.namespace, service: record.service.name, name: release.canary, phase: release.phase.rawValue,
+      isUnderWay: release.phase.isUnderWay,
+      message: isHalted ? "nothing advances without a quorum; \(release.message)" : release.message,
+      primary: side(.primary, release.names.baseline, release.baseline, \.baseline),
+      canary: release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate),
+      weights: plan?.weights ?? [], doubt: release.judges.doubt, doubtMax: Judge.takeBackDoubt,
+      slowMilliseconds: plan?.slowAfter?.inMilliseconds, failedRequest: release.failedRequest,
+      began: release.began == 0 ? nil : release.began)
+  }
+
+  // MARK: Changing
+
+  func start(_ request: ReleaseRequest) async throws -> ReleaseReply {
+    try await write(ObjectKey(kind: .service, namespace: request.namespace, name: request.service)) { view in
+      let snapshot = node.proxy.snapshot
+      let index = snapshot?.firstService {
+        $0.origin == .registration && $0.name == request.service && $0.namespace == request.namespace
+      }
+      let start = ReleaseStart(
+        request: request, control: view.control, workloads: ReleaseObserver.workloads(in: request.namespace, view),
+        compiled: index.flatMap { snapshot?.services[$0] })
+      return try start.change(author: changes.author, at: node.clock.milliseconds())
+    }
+  }
+
+  func end(_ name: ReleaseName, isPromoted: Bool) async throws -> ReleaseReply {
+    try await node.configuration.reachDecided(deadline: .now + AdminLimits.releaseChangeTime, includingAuxiliary: true)
+    let missing = AdminFailure(
+      code: .notFound, message: "\(name.namespace)/\(name.name) has no Canary; see: mesh-node rollout status -A")
+    guard let service = Self.records(named: name.name, in: name.namespace, node.cluster.view.control).first?.service else {
+      throw missing
+    }
+    return try await write(service) { view in
+      guard let record = ReleaseRecord(of: service, in: view.control) else { throw missing }
+      var release = await current(record, view)
+      guard release.phase.isUnderWay else {
+        throw AdminFailure(code: .invalid, message: "no release of \(record.id) is under way: it is \(release.phase.rawValue)")
+      }
+      let candidates = ReleaseObserver.candidates(of: ReleaseRecord(service: service, release: release), in: view)
+      guard !isPromoted || candidates.contains(where: { $0.health == .healthy }) else {
+        throw AdminFailure(code: .invalid, message: "\(release.names.candidate) has no healthy endpoint; nothing was changed")
+      }
+      let reason = "\(isPromoted ? "promoted" : "aborted") by \(changes.author)"
+      release.end(isPromoted: isPromoted, because: reason, at: node.clock.milliseconds())
+      return ReleaseEntry(ReleaseRecord(service: service, release: release), over: view.control)
+        .endingChange(author: changes.author)
+    }
+  }
+
+  /// Plans again where the judge's entry came first.
+  private func write(_ service: ObjectKey, _ plan: (ClusterView) async throws -> ConfigChange) async throws -> ReleaseReply {
+    let deadline = ContinuousClock.now + AdminLimits.releaseChangeTime
+    while true {
+      try await node.configuration.reachDecided(deadline: deadline, includingAuxiliary: true)
+      let view = node.cluster.view
+      if let holder = view.control.roles[.configuration].holder, view.nodesWithoutReleases.contains(holder) {
+        throw AdminFailure(
+          code: .unavailable,
+          message: "\(holder) holds the configuration role, and its version knows no releases; upgrade it, or: "
+            + "mesh-node roles transfer configuration \(node.name)")
+      }
+      do {
+        let milliseconds = Int(AdminLimits.releaseChangeTime.inMilliseconds)
+        let report = try await changes.change(try await plan(view), wait: true, milliseconds: milliseconds)
+        return try await reply(service, report)
+      } catch let failure as AdminFailure where failure.code == .conflict && ContinuousClock.now < deadline {
+        continue
+      }
+    }
+  }
+
+  private func reply(_ service: ObjectKey, _ report: ApplyReport) async throws -> ReleaseReply {
+    try await node.configuration.reachDecided(deadline: .now + AdminLimits.releaseChangeTime, includingAuxiliary: true)
+    let view = node.cluster.view
+    guard let record = ReleaseRecord(of: service, in: view.control) else {
+      throw AdminFailure(code: .notFound, message: "the Canary of \(service) was deleted meanwhile")
+    }
+    node.audit?.note(record, revision: report.revision) { [client] in client?.add(to: &$0) }
+    let lagging = report.lagging.isEmpty ? [] : ["not yet served by \(report.lagging.joined(separator: ", "))"]
+    return ReleaseReply(
+      release: await info(record, view),
+      warnings: report.findings.filter { $0.level == "warning" }.map { "\($0.field): \($0.message)" } + lagging)
+  }
+}
+
+extension AuditSink {
+  /// - Parameter tellClient: adds who asked for it; the judge's own decisions name nobody.
+  public func note(_ record: ReleaseRecord, revision: UInt64?, _ tellClient: @escaping @Sendable (inout AuditLine) -> Void) {
+    note("release") { line in
+      line.add("service", record.id)
+      line.add("version", record.release.names.candidate)
+      line.add("phase", record.release.phase.rawValue)
+      line.add("weight", record.release.weight)
+      line.add("reason", record.release.message)
+      if let revision { line.add("revision", revision) }
+      tellClient(&line)
+    }
+  }
+}

@@ -1,0 +1,61 @@
+import Primitives
+
+extension Release {
+  public var encoded: [UInt8] {
+    var writer = ByteWriter(reserving: 512)
+    for text in [canary, phase.rawValue, message, failedRequest ?? ""] { writer.string(text) }
+    for selector in [written, baseline, candidate] { writer.map(selector) { $0.string($1) } }
+    for number in [UInt64(weight), began, changed, unhealthySince ?? 0, judged] { writer.varint(number) }
+    for judge in [judges.failures, judges.slowness] { judge.encode(to: &writer) }
+    writer.map(callers) { $0.varint($1) }
+    return writer.bytes
+  }
+
+  /// Bytes behind the last field are those of a later version.
+  public init(decoding bytes: [UInt8]) throws(ByteError) {
+    var reader = ByteReader(bytes)
+    self.init(canary: try reader.text(), selector: [:])
+    // A phase of a later version gives the candidate no requests.
+    phase = Phase(rawValue: try reader.text()) ?? .failed
+    message = try reader.text()
+    let request = try reader.text()
+    failedRequest = request.isEmpty ? nil : request
+    (written, baseline, candidate) = (try reader.selector(), try reader.selector(), try reader.selector())
+    weight = try reader.count(max: 99)
+    (began, changed) = (try reader.moment(), try reader.moment())
+    let since = try reader.moment()
+    unhealthySince = since == 0 ? nil : since
+    judged = try reader.moment()
+    judges = ReleaseJudges(failures: try Judge(from: &reader), slowness: try Judge(from: &reader))
+    for _ in 0..<(try reader.count(max: reader.remaining)) {
+      let node = try reader.text()
+      callers[node] = try reader.varint()
+    }
+  }
+}
+
+extension ByteWriter {
+  fileprivate mutating func map<Value>(_ pairs: [String: Value], _ write: (inout ByteWriter, Value) -> Void) {
+    count(pairs.count)
+    for (key, value) in pairs.sorted(by: { $0.key < $1.key }) {
+      string(key)
+      write(&self, value)
+    }
+  }
+}
+
+extension ByteReader {
+  fileprivate mutating func text() throws(ByteError) -> String { try string(max: remaining) }
+
+  /// Far from an overflow in whatever is added to it.
+  fileprivate mutating func moment() throws(ByteError) -> UInt64 { UInt64(try count(max: 1 << 56)) }
+
+  fileprivate mutating func selector() throws(ByteError) -> Release.Selector {
+    var selector: Release.Selector = [:]
+    for _ in 0..<(try count(max: remaining)) {
+      let key = try text()
+      selector[key] = try text()
+    }
+    return selector
+  }
+}

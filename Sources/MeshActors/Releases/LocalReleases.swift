@@ -1,0 +1,92 @@
+import Consensus
+import Inspection
+import MeshCompiler
+import MeshObjects
+import SnapshotModel
+import Synchronization
+
+/// A query for one node's counts of one release.
+public struct ReleaseQuestion: Sendable, Codable {
+  var service: ObjectKey
+  /// `Release.began`
+  var began: UInt64
+  /// The last step that the asker has.
+  var after: UInt64
+}
+
+/// This node's part in releases: what its compiler splits, what its workers have counted, and where it has stopped by itself.
+public final class LocalReleases: Sendable {
+  private struct Followed: Sendable {
+    var record: ReleaseRecord
+    var plan: ReleasePlan?
+    var versions: [RecordKey: LogIndex] = [:]
+    var split: ReleaseSplit?
+    let counts: ReleaseCounts = ReleaseCounts()
+    var ledger: ReleaseLedger = ReleaseLedger()
+    var closed: UInt64 = 0
+
+    mutating func close(step: UInt64) {
+      guard step != closed, let plan else { return }
+      closed = step
+      let (canary, primary) = (counts.take(.canary), counts.take(.primary))
+      ledger.close(
+        ReleaseStep(
+          number: step, canary: ReleaseStep.Side(attempts: canary.attempts, failed: canary.failed, slow: canary.slow),
+          primary: ReleaseStep.Side(attempts: primary.attempts, failed: primary.failed, slow: primary.slow)),
+        failureLimit: plan.failureLimit)
+    }
+  }
+
+  private let followed: Mutex<[ObjectKey: Followed]> = Mutex([:])
+
+  /// The releases of a state, for the compiler.
+  func splits(in control: ControlState) -> [ObjectKey: ServiceRelease] {
+    followed.withLock { followed in
+      var now: [ObjectKey: Followed] = [:]
+      for service in control.auxiliary.mesh[ReleaseRecord.kind].keys.compactMap(ReleaseRecord.service) {
+        now[service] = Self.follow(service, in: control, after: followed[service])
+      }
+      followed = now
+      return now.compactMapValues { one in
+        let sides = one.record.sides
+        let split = one.ledger.hasStopped ? nil : one.split
+        return sides.primary.isEmpty ? nil : ServiceRelease(primary: sides.primary, candidate: sides.candidate, split: split)
+      }
+    }
+  }
+
+  private static func follow(_ service: ObjectKey, in control: ControlState, after old: Followed?) -> Followed? {
+    if let old, old.versions == old.record.versions(in: control) { return old }
+    guard let record = ReleaseRecord(of: service, in: control) else { return nil }
+    let release = record.release
+    var next = old.flatMap { $0.record.release.began == release.began ? $0 : nil } ?? Followed(record: record)
+    if next.record.release.weight != release.weight { next.ledger.resume() }
+    (next.record, next.plan, next.versions, next.split) = (record, record.plan(in: control), record.versions(in: control), nil)
+    if let plan = next.plan, release.phase.isUnderWay, release.weight > 0 {
+      next.split = ReleaseSplit(
+        weight: release.weight, canaryName: release.names.candidate, slowAfter: plan.slowAfter, counts: next.counts)
+    }
+    return next
+  }
+
+  /// Takes the workers' counts as those of a step that has just ended.
+  func close(step: UInt64) {
+    followed.withLock { followed in
+      for index in followed.indices { followed.values[index].close(step: step) }
+    }
+  }
+
+  var isSplitting: Bool { followed.withLock { $0.values.contains { $0.split != nil } } }
+
+  /// The releases under way to whose canary this node sends nothing, by its own counts.
+  public var stopped: [ReleaseRecord] {
+    followed.withLock { $0.values.filter { $0.ledger.hasStopped && $0.split != nil }.map(\.record) }.sorted { $0.id < $1.id }
+  }
+
+  func report(_ question: ReleaseQuestion) -> ReleaseReport? {
+    followed.withLock { followed in
+      guard let one = followed[question.service], one.record.release.began == question.began else { return nil }
+      return one.ledger.report(after: question.after)
+    }
+  }
+}

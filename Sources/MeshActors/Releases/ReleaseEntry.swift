@@ -1,0 +1,110 @@
+import Consensus
+import Inspection
+import MeshObjects
+import Primitives
+import Telemetry
+
+/// One entry of the log that moves a release. The log refuses it if the record, the Service or the Canary were written meanwhile,
+/// so each decision happens once.
+public struct ReleaseEntry: Sendable {
+  /// On the Canary. Its change makes the beginning and the end of a release revisions, which `history` shows.
+  private static let annotation: String = "mesh-node.io/release"
+  private static let limits: JSONValue.Limits = JSONValue.Limits(
+    bytes: ControlLimits.objectBytesMax, depth: 64, values: 100_000)
+
+  private let next: ReleaseRecord
+  private let control: ControlState
+
+  public init(_ next: ReleaseRecord, over control: ControlState) { (self.next, self.control) = (next, control) }
+
+  /// The record alone, which nothing but a concurrent write can refuse.
+  func bareChange(author: String) -> ConfigChange {
+    var records = AuxiliaryChange()
+    (records.puts, records.preconditions) = ([next.put], next.versions(in: control))
+    var change = ConfigChange(.apply([], isStrict: false), namespace: next.service.namespace, author: author)
+    change.auxiliary = records
+    return change
+  }
+
+  /// The record, the Canary's status for the Kubernetes API, and these objects.
+  public func change(writing documents: [JSONValue] = [], author: String) -> ConfigChange {
+    var change = bareChange(author: author)
+    change.operation = .apply(documents.map { ConfigSource(name: "release", bytes: $0.text) }, isStrict: false)
+    change.auxiliary?.puts.append(ObjectPut(key: RecordKey(next.canary), bytes: metadata.setting(["status"], to: status).text))
+    return change
+  }
+
+  /// The end of a release as a revision. After a promotion, the Service selects the candidate.
+  public func endingChange(author: String) -> ConfigChange {
+    var (release, documents) = (next.release, [JSONValue]())
+    if let canary = Self.document(next.canary, in: control) { documents.append(annotated(canary)) }
+    if release.phase == .succeeded, release.written != release.candidate, let service = Self.document(next.service, in: control)
+    {
+      release.written = release.candidate
+      documents.append(service.setting(["spec", "selector"], to: .object(release.candidate.mapValues { .string($0) })))
+    }
+    return ReleaseEntry(ReleaseRecord(service: next.service, release: release), over: control)
+      .change(writing: documents, author: "\(author): \(event)")
+  }
+
+  /// `v2 taken back`
+  public var event: String {
+    let release = next.release
+    let word = release.phase.isUnderWay ? "started" : release.phase == .succeeded ? "promoted" : "taken back"
+    return "\(String(decoding: release.names.candidate.utf8.prefix(ReleaseLimits.authorNameMax), as: UTF8.self)) \(word)"
+  }
+
+  public func annotated(_ canary: JSONValue) -> JSONValue {
+    canary.setting(["metadata", "annotations", Self.annotation], to: .string("\(event) at \(time)"))
+  }
+
+  /// A stored object as it can be applied again.
+  public static func document(_ key: ObjectKey, in control: ControlState) -> JSONValue? {
+    let object = control.objects[RecordKey(key)].flatMap { try? MeshObject.decode(canonical: $0.bytes) }
+    return object.flatMap { try? JSONValue(parsing: $0.canonical, limits: limits) }
+  }
+
+  // MARK: The status
+
+  /// Whether the Canary lacks its status, as a new one does.
+  var lacksStatus: Bool { metadata["status"] == nil }
+
+  /// The auxiliary record of the Canary: the fields that only the Kubernetes API shows.
+  private var metadata: JSONValue {
+    let stored = control.auxiliary.records[RecordKey(next.canary)]
+    return stored.flatMap { try? JSONValue(parsing: $0.bytes, limits: Self.limits) } ?? .object([:])
+  }
+
+  private var time: String {
+    var text: [UInt8] = []
+    UTCTime.append(milliseconds: next.release.changed, to: &text)
+    return String(decoding: text.prefix("2026-01-31T12:00:00".utf8.count), as: UTF8.self) + "Z"
+  }
+
+  /// As Flagger writes it, so that `kubectl wait --for=condition=Promoted` and health checks of Flux and Argo CD work.
+  private var status: JSONValue {
+    let release = next.release
+    let isPromoted =
+      switch release.phase {
+      case .initialized, .succeeded: "True"
+      case .failed: "False"
+      case .initializing, .waiting, .progressing: "Unknown"
+      }
+    let moment: JSONValue? = release.changed == 0 ? nil : .string(time)
+    let condition = ["type": "Promoted", "status": isPromoted, "reason": release.phase.rawValue, "message": release.message]
+    let conditions = [JSONValue.object(condition.mapValues { .string($0) }).setting(["lastTransitionTime"], to: moment)]
+    return JSONValue.object([
+      "phase": .string(release.phase.rawValue), "canaryWeight": .number("\(release.weight)"), "conditions": .array(conditions),
+    ]).setting(["lastTransitionTime"], to: moment)
+  }
+}
+
+extension JSONValue {
+  /// The same with another value at a path; nil removes it.
+  package func setting(_ path: ArraySlice<String>, to value: JSONValue?) -> JSONValue {
+    guard let name = path.first else { return self }
+    var members: [String: JSONValue] = if case .object(let members) = self { members } else { [:] }
+    members[name] = path.count == 1 ? value : (members[name] ?? .null).setting(path.dropFirst(), to: value)
+    return .object(members)
+  }
+}

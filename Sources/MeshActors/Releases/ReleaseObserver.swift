@@ -1,0 +1,85 @@
+import Cluster
+import Consensus
+import Inspection
+import Membership
+import MeshCompiler
+import MeshObjects
+import Primitives
+import SnapshotModel
+import Traffic
+import Transport
+
+/// Gathers the facts of a release from the cluster, and has the core decide. Any control node can, and sees what the leader sees.
+public struct ReleaseObserver: Sendable {
+  private let cluster: ClusterRuntime
+  private let fanOut: ProxyFanOut
+  private let clock: WallClock
+
+  public init(cluster: ClusterRuntime, system: SocketActorSystem, clock: WallClock) {
+    (self.cluster, self.clock) = (cluster, clock)
+    fanOut = ProxyFanOut(cluster: cluster, system: system)
+  }
+
+  /// - Parameter callers: the nodes to ask; nil: all.
+  public func decide(
+    _ record: ReleaseRecord, _ plan: ReleasePlan, in view: ClusterView, asking callers: Set<String>? = nil
+  ) async -> ReleaseDecision {
+    var facts = ReleaseDecision.Facts(
+      now: clock.milliseconds(), selector: ReleaseRecord.selector(of: record.service, in: view.control))
+    guard record.release.phase.isUnderWay else { return ReleaseDecision(record.release, plan, facts) }
+    facts.olderNodes = view.nodesWithoutReleases.map(\.string)
+    facts.hasHealthyCandidate = Self.candidates(of: record, in: view).contains { $0.health == .healthy }
+    let question = ReleaseQuestion(service: record.service, began: record.release.began, after: record.release.judged)
+    let asked = view.members.filter { $0.state.isLive && callers?.contains($0.name.string) != false }.map(\.name)
+    let answers = await fanOut.ask(asked, within: ReleaseLimits.answerTime) { _, proxy in
+      var traffic = TrafficQuestion()
+      traffic.release = question
+      return try await proxy.traffic(traffic).release ?? ReleaseReport()
+    }
+    for case (let node, .success(let report)) in answers { facts.reports[node.string] = report }
+    // Nobody waits for a node that has been forgotten.
+    facts.silent = Set(view.control.trust.anchors.map(\.node.string)).subtracting(facts.reports.keys)
+    return ReleaseDecision(record.release, plan, facts)
+  }
+
+  /// The workloads that the candidate's selector selects.
+  public static func candidates(of record: ReleaseRecord, in view: ClusterView) -> [WorkloadRecord] {
+    let sides = record.sides
+    return workloads(in: record.service.namespace, view).filter { sides.side(of: $0, behind: record.service.name) == .canary }
+  }
+
+  public static func workloads(in namespace: String, _ view: ClusterView) -> [WorkloadRecord] {
+    view.registry.workloads(live: Set(view.aliveNodes)).filter { $0.row.namespace.string == namespace }.map {
+      WorkloadRecord($0, meshAddress: "", outboundPort: nil)
+    }
+  }
+
+  /// The id of a request that failed, or was slow, at the candidate, as far as a node has kept one.
+  func failedRequest(of record: ReleaseRecord, in view: ClusterView) async -> String? {
+    let release = record.release
+    let names = Set(Self.candidates(of: record, in: view).map { "\($0.namespace)/\($0.name)" })
+    let isSlow = release.judges.slowness.doubt > release.judges.failures.doubt
+    let question = PastRequestQuestion(
+      service: record.id, isFailed: !isSlow, isSlow: isSlow ? true : nil, limit: ReleaseLimits.failedRequestsMax)
+    let answers = await fanOut.ask(view.aliveNodes, within: ReleaseLimits.answerTime) { try await $1.pastRequests(question) }
+    let kept: [PastRequest] = answers.values.flatMap { (try? $0.get())?.requests ?? [] }
+    let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
+    return own.filter { $0.status / 100 != 4 && Self.isPlain($0.id) }.max { $0.began < $1.began }?.id
+  }
+
+  /// A client may choose the id, and people paste it into a shell.
+  private static func isPlain(_ id: String) -> Bool {
+    guard id.utf8.first.map(NameForm.isAlphanumeric) == true, id.utf8.count <= ReleaseLimits.requestIDBytesMax else {
+      return false
+    }
+    return id.utf8.allSatisfy { NameForm.isAlphanumeric($0) || $0 == UInt8(ascii: "-") }
+  }
+}
+
+extension ClusterView {
+  /// Live nodes that go by a Service's own selector, whatever its Canary says.
+  public var nodesWithoutReleases: [NodeName] {
+    let live = Set(members.filter(\.state.isLive).map(\.name))
+    return registry.nodes.filter { $0.row.commandVersion < MeshRecords.commandVersion && live.contains($0.owner) }.map(\.owner)
+  }
+}

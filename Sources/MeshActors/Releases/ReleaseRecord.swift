@@ -1,0 +1,77 @@
+import Consensus
+import Inspection
+import MeshCompiler
+import MeshObjects
+import Primitives
+
+/// The release of one Service as the log has it, with the objects that it follows.
+public struct ReleaseRecord: Sendable {
+  static let kind: MeshRecords.Kind = .served("Release")
+
+  public let service: ObjectKey
+  public let release: Release
+
+  public init(service: ObjectKey, release: Release) { (self.service, self.release) = (service, release) }
+
+  /// nil where the Service has no Canary.
+  public init?(of service: ObjectKey, in control: ControlState) {
+    guard let stored = control.auxiliary.mesh[Self.kind][Self.key(of: service)],
+      let release = try? Release(decoding: stored.bytes)
+    else { return nil }
+    self.init(service: service, release: release)
+  }
+
+  /// In the order of their Services.
+  public static func all(in control: ControlState) -> [ReleaseRecord] {
+    control.auxiliary.mesh[kind].keys.compactMap(service).sorted().compactMap { ReleaseRecord(of: $0, in: control) }
+  }
+
+  /// Outside of the namespace: no quota of a team may keep a release from being taken back.
+  static func key(of service: ObjectKey) -> RecordKey { kind.key(name: "\(service.namespace)/\(service.name)") }
+
+  static func service(of key: RecordKey) -> ObjectKey? {
+    let parts = key.name.split(separator: "/")
+    return parts.count == 2 ? ObjectKey(kind: .service, namespace: String(parts[0]), name: String(parts[1])) : nil
+  }
+
+  var key: RecordKey { Self.key(of: service) }
+  var put: ObjectPut { ObjectPut(key: key, bytes: release.encoded) }
+  public var canary: ObjectKey { ObjectKey(kind: .canary, namespace: service.namespace, name: release.canary) }
+  /// `default/reviews`
+  public var id: String { key.name }
+
+  /// Everything in the log that a decision reads.
+  func versions(in control: ControlState) -> [RecordKey: LogIndex] {
+    Dictionary(uniqueKeysWithValues: [key, RecordKey(service), RecordKey(canary)].map { ($0, control.version(of: $0)) })
+  }
+
+  /// nil where the Canary is gone, or of a later version.
+  public func plan(in control: ControlState) -> ReleasePlan? {
+    guard case .canary(let written)? = control.objects[RecordKey(canary)]?.spec, written.service == service.name else {
+      return nil
+    }
+    var plan = ReleasePlan(weights: written.analysis.weights, interval: written.analysis.interval)
+    (plan.failureLimit, plan.slowAfter) = ((100 - written.analysis.successRate) / 100, written.analysis.duration)
+    (plan.deadline, plan.skipsAnalysis, plan.isSuspended) = (
+      written.progressDeadline, written.skipsAnalysis, written.isSuspended
+    )
+    return plan
+  }
+
+  /// Empty where there is no such Service.
+  public static func selector(of service: ObjectKey, in control: ControlState) -> Release.Selector {
+    control.objects[RecordKey(service)]?.spec?.selector ?? [:]
+  }
+
+  var sides: ServiceRelease {
+    ServiceRelease(primary: release.primary, candidate: release.phase == .succeeded ? [:] : release.candidate)
+  }
+}
+
+extension ObjectRecord {
+  var spec: MeshObject.Spec? { (try? MeshObject.decode(canonical: bytes))?.spec }
+}
+
+extension MeshObject.Spec {
+  var selector: Release.Selector? { if case .service(let service) = self { service.selector } else { nil } }
+}

@@ -1,0 +1,60 @@
+import MeshObjects
+import SnapshotModel
+
+/// The workloads behind a Service that has a Canary. It takes the place of the Service's selector.
+public struct ServiceRelease: Sendable {
+  public let primary: [String: String]
+  /// Empty where there is none. After a failed release it keeps its workloads out of a wider primary.
+  public let candidate: [String: String]
+  /// nil while the candidate gets no requests.
+  public let split: ReleaseSplit?
+
+  public init(primary: [String: String], candidate: [String: String], split: ReleaseSplit? = nil) {
+    (self.primary, self.candidate, self.split) = (primary, candidate, split)
+  }
+
+  /// A workload that both selectors select belongs to the one with more labels.
+  ///
+  /// - Parameter service: the name of the Service, in whose namespace the workload runs.
+  public func side(of record: WorkloadRecord, behind service: String) -> ReleaseSide? {
+    let isNamed = record.service == service
+    let isPrimary = record.isSelected(by: primary, isNamed: isNamed)
+    guard !candidate.isEmpty, record.isSelected(by: candidate, isNamed: isNamed) else { return isPrimary ? .primary : nil }
+    return isPrimary && primary.count >= candidate.count ? .primary : .canary
+  }
+
+  /// The labels that all its workloads have.
+  var commonLabels: [String: String] { candidate.isEmpty ? primary : primary.filter { candidate[$0.key] == $0.value } }
+
+  /// The endpoints of a cluster, with their sides where it is split.
+  ///
+  /// A subset is never split. It has the candidate's endpoints only where it names no others, as a route for testers does.
+  func endpoints(among all: [EndpointCompiler.Labelled], isSubset: Bool) -> [EndpointCompiler.Labelled] {
+    let primaries = all.filter { $0.endpoint.side != .canary }
+    guard split != nil, !isSubset else { return (isSubset && primaries.isEmpty ? all : primaries).map { $0.on(nil) } }
+    return all.map { $0.on($0.endpoint.side ?? .primary) }
+  }
+}
+
+extension ServiceRelease: Equatable {
+  public static func == (a: ServiceRelease, b: ServiceRelease) -> Bool {
+    a.primary == b.primary && a.candidate == b.candidate && a.split === b.split
+  }
+}
+
+extension EndpointCompiler.Labelled {
+  fileprivate func on(_ side: ReleaseSide?) -> Self {
+    var labelled = self
+    labelled.endpoint.side = side
+    return labelled
+  }
+}
+
+extension SnapshotCompiler {
+  /// Takes the releases of all Services that have one, by the Service's key.
+  public mutating func use(releases: [ObjectKey: ServiceRelease]) {
+    let old = definitions.releases
+    definitions.releases = releases
+    changedDefinitions.formUnion(Set(old.keys).union(releases.keys).filter { old[$0] != releases[$0] })
+  }
+}

@@ -1,0 +1,148 @@
+import Primitives
+
+extension Canary: FieldDecodable {
+  init(_ fields: inout Fields) {
+    fields.ignore("provider")
+    service = (fields.required("targetRef") as Target?)?.name ?? ""
+    analysis = fields.object("analysis") ?? Analysis()
+    progressDeadline = .seconds(fields.int("progressDeadlineSeconds", in: 1...86_400) ?? 600)
+    skipsAnalysis = fields.bool("skipAnalysis") ?? false
+    isSuspended = fields.bool("suspend") ?? false
+    _ = fields.object("service") as GeneratedService?
+    for name in ["autoscalerRef", "ingressRef", "routeRef", "upstreamRef", "metricsServer", "revertOnDeletion"] {
+      fields.keep(name, "the mesh splits the Service's traffic itself, and judges by its own counts")
+    }
+  }
+
+  private struct Target: FieldDecodable {
+    let name: String
+
+    init(_ fields: inout Fields) {
+      _ = fields.string("apiVersion")
+      let kind = fields.requiredString("kind")
+      if !kind.isEmpty, kind != "Service" {
+        fields.error(
+          "kind", "the mesh starts no workloads, so it cannot release a \(kind.prefix(60))",
+          hint: "name the Service, and change its selector to begin a release")
+      }
+      name = fields.requiredString("name")
+      if !name.isEmpty, !NameForm.isLabel(name) { fields.error("name", "'\(name.prefix(80))' is not the name of a Service") }
+    }
+  }
+
+  /// Flagger makes Services and routes of it.
+  private struct GeneratedService: FieldDecodable {
+    init(_ fields: inout Fields) {
+      _ = fields.port("port")
+      for name in fields.unread {
+        fields.keep(name, "the mesh writes no Service and no route for a Canary; write a VirtualService or a DestinationRule")
+      }
+      fields.ignoreOthers()
+    }
+  }
+}
+
+extension Canary.Analysis: FieldDecodable {
+  init(_ fields: inout Fields) {
+    self.init()
+    // Steps of the counts are 10 s long.
+    interval = fields.duration("interval", min: .seconds(10)) ?? interval
+    readWeights(&fields)
+    var seen: Set<String> = []
+    for metric in fields.list("metrics") as [Metric] {
+      if !seen.insert(metric.name).inserted { fields.error("metrics", "\(metric.name.prefix(80)) stands twice") }
+      successRate = metric.successRate ?? successRate
+      duration = metric.duration ?? duration
+    }
+    fields.keep("threshold", "the judge weighs the evidence of all requests, and counts no failed checks")
+    fields.keep("alerts", "the mesh sends no messages; alert on the metric mesh_release_phase")
+    fields.keep("sessionAffinity", "use consistentHash in a DestinationRule, which keeps a client on its side")
+    for name in ["stepWeightPromotion", "primaryReadyThreshold", "canaryReadyThreshold"] {
+      fields.keep(name, "the mesh replaces no workloads")
+    }
+    fields.refuseGate("webhooks", "no webhook is called", hint: "run the check before the release, or end it by rollout abort")
+    fields.refuseGate("match", "the canary gets a share of all requests", hint: "route testers to a subset by a VirtualService")
+    for name in ["iterations", "mirror", "mirrorWeight"] {
+      fields.refuseGate(name, "only releases by weight are run", hint: "use stepWeight or stepWeights")
+    }
+  }
+
+  private mutating func readWeights(_ fields: inout Fields) {
+    let (step, most) = (fields.int("stepWeight", in: 1...100), fields.int("maxWeight", in: 1...100))
+    let listed = fields.ints("stepWeights", in: 1...100)
+    if !listed.isEmpty {
+      if step != nil || most != nil { fields.error("stepWeights", "write either this, or stepWeight and maxWeight") }
+      if !zip(listed, listed.dropFirst()).allSatisfy(<) { fields.error("stepWeights", "the weights have to rise") }
+      weights = listed
+    } else if step != nil || most != nil {
+      let (step, most) = (step ?? 10, most ?? 50)
+      weights = Array(stride(from: step, to: most, by: step)) + [most]
+    }
+    guard weights.contains(where: { $0 > Canary.weightMax }) else { return }
+    weights = weights.filter { $0 < Canary.weightMax } + [Canary.weightMax]
+    fields.report.warning(
+      fields.path / (listed.isEmpty ? "maxWeight" : "stepWeights"),
+      "the last weight is \(Canary.weightMax): the judge needs requests at the primary to compare with")
+  }
+
+  private struct Metric: FieldDecodable {
+    let name: String
+    var successRate: Double?
+    var duration: Duration?
+
+    init(_ fields: inout Fields) {
+      name = fields.requiredString("name")
+      let range: Bounds? = fields.object("thresholdRange")
+      let threshold = fields.number("threshold", in: Bounds.values)
+      fields.keep("interval", "all requests of a release are judged")
+      for gate in ["query", "templateRef", "templateVariables"] {
+        fields.refuseGate(gate, "no query is run", hint: Self.advice)
+      }
+      switch name {
+      case "request-success-rate":
+        successRate = range?.min ?? threshold
+        // At 100 no number of requests would be enough.
+        if range?.max != nil || !(50...99.99).contains(successRate ?? 0) {
+          fields.error("thresholdRange", "write min alone, from 50 to 99.99")
+        }
+      case "request-duration":
+        let most = range?.max ?? threshold ?? 0
+        duration = .milliseconds(Int(most))
+        if range?.min != nil || most < 1 { fields.error("thresholdRange", "write max alone, in milliseconds") }
+      case "": break
+      default: fields.error("name", "the mesh has no metric '\(name.prefix(80))'", hint: Self.advice)
+      }
+    }
+
+    private static let advice: String = "use request-success-rate and request-duration"
+  }
+
+  private struct Bounds: FieldDecodable {
+    static let values: ClosedRange<Double> = 0...3_600_000
+    let min: Double?
+    let max: Double?
+
+    init(_ fields: inout Fields) { (min, max) = (fields.number("min", in: Self.values), fields.number("max", in: Self.values)) }
+  }
+}
+
+extension Fields {
+  /// Go's clients write empty values where nothing is set.
+  private mutating func isSet(_ name: String) -> Bool {
+    switch value(name)?.value {
+    case nil, .bool(false), .int(0), .string(""): false
+    case .sequence(let items): !items.isEmpty
+    case .mapping(let entries): !entries.isEmpty
+    default: true
+    }
+  }
+
+  fileprivate mutating func keep(_ name: String, _ consequence: String) {
+    if isSet(name) { report.notEnforced(path / name, consequence) }
+  }
+
+  /// To ignore a gate would promote what it should stop.
+  fileprivate mutating func refuseGate(_ name: String, _ reason: String, hint: String) {
+    if isSet(name) { error(name, "not supported: \(reason)", hint: hint) }
+  }
+}

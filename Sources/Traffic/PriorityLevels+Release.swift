@@ -1,0 +1,35 @@
+import Primitives
+import SnapshotModel
+
+extension PriorityLevels {
+  /// The levels of both sides of a release, each side with its share of the load, so that a pick needs no step of its own. A side
+  /// without a usable endpoint leaves its share to the other.
+  ///
+  /// The canary's levels come first: a hash that leads to the canary still does at a greater weight.
+  init(
+    _ endpoints: [Endpoint], _ hosts: [SharedHost], canaryWeight: Int, minHealthPercent: Int,
+    warmup: LoadBalancerPolicy.Warmup?, at now: Instant
+  ) {
+    func only(_ isTaken: (Endpoint) -> Bool) -> [Endpoint] {
+      endpoints.map { endpoint in
+        var masked = endpoint
+        if !isTaken(endpoint) { masked.health = .leaving }
+        return masked
+      }
+    }
+    self.init(only { $0.side != .canary }, hosts, minHealthPercent: minHealthPercent, warmup: warmup, at: now)
+    let canary = PriorityLevels(
+      only { $0.side == .canary && $0.health == .healthy }, hosts, minHealthPercent: 0, warmup: warmup, at: now)
+    validUntil = min(validUntil, canary.validUntil)
+    let weight = canary.levels.isEmpty ? 0 : levels.isEmpty ? 100 : canaryWeight
+    levels = Self.scaled(canary.levels, to: weight) + Self.scaled(levels, to: 100 - weight)
+  }
+
+  private static func scaled(_ levels: [Level], to percent: Int) -> [Level] {
+    var levels = levels
+    for index in levels.indices { levels[index].share = levels[index].share * percent / 100 }
+    let rest = percent - levels.reduce(0) { $0 + $1.share }
+    if !levels.isEmpty { levels[0].share += rest }
+    return levels
+  }
+}

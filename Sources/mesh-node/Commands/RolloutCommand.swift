@@ -1,0 +1,184 @@
+import Admin
+import Primitives
+
+extension Command {
+  static let rollout = Command(
+    "rollout", .configure, operands: "status [SERVICE] | start SERVICE | promote SERVICE | abort SERVICE",
+    summary: "release a new version step by step, and take it back if it fails",
+    discussion: """
+      start     gives the version of --to a growing share of the requests, and promotes it unless it fails more than the old one
+      status    shows the latest release of a service, or of all
+      promote   gives the new version all requests now
+      abort     takes it back now
+      With --wait, the exit code is 0 once the version is promoted, and 1 if it is taken back.
+      Example: mesh-node rollout start reviews --to v2 --wait
+      """,
+    options: [
+      .value("namespace", short: "n", "NAME", "of the service (default: default)"),
+      .flag("all-namespaces", short: "A", "status: the releases of all namespaces"),
+      .flag("wait", "start, status: show the progress until the release ends"),
+      .value("timeout", "TIME", "stop waiting after this time, with exit code 1; the release goes on"),
+      .value("to", "VERSION", "the new version"),
+      .value("from", "VERSION", "the version that it replaces, where the service selects several"),
+      .value("interval", "TIME", "the least time at each weight (default: 1m)"),
+      .value("step-weight", "PERCENT", "the first weight, and what each step adds (default: 10)"),
+      .value("max-weight", "PERCENT", "the last weight (default: 50)"),
+      .value("success-rate", "PERCENT", "of the requests that have to succeed (default: 99)"),
+      .value("max-duration", "TIME", "within which 99 % of the responses have to begin (default: any)"),
+    ]
+  ) { arguments in
+    let (verb, names) = (arguments.operands.first ?? "status", Array(arguments.operands.dropFirst()))
+    let allowed = RolloutCommand.options[verb]
+    guard let allowed, names.count == 1 || names.isEmpty && verb == "status" else {
+      throw UsageError("say one of: rollout start SERVICE --to VERSION, status [SERVICE], promote SERVICE, abort SERVICE")
+    }
+    for option in Set(RolloutCommand.options.values.joined()).subtracting(allowed).sorted() {
+      if arguments.flag(option) || arguments.value(option) != nil { throw UsageError("rollout \(verb) has no --\(option)") }
+    }
+    // kubectl's habit: `rollout status deployment/reviews`.
+    if let name = names.first, (try? DNSLabel(name)) == nil {
+      throw UsageError("'\(name.prefix(80))' is not the name of a service; write the name alone, and its namespace with -n")
+    }
+    let command = try RolloutCommand(arguments)
+    guard let name = names.first else { return try command.list() }
+    switch verb {
+    case "start": return try await command.start(name)
+    case "status": return try await command.conclude(command.release(name))
+    default: return try command.end(name, by: verb == "promote" ? AdminAPI.promoteRelease : AdminAPI.abortRelease)
+    }
+  }
+}
+
+private struct RolloutCommand {
+  static let options: [String: [String]] = [
+    "start": ["wait", "timeout", "to", "from", "interval", "step-weight", "max-weight", "success-rate", "max-duration"],
+    "status": ["wait", "timeout", "all-namespaces"], "promote": [], "abort": [],
+  ]
+  /// A node that restarts or is reloaded does not end a wait.
+  private static let absenceMax: Duration = .seconds(60)
+
+  private let arguments: Arguments
+  private let format: OutputFormat
+  private let client: AdminClient
+  private let namespace: String
+  private let timeout: Duration
+
+  init(_ arguments: Arguments) throws {
+    self.arguments = arguments
+    format = try arguments.format
+    timeout = try arguments.duration("timeout", default: .zero)
+    namespace = arguments.value("namespace") ?? "default"
+    guard (try? DNSLabel(namespace)) != nil else {
+      throw UsageError("'\(namespace.prefix(80))' is not the name of a namespace")
+    }
+    client = try AdminClient(arguments)
+  }
+
+  func list() throws -> ExitStatus {
+    guard !arguments.flag("wait") else { throw UsageError("name the service to wait for: rollout status SERVICE --wait") }
+    let releases = try client.call(AdminAPI.releases, query: arguments.flag("all-namespaces") ? "" : "namespace=\(namespace)")
+    try show(releases, as: format) { releases in
+      var table = Table("SERVICE", "NAMESPACE", "PHASE", "PRIMARY", "CANARY", "WEIGHT", "MESSAGE")
+      for one in releases {
+        table.row(
+          one.service, one.namespace, one.phase, one.primary.name, one.canary?.name ?? "",
+          one.canary.map { "\($0.weight) %" } ?? "", one.message)
+      }
+      return table.isEmpty ? ["No releases. Begin one with: mesh-node rollout start SERVICE --to VERSION"] : table.lines
+    }
+    return .done
+  }
+
+  func release(_ name: String) throws -> ReleaseInfo {
+    guard let release = try client.call(AdminAPI.releases, query: "namespace=\(namespace)&name=\(name)").first else {
+      throw AdminFailure(
+        code: .notFound,
+        message: "\(namespace)/\(name) has no Canary; begin a release with: mesh-node rollout start \(name) --to VERSION")
+    }
+    return release
+  }
+
+  func start(_ name: String) async throws -> ExitStatus {
+    guard let version = arguments.value("to") else { throw UsageError("name the new version: rollout start \(name) --to v2") }
+    var request = ReleaseRequest(namespace: namespace, service: name, to: version)
+    request.from = arguments.value("from")
+    request.intervalSeconds = try time("interval", least: .seconds(10), "10s").map { UInt64($0.inSeconds) }
+    request.durationMilliseconds = try time("max-duration", least: .milliseconds(1), "1ms").map { UInt64($0.inMilliseconds) }
+    (request.stepWeight, request.maxWeight) = (try weight("step-weight"), try weight("max-weight"))
+    if let text = arguments.value("success-rate") {
+      guard let rate = Double(text), (50...99.99).contains(rate) else {
+        throw UsageError("--success-rate is a number from 50 to 99.99, not '\(text)'")
+      }
+      request.successRate = rate
+    }
+    return try await conclude(told(client.call(AdminAPI.startRelease, request, timeout: .seconds(60))))
+  }
+
+  func end(_ name: String, by route: AdminRoute<ReleaseName, ReleaseReply>) throws -> ExitStatus {
+    let reply = try client.call(route, ReleaseName(namespace: namespace, name: name), timeout: .seconds(60))
+    try show(told(reply), as: format, table: \.lines)
+    return .done
+  }
+
+  func conclude(_ first: ReleaseInfo) async throws -> ExitStatus {
+    let last = arguments.flag("wait") ? try await follow(first) : first
+    try show(last, as: format, table: \.lines)
+    guard arguments.flag("wait") else { return .done }
+    if last.isUnderWay { throw CommandFailure("the time of --timeout is over; the release goes on") }
+    return last.isFailed || last.phase == "Initializing" ? .failed : .done
+  }
+
+  /// Progress goes to standard error, so that `-o json` prints one document.
+  private func follow(_ first: ReleaseInfo) async throws -> ReleaseInfo {
+    let started = ContinuousClock.now
+    var (last, heard, shown) = (first, started, "")
+    while last.isUnderWay, timeout == .zero || started.duration(to: .now) < timeout {
+      if exchange(&shown, with: last.headline) != shown { Terminal.errorLine(Terminal.clean(shown)) }
+      try await Task.sleep(for: .seconds(1))
+      do { (last, heard) = (try release(first.service), .now) } catch {
+        if (error as? AdminFailure)?.code == .notFound || heard.duration(to: .now) > Self.absenceMax { throw error }
+      }
+      guard last.canary?.selector == first.canary?.selector else {
+        throw CommandFailure("another release has taken the place of this one: \(last.headline)")
+      }
+    }
+    return last
+  }
+
+  private func told(_ reply: ReleaseReply) -> ReleaseInfo {
+    for warning in reply.warnings { Terminal.errorLine("warning: \(Terminal.clean(warning))") }
+    return reply.release
+  }
+
+  private func time(_ name: String, least: Duration, _ leastText: String) throws -> Duration? {
+    guard arguments.value(name) != nil else { return nil }
+    let time = try arguments.duration(name, default: least)
+    guard time >= least else { throw UsageError("--\(name) is at least \(leastText)") }
+    return time
+  }
+
+  private func weight(_ name: String) throws -> UInt64? {
+    arguments.value(name) == nil ? nil : try arguments.number(name, default: 0, in: 1...90)
+  }
+}
+
+extension ReleaseInfo {
+  /// `reviews v1 → v2: Progressing at 10 %, 41 of 60 requests`
+  var headline: String {
+    let versions = [primary.name, canary?.name].compactMap(\.self).joined(separator: " → ")
+    let weight = isUnderWay ? " at \(canary?.weight ?? 0) %" : ""
+    return "\(service) \(versions): \(phase)\(weight)\(message.isEmpty ? "" : ", \(message)")"
+  }
+
+  fileprivate var lines: [String] {
+    guard let canary else { return [Terminal.clean(headline)] }
+    var table = Table(
+      columns: ["VERSION", "WEIGHT", "HEALTHY", "REQUESTS", "FAILED"] + (slowMilliseconds == nil ? [] : ["SLOW"]))
+    for side in [primary, canary] {
+      let cells = [side.name, "\(side.weight) %", "\(side.healthyWorkloads)", "\(side.requests)", "\(side.failures)"]
+      table.row(cells + (slowMilliseconds == nil ? [] : ["\(side.slow)"]))
+    }
+    let example = failedRequest.map { ["One of those requests: mesh-node explain \(Terminal.clean($0))"] } ?? []
+    return [Terminal.clean(headline)] + table.lines + example
+  }
+}

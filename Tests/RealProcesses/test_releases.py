@@ -1,0 +1,181 @@
+"""Canaries on three nodes. The releases begin together, and each case looks at one of them."""
+
+import base64
+import json
+import os
+import pathlib
+import re
+import urllib.request
+
+import needs
+import pytest
+
+needs.xds_packages()
+
+from browser import Browser, find
+from kubernetes_tools import Program
+from mesh import eventually
+from release_mesh import ReleaseMesh, canary, service
+from xds_mesh import SIDECAR
+
+QUICK = ["--to", "v2", "--interval", "10s", "--step-weight", "30", "--max-weight", "50", "--success-rate", "90"]
+CALLED = ["failing", "good", "slow", "rpc", "stream", "envoy", "manual"]
+
+
+@pytest.fixture(scope="module")
+def mesh(mesh_node):
+    with ReleaseMesh(mesh_node, nodes=3) as mesh:
+        mesh.start()
+        kinds = {"rpc": "grpc", "stream": "tcp"}
+        manners = {"failing": "failing", "rpc": "failing", "envoy": "failing", "slow": "slow"}
+        for name in CALLED:
+            mesh.versions(name, manners.get(name, "good"), kinds.get(name, "http"))
+        # The Service of `stream` is implied by its workloads.
+        mesh.change("apply", [service(name, "v1", kinds.get(name, "http")) for name in CALLED if name != "stream"])
+        mesh.await_workloads()
+        for name in ("failing", "rpc", "stream", "manual"):
+            mesh.call(name, kind=kinds.get(name, "http"))
+        mesh.call("envoy", *SIDECAR)
+        mesh.call("slow", *(["--capture", "private"] if os.geteuid() == 0 else []))
+        mesh.call_by_gateway("good")
+        for name in CALLED:
+            eventually(lambda name=name: "v1" in mesh.answers(name), f"{name} answers", 120)
+        mesh.before = {name: mesh.answers(name) for name in CALLED}
+        mesh.change("apply", [canary("failing", stepWeight=30), service("failing", "v2")])
+        for name in ("good", "rpc", "stream", "envoy"):
+            mesh.command("rollout", "start", name, *QUICK)
+        mesh.command("rollout", "start", "slow", "--to", "v2", "--step-weight", "30", "--max-duration", "1s")
+        yield mesh
+
+
+def selected(mesh, name):
+    return json.loads(mesh.command("get", "service", name, "-o", "json"))["spec"]["selector"]["version"]
+
+
+@pytest.mark.parametrize(("change", "words"), [
+    ({"webhooks": [{"name": "gate", "url": "http://gate.test/"}]}, "no webhook is called"),
+    ({"match": [{"headers": {"x-tester": {"exact": "yes"}}}]}, "share of all requests"),
+    ({"metrics": [{"name": "errors", "query": "sum(errors)"}]}, "no query is run"),
+])
+def test_gates_are_refused(mesh, change, words):
+    done = mesh.attempt("apply", "-f", "-", stdin=json.dumps(canary("manual", **change)))
+    assert done.returncode == 1 and words in done.stderr, done.stderr
+
+
+def test_a_service_has_one_canary_and_another_provider_is_skipped(mesh):
+    second = canary("failing") | {"metadata": {"name": "second"}}
+    done = mesh.attempt("apply", "-f", "-", stdin=json.dumps(second))
+    assert done.returncode == 1 and "has the Canary failing already" in done.stderr, done.stderr
+    second["spec"]["provider"] = "istio"
+    done = mesh.attempt("apply", "-f", "-", stdin=json.dumps(second))
+    assert "skipped" in done.stdout + done.stderr and "second" not in mesh.command("get", "canaries")
+
+
+@pytest.mark.parametrize(("arguments", "status", "words"), [
+    ("start manual", 2, "--to"), ("start manual --to v1", 1, "serves v1 already"), ("start absent --to v2", 1, "no Service default/absent"),
+    ("start manual --to v/2", 1, "not a version"), ("start manual --to v2 --interval 1s", 2, "at least 10s"),
+    ("abort manual", 1, "has no Canary"), ("status deployment/manual", 2, "name alone"), ("promote manual --to v2", 2, "has no --to"),
+])
+def test_wrong_commands_say_what_to_do(mesh, arguments, status, words):
+    done = mesh.attempt("rollout", *arguments.split())
+    assert done.returncode == status and words in done.stderr, done.stderr
+
+
+def test_a_version_without_workloads_gets_nothing_and_cannot_be_promoted(mesh):
+    since = mesh.settles_on("manual", "v1", calls=5)
+    mesh.command("rollout", "start", "manual", "--to", "v9", node="n3")
+    assert "v9 has no healthy endpoint" in eventually(lambda: (text := mesh.release("manual")["message"]) != "about to begin" and text, "a reason")
+    assert "no healthy endpoint" in mesh.attempt("rollout", "promote", "manual").stderr
+    assert mesh.attempt("rollout", "status", "manual", "--wait", "--timeout", "1s").returncode == 1
+    mesh.command("rollout", "abort", "manual", node="n2")
+    assert mesh.outcome("manual", 1)["message"].startswith("aborted by")
+    assert set(mesh.counted("manual", since)) == {"v1"}
+
+
+def test_kubectl_writes_a_canary_and_reads_its_status(mesh):
+    needs.kubernetes_clients()
+    mesh.command("kubeconfig", "--embed", "--file", path := f"{mesh.directory}/kubeconfig")
+    kubectl = Program("kubectl-1.37", path)
+    kubectl("apply -f -", stdin=service("idle", "v1"))
+    kubectl("apply -f -", stdin=canary("idle", stepWeight=20))
+    kubectl("wait --for=condition=Promoted canary/idle")
+    kubectl("apply -f -", stdin=canary("idle", stepWeight=25))
+    kubectl("apply -f -", stdin=canary("idle", iterations=3), status=1, says="only releases by weight")
+    kubectl("patch canary idle --type merge -p", '{"spec":{"provider":"istio"}}', status=1, says="delete the Canary first")
+    kubectl("apply -f -", stdin=service("idle", "v2"))
+    kubectl("wait --for=condition=Promoted=Unknown canary/idle")
+    kubectl("get canaries", says="idle +Waiting")
+    assert mesh.release("idle")["weights"] == [25, 50]
+    kubectl("delete canary idle", says="which was not promoted")
+    assert "has no Canary" in mesh.attempt("rollout", "status", "idle").stderr
+
+
+def test_the_dashboard_shows_both_versions_and_ends_a_release(mesh, own_network, pytestconfig):
+    # Chromium looks for a route to the outside by itself, so it runs only where there is none.
+    needs.skip_if(own_network)
+    if not find():
+        needs.programs("chromium")
+
+    def start():
+        mesh.command("rollout", "start", "manual", "--to", "v2", "--interval", "1h", "--step-weight", "20", "--max-duration", "10s")
+        page.wait("document.querySelector('.release .abort')", "a release under way")
+
+    def shoot(name):
+        if folder := pytestconfig.option.shots:
+            pathlib.Path(folder, f"release-{name}.png").write_bytes(base64.b64decode(page.send("Page.captureScreenshot")["data"]))
+
+    with Browser(find()) as page:
+        page.size(1440, 900)
+        page.go(json.loads(mesh.command("dashboard", "-o", "json"))["url"])
+        page.wait("document.querySelector('main h1')", "the session")
+        page.run("location.hash = '#service?name=default/manual'")
+        start()
+        page.wait("[...document.querySelectorAll('.side h3')].map(e => e.textContent).join().match(/v1 Primary80.*v2 Canary20/)", "both versions")
+        assert "20 % go to v2" in mesh.command("explain", "--from", "calls-manual", "http://manual:9080/")
+        assert "v2 gets 20 %" in mesh.command("status")
+        page.wait("document.querySelectorAll('.side')[1].querySelector('dd').textContent > 0", "the canary's requests")
+        shoot("under-way")
+        page.click(".release .abort")
+        page.wait("document.querySelector('.release .badge').textContent == 'Failed'", "the end")
+        mesh.settles_on("manual", "v1")
+        start()
+        page.click(".release .promote")
+        page.wait("document.querySelector('.release .cancel')", "the question")
+        page.click(".release .promote")
+        page.wait("document.querySelector('.release .badge').textContent == 'Succeeded'", "the promotion")
+        mesh.settles_on("manual", "v2", calls=10)
+        mesh.outcome("failing", 1)
+        page.run("location.hash = '#service?name=default/failing'")
+        page.wait("document.querySelector('.release .sentence a')", "the link to a failed request")
+        shoot("taken-back")
+        assert page.problems == []
+    assert selected(mesh, "manual") == "v2"
+
+
+def test_a_failing_version_is_taken_back_and_everything_says_so(mesh):
+    assert "v2" not in mesh.before["failing"]
+    release = mesh.outcome("failing", 1, node="n2")
+    assert re.fullmatch(r"(\d+) of \1 requests failed on v2, 0 of \d+ on v1", release["message"])
+    assert "500" in mesh.command("explain", release["failedRequest"])
+    mesh.settles_on("failing", "v1")
+    assert "the release of default/failing: v2 taken back" in mesh.authors()
+    assert [(line["phase"], line["weight"]) for line in mesh.audited("failing")] == [("Waiting", 0), ("Progressing", 30), ("Failed", 0)]
+    assert "default/failing to v2 is Failed" in mesh.command("status")
+    metrics = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{mesh.addresses['n2']}:15020/metrics").read().decode()
+    assert 'mesh_release_phase{namespace="default",service="failing",phase="Failed"} 1' in metrics
+
+
+@pytest.mark.parametrize("name", ["good", "stream"])
+def test_a_good_version_is_promoted(mesh, name):
+    release = mesh.outcome(name, 0)
+    assert release["phase"] == "Succeeded" and release["canary"]["requests"] >= 30
+    mesh.settles_on(name, "v2", calls=10)
+    assert selected(mesh, name) == "v2" and "failed" not in mesh.counted(name, len(mesh.before[name]))
+    assert [line["weight"] for line in mesh.audited(name) if "uid" not in line] == [30, 50, 0]
+
+
+@pytest.mark.parametrize(("name", "words"), [("slow", "took more than 1000 ms"), ("rpc", "failed"), ("envoy", "failed")])
+def test_other_callers_and_failures_take_a_version_back(mesh, name, words):
+    assert f"requests {words} on v2" in mesh.outcome(name, 1)["message"]
+    mesh.settles_on(name, "v1", calls=20)
+    assert selected(mesh, name) == "v1"
