@@ -185,7 +185,9 @@ let package = Package(
     .executableTarget(
       name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
       path: "Tests/Load",
-      exclude: ["bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "peers.py", "soak.py", "turns.py"],
+      exclude: [
+        "bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "pairs.py", "peers.py", "soak.py", "turns.py",
+      ],
       swiftSettings: strict),
     .executableTarget(
       name: "simulate", dependencies: ["Simulation", "Primitives", "Networking", "Transport"], path: "Tests/Simulate",

@@ -16,10 +16,13 @@ import tempfile
 import time
 
 from go_peers import Caddy, Traefik
-from peers import (Envoy, EnvoyGuarded, EnvoyScaled, EnvoyTwoHops, HAProxy, HAProxyScaled, NewerHAProxy, NewerNginx, Nginx,
+from pairs import Direct, OursCaptured, pairs
+from peers import (Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, NewerHAProxy, NewerNginx, Nginx,
                    NginxScaled, Ours, OursGuarded, OursOnCores, OursScaled, OursTwoHops, Site, answers, eventually, version)
 
 BEGIN, END = "<!-- measured: begin -->", "<!-- measured: end -->"
+CALL = "captured, STRICT, a policy"
+CALL_RATE = 1000
 NEWER = [kind for kind in (NewerNginx, NewerHAProxy) if kind.program]
 
 
@@ -40,9 +43,9 @@ class Bench:
     def execute(self, command):
         return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
-    def load(self, *arguments):
+    def load(self, *arguments, client=()):
         """Runs mesh-load on the second core and reads its line of JSON."""
-        done = self.execute(["taskset", "-c", "1", self.mesh_load, *map(str, arguments)])
+        done = self.execute([*client, "taskset", "-c", "1", self.mesh_load, *map(str, arguments)])
         if done.returncode != 0:
             raise RuntimeError(done.stderr.strip().splitlines()[0] if done.stderr else "mesh-load failed")
         return json.loads(done.stdout.strip().splitlines()[-1])
@@ -50,7 +53,7 @@ class Bench:
     def http(self, peer, work="http", path="/bytes/1024", connections=64, host="origin.bench", rate=0, seconds=None):
         address, port = peer.target(work)
         return self.load("http", "--to", f"{address}:{port}", "--path", path, "--connections", connections, "--host", host,
-                         "--rate", rate, "--seconds", seconds or self.seconds)
+                         "--rate", rate, "--seconds", seconds or self.seconds, client=peer.client)
 
     def h2load(self, peer, work, *options, path="/bytes/1024", clients=8, streams=8):
         address, port = peer.target(work)
@@ -186,6 +189,16 @@ class Bench:
         self.measure(f"two hops at {rate}/s, open loop", peers,
                      lambda peer: load(peer, rate=rate, connections=128, seconds=self.seconds * 2), rounds=2)
 
+    def call(self, peers):
+        def load(peer, **options):
+            return self.http(peer, work="mesh", host="echo:9080", **options)
+
+        for peer in peers:
+            eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
+        self.measure(f"{CALL}, 64 connections", peers, load)
+        self.measure(f"{CALL}, {CALL_RATE}/s, open loop", [*peers, Direct(self.site)],
+                     lambda peer: load(peer, rate=CALL_RATE, connections=16, seconds=self.seconds * 2))
+
     def is_meshed(self, peer):
         try:
             return self.http(peer, work="mesh", host="echo:9080", connections=1, seconds=1)["errors"] == 0
@@ -256,11 +269,13 @@ class Bench:
 
     # MARK: The run
 
+    def origin_command(self):
+        return ["taskset", "-c", "1", self.mesh_load, "origin", "--listen", f"0.0.0.0:{self.site.origin_port}",
+                "--sink", f"{self.site.origin}:{self.site.sink_port}"]
+
     @contextlib.contextmanager
     def origin(self):
-        origin = subprocess.Popen(
-            ["taskset", "-c", "1", self.mesh_load, "origin", "--listen", f"0.0.0.0:{self.site.origin_port}",
-             "--sink", f"{self.site.origin}:{self.site.sink_port}"], stdout=subprocess.PIPE, text=True)
+        origin = subprocess.Popen(self.origin_command(), stdout=subprocess.PIPE, text=True)
         try:
             if origin.stdout.readline().strip() != "listening":
                 raise RuntimeError("the origin did not start")
@@ -284,11 +299,10 @@ class Bench:
         def present(*peers):
             return [peer for peer in peers if all(have[kind] for kind in have if isinstance(peer, kind))]
 
+        self.run_pairs(present)
         self.with_peers(present(Ours(site, 1, self.mesh_node), Nginx(site, 11), HAProxy(site, 12), Envoy(site, 13),
                                 Traefik(site, 14), Caddy(site, 15)) + [kind(site, host) for host, kind in enumerate(NEWER, 16)],
                         self.one_hop)
-        self.with_peers(present(OursTwoHops(site, 21, self.mesh_node), EnvoyTwoHops(site, 31, http2=False),
-                                EnvoyTwoHops(site, 32, http2=True)), self.two_hops)
         if self.wanted("1,000 authorization rules"):
             self.with_peers(present(OursGuarded(site, 71, self.mesh_node), EnvoyGuarded(site, 81)), self.guarded)
         if not self.only or "workers" in self.only:
@@ -297,6 +311,12 @@ class Bench:
         if self.wanted("1,000 routes and 10,000 endpoints") or self.wanted("memory, 1,000 routes and 10,000 endpoints"):
             self.with_peers(present(OursScaled(site, 41, self.mesh_node), NginxScaled(site, 51), HAProxyScaled(site, 52),
                                     EnvoyScaled(site, 53)), self.scaled)
+
+    def run_pairs(self, present):
+        site = self.site
+        if self.wanted(f"{CALL}, 64 connections") or self.wanted(f"{CALL}, {CALL_RATE}/s, open loop"):
+            self.with_peers(present(OursCaptured(site, 91, self.mesh_node, self.origin_command()), *pairs(site, policy=True)), self.call)
+        self.with_peers(present(OursTwoHops(site, 21, self.mesh_node), *pairs(site, policy=False)), self.two_hops)
 
     # MARK: The report
 
@@ -326,6 +346,7 @@ class Bench:
         lines += grid("CPU for each, µs", work, compared("cpu", "{:.1f}".format))
         lines += grid("done each second", work, lambda one, _: f"{int(one['perSecond']):,}")
         lines += grid("p50 / p99 / p99.9, ms", work, latency)
+        lines += grid("added p50 / p99, ms", [(scenario, added(table)) for scenario, table in work if Direct.name in table], lambda one, _: one)
         lines += grid("memory", [(name.removeprefix("memory, "), table) for name, table in memory], compared("bytes", size))
         if workers:
             lines += ["", "| workers | CPU for each request, µs | requests each second | busiest worker's share |", "|---|---|---|---|"]
@@ -346,12 +367,16 @@ def grid(title, rows, cell):
         cells = {column: [] for column in COLUMNS}
         for name, one in table.items():
             column, _, way = name.partition(" pair, ")
-            text = cell(one, table.get(COLUMNS[0]))
+            text = column in cells and cell(one, table.get(COLUMNS[0]))
             if text:
                 cells[column].append(f"{way}: {text}" if way else text)
         if any(cells.values()):
             lines.append(f"| {scenario} | " + " | ".join("; ".join(cells[column]) for column in COLUMNS) + " |")
     return lines if len(lines) > 3 else []
+
+
+def added(table):
+    return {name: " / ".join(f"{(one[key] - table[Direct.name][key]) / 1000:.2f}" for key in ("p50", "p99")) for name, one in table.items()}
 
 
 def size(count):

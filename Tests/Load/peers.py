@@ -60,6 +60,8 @@ class Peer:
 
     name = ""
     does = ()
+    # Stands before the command of its load.
+    client = ()
 
     def __init__(self, site, host):
         self.site, self.address, self.processes = site, site.address(host), []
@@ -147,7 +149,7 @@ def stat_fields(pid):
 class BenchMesh(Mesh):
     def __init__(self, program, site, first_host, nodes, workers=1, cores="0"):
         super().__init__(program, nodes=nodes, start_options=("--workers", str(workers)))
-        self.cores = cores
+        self.cores, self.network = cores, []
         shutil.rmtree(self.directory)
         self.directory = site.path(f"mesh-{first_host}")
         os.makedirs(f"{self.directory}/seed")
@@ -159,7 +161,7 @@ class BenchMesh(Mesh):
             json.dump(file, out)
 
     def prefix(self, node):
-        return ["taskset", "-c", self.cores]
+        return [*self.network, "taskset", "-c", self.cores]
 
 
 SERVICE_ENTRY = """apiVersion: networking.istio.io/v1
@@ -379,14 +381,14 @@ class Nginx(Peer):
   server {{ listen {here}:{TLS} ssl; ssl_certificate {site.path("leaf.pem")}; ssl_certificate_key {site.path("leaf.key")};
     ssl_protocols TLSv1.3; ssl_session_cache off; {self.forward("origin")} }}""")
 
-    def forward(self, upstream):
-        return (f"location / {{ proxy_pass http://{upstream}; proxy_http_version 1.1; proxy_set_header Connection ''; "
+    def forward(self, upstream, scheme="http"):
+        return (f"location / {{ proxy_pass {scheme}://{upstream}; proxy_http_version 1.1; proxy_set_header Connection ''; "
                 "proxy_set_header Host $host; proxy_set_header X-Request-Id $request_id; "
                 "proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; proxy_set_header X-Forwarded-Proto $scheme; }")
 
-    def frame(self, http):
+    def frame(self, http, side=""):
         return f"""user nobody {grp.getgrgid(pwd.getpwnam("nobody").pw_gid).gr_name};
-worker_processes 1; worker_rlimit_nofile 20000; daemon off; pid {self.site.path(f'nginx-{self.address}.pid')};
+worker_processes 1; worker_rlimit_nofile 20000; daemon off; pid {self.site.path(f'nginx-{self.address}{side}.pid')};
 error_log {self.site.path('nginx-error.log')} crit;
 events {{ worker_connections 20000; }}
 http {{
@@ -426,18 +428,18 @@ class NginxScaled(Nginx):
 
 class HAProxy(Peer):
     name, program = "HAProxy", "haproxy"
+    headers = "option forwardfor\n  unique-id-format %{+X}o%ci%cp%fi%fp%Ts%rt%pid\n  unique-id-header x-request-id"
     does = ("http", "http2", "grpc", "tcp", "tls")
 
     def configuration(self):
         site, here = self.site, self.address
         origin = f"{site.origin}:{site.origin_port}"
-        headers = "option forwardfor\n  unique-id-format %{+X}o%ci%cp%fi%fp%Ts%rt%pid\n  unique-id-header x-request-id"
         return self.frame() + f"""
 frontend web
   bind {here}:{HTTP}
   bind {here}:8081 proto h2
   bind {here}:{TLS} ssl crt {site.path("pair.pem")} ssl-min-ver TLSv1.3
-  {headers}
+  {self.headers}
   default_backend origin
 backend origin
   http-reuse always
@@ -541,7 +543,7 @@ def envoy_cluster(name, endpoints, http2=False, tls=None):
 
 
 class Envoy(Peer):
-    name = "Envoy"
+    name, program = "Envoy", "envoy"
     does = ("http", "http2", "grpc", "tcp", "tls")
 
     def tls(self, side, mutual=False, alpn=None):
@@ -582,8 +584,7 @@ class Envoy(Peer):
 
     def run(self, name, resources):
         path = self.write(f"{name}.json", json.dumps({"static_resources": resources}))
-        self.spawn(name, ["envoy", "-c", path, "--concurrency", "1", "--disable-hot-restart", "-l", "error",
-                          "--use-dynamic-base-id"][:-1])
+        self.spawn(name, [self.program, "-c", path, "--concurrency", "1", "--disable-hot-restart", "-l", "error"])
 
     def start(self):
         self.run("one", self.resources())
@@ -618,25 +619,6 @@ class EnvoyGuarded(Envoy):
             "extensions.filters.http.rbac.v3.RBAC", rules={"action": action, "policies": own})} for action, own in policies.items()]
         return {"listeners": [self.listener(HTTP, envoy_manager(envoy_routes("origin"), "web", filters))],
                 "clusters": [envoy_cluster("origin", [(self.site.origin, self.site.origin_port)])]}
-
-
-class EnvoyTwoHops(Envoy):
-    """Two Envoys with mTLS between them, by HTTP/1.1 or HTTP/2."""
-
-    does = ("mesh",)
-
-    def __init__(self, site, host, http2):
-        super().__init__(site, host)
-        self.http2 = http2
-        self.name = "Envoy pair, h2" if http2 else "Envoy pair, h1"
-
-    def start(self):
-        alpn = "h2" if self.http2 else "http/1.1"
-        far = envoy_cluster("far", [(self.address, 15008)], http2=self.http2, tls=self.tls("Upstream", mutual=True, alpn=alpn))
-        near = envoy_cluster("origin", [(self.site.origin, self.site.origin_port)])
-        self.run("far", {"listeners": [self.listener(
-            15008, envoy_manager(envoy_routes("origin"), "far"), self.tls("Downstream", mutual=True, alpn=alpn))], "clusters": [near]})
-        self.run("near", {"listeners": [self.listener(HTTP, envoy_manager(envoy_routes("far"), "near"))], "clusters": [far]})
 
 
 def answers(address, port):

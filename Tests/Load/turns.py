@@ -7,6 +7,7 @@ usage: turns.py MESH_NODE MESH_LOAD [ONLY]
 
 import itertools
 import os
+import shutil
 import signal
 import statistics
 import subprocess
@@ -14,8 +15,8 @@ import sys
 import time
 from concurrent import futures
 
-from bench import Bench
-from peers import Envoy, EnvoyTwoHops, HAProxy, Nginx, Ours, OursTwoHops, version
+from bench import NEWER, Bench
+from peers import Envoy, HAProxy, Nginx, Ours
 
 ROUNDS, ROUND_SECONDS, TURN_SECONDS = 5, 4, 0.1
 # A timetable cannot be paused, and these others take longer than a turn or have a clear winner.
@@ -60,13 +61,13 @@ class Turns(Bench):
         print(f"| {scenario} | {statistics.median(one[0] for one in measured):.1f} | {'; '.join(cells)} |", flush=True)
 
     def run(self):
-        site, has_envoy = self.site, version("envoy", "--version")
-        others = [kind(site, host) for host, kind, is_there in [
-            (11, Nginx, version("nginx", "-v")), (12, HAProxy, version("haproxy", "-v")), (13, Envoy, has_envoy)] if is_there]
+        def present(ours, *peers):
+            return [ours, *(peer for peer in peers if shutil.which(peer.program))]
+
         print("| work | mesh-node, µs | peers' CPU to it: median of the rounds (least to most) |\n|---|---|---|")
-        self.with_peers([Ours(site, 1, self.mesh_node), *others], self.one_hop)
-        if has_envoy:
-            self.with_peers([OursTwoHops(site, 21, self.mesh_node), EnvoyTwoHops(site, 32, http2=True)], self.two_hops)
+        self.run_pairs(present)
+        others = [kind(self.site, host) for host, kind in enumerate([Nginx, HAProxy, Envoy, *NEWER], 11)]
+        self.with_peers(present(Ours(self.site, 1, self.mesh_node), *others), self.one_hop)
 
 
 def main(mesh_node, mesh_load, only=""):
