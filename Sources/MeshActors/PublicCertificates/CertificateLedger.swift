@@ -28,7 +28,7 @@ public struct CertificateLedger: Sendable {
     plan = same?.plan ?? Self.plan(of: control)
     var issuances: [ObjectKey: Issuance] = [:]
     for (record, stored) in control.auxiliary.mesh[Self.orders] {
-      let key = ObjectKey(kind: .certificate, namespace: record.namespace, name: record.name)
+      let key = ObjectKey(.certificate, of: record)
       let known = old?.control.version(of: record) == stored.version ? old?.issuances[key] : nil
       issuances[key] = known ?? Issuance(record: stored.bytes)
     }
@@ -126,7 +126,15 @@ public struct CertificateLedger: Sendable {
 }
 
 extension MeshRecords.Kind {
-  func key(_ object: ObjectKey) -> RecordKey { key(namespace: object.namespace, name: object.name) }
+  /// In no namespace that exists, so that a team's full quota stops no renewal halfway.
+  func key(_ object: ObjectKey) -> RecordKey { key(namespace: "@\(object.namespace)", name: object.name) }
+}
+
+extension ObjectKey {
+  /// The object that a record of the ledger is about.
+  init(_ kind: ObjectKind, of record: RecordKey) {
+    self.init(kind: kind, namespace: String(record.namespace.dropFirst()), name: record.name)
+  }
 }
 
 extension GatewayChallenge {

@@ -11,6 +11,8 @@ public actor CertificateOrders {
   private let node: OrderingNode
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
   private var ledger: CertificateLedger?
+  /// A revision that asks for nothing.
+  private var idleRevision: LogIndex?
   /// Under which this node has caught up with the log.
   private var epoch: RoleEpoch?
   private var steps: [ObjectKey: Task<Void, Never>] = [:]
@@ -47,10 +49,12 @@ public actor CertificateOrders {
       (ledger, clients, pauses) = (nil, [:], [:])
       return nil
     }
-    ledger = CertificateLedger(node.cluster.view.control, after: ledger)
+    let control = node.cluster.view.control
+    guard control.revision != idleRevision else { return nil }
+    ledger = CertificateLedger(control, after: ledger)
     guard ledger?.isEmpty == false else {
       // It would keep an old state of the log in memory.
-      ledger = nil
+      (ledger, idleRevision) = (nil, control.revision)
       return nil
     }
     guard let held = await node.cluster.epoch(of: .certificateAuthority), node.cluster.secrets.isShared else { return soon }
@@ -72,6 +76,11 @@ public actor CertificateOrders {
   private func begin(_ key: ObjectKey, _ work: @escaping @Sendable () async -> Bool) {
     // The end of a step wakes this actor again.
     guard steps[key] == nil, steps.count < OrderLimits.stepsMax else { return }
+    // Teams choose their servers, which may be slow on purpose.
+    let teams = node.cluster.view.control.rights.teamNames
+    if teams.contains(key.namespace), steps.keys.count(where: { teams.contains($0.namespace) }) >= OrderLimits.stepsMax / 2 {
+      return
+    }
     steps[key] = Task {
       if await work() {
         pauses[key] = nil
@@ -96,8 +105,7 @@ public actor CertificateOrders {
 
   private func advanceAccounts(_ ledger: CertificateLedger) -> [Int64] {
     for record in ledger.control.auxiliary.mesh[CertificateLedger.accounts].keys {
-      let key = ObjectKey(
-        kind: record.namespace.isEmpty ? .clusterIssuer : .issuer, namespace: record.namespace, name: record.name)
+      let key = ObjectKey(record.namespace == "@" ? .clusterIssuer : .issuer, of: record)
       guard ledger.plan.issuers[key] == nil else { continue }
       begin(key) { [node] in await node.write([record: nil], over: ledger.control) == nil }
     }

@@ -75,7 +75,9 @@ public struct OrderingNode: Sendable {
       do {
         let reply = try await configuration.submit(change, deadline: .now + OrderLimits.clusterTime)
         try await configuration.reachDecided(deadline: .now + OrderLimits.clusterTime, includingAuxiliary: true)
-        return reply.findings.first { $0.severity == .error && $0.code != Finding.Code.conflict }?.reason
+        let refusal = reply.findings.first { $0.severity == .error && $0.code != Finding.Code.conflict }?.reason
+        guard let refusal, secret == nil else { return refusal }
+        throw MeshError(.invalid, refusal)
       } catch {
         if pauses.isReset, !Task.isCancelled { tell(.bad("the state of a certificate's order cannot be stored: \(error)")) }
         try? await Task.sleep(for: pauses.next())
