@@ -142,6 +142,9 @@ releases: $(BUILT) ## canaries in their own time, with leaders that die: eleven 
 dual-stack: $(BUILT) ## nodes on IPv6-only and dual-stack hosts (root)
 	$(call rings,dual_stack ipv6_only)
 
+front-door: $(BUILT) ## expose, a moving address and a login on three hosts that lose their power in turn (root)
+	$(call rings,front_door)
+
 moving-address: $(BUILT) ## how long a moving address is silent after each fault, beside keepalived (root): TRIALS=20
 	$(call rings,moving_address_figures) $(if $(TRIALS),--trials=$(TRIALS))
 
