@@ -1,6 +1,6 @@
 """Applications and callers for the rings of releases.
 
-usage: release_apps.py serve http|grpc|tcp ADDRESS PORT good|failing|slow
+usage: release_apps.py serve http|grpc|tcp ADDRESS PORT good|failing|slow|hanging
        release_apps.py call http|grpc|tcp SERVICE RATE [GATEWAY]
 
 A server answers with its workload's name. A caller prints a line for each call: that name, or "failed".
@@ -17,7 +17,7 @@ from concurrent import futures
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 NAME: bytes = os.environ.get("MESH_WORKLOAD", "").encode()
-SLOW_SECONDS: float = 1.5
+DELAY_SECONDS: dict[str, float] = {"slow": 1.5, "hanging": 30}
 
 
 def serve(kind: str, address: str, port: str, manner: str) -> None:
@@ -26,7 +26,7 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
         disable_nagle_algorithm = True
 
         def do_GET(self) -> None:
-            time.sleep(SLOW_SECONDS if manner == "slow" else 0)
+            time.sleep(DELAY_SECONDS.get(manner, 0))
             self.send_response(500 if manner == "failing" else 200)
             self.send_header("content-length", str(len(NAME)))
             self.end_headers()
@@ -57,7 +57,7 @@ def call(kind: str, service: str, rate: str, gateway: str = "") -> None:
     proxy = os.environ.get("http_proxy", "").removeprefix("http://").rstrip("/") if NAME else ""
 
     def by_http() -> bytes:
-        connection = http.client.HTTPConnection(gateway or proxy or target, timeout=20)
+        connection = http.client.HTTPConnection(gateway or proxy or target, timeout=3 if service == "hanging" else 20)
         try:
             connection.request("GET", f"http://{target}/" if proxy else "/", headers={"host": service if gateway else target})
             response = connection.getresponse()

@@ -16,10 +16,10 @@ from browser import Browser, find
 from kubernetes_tools import Program
 from mesh import eventually
 from release_mesh import ReleaseMesh, canary, service
-from xds_mesh import SIDECAR
+from xds_mesh import SIDECAR, document
 
 QUICK = ["--to", "v2", "--interval", "10s", "--step-weight", "30", "--max-weight", "50", "--success-rate", "90"]
-CALLED = ["failing", "good", "slow", "rpc", "stream", "envoy", "manual"]
+CALLED = ["failing", "good", "slow", "rpc", "stream", "envoy", "denied", "hanging", "manual"]
 
 
 @pytest.fixture(scope="module")
@@ -27,13 +27,15 @@ def mesh(mesh_node):
     with ReleaseMesh(mesh_node, nodes=3) as mesh:
         mesh.start()
         kinds = {"rpc": "grpc", "stream": "tcp"}
-        manners = {"failing": "failing", "rpc": "failing", "envoy": "failing", "slow": "slow"}
+        manners = {"failing": "failing", "rpc": "failing", "envoy": "failing", "slow": "slow", "hanging": "hanging"}
         for name in CALLED:
             mesh.versions(name, manners.get(name, "good"), kinds.get(name, "http"))
         # The Service of `stream` is implied by its workloads.
         mesh.change("apply", [service(name, "v1", kinds.get(name, "http")) for name in CALLED if name != "stream"])
         mesh.await_workloads()
-        for name in ("failing", "rpc", "stream", "manual"):
+        mesh.change("apply", [document("AuthorizationPolicy", "denied", {"selector": {"matchLabels": {"app": "denied", "version": "v2"}}})])
+        mesh.call("denied", node="n3")
+        for name in ("failing", "rpc", "stream", "hanging", "manual"):
             mesh.call(name, kind=kinds.get(name, "http"))
         mesh.call("envoy", *SIDECAR)
         mesh.call("slow", *(["--capture", "private"] if os.geteuid() == 0 else []))
@@ -42,7 +44,7 @@ def mesh(mesh_node):
             eventually(lambda name=name: "v1" in mesh.answers(name), f"{name} answers", 120)
         mesh.before = {name: mesh.answers(name) for name in CALLED}
         mesh.change("apply", [canary("failing", stepWeight=30), service("failing", "v2")])
-        for name in ("good", "rpc", "stream", "envoy"):
+        for name in ("good", "rpc", "stream", "envoy", "denied", "hanging"):
             mesh.command("rollout", "start", name, *QUICK)
         mesh.command("rollout", "start", "slow", "--to", "v2", "--step-weight", "30", "--max-duration", "1s")
         yield mesh
@@ -174,7 +176,8 @@ def test_a_good_version_is_promoted(mesh, name):
     assert [line["weight"] for line in mesh.audited(name) if "uid" not in line] == [30, 50, 0]
 
 
-@pytest.mark.parametrize(("name", "words"), [("slow", "took more than 1000 ms"), ("rpc", "failed"), ("envoy", "failed")])
+@pytest.mark.parametrize(("name", "words"), [("slow", "took more than 1000 ms"), ("rpc", "failed"), ("envoy", "failed"),
+                                            ("denied", "failed"), ("hanging", "failed")])
 def test_other_callers_and_failures_take_a_version_back(mesh, name, words):
     assert f"requests {words} on v2" in mesh.outcome(name, 1)["message"]
     mesh.settles_on(name, "v1", calls=20)

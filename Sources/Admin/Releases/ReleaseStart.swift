@@ -50,6 +50,20 @@ struct ReleaseStart {
     return entry.change(writing: documents, author: "\(author): \(entry.event)")
   }
 
+  /// The running versions that stand behind the Service now, and are neither the old nor the new one.
+  var droppedVersions: [String] {
+    guard let from = request.from else { return [] }
+    let selector = ReleaseRecord(of: service, in: control)?.release.primary ?? ReleaseRecord.selector(of: service, in: control)
+    return versions(behind: selector).subtracting([from]).sorted().map { $0.isEmpty ? "workloads without a version" : $0 }
+  }
+
+  /// But for the new one; empty for workloads without a version.
+  private func versions(behind selector: Release.Selector) -> Set<String> {
+    let sides = ServiceRelease(primary: selector, candidate: [:])
+    let behind = workloads.filter { sides.side(of: $0, behind: request.service) != nil }
+    return Set(behind.map { $0.labels[Self.label] ?? "" }).subtracting([request.to])
+  }
+
   /// The promoted selector, narrowed to one version.
   private func primary(within promoted: Release.Selector) throws(AdminFailure) -> Release.Selector {
     if let version = promoted[Self.label] {
@@ -57,9 +71,7 @@ struct ReleaseStart {
       guard request.from ?? version == version else { throw invalid("\(request.service) serves \(version); leave --from out") }
       return promoted
     }
-    let sides = ServiceRelease(primary: promoted, candidate: [:])
-    let behind = workloads.filter { sides.side(of: $0, behind: request.service) != nil }
-    let others = Set(behind.map { $0.labels[Self.label] ?? "" }).subtracting([request.to])
+    let others = versions(behind: promoted)
     guard let version = request.from ?? (others.count == 1 ? others.first : nil), others.contains(version), !version.isEmpty
     else {
       let running = others.sorted().map { $0.isEmpty ? "workloads without a version" : $0 }.joined(separator: ", ")

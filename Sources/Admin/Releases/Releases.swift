@@ -81,7 +81,8 @@ struct Releases {
   // MARK: Changing
 
   func start(_ request: ReleaseRequest) async throws -> ReleaseReply {
-    try await write(ObjectKey(kind: .service, namespace: request.namespace, name: request.service)) { view in
+    var dropped: [String] = []
+    var reply = try await write(ObjectKey(kind: .service, namespace: request.namespace, name: request.service)) { view in
       let snapshot = node.proxy.snapshot
       let index = snapshot?.firstService {
         $0.origin == .registration && $0.name == request.service && $0.namespace == request.namespace
@@ -89,8 +90,13 @@ struct Releases {
       let start = ReleaseStart(
         request: request, control: view.control, workloads: ReleaseObserver.workloads(in: request.namespace, view),
         compiled: index.flatMap { snapshot?.services[$0] })
+      dropped = start.droppedVersions
       return try start.change(author: changes.author, at: node.clock.milliseconds())
     }
+    if !dropped.isEmpty {
+      reply.warnings.append("\(request.service) no longer selects \(dropped.joined(separator: ", ")), for subsets neither")
+    }
+    return reply
   }
 
   func end(_ name: ReleaseName, isPromoted: Bool) async throws -> ReleaseReply {

@@ -88,7 +88,8 @@ public struct Judge: Hashable, Sendable, Codable {
   /// promise, and a successor has to reach the sums of its predecessor.
   private static func logarithm(_ value: Double) -> Double {
     let ratio = (value.significand - 1) / (value.significand + 1)
-    let series = stride(from: 33.0, through: 1, by: -2).reduce(0) { $0 * ratio * ratio + 1 / $1 }
+    var (series, divisor) = (0.0, 33.0)
+    while divisor > 0 { (series, divisor) = (series * ratio * ratio + 1 / divisor, divisor - 2) }
     return Double(value.exponent) * 0.693_147_180_559_945_3 + 2 * ratio * series
   }
 }

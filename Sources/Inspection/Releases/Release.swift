@@ -61,6 +61,7 @@ public struct Release: Hashable, Sendable {
       let values = own.filter { other[$0.key] != $0.value }.sorted { $0.key < $1.key }.map(\.value)
       return values.isEmpty ? "the others" : values.joined(separator: ",")
     }
+    guard !baseline.isEmpty else { return ("nothing", "") }
     guard !candidate.isEmpty else { return (baseline["version"] ?? name(baseline, beside: [:]), "") }
     return (name(baseline, beside: candidate), name(candidate, beside: baseline))
   }

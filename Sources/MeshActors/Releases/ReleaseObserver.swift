@@ -64,7 +64,7 @@ public struct ReleaseObserver: Sendable {
     let answers = await fanOut.ask(view.aliveNodes, within: ReleaseLimits.answerTime) { try await $1.pastRequests(question) }
     let kept: [PastRequest] = answers.values.flatMap { (try? $0.get())?.requests ?? [] }
     let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
-    return own.filter { $0.status / 100 != 4 && Self.isPlain($0.id) }.max { $0.began < $1.began }?.id
+    return own.filter { ($0.status / 100 != 4 || $0.status == 403) && Self.isPlain($0.id) }.max { $0.began < $1.began }?.id
   }
 
   /// A client may choose the id, and people paste it into a shell.

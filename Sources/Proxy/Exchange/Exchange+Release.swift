@@ -24,7 +24,8 @@ extension Exchange {
     guard attempt.isCounted, let cluster = routing.cluster, snapshot.clusters.indices.contains(cluster) else { return }
     // A stream of gRPC is judged at its end, and is not slow for being long.
     let head = phase == .responding ? info.serviceMilliseconds.map { Duration.milliseconds($0) } : nil
-    snapshot.clusters[cluster].release?.count(
-      side, isFailed: status == 0 || status >= 500, duration: head ?? now - attempt.began)
+    // No version may be promoted whose callers the policies deny. An application's usual 403s are the same at both sides.
+    let isFailed = status == 0 || status == 403 || status >= 500
+    snapshot.clusters[cluster].release?.count(side, isFailed: isFailed, duration: head ?? now - attempt.began)
   }
 }

@@ -155,6 +155,7 @@ extension Exchange: UpstreamObserver {
       return attemptFailed(UpstreamFailure(.malformed(MessageError(.malformedStatusLine, status: 502))))
     }
     cancelTimers(keepingTotal: false)
+    countForRelease(status: 101)
     phase = .tunnel
     info.status = 101
     info.details = "via_upstream"
@@ -395,6 +396,7 @@ extension Exchange: UpstreamObserver {
 
   /// Nothing moved for too long.
   func streamIdle() {
+    if phase == .connecting || phase == .sending { countForRelease(status: 0) }
     if !makeWayForReply() {
       info.flags.insert(.streamIdleTimeout)
       dropUpstream()
@@ -413,6 +415,8 @@ extension Exchange: UpstreamObserver {
   func clientGone() {
     guard phase != .idle else { return }
     if let tunnel { return tunnel.gone() }
+    // A canary that hangs fails in no other way where callers have timeouts of their own.
+    if phase == .connecting || phase == .sending { countForRelease(status: 0) }
     dropUpstream()
     if phase != .tunnel {
       info.flags.insert(.downstreamConnectionTermination)
