@@ -7,6 +7,6 @@ import Testing
   func `trials and releases end once under faults, and all nodes agree`(_ seed: UInt64) {
     let run = ReleaseRun(seed: seed, seconds: 100)
     #expect(run.violations.isEmpty, "\(run.violations.joined(separator: "\n"))")
-    #expect(["trials"].allSatisfy { word in run.outcomes.contains { $0.hasPrefix(word) } }, "\(run.outcomes)")
+    #expect(["trials", "releases"].allSatisfy { word in run.outcomes.contains { $0.hasPrefix(word) } }, "\(run.outcomes)")
   }
 }

@@ -66,7 +66,7 @@ public struct TrialPlanner: Sendable {
   /// What all nodes have to agree on cannot be tried on some.
   private static func refusal(of object: MeshObject, replacing old: MeshObject?) -> String? {
     if object.key.kind == .secret { return "keys and authorities cannot differ between nodes" }
-    if object.key.kind.documentKind == "Canary" { return "it judges releases on all nodes by itself" }
+    if object.key.kind == .canary { return "it judges releases on all nodes by itself" }
     if [.ipAddressPool, .l2Advertisement].contains(object.key.kind) || addresses(of: object) != addresses(of: old) {
       return "the nodes have to agree on who holds a Gateway's address"
     }

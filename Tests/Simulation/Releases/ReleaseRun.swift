@@ -11,9 +11,10 @@ public struct ReleaseRun {
   public private(set) var violations: [String] = []
   private var stage: ReleaseStage
   private var trials: SimulatedTrials = SimulatedTrials()
+  private var canary: SimulatedCanary = SimulatedCanary()
 
   /// How they have ended, in words.
-  public var outcomes: [String] { trials.outcomes }
+  public var outcomes: [String] { trials.outcomes + canary.outcomes }
   public var counts: NodeFaultCounts { stage.cluster.counts }
   public var story: [String] { stage.cluster.story + [stage.cluster.summary] }
 
@@ -51,6 +52,7 @@ public struct ReleaseRun {
     stage.cluster.run(for: .seconds(1))
     stage.sendDelayed()
     trials.tick(&stage)
+    canary.tick(&stage)
   }
 
   private var lacking: [String] {
@@ -58,7 +60,7 @@ public struct ReleaseRun {
     guard let control = cluster.leader.flatMap({ cluster.nodes[$0].process?.control }) else { return ["no leader"] }
     let differing = cluster.members.filter { cluster.nodes[$0].process?.control.auxiliary.mesh != control.auxiliary.mesh }
     return differing.map { "\(cluster.nodes[$0].name) has other records than the leader" } + trials.lacking(in: control)
-      + (stage.hasDelayed ? ["entries are on their way"] : [])
+      + canary.lacking(in: control) + (stage.hasDelayed ? ["entries are on their way"] : [])
   }
 }
 
