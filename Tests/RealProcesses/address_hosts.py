@@ -70,7 +70,7 @@ class LinkHosts(Hosts):
     def __exit__(self, *failure: object) -> None:
         for node in self.hosts:
             with contextlib.suppress(OSError, ValueError):
-                self.signal(node, signal.SIGKILL)
+                self.send(node, signal.SIGKILL)
         super().__exit__(*failure)
         for node in self.hosts:
             ip("link", "delete", f"port-{node}")
@@ -91,14 +91,14 @@ class LinkHosts(Hosts):
         assert "revision" in said, said
         return said
 
-    def signal(self, node: str, number: int) -> None:
+    def send(self, node: str, number: int) -> None:
         """To the node's present process, which a reload replaces."""
         process = int(pathlib.Path(self.directory, ".mesh", node, "node.lock").read_text().split()[0])
         if os.path.samefile(f"/proc/{process}/cwd", self.directory):
             os.kill(process, number)
 
     def end(self, node: str, number: int = signal.SIGKILL) -> None:
-        self.signal(node, number)
+        self.send(node, number)
         self.processes[node].wait(PATIENCE)
 
     def plug(self, node: str, is_plugged: bool) -> None:

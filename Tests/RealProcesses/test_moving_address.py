@@ -88,10 +88,10 @@ def test_a_dead_host_loses_the_address_and_takes_nothing_back(hosts, address):
 def test_a_node_that_ends_or_freezes_loses_the_address(hosts, fault):
     holder = hosts.settle(*NODES)[FIRST]
     with Watch(hosts) as watch:
-        hosts.signal(holder, fault)
+        hosts.send(holder, fault)
         holders = hosts.settle(*others(holder))
         if fault == signal.SIGSTOP:
-            hosts.signal(holder, signal.SIGCONT)
+            hosts.send(holder, signal.SIGCONT)
         else:
             hosts.processes[holder].wait(PATIENCE)
             hosts.start_node(holder)
@@ -174,7 +174,7 @@ def test_a_reload_keeps_the_address_and_fails_no_call(hosts):
 def test_the_last_node_takes_the_address_without_a_quorum(hosts):
     last = others(hosts.settle(*NODES)[FIRST])[0]
     for node in others(last):
-        hosts.signal(node, signal.SIGKILL)
+        hosts.send(node, signal.SIGKILL)
     assert set(hosts.settle(last).values()) == {last}
     assert "no quorum" in hosts.command("status", node=last)
 
@@ -189,7 +189,7 @@ def test_a_hook_moves_the_address_in_a_cloud(hosts):
     obstacle.touch()
     for node in NODES:
         if hosts.holdings(node):
-            hosts.signal(node, signal.SIGKILL)
+            hosts.send(node, signal.SIGKILL)
         file = folder / f"{node}.json"
         file.write_text(file.read_text().replace('"cluster"', '"addressHook": "hook", "cluster"'))
     eventually(lambda: not any(map(hosts.holders, ADDRESSES)), "the addresses expire", PATIENCE)

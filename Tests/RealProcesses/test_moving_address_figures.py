@@ -76,7 +76,7 @@ def trial(hosts, gateways, fault, address):
         elif fault == "reloads":
             hosts.command("reload", node=node)
         else:
-            hosts.signal(node, {"killed": signal.SIGKILL, "frozen": signal.SIGSTOP, "stops": signal.SIGTERM}[fault])
+            hosts.send(node, {"killed": signal.SIGKILL, "frozen": signal.SIGSTOP, "stops": signal.SIGTERM}[fault])
         for one in held if fault != "reloads" else ():
             hosts.await_move(one, node)
     assert not watch.doubled
@@ -87,7 +87,7 @@ def trial(hosts, gateways, fault, address):
         eventually(lambda: all(len(hosts.holders(one)) == 1 for one in ADDRESSES), "one holder", PATIENCE)
         healing = time.monotonic() - began
     elif fault == "frozen":
-        hosts.signal(node, signal.SIGCONT)
+        hosts.send(node, signal.SIGCONT)
     elif fault == "drains":
         hosts.command("undrain", node, node=node)
     elif fault == "reloads":
@@ -146,6 +146,8 @@ def test_keepalived_beside_it(mesh_node, trials, interval, capsys):
             + "".join(f"{peer[family]}\n" for peer in hosts.hosts.values() if peer != own)
             + f"}}\n virtual_ipaddress {{\n {address}\n }}\n}}\n" for family, address in enumerate(ADDRESSES)]
         (folder / f"{node}.conf").write_text("".join(instances))
+        for stale in (f"{node}.pid", f"{node}.vrrp"):
+            (folder / stale).unlink(missing_ok=True)
         files = ["-f", f"{folder}/{node}.conf", "-p", f"{folder}/{node}.pid", "-r", f"{folder}/{node}.vrrp"]
         hosts.spawn(node, [*hosts.prefix(node), "keepalived", "-nlPG", *files], start_new_session=True)
         hosts.spawn(f"server-{node}", [*hosts.prefix(node), sys.executable, "-c", SERVER], start_new_session=True)
