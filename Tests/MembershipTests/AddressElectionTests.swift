@@ -24,6 +24,8 @@ private struct Link {
   var generator: SeededGenerator
   var hasStranger = false
   var acquisitions: [UInt64] = []
+  /// Where the neighbours send the address's traffic.
+  var announcer: Int?
   /// The longest times with two holders and with none on the link.
   var (doubled, silent) = (Duration.zero, Duration.zero)
   private var (doubledFor, silentFor) = (Duration.zero, Duration.zero)
@@ -84,6 +86,7 @@ private struct Link {
       case .released: break
       case .send(let kind):
         guard hosts[index].isPlugged else { continue }
+        if kind == .claim { announcer = index }
         if kind == .probe, hasStranger { deliver(.claim, from: [2, 9, 9, 9, 9, 9], to: index) }
         for other in hosts.indices where other != index && hosts[other].isPlugged {
           if kind == .probe, hosts[other].expiry > now { deliver(.claim, from: hosts[other].hardware, to: index) }
@@ -157,6 +160,18 @@ private struct Link {
     link.hasStranger = false
     link.run(.seconds(1))
     #expect(link.acquisitions == [1] && link.hosts.allSatisfy { $0.election.stance.problem.isEmpty })
+  }
+
+  @Test func `a holder that returns after its successor has died draws the traffic back`() throws {
+    var link = try Link(3, seed: 1)
+    link.run(.seconds(7))
+    let holder = try #require(link.holders.first)
+    link.hosts[holder].isPlugged = false
+    link.run(.seconds(3))
+    let successor = try #require(link.holders.first)
+    (link.hosts[successor].isPlugged, link.hosts[holder].isPlugged) = (false, true)
+    link.run(.seconds(2))
+    #expect(link.holders == [holder] && link.announcer == holder)
   }
 
   @Test func `a draining node keeps or takes the address while no other is ready`() throws {

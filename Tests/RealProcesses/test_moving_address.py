@@ -100,6 +100,24 @@ def test_a_node_that_ends_or_freezes_loses_the_address(hosts, fault):
 
 
 @step
+def test_an_address_that_a_network_manager_removes_comes_back(hosts):
+    holders = hosts.settle(*NODES)
+    for address, node in holders.items():
+        assert hosts.on(node, "ip", "address", "delete", f"{address}/{128 if ':' in address else 32}", "dev", "eth0") == ""
+    assert hosts.settle(*NODES) == holders
+
+
+@step
+def test_a_host_whose_interface_was_down_stands_by_again(hosts):
+    holder = hosts.settle(*NODES)[SECOND]
+    ip("-n", holder, "link", "set", "eth0", "down")
+    holders = hosts.settle(*others(holder))
+    ip("-n", holder, "link", "set", "eth0", "up")
+    add_address(hosts.hosts[holder][1], "eth0", "-n", holder)
+    assert hosts.settle(*NODES) == holders
+
+
+@step
 def test_a_drain_hands_the_address_over(hosts):
     holder = hosts.settle(*NODES)[SECOND]
     with Watch(hosts) as watch:

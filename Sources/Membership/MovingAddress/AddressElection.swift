@@ -58,7 +58,7 @@ public struct AddressElection: Sendable {
     var renewedAt: Instant
     var announcements: [Instant] = []
     var defendedAt: Instant?
-    /// The lower claims that were answered already.
+    /// The claims of others that were answered already.
     var beaten: [NodeName: UInt64] = [:]
     /// Until then the link is probed for a holder that gossip cannot tell of.
     var watchesUntil: Instant = .zero
@@ -208,17 +208,25 @@ public struct AddressElection: Sendable {
   // MARK: Holding
 
   private mutating func review(at now: Instant, into effects: inout [Effect]) {
-    for rival in situation.peers where rival.state.isLive && rival.stance.holds {
-      guard let tenure else { return }
-      guard beats(rival, with: tenure.claim) else { return giveUp(because: "\(rival.name) has a higher claim", into: &effects) }
-      guard self.tenure?.beaten.updateValue(rival.stance.claim, forKey: rival.name) != rival.stance.claim else { continue }
-      if asksLink {
+    guard let own = tenure?.claim else { return }
+    let rivals = situation.peers.filter { $0.state.isLive && $0.stance.holds }
+    if let winner = rivals.first(where: { !beats($0, with: own) }) {
+      return giveUp(because: "\(winner.name) has a higher claim", into: &effects)
+    }
+    // A higher claim without a live holder was made and has ended while this node was cut off: traffic may still go there.
+    for other in situation.peers where rivals.contains(other) || other.stance.claim > tenure?.claim ?? own {
+      guard tenure?.beaten.updateValue(other.stance.claim, forKey: other.name) != other.stance.claim else { continue }
+      if !asksLink {
+        // The other may have been the last to call its hook.
+        let claim = nextClaim()
+        tenure?.claim = claim
+        effects.append(.acquired(claim: claim, because: "another node has claimed it, too"))
+      } else if rivals.contains(other) {
         defend(notWithin: .zero, at: now, into: &effects)
       } else {
-        // The rival may have been the last to call its hook.
-        let claim = nextClaim()
-        self.tenure?.claim = claim
-        effects.append(.acquired(claim: claim, because: "\(rival.name) has claimed it, too"))
+        // After a probe: that claim's holder may live, and its row be late.
+        tenure?.watchesUntil = now + ElectionLimits.watchAfterReturn
+        tenure?.announcements = ElectionLimits.announcementDelays.map { now + $0 }
       }
     }
     var heirs = situation.peers.filter { $0.state == .alive && $0.stance.isCandidate }
