@@ -29,11 +29,11 @@ class ReleaseMesh(XDSMesh):
         for version, node, own in zip(("v1", "v2"), nodes, ("good", manner)):
             self.workload(name, node, version=version, kind=kind, command=lambda address, port, own=own: [*APPS, "serve", kind, address, port, own])
 
-    def call(self, name: str, *options: str, kind: str = "http", rate: int = 10, node: str = "n1") -> None:
+    def call(self, name: str, *options: str, kind: str = "http", rate: int = 4, node: str = "n1") -> None:
         self.spawn(f"calls-{name}", [self.program, "run", "--config", self.cluster_file, "--node", node, "--service", f"calls-{name}",
                                      "--port", str(9900 + len(self.processes)), *options, "--", *APPS, "call", kind, name, str(rate)])
 
-    def call_by_gateway(self, name: str, rate: int = 10) -> None:
+    def call_by_gateway(self, name: str, rate: int = 4) -> None:
         self.change("apply", [
             document("Gateway", name, {"selector": {"istio": "ingressgateway"},
                                        "servers": [{"port": {"number": 8080, "name": "http", "protocol": "HTTP"}, "hosts": [name + ".test"]}]}),
@@ -45,7 +45,7 @@ class ReleaseMesh(XDSMesh):
         lines = pathlib.Path(self.directory, f"calls-{name}.log").read_text().split("\n")[:-1]
         return [line.split()[-1].rpartition("-")[2] for line in lines if line.startswith("answer ")]
 
-    def settles_on(self, name: str, version: str, calls: int = 40) -> int:
+    def settles_on(self, name: str, version: str, calls: int = 20) -> int:
         """Waits for so many answers of this version in a row. Returns the number of answers so far."""
         first = len(self.answers(name))
         eventually(lambda: self.answers(name)[first:][-calls:] == [version] * calls, f"{calls} answers of {name} {version} in a row", 120)

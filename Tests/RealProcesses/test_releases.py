@@ -30,9 +30,9 @@ def mesh(mesh_node):
         manners = {"failing": "failing", "rpc": "failing", "envoy": "failing", "slow": "slow", "hanging": "hanging"}
         for name in CALLED:
             mesh.versions(name, manners.get(name, "good"), kinds.get(name, "http"))
+        mesh.await_workloads()
         # The Service of `stream` is implied by its workloads.
         mesh.change("apply", [service(name, "v1", kinds.get(name, "http")) for name in CALLED if name != "stream"])
-        mesh.await_workloads()
         mesh.change("apply", [document("AuthorizationPolicy", "denied", {"selector": {"matchLabels": {"app": "denied", "version": "v2"}}})])
         mesh.call("denied", node="n3")
         for name in ("failing", "rpc", "stream", "hanging", "manual"):

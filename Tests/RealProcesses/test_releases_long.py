@@ -16,8 +16,8 @@ from release_mesh import ReleaseMesh, canary, service
 def prepare(mesh, manner, rate=50, nodes=("n2", "n3"), caller="n1"):
     mesh.start()
     mesh.versions("reviews", manner, nodes=nodes)
-    mesh.change("apply", [service("reviews", "v1")], node=caller)
     mesh.await_workloads()
+    mesh.change("apply", [service("reviews", "v1")], node=caller)
     if rate:
         mesh.call("reviews", rate=rate, node=caller)
         return mesh.settles_on("reviews", "v1")

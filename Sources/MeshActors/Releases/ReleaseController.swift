@@ -126,7 +126,8 @@ public actor ReleaseController {
     guard var reply = await submit(isEnd ? entry.endingChange(author: author) : entry.change(author: author)) else {
       return false
     }
-    if !reply.isAccepted, !reply.findings.contains(where: { $0.code == Finding.Code.conflict }) {
+    // A team's quota may refuse the status and the revision; the decision holds without them.
+    if !reply.isAccepted, release != old.release, !reply.findings.contains(where: { $0.code == Finding.Code.conflict }) {
       reply = await submit(entry.bareChange(author: author)) ?? reply
     }
     guard reply.isAccepted else { return false }
