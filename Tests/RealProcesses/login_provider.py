@@ -230,4 +230,5 @@ spec:
 """
 
     def logs(self) -> str:
-        return (self.folder / "provider.log").read_text(errors="replace")[-2000:]
+        log = self.folder / "provider.log"
+        return log.read_text(errors="replace")[-2000:] if log.exists() else ""

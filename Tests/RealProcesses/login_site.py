@@ -125,6 +125,7 @@ class Site(ReloadableMesh):
         self.network: str = self.addresses["n1"].rsplit(".", 1)[0]
         self.gateways: list[str] = list(self.addresses.values())
         callbacks = [url(host, "/oauth2/callback") for host in OIDC_HOSTS] + [f"http://{self.network}.200:4180/oauth2/callback"]
+        callbacks.append("https://auth.corp.test:8443/back")
         self.provider: Provider = Provider(f"{self.network}.200", callbacks)
         file = json.loads(pathlib.Path(self.cluster_file).read_text())
         pathlib.Path(self.cluster_file).write_text(json.dumps({**file, "keySetHosts": [self.provider.address]}))

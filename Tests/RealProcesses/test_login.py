@@ -4,12 +4,14 @@ import base64
 import collections
 import json
 import re
+import ssl
+import subprocess
 import time
 import urllib.parse
 
 import needs
 import pytest
-from login_provider import Browser
+from login_provider import CLIENT_ID, CLIENT_SECRET, Browser
 from login_site import Site, at_once, document, policy, routes, secret, target, url
 from mesh import eventually
 
@@ -208,6 +210,36 @@ def test_api_keys_at_a_gateway_and_at_a_rule_of_the_gateway_api(site):
     for seen in (json.loads(answer.body) for answer in answers):
         assert (seen["client"], seen["path"]) == ("billing", "/?b=1") and "key-1" not in str(seen)
     assert [ask("a", "/").status, ask("a", "/", key="key-3").status, ask("a", "/health").status, ask("public", "/").status] == [401, 401, 200, 200]
+
+
+def test_one_login_for_the_hosts_of_a_domain_at_gateways_with_tls(site, tmp_path):
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=corp.test", "-keyout", "key", "-out", "crt",
+                    "-addext", "subjectAltName=DNS:*.corp.test"], cwd=tmp_path, check=True, capture_output=True)
+    pair = {f"tls.{name}": (tmp_path / name).read_text() for name in ("key", "crt")}
+    version, tls = "gateway.networking.k8s.io/v1", "port: 8443, protocol: HTTPS, tls: {certificateRefs: [{name: corp}]}"
+    site.apply("".join([
+        secret("corp", pair), secret("corp", pair).replace("{name: corp}", "{name: corp, namespace: istio-system}"),
+        secret("corp-client", {"client-id": CLIENT_ID, "client-secret": CLIENT_SECRET}),
+        document(version, "Gateway", "corp", "gatewayClassName: istio, listeners: [{name: plain, port: 8082, protocol: HTTP}, "
+                 f"{{name: all, hostname: '*.corp.test', {tls}}}, {{name: wiki, hostname: wiki.corp.test, {tls}}}]"),
+        document(version, "HTTPRoute", "corp", "parentRefs: [{name: corp, port: 8443}], rules: [{backendRefs: [{name: web, port: 9001}]}]"),
+        document(version, "HTTPRoute", "to-https", "parentRefs: [{name: corp, sectionName: plain}], "
+                 "rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https, port: 8443}}]}]"),
+        document("networking.istio.io/v1", "Gateway", "corp", "selector: {istio: ingressgateway}, servers: [{hosts: [old.corp.test], "
+                 "port: {number: 8444, name: https, protocol: HTTPS}, tls: {mode: SIMPLE, credentialName: corp}}]"),
+        routes("old", host="old.corp").replace("default/door", "corp"),
+        policy("corp", "targetRefs: [{kind: Gateway, name: corp}, {group: networking.istio.io, kind: Gateway, name: corp}], "
+               f"oidc: {{provider: {{issuer: '{site.provider.issuer}'}}, clientIDRef: {{name: corp-client}}, clientSecret: {{name: corp-client}}, "
+               "redirectURL: 'https://auth.corp.test:8443/back', cookieDomain: corp.test, logoutPath: /leave}"),
+    ]))
+    browser = Browser(site.gateways[0], ssl.create_default_context(cafile=tmp_path / "crt"))
+    pages = ["https://wiki.corp.test:8443/a", "https://mail.corp.test:8443/a", "https://old.corp.test:8444/a"]
+    assert [browser.request("GET", page).status for page in pages] == [401] * 3
+    assert browser.open("http://wiki.corp.test:8082/a").location == pages[0]
+    back = browser.open(browser.begin(pages[0], site.provider, "ann"))
+    assert back.location == pages[0] and all("; Domain=corp.test;" in cookie for cookie in back.cookies)
+    assert [browser.request("GET", page).status for page in pages] == [200] * 3
+    assert "end_session" in browser.open("https://mail.corp.test:8443/leave").location and not browser.cookies
 
 
 def test_the_dashboard_behind_a_login_is_read_only(site):

@@ -81,7 +81,6 @@ def test_a_rotation_of_the_gossip_key_and_of_the_join_secret(site):
 
 
 def test_without_quorum_and_over_a_restart(site):
-    # The node keeps its state at most five seconds after a change; a stop keeps it at once.
     site.processes["n1"].terminate()
     site.processes["n1"].wait()
     kill(site, "n2", "n3")

@@ -29,6 +29,8 @@ struct CookieKey: Equatable, Sendable {
     return writer.bytes
   }
 
+  static func members(of control: ControlState) -> Set<String> { Set(control.trust.anchors.map(\.node.string)) }
+
   /// The record that has to follow `old`; nil where that may stay. The key changes only when one of its nodes is no member any more.
   static func successor(of old: CookieKey?, members: Set<String>, _ seal: SecretSeal) -> CookieKey? {
     guard let old, old.nodes.isSubset(of: members), let key = seal.open(old.sealed) else {

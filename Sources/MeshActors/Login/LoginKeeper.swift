@@ -64,7 +64,7 @@ public actor LoginKeeper: LoginService {
     for await _ in served.changes.stream {
       alarm?.cancel()
       await keepUp()
-      guard !served.state.all.isEmpty else { continue }
+      guard !served.state.all.isEmpty || served.state.isKeyOutdated else { continue }
       alarm = Task { [served] in
         if (try? await Task.sleep(for: LoginServiceLimits.upkeepInterval)) != nil { served.changes.continuation.yield() }
       }
@@ -79,7 +79,7 @@ public actor LoginKeeper: LoginService {
     let state: ServedLogins.State = served.state
     let withCookies: [Login] = state.all.filter { $0.oidc != nil }
     let local: [Login] = withCookies.filter { state.local.contains($0.policy) && $0.problem == nil }
-    if !withCookies.isEmpty { await writeKey() }
+    if !withCookies.isEmpty || state.isKeyOutdated { await writeKey() }
     let names: Set<String> = Set(local.map(\.keyName))
     keySources = keySources.filter { names.contains($0.key) }
     desk.change { $0.keys = $0.keys.filter { names.contains($0.key) } }
@@ -103,11 +103,13 @@ public actor LoginKeeper: LoginService {
     await logouts.compare((cluster.isWorker ? local : withCookies).map(\.policy))
   }
 
-  /// The holder of the configuration role makes the key, and replaces it after a node was forgotten.
+  /// The holder of the configuration role replaces the key after a node was forgotten. Any control node makes the first one, since the
+  /// holder may not serve a policy that is on trial.
   private func writeKey() async {
     let view: ClusterView = cluster.view
-    guard view.heldRoles.contains(.configuration), view.quorum.isReachable, cluster.secrets.isShared else { return }
-    let members: Set<String> = Set(view.control.trust.anchors.map(\.node.string))
+    let isDue: Bool = view.heldRoles.contains(.configuration) || CookieKey(in: view.control) == nil
+    guard isDue, view.quorum.isReachable, cluster.secrets.isShared else { return }
+    let members: Set<String> = CookieKey.members(of: view.control)
     guard let next = CookieKey.successor(of: CookieKey(in: view.control), members: members, cluster.secrets) else { return }
     var change: AuxiliaryChange = AuxiliaryChange()
     change.puts = [ObjectPut(key: CookieKey.recordKey, bytes: next.bytes)]

@@ -10,6 +10,8 @@ final class ServedLogins: Sendable {
     /// The policies that requests can meet at this node's gateways.
     var local: Set<String> = []
     var key: CookieKey?
+    /// Nodes have come or gone since the key's record was written. That counts while there is no login, too: the key serves the next.
+    var isKeyOutdated: Bool = false
   }
 
   private let stored: Mutex<State> = Mutex(State())
@@ -24,8 +26,9 @@ final class ServedLogins: Sendable {
     if !all.isEmpty {
       new.local = Set(
         snapshot.gateways.compactMap(\.access.logins).flatMap { logins in logins.used.map { logins.all[$0].policy } })
-      new.key = CookieKey(in: control)
     }
+    new.key = CookieKey(in: control)
+    new.isKeyOutdated = new.key.map { $0.nodes != CookieKey.members(of: control) } ?? false
     if stored.withLock({ exchange(&$0, with: new) }) != new { changes.continuation.yield() }
   }
 }
