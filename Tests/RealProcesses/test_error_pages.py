@@ -125,6 +125,9 @@ class Application(http.server.BaseHTTPRequestHandler):
 class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 1024
 
+    def handle_error(self, request, client_address):
+        """A node resets the connections whose responses it drops."""
+
 
 class Site(Mesh):
     def apply(self, text):

@@ -42,15 +42,15 @@ zone:
 ZONE = "@ 60 SOA ns admin 1 60 60 60 60\n@ 60 NS ns\nns 60 A 192.0.2.1\nwww 60 A 192.0.2.80\n"
 
 
-def gateway(name, listeners, extra=""):
+def gateway(name, listeners):
     written = ", ".join(f"{{name: {kind.lower()}-{port}, port: {port}, protocol: {kind}}}" for kind, port in listeners)
-    return f"---\n{API}\nkind: Gateway\nmetadata: {{name: {name}}}\nspec: {{gatewayClassName: istio, listeners: [{written}]{extra}}}\n"
+    return f"---\n{API}\nkind: Gateway\nmetadata: {{name: {name}}}\nspec: {{gatewayClassName: istio, listeners: [{written}]}}\n"
 
 
-def route(name, port, *backends, kind="UDP", parent="door", number=7):
+def route(name, port, *backends, kind="UDP", number=7):
     references = ", ".join(f"{{name: {backend}, port: {number}}}" for backend in backends)
     return (f"---\n{API}\nkind: {kind}Route\nmetadata: {{name: {name}}}\n"
-            f"spec: {{parentRefs: [{{name: {parent}, sectionName: {kind.lower()}-{port}}}], rules: [{{backendRefs: [{references}]}}]}}\n")
+            f"spec: {{parentRefs: [{{name: door, sectionName: {kind.lower()}-{port}}}], rules: [{{backendRefs: [{references}]}}]}}\n")
 
 
 def service(name, selector):
@@ -120,9 +120,9 @@ class Site(Mesh):
         wanted = [f'{key}="{value}' for key, value in labels.items()]
         return sum(float(line.split()[-1]) for line in lines if re.match(rf"{name}[{{ ]", line) and all(part in line for part in wanted))
 
-    def client(self, port, address=None):
+    def client(self, port):
         client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        client.connect((address or self.address, port))
+        client.connect((self.address, port))
         return client
 
     def ask(self, port, datagram=b"who", seconds=1):
@@ -273,15 +273,6 @@ def test_a_port_of_another_program_is_reported_and_the_node_stays_ready(site):
 def test_the_port_of_gossip_is_refused(site):
     with pytest.raises(RuntimeError, match="15010"):
         site.change("apply", gateway("gossip", [("UDP", 15010)]))
-
-
-def test_replies_leave_from_the_address_that_was_asked(site):
-    site.command("gateway", "add", "--for", "wide", "--address", "0.0.0.0")
-    try:
-        with site.having(gateway("wide", [("UDP", 7020)]) + route("wide", 7020, "far", parent="wide")), site.client(7020, "127.9.9.9") as client:
-            eventually(lambda: ask(client, seconds=1) == b"far", "the connected client gets its reply")
-    finally:
-        site.command("gateway", "remove", "wide-istio", check=False)
 
 
 def test_a_flow_moves_on_when_its_application_leaves(site):

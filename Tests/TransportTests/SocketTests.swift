@@ -122,6 +122,24 @@ import Testing
     #expect(throws: SystemError.self) { _ = try Listener(on: .unix(path: path)) }
   }
 
+  @Test func `a socket at every address replies from the one that was asked`() throws {
+    let server = try DatagramSocket.serving(at: .ip(.any, port: 0))
+    let asked = SocketAddress.ip(.v4(0x7F09_0909), port: try #require(server.address.port))
+    let client = try Socket.datagrams(to: asked)
+    var buffer = [UInt8](repeating: 0, count: 4)
+    let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
+    let sent = client.sendDatagram(nothing)
+    let hasCome = try wait(server.descriptor, POLLIN)
+    #expect(sent == .bytes(0) && hasCome)
+    guard case .datagram(0, let path) = buffer.withUnsafeMutableBytes({ server.nextArrival(into: $0) }) else {
+      throw CancellationError()
+    }
+    let isReplied = DatagramSocket.reply(nothing, on: path, by: server.descriptor)
+    let isReadable = try wait(client.descriptor, POLLIN)
+    let reply = buffer.withUnsafeMutableBytes { client.receiveDatagram(into: $0) }
+    #expect(path.local == asked && isReplied && isReadable && reply == .bytes(0))
+  }
+
   @Test func `datagrams arrive with their sender, and say when they were cut`() throws {
     let a = try DatagramSocket(boundTo: .ip(.loopback, port: 0))
     let b = try DatagramSocket(boundTo: .ip(.loopback, port: 0))

@@ -16,7 +16,8 @@ extension GatewayAPI.Topology {
   ) -> [TCPRoute] {
     route.connectionRules.enumerated().compactMap { index, rule in
       let origin = RouteOrigin(
-        kind: route.key.kind.rawValue, namespace: route.key.namespace, name: route.key.name, rule: index)
+        kind: route.key.kind.rawValue, namespace: route.key.namespace, name: route.key.name, rule: index,
+        list: route.key.kind == .udpRoute ? "udp" : "http")
       let weighted = rule.backends.filter { $0.weight > 0 }
       guard !weighted.isEmpty else { return nil }
       return TCPRoute(

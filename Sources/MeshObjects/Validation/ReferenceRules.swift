@@ -152,7 +152,7 @@ struct References {
 
   private func taken(by listeners: [GatewayAPI.Listener]) -> [Problem] {
     listeners.enumerated().compactMap { position, listener in
-      guard ["HTTP", "HTTPS", "TLS", "TCP"].contains(listener.protocol) else { return nil }
+      guard ["HTTP", "HTTPS", "TLS", "TCP", "UDP"].contains(listener.protocol) else { return nil }
       return taken(listener.port, at: (.spec / "listeners")[position] / "port")
     }
   }

@@ -33,8 +33,9 @@ enum ConnectUDP {
   }
 
   /// Takes a request of a connection whose server name is that of a UDP port. The name alone chooses where datagrams go.
-  static func accept(_ exchange: Exchange, to port: InboundTarget, from source: WorkloadIndex?) {
+  static func accept(_ exchange: Exchange, to target: InboundTarget, from source: WorkloadIndex?) {
     let (head, snapshot) = (exchange.head, exchange.snapshot)
+    var port = target
     let workload = snapshot.localWorkloads[port.localWorkload]
     let asked = head.headers.text(head.path).split(separator: "/")
     guard exchange.caller.isHTTP2, head.wantsUpgrade, head.headers.text(.upgrade) == token, let client = exchange.client,
@@ -43,6 +44,12 @@ enum ConnectUDP {
       let text = "this connection takes CONNECT-UDP for port \(port.port), and nothing else"
       return exchange.reply(
         ProxyReply(LocalReply(status: 400, body: text, flags: .downstreamProtocolError, details: "connect_udp_expected")))
+    }
+    // As for other calls, the peer's word counts only for a service in front of this port.
+    if let named = head.headers.value(.meshService).flatMap({ exchange.state.sharedServices[head.headers.copy($0)] }),
+      workload.udpServices[port.port]?.contains(named) == true
+    {
+      (port.service, port.isAmbiguous) = (named, false)
     }
     exchange.phase = .tunnel
     let stream = TunnelEnd(exchange, client)
