@@ -104,9 +104,15 @@ final class Link: EventHandler, TurnHandler {
     if phase == .securing { secure() }
   }
 
-  private func setTimer(_ delay: Duration, _ words: String) {
+  private func setTimer(_ delay: Duration, _ words: String, repeats: Int = LinkLimits.handshakeExtensionsMax) {
     owner.loop.cancel(timer)
-    timer = owner.loop.schedule(after: delay) { [weak self] in self?.finish(.failed(words)) }
+    let due: Instant = owner.loop.now + delay
+    timer = owner.loop.schedule(after: delay) { [weak self] in
+      guard let self else { return }
+      // This node is short of CPU itself: to begin again would throw away the work that is done, and make more.
+      guard repeats > 0, EventLoop.monotonicNow() - due > LinkLimits.lateTimer else { return finish(.failed(words)) }
+      setTimer(delay, words, repeats: repeats - 1)
+    }
   }
 
   // MARK: Readiness

@@ -67,6 +67,9 @@ public enum LinkLimits {
   public static let connectTimeout: Duration = .seconds(3)
   /// TLS and Hello together, from accept or connect.
   public static let handshakeTimeout: Duration = .seconds(5)
+  /// How often those two times begin again when their timer fires later than `lateTimer`.
+  static let handshakeExtensionsMax: Int = 3
+  static let lateTimer: Duration = .milliseconds(100)
   /// A started frame that has not arrived whole.
   public static let frameTimeout: Duration = .seconds(10)
   /// Between two looks at all links.
