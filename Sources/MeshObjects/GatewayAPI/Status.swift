@@ -180,15 +180,7 @@ private struct StatusWriter {
   mutating func logins(_ attachments: LoginAttachments) -> [ObjectKey: YAMLNode] {
     var result: [ObjectKey: YAMLNode] = [:]
     for (index, policy) in attachments.policies.enumerated() {
-      let list: [YAMLNode] = attachments.conditions(of: index).map { key, accepted in
-        let ancestor = GatewayAPI.ObjectReference(group: key.kind.group, kind: key.kind.documentKind, name: key.name)
-        return .map([
-          ("ancestorRef", Self.reference(ancestor, own: key.namespace)),
-          ("conditions", conditions([accepted], of: policy.key, at: key.description)),
-          ("controllerName", .text(GatewayAPI.controllerName)),
-        ])
-      }
-      result[policy.key] = .map([("ancestors", .list(list))])
+      result[policy.key] = status(ofPolicy: policy.key, at: attachments.conditions(of: index))
     }
     return result
   }
@@ -220,18 +212,24 @@ private struct StatusWriter {
   mutating func status(of attachments: ResponsePolicyAttachments) -> [ObjectKey: YAMLNode] {
     var result: [ObjectKey: YAMLNode] = [:]
     for (policy, outcomes) in Dictionary(grouping: attachments.outcomes, by: \.policy) {
-      let list = Set(outcomes.flatMap(\.ancestors)).sorted().map { key in
-        let ancestor = GatewayAPI.ObjectReference(group: key.kind.group, kind: key.kind.documentKind, name: key.name)
-        let accepted = outcomes.first { $0.ancestors.contains(key) && !$0.accepted.isTrue }?.accepted ?? .accepted
-        return YAMLNode.map([
-          ("ancestorRef", Self.reference(ancestor, own: key.namespace)),
-          ("conditions", conditions([accepted], of: policy, at: key.description)),
-          ("controllerName", .text(GatewayAPI.controllerName)),
-        ])
+      let ancestors = Set(outcomes.flatMap(\.ancestors)).sorted().map { key in
+        (key, outcomes.first { $0.ancestors.contains(key) && !$0.accepted.isTrue }?.accepted ?? Condition.accepted)
       }
-      result[policy] = .map([("ancestors", .list(list))])
+      result[policy] = status(ofPolicy: policy, at: ancestors)
     }
     return result
+  }
+
+  private mutating func status(ofPolicy policy: ObjectKey, at ancestors: [(ObjectKey, Condition)]) -> YAMLNode {
+    let list: [YAMLNode] = ancestors.map { key, accepted in
+      let ancestor = GatewayAPI.ObjectReference(group: key.kind.group, kind: key.kind.documentKind, name: key.name)
+      return .map([
+        ("ancestorRef", Self.reference(ancestor, own: key.namespace)),
+        ("conditions", conditions([accepted], of: policy, at: key.description)),
+        ("controllerName", .text(GatewayAPI.controllerName)),
+      ])
+    }
+    return .map([("ancestors", .list(list))])
   }
 
   /// - Parameter place: which part of the object's status they belong to.
