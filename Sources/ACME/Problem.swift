@@ -20,7 +20,9 @@ public struct ACMEProblem: Error, Hashable, Sendable {
     let document = try? JSONValue(parsing: body, limits: ACMELimits.answer)
     let type = Self.type(of: document)
     let words = document.flatMap(Self.words) ?? "status \(status)"
-    self.init("the authority answers: \(words)", isTransient: status >= 500 || type == "badNonce")
+    // An account that the authority has forgotten is registered again meanwhile.
+    self.init(
+      "the authority answers: \(words)", isTransient: status >= 500 || type == "badNonce" || type == "accountDoesNotExist")
     self.type = status == 429 ? "rateLimited" : type
     self.retryAfter = retryAfter
   }

@@ -74,7 +74,9 @@ public struct OrderingNode: Sendable {
     repeat {
       do {
         let reply = try await configuration.submit(change, deadline: .now + OrderLimits.clusterTime)
-        try await configuration.reachDecided(deadline: .now + OrderLimits.clusterTime, includingAuxiliary: true)
+        if cluster.view.control.meetsPreconditions(of: auxiliary) || !reply.isAccepted {
+          try await configuration.reachDecided(deadline: .now + OrderLimits.clusterTime, includingAuxiliary: true)
+        }
         let refusal = reply.findings.first { $0.severity == .error && $0.code != Finding.Code.conflict }?.reason
         guard let refusal, secret == nil else { return refusal }
         throw MeshError(.invalid, refusal)
