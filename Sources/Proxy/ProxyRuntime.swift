@@ -257,6 +257,12 @@ public final class ProxyRuntime: Sendable {
     return serving.activity[index].count
   }
 
+  /// Calls `done` once every worker has had a turn. No task is between, so a busy pool does not delay it.
+  public func afterEachWorkersTurn(_ done: @escaping @Sendable () -> Void) {
+    let left = Atomic<Int>(workers.count)
+    for worker in workers { worker.loop.post { if left.subtract(1, ordering: .relaxed).newValue == 0 { done() } } }
+  }
+
   public func openConnections() async -> Int {
     await collect { $0.openConnections }.reduce(0, +)
   }

@@ -178,15 +178,19 @@ public actor AddressKeeper {
     while (try? await Task.sleep(for: KeeperLimits.surveyInterval)) != nil, !posts.isEmpty {
       surveyHost()
       assess()
+      askWorkers()
     }
   }
 
-  /// Apart from `watchHost`, which has to go on while a worker is stuck.
+  private func askWorkers() {
+    guard workersAskedAt == nil else { return }
+    workersAskedAt = EventLoop.monotonicNow()
+    proxy.afterEachWorkersTurn { self.loop.post { self.assumeIsolated { $0.workersAskedAt = nil } } }
+  }
+
+  /// Apart from `watchHost`, which must not wait for other actors.
   private func watchNode() async {
     repeat {
-      workersAskedAt = EventLoop.monotonicNow()
-      _ = await proxy.openConnections()
-      workersAskedAt = nil
       reasonNotReady = await surroundings?.reasonsNotReady().first
     } while (try? await Task.sleep(for: KeeperLimits.surveyInterval)) != nil
   }
