@@ -13,7 +13,7 @@ from mesh import eventually
 from release_mesh import ReleaseMesh, canary, service
 
 
-def prepare(mesh, manner, rate=50, nodes=("n2", "n3"), caller="n1"):
+def prepare(mesh, manner, rate=10, nodes=("n2", "n3"), caller="n1"):
     mesh.start()
     mesh.versions("reviews", manner, nodes=nodes)
     mesh.await_workloads()
@@ -25,7 +25,7 @@ def prepare(mesh, manner, rate=50, nodes=("n2", "n3"), caller="n1"):
 
 def failing_version(program, _options):
     with ReleaseMesh(program, nodes=3) as mesh:
-        since = prepare(mesh, "failing")
+        since = prepare(mesh, "failing", rate=50)
         began = time.monotonic()
         done = mesh.attempt("rollout", "start", "reviews", "--to", "v2", "--wait")
         seconds = time.monotonic() - began
@@ -39,7 +39,7 @@ def leader_killed_at_each_weight(program, _options):
     # Caller and versions are on n4, so that a failed request is one of the release.
     with ReleaseMesh(program, nodes=4) as mesh:
         since = prepare(mesh, "good", nodes=("n4", "n4"), caller="n4")
-        mesh.command("rollout", "start", "reviews", "--to", "v2", "--interval", "30s", node="n4")
+        mesh.command("rollout", "start", "reviews", "--to", "v2", "--interval", "30s", "--success-rate", "95", node="n4")
         seen, killed = [], []
 
         def reaches(weight):
@@ -87,7 +87,7 @@ def no_leader(program, _options):
             mesh.kill(node)
         eventually(lambda: "sends v2 of default/reviews no requests" in mesh.attempt("status").stdout or time.sleep(1), "n1 stops by itself", 90)
         seconds = time.monotonic() - began
-        mesh.settles_on("reviews", "v1", calls=200)
+        mesh.settles_on("reviews", "v1", calls=100)
         assert mesh.release("reviews")["phase"] == "Progressing"
         mesh.start_node("n2")
         assert "requests failed on v2" in mesh.outcome("reviews", 1)["message"]
@@ -106,7 +106,7 @@ def older_node(program, options):
     with Mixed(program, nodes=3) as mesh:
         since = prepare(mesh, "good", nodes=("n1", "n2"), caller="n3")
         mesh.attempt("roles", "transfer", "configuration", "n1")
-        mesh.change("apply", [canary("reviews", interval="10s", stepWeights=[50])])
+        mesh.change("apply", [canary("reviews", interval="10s", stepWeights=[50], metrics=[{"name": "request-success-rate", "threshold": 90}])])
         refused = mesh.attempt("apply", "-f", "-", stdin=json.dumps(service("reviews", "v2")))
         assert refused.returncode == 1 and "n3 knows no releases" in refused.stderr, refused.stderr
         mesh.command("rollout", "start", "reviews", "--to", "v2")

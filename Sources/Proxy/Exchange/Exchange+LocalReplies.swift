@@ -22,7 +22,6 @@ extension Exchange {
     managed?.buffer.cancel()
     worker.counters.localReplies += 1
     countRefusal(answer.answer)
-    if answer.answer.status == 403 { countForRelease(status: 403) }
     info.status = answer.answer.status
     info.flags.formUnion(answer.answer.flags)
     info.details = answer.answer.details

@@ -12,7 +12,8 @@ extension Exchange {
   /// An attempt whose response is dropped for another attempt. All others have been counted.
   func countForRelease(dropped outcome: AttemptOutcome) {
     switch outcome {
-    case .response(let response):
+    // The refusal of a workload of this node comes from no upstream, and has been counted.
+    case .response(let response) where attempt.upstream != nil:
       let grpc = response.status == 200 ? response.grpcStatus.map(GRPCStatus.http) : nil
       countForRelease(status: grpc ?? Int(response.status))
     case .notProcessed: countForRelease(status: 0)
