@@ -66,9 +66,11 @@ import WebAssembly
     let budget = ByteBudget(CompressionLimits.encoderBytes)
     func begin() -> CompressionFilter? {
       var head = ResponseHead()
+      var counts = ResponseCounts()
       head.begin(status: 200, framing: .chunked)
       return CompressionFilter(
-        for: &head, among: [Compressor(.zstd())], accepted: AcceptEncoding(Array("zstd".utf8)), answering: .get, budget: budget)
+        for: &head, among: [Compressor(.zstd())], accepted: AcceptEncoding(Array("zstd".utf8)), answering: .get, budget: budget,
+        counts: &counts)
     }
     let running = (0..<40).compactMap { _ in begin() }
     #expect(running.count == 32)
