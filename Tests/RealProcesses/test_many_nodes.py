@@ -26,6 +26,7 @@ class ManyNodes(Mesh):
     def __init__(self, program: str) -> None:
         super().__init__(program, nodes=NODES, gateways=("n12", "n5"), start_options=("--workers", "1"))
         self.changes: int = 0
+        self.write_config("account.json", json.dumps({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "web"}}))
 
     def ask(self, node: str, path: str) -> Any:
         """Over the admin socket: a process for each question would take more CPU than the nodes."""
@@ -39,6 +40,18 @@ class ManyNodes(Mesh):
                 return json.loads(response.read())
         except (OSError, ValueError, http.client.HTTPException):
             return {}
+
+    def start(self) -> None:
+        """Four at a time, beside other rings on two cores."""
+        self.command("init")
+        names = list(self.addresses)
+        for first in range(0, NODES, 4):
+            for node in names[first:first + 4]:
+                self.start_node(node)
+            for node in names[first:first + 4]:
+                eventually(lambda node=node: self.ask(node, "/v1/status").get("ready"), f"{node} is ready", PATIENCE)
+        for node in names:
+            eventually(lambda node=node: self.is_ready(node), f"{node} knows all", PATIENCE)
 
     def is_ready(self, node: str) -> bool:
         status = self.ask(node, "/v1/status")
