@@ -1,10 +1,9 @@
-"""`apply --trial` on three nodes under traffic."""
+"""`apply --trial` under traffic."""
 
 import signal
 
 import pytest
-from mesh import eventually
-from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, PORT, Scene, outcome, policy, side_by_side  # noqa: F401
+from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, PORT, Scene, eventually, outcome, policy, side_by_side  # noqa: F401
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\nstringData: {a: b}\n"
 TRUST = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: istio, namespace: istio-system}\ndata: {mesh: 'trustDomainAliases: [old]'}\n"
@@ -20,7 +19,7 @@ def a_policy_that_denies_all_is_dropped(program, _):
         assert "n3 answers without that change" in eventually(lambda: (text := scene.command(*question, node="n3")).count("trial") and text, "n3 knows")
         assert "this node serves that change" in scene.command("status", node="n2")
         assert "is still running" in outcome(scene.try_out(ALLOW_ALL, "--trial", "2m", node="n3"), 1)["told"]
-        scene.command("apply", "--wait", "-f", scene.file(policy("[{}]", "other").replace("name: other", "name: other, namespace: shop")))
+        scene.apply(policy("[{}]"), "--wait", "-n", "shop")
         revision = scene.json("status")["revision"]
 
         trial = outcome(apply, 1)
@@ -34,7 +33,7 @@ def a_policy_that_denies_all_is_dropped(program, _):
 
 
 def a_lost_route_is_dropped_and_bad_requests_are_refused(program, _):
-    with Scene(program) as scene:
+    with Scene(program, nodes=2) as scene:
         scene.start_with_traffic()
         for text, options, words in [
             (SECRET, ["--trial", "2m"], "cannot be tried"), (TRUST, ["--trial", "2m"], "trustDomainAliases"),
@@ -42,7 +41,7 @@ def a_lost_route_is_dropped_and_bad_requests_are_refused(program, _):
             (policy("7"), ["--trial", "2m"], "nothing was changed"),
         ]:
             assert words in outcome(scene.try_out(text, *options), 1)["told"]
-        assert "would be tried on n" in scene.command("apply", "--trial", "2m", "--dry-run", "-f", scene.file(DENY_ALL))
+        assert "would be tried on n" in scene.apply(DENY_ALL, "--trial", "2m", "--dry-run")
         assert scene.json("trial", "list") == []
 
         trial = outcome(scene.try_out(LOST_ROUTE, "--trial", "2m"), 1)
@@ -62,8 +61,8 @@ def a_harmless_change_is_promoted_by_a_successor(program, _):
         assert (trial["phase"], trial["lagging"]) == ("promoted", []), trial
         last = scene.json("history", node=tried)[0]
         assert last["revision"] == trial["revision"] and last["author"].endswith(f"node {asked}, trial 1")
-        assert "unchanged" in scene.command("apply", "-f", scene.file(ALLOW_ALL), node=tried)
-        assert "nothing to try" in scene.command("apply", "--trial", "2m", "-f", scene.file(ALLOW_ALL), node=tried)
+        assert "unchanged" in scene.apply(ALLOW_ALL, node=tried)
+        assert "nothing to try" in scene.apply(ALLOW_ALL, "--trial", "2m", node=tried)
 
 
 def an_abort_a_change_and_a_restart_end_a_trial(program, _):
@@ -80,7 +79,7 @@ def an_abort_a_change_and_a_restart_end_a_trial(program, _):
 
         apply = scene.try_out(ALLOW_ALL, *options)
         scene.await_serving("n3")
-        scene.command("apply", "--wait", "-f", scene.file(policy("[{}, {}]")))
+        scene.apply(policy("[{}, {}]"), "--wait")
         assert scene.metric("n3", "mesh_trial_served") == 0
         assert outcome(apply, 1)["reason"] == "AuthorizationPolicy default/web was changed meanwhile"
 

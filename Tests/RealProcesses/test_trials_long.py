@@ -5,8 +5,7 @@ import time
 
 import needs
 import pytest
-from mesh import eventually
-from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, Scene, outcome, side_by_side  # noqa: F401
+from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, Scene, eventually, outcome, side_by_side  # noqa: F401
 
 STRICT = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: default}\nspec: {mtls: {mode: STRICT}}\n"
 GATEWAY = """

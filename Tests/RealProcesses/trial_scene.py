@@ -8,18 +8,26 @@ import os
 import signal
 import subprocess
 import sys
+import time
 import urllib.request
 from collections.abc import Callable, Iterator
 
+import mesh
 import pytest
-from mesh import Mesh, eventually
+from mesh import Mesh
 
 APPLICATION: str = os.path.join(os.path.dirname(os.path.abspath(__file__)), "trial_app.py")
 PORT: int = 9001
+SERVICE: str = f"apiVersion: v1\nkind: Service\nmetadata: {{name: web}}\nspec: {{selector: {{app: web}}, ports: [{{name: http, port: {PORT}}}]}}\n"
 
 
-def policy(rules: str, name: str = "web") -> str:
-    return f"apiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {{name: {name}}}\nspec: {{rules: {rules}}}\n"
+def eventually(condition: Callable[[], object], what: str, seconds: int = 60) -> object:
+    """Polls seldom: several clusters share the host, and a page of metrics or a command costs more than their traffic."""
+    return mesh.eventually(lambda: condition() or time.sleep(0.5), what, seconds)
+
+
+def policy(rules: str) -> str:
+    return f"apiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {{name: web}}\nspec: {{rules: {rules}}}\n"
 
 
 DENY_ALL: str = policy("[]")
@@ -39,6 +47,7 @@ class Scene(Mesh):
     def __init__(self, program: str, nodes: int = 3, gateways: tuple[str, ...] = ()) -> None:
         super().__init__(program, nodes, gateways=gateways, start_options=("--workers", "1"))
         self.files: int = 0
+        self.write_config("web.yaml", SERVICE)
 
     def start_applications(self, *options: str) -> None:
         self.start()
@@ -67,16 +76,24 @@ class Scene(Mesh):
             out.write(text)
         return path
 
+    def apply(self, text: str, *options: str, node: str = "n1") -> str:
+        return self.command("apply", "-f", self.file(text), "--timeout", "1m", *options, node=node, timeout=90)
+
     def try_out(self, text: str, *options: str, node: str = "n1") -> subprocess.Popen:
         """Starts `apply -o json`; `outcome` waits for it."""
-        arguments = [self.program, "apply", "-f", self.file(text), *options, "-o", "json", "--config", self.cluster_file, "--node", node]
-        self.processes[f"apply-{self.files}"] = process = subprocess.Popen(
+        arguments = [self.program, "apply", "-f", self.file(text), "--timeout", "1m", *options, "-o", "json",
+                     "--config", self.cluster_file, "--node", node]
+        self.processes[f"apply-{self.files}"] = self.applying = subprocess.Popen(
             arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=self.directory)
         open(f"{self.directory}/apply-{self.files}.log", "w").close()
-        return process
+        return self.applying
 
     def await_serving(self, node: str, serves: bool = True, seconds: int = 60) -> None:
-        eventually(lambda: self.metric(node, "mesh_trial_served") == serves, f"{node} serves the trial: {serves}", seconds)
+        def is_so() -> bool:
+            assert not serves or self.applying.poll() is None, self.applying.communicate()
+            return self.metric(node, "mesh_trial_served") == serves
+
+        eventually(is_so, f"{node} serves the trial: {serves}", seconds)
 
     def leader(self) -> str:
         return eventually(lambda: self.json("status")["consensus"].get("leader"), "there is a leader")
@@ -89,7 +106,7 @@ class Scene(Mesh):
         """The actions of the lines about trials in all audit logs, by time."""
         lines = []
         for folder, _, files in os.walk(self.directory):
-            for name in (name for name in files if name.startswith("audit")):
+            for name in (name for name in files if name == "mesh-audit.log"):
                 with open(f"{folder}/{name}") as log:
                     lines += [json.loads(line) for line in log if '"event":"trial"' in line]
         return [line["action"] for line in sorted(lines, key=lambda line: line["time"])]

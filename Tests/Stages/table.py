@@ -64,7 +64,7 @@ STAGES = [
     ring("reload"),
     ring("login"),
     ring("acme"),
-    ring("trials"),
+    ring("trials", lanes=2),
     ring("many-nodes", "many_nodes"),
     ring("releases"),
     ring("task-pages", "task_pages", "gateways"),

@@ -44,8 +44,8 @@ struct TrialDesk {
     }
     let planner = TrialPlanner(cluster: node.cluster, system: node.system, snapshots: node.snapshots)
     if let obstacle = planner.obstacle { return TrialReport(waitsFor: obstacle) }
-    let deadline = ContinuousClock.now + .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
-    try await node.configuration.reachDecided(deadline: deadline, includingAuxiliary: true)
+    let timeout: Duration = .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
+    try await node.configuration.reachDecided(deadline: .now + timeout, includingAuxiliary: true)
     // From before the validation, so that the entry is refused if one of the objects changes in between.
     let control = node.cluster.view.control
     if let running = TrialRecords(control).runningStatus {
@@ -58,7 +58,7 @@ struct TrialDesk {
     var report = TrialReport(change: validated, nodes: trial.nodes.map(\.string))
     if request.change.dryRun { return report }
     let entry = TrialRecords(control).begin(trial, by: changes.author, at: node.clock.milliseconds())
-    guard try await node.configuration.write(entry, author: changes.author, deadline: deadline) else {
+    guard try await node.configuration.write(entry, author: changes.author, deadline: .now + timeout) else {
       throw AdminFailure(code: .conflict, message: "another trial or a change of the same objects came first; try again")
     }
     report.trial = audit("begin", trial.number)

@@ -75,11 +75,11 @@ public struct TrialCourt: Sendable {
 }
 
 extension ProxyFanOut {
-  private static let trialTimeout: Duration = .seconds(3)
-
   /// Leaves out the nodes that do not answer.
   func ask(_ questions: [NodeName: TrialQuestion], under rights: Rights) async -> [NodeName: TrialAnswer] {
-    let results = await ask(Array(questions.keys), within: Self.trialTimeout) { node, proxy in
+    // The judge asks again in a second; the choice of nodes is made once.
+    let timeout: Duration = questions.values.contains(where: \.isBeforeTrial) ? .seconds(8) : .seconds(3)
+    let results = await ask(Array(questions.keys), within: timeout) { node, proxy in
       var question = TrafficQuestion()
       question.trial = questions[node]
       let answer = try await proxy.traffic(question).trial

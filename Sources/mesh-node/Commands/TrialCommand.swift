@@ -89,9 +89,10 @@ struct TrialFollower {
     var told: String?
     while true {
       let report: TrialReport
+      // The node catches up, validates and writes, each within the timeout, and asks all nodes.
       do {
         report = try client.call(
-          AdminAPI.beginTrial, request, timeout: .milliseconds(request.change.timeoutMilliseconds + 10_000))
+          AdminAPI.beginTrial, request, timeout: .milliseconds(3 * request.change.timeoutMilliseconds + 15_000))
       } catch let failure as AdminFailure where failure.code == .notFound {
         throw CommandFailure("node \(client.node) is of an earlier version, which knows no trials; nothing was changed")
       }
