@@ -39,7 +39,14 @@ actor LastKnownState {
       }
       // For `recover-quorum`. Seldom, since Leases are renewed all the time.
       group.addTask { await self.follow(.auxiliary, pause: .seconds(5)) { await self.saveControl() } }
-      group.addTask { await self.follow(.registry, pause: .seconds(1)) { await self.saveRows() } }
+      group.addTask {
+        await self.follow(.registry, pause: .milliseconds(500)) {
+          await self.saveWorkloads()
+          // The row of a new workload is replaced after its first health check: one write for both.
+          try? await Task.sleep(for: .milliseconds(500))
+          await self.saveRows()
+        }
+      }
     }
   }
 
@@ -55,6 +62,7 @@ actor LastKnownState {
   /// Hands everything to the storage thread, as the node stops.
   func save() async {
     await saveControl()
+    saveWorkloads()
     await saveRows()
     isClosed = true
     storage.set(StoredFact.registryRows, SavedRows.bytes(of: cluster.view.registry, savedAt: clock.seconds))
@@ -84,11 +92,14 @@ actor LastKnownState {
     if !(await storage.keep(state)) { entryBytesLeft = 0 }
   }
 
-  private func saveRows() async {
-    guard !isClosed else { return }
+  private func saveWorkloads() {
     let workloads = PreviousWorkloads(of: cluster.local.name, in: cluster.view.registry).bytes
     if workloads != keptWorkloads { storage.set(StoredFact.workloads, workloads.isEmpty ? nil : workloads) }
     keptWorkloads = workloads
+  }
+
+  private func saveRows() async {
+    guard !isClosed else { return }
     await storage.keep(cluster.view.registry, wallSeconds: clock.seconds)
   }
 }
