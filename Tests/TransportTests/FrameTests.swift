@@ -160,6 +160,20 @@ private func rawHeader(_ length: UInt32, kind: UInt8, lane: UInt8, id: UInt64 = 
     #expect(queues.next().map { $0[5] & 3 } == Lane.bulk.rawValue)
   }
 
+  @Test("a pong between two batches splits no urgent message") func pongBetweenBatches() throws {
+    var queues = LaneQueues()
+    let message = Frame(kind: .raft, lane: .urgent, body: [UInt8](repeating: 7, count: 50_000))
+    #expect(queues.append(message) == .queued)
+    var decoder = FrameDecoder()
+    while !queues.isEmpty {
+      var batch: [UInt8] = []
+      queues.take(into: &batch, limit: LinkLimits.writeBatchBytes)
+      Frame(kind: .pong, lane: .urgent, id: 1).encode(into: &batch)
+      decoder.append(batch)
+    }
+    #expect(try decoder.next() == message)
+  }
+
   @Test("frames of one lane leave in the order in which they came, whole") func order() throws {
     var queues = LaneQueues()
     var decoder = FrameDecoder()

@@ -22,7 +22,7 @@ struct LaneQueues: Sendable {
     private var messages: [Frame] = []
     private var head = 0
     /// Bytes of the first message's body that were taken.
-    private var taken = 0
+    private(set) var taken = 0
     /// Frames and bytes that wait, headers included.
     private(set) var count = 0
     private(set) var bytes = 0
@@ -93,7 +93,8 @@ struct LaneQueues: Sendable {
   @discardableResult
   mutating func take(into batch: inout [UInt8], limit: Int, bulkRoom: Int = .max) -> Int {
     var bulk = 0
-    while batch.count < limit, let lane = next(mayTakeBulk: bulk < bulkRoom) {
+    // The link writes pings and pongs between batches, in the urgent lane: no message of that lane may be open there.
+    while batch.count < limit || queues[Int(Lane.urgent.rawValue)].taken > 0, let lane = next(mayTakeBulk: bulk < bulkRoom) {
       let before = batch.count
       _ = queues[Int(lane.rawValue)].pop(into: &batch)
       if lane == .bulk { bulk += batch.count - before }
