@@ -343,10 +343,9 @@ public actor SnapshotPublisher {
       workloadTLS = snapshot.settings.workloadTLS
       makeMaterial()
     }
-    let host = layout.settings.localAddress
     let plan = ListenerPlan(
-      snapshot, host: host, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort, forwards: forwards,
-      captures: captures, hostCaptures: hostCaptures)
+      snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
+      forwards: forwards, captures: captures, hostCaptures: hostCaptures)
     movingAddresses.expect(compiler.movingAddresses)
     let result = await runtime.publish(
       ProxyState(
