@@ -216,17 +216,12 @@ public struct AddressElection: Sendable {
     // A higher claim without a live holder was made and has ended while this node was cut off: traffic may still go there.
     for other in situation.peers where rivals.contains(other) || other.stance.claim > tenure?.claim ?? own {
       guard tenure?.beaten.updateValue(other.stance.claim, forKey: other.name) != other.stance.claim else { continue }
-      if !asksLink {
-        // The other may have been the last to call its hook.
-        let claim = nextClaim()
-        tenure?.claim = claim
-        effects.append(.acquired(claim: claim, because: "another node has claimed it, too"))
-      } else if rivals.contains(other) {
-        defend(notWithin: .zero, at: now, into: &effects)
+      if rivals.contains(other) {
+        tenure?.announcements = [now] + (asksLink ? ElectionLimits.announcementDelays.map { now + $0 } : [])
       } else {
-        // After a probe: that claim's holder may live, and its row be late.
+        // Not at once: that claim's holder may live, and its row be late.
         tenure?.watchesUntil = now + ElectionLimits.watchAfterReturn
-        tenure?.announcements = ElectionLimits.announcementDelays.map { now + $0 }
+        tenure?.announcements = ElectionLimits.announcementDelays.suffix(asksLink ? .max : 1).map { now + $0 }
       }
     }
     var heirs = situation.peers.filter { $0.state == .alive && $0.stance.isCandidate }
@@ -256,7 +251,9 @@ public struct AddressElection: Sendable {
     }
     if let due = kept.announcements.first, due <= now {
       kept.announcements.removeAll { $0 <= now }
-      effects.append(.send(.claim))
+      // In a cloud, another node may have been the last to call its hook.
+      if !asksLink { kept.claim = nextClaim() }
+      effects.append(asksLink ? .send(.claim) : .acquired(claim: kept.claim, because: "another node has claimed it, too"))
     }
     if let stranger = kept.stranger, now - stranger.heardAt >= ElectionLimits.strangerMemory { kept.stranger = nil }
     tenure = kept
