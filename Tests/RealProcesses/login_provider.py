@@ -149,6 +149,8 @@ class Provider:
         groups = json.dumps({"multiple": True, "read": True, "write": True})
         database.execute("UPDATE g_user_module_instance SET gumi_parameters = json_set(gumi_parameters, '$.data-format.groups', json(?))",
                          [groups])
+        # By default each call of the token endpoint hashes the client's secret for a good part of a second.
+        database.execute("""UPDATE g_client_module_instance SET gcmi_parameters = json_set(gcmi_parameters, '$."pbkdf2-iterations"', 100)""")
         database.commit()
         database.close()
         settings = {

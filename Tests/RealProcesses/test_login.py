@@ -81,7 +81,8 @@ def test_ten_tabs_all_arrive(site):
     browser = site.browser()
     starts = at_once(10, lambda tab: browser.open(url("shop", f"/app/{tab}"), at=site.gateways[tab % 3]))
     callbacks = [site.provider.consent("ann", start.location) for start in starts]
-    assert [back.location for back in at_once(10, lambda tab: browser.open(callbacks[tab]))] == [f"/app/{tab}" for tab in range(10)]
+    backs = at_once(10, lambda tab: browser.open(callbacks[tab]))
+    assert [back.location for back in backs] == [f"/app/{tab}" for tab in range(10)], {(back.status, back.body) for back in backs}
     assert browser.open(url("shop", "/app")).status == 200
     assert not [name for name, path in browser.cookies if path == "/oauth2/callback"]
 

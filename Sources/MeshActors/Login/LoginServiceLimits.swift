@@ -1,6 +1,6 @@
 enum LoginServiceLimits {
-  /// For one request to a provider. A user waits meanwhile.
-  static let providerTime: Duration = .seconds(5)
+  /// For one request to a provider. A user waits meanwhile, and a refresh that is given up may have used its token.
+  static let providerTime: Duration = .seconds(10)
   /// For the node that refreshes: it may need the OpenID configuration, the tokens and the keys.
   static let ownerTime: Duration = providerTime * 3 + .seconds(1)
   /// For other calls to nodes, which answer from memory.
