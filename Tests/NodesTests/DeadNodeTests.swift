@@ -18,7 +18,7 @@ extension ProcessTests {
       #expect(try page("limit=3") == ["n1", "n2", "n3"])
       #expect(try page("limit=3&after=n3") == ["n4"])
       let shown = try cluster.command(["members", "--after", "n1", "--limit", "1"], node: "n1")
-      #expect("\(shown)".contains("\nn2 ") && !"\(shown)".contains("\nn3 "), "\(shown)")
+      #expect(shown.output.split(separator: "\n").dropFirst().map { String($0.prefix(3)) } == ["n2 "], "\(shown)")
       for wrong in [["--limit", "0"], ["--state", "gone"], ["--after", "N 1"]] {
         let refused = try cluster.command(["members"] + wrong, node: "n1")
         #expect(refused.status != 0 && "\(refused)".contains("has to be"), "\(refused)")
