@@ -153,7 +153,7 @@ let package = Package(
       dependencies: [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "Proxy", "MeshActors", "CLinux",
-        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials",
+        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },

@@ -38,12 +38,12 @@ import Testing
     #expect(times[0] <= .milliseconds(1_500) && times[1] > times[0], "\(times)")
   }
 
-  @Test func `patience wears off, and a cluster of five has none`() {
-    var patience = Patience()
-    for _ in 0..<100 { patience.refuted(.dead, members: 1_000, at: .zero) }
-    #expect(patience.time(members: 1_000, at: .zero) == .seconds(6))
-    #expect(patience.time(members: 1_000, at: .zero + .seconds(30)) == .zero)
-    #expect(patience.time(members: 5, at: .zero) == .zero)
+  @Test func `the grace period wears off, and a cluster of five has none`() {
+    var gracePeriod = OverloadGracePeriod()
+    for _ in 0..<100 { gracePeriod.refuted(.dead, members: 1_000, at: .zero) }
+    #expect(gracePeriod.time(members: 1_000, at: .zero) == .seconds(6))
+    #expect(gracePeriod.time(members: 1_000, at: .zero + .seconds(30)) == .zero)
+    #expect(gracePeriod.time(members: 5, at: .zero) == .zero)
   }
 
   @Test(arguments: [true, false]) func `a suspicion opens no link, unless no datagram arrives`(hearsDatagrams: Bool) throws {

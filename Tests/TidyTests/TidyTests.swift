@@ -170,7 +170,7 @@ import Testing
       [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
-        "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials",
+        "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
       ]
     ),
     (

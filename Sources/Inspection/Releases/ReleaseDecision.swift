@@ -133,7 +133,9 @@ public struct ReleaseDecision: Sendable {
   }
 
   private func reasonToWait(_ verdict: Verdict) -> String? {
-    if let silent = weighty(facts.silent) { return "no counts from \(silent), which made a fifth of the requests or more" }
+    if let silent = weighty(facts.silent) {
+      return "no counts from \(silent), which made a fifth of the requests or more; forget nodes that are gone for good"
+    }
     if verdict.decision == .wait { return verdict.sentence }
     // Judgements are a step apart, give or take: without the allowance, every other interval would take a step longer.
     guard elapsed(since: release.changed) + .seconds(CallSeriesSteps.seconds / 5) < plan.interval else { return nil }

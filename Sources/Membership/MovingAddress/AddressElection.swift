@@ -65,7 +65,7 @@ public struct AddressElection: Sendable {
     var stranger: (hardware: [UInt8], heardAt: Instant)?
   }
 
-  private struct Inquiry {
+  private struct Probing {
     let since: Instant
     var nextAt: Instant
     var unanswered: Int = 0
@@ -78,7 +78,7 @@ public struct AddressElection: Sendable {
   private let asksLink: Bool
   private var situation: Situation = Situation(fitness: .unable(""), peers: [], hardware: [])
   private var tenure: Tenure?
-  private var inquiry: Inquiry?
+  private var probing: Probing?
   private var highestClaim: UInt64 = 0
   /// The holder that was last seen alive, and when.
   private var predecessor: (name: NodeName, seenAt: Instant)?
@@ -100,7 +100,7 @@ public struct AddressElection: Sendable {
 
   /// When `update` is due at the latest.
   public var nextDeadline: Instant {
-    guard let tenure else { return inquiry?.nextAt ?? steppedAt + ElectionLimits.renewal }
+    guard let tenure else { return probing?.nextAt ?? steppedAt + ElectionLimits.renewal }
     return min(tenure.renewedAt + ElectionLimits.renewal, tenure.announcements.first ?? .distantFuture)
   }
 
@@ -119,7 +119,7 @@ public struct AddressElection: Sendable {
     case .leaving: stance.report("it stops or reloads")
     case .unable(let reason): stance.report(reason)
     }
-    if let inquiry, let other = inquiry.answeredBy, steppedAt - inquiry.since >= ElectionLimits.patience {
+    if let probing, let other = probing.answeredBy, steppedAt - probing.since >= ElectionLimits.conflictTimeout {
       stance.report(words(for: other))
     }
     return stance
@@ -149,11 +149,11 @@ public struct AddressElection: Sendable {
   // MARK: Inputs
 
   public mutating func update(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
-    if now - steppedAt > ElectionLimits.stall { (inquiry, predecessor) = (nil, nil) }
+    if now - steppedAt > ElectionLimits.stall { (probing, predecessor) = (nil, nil) }
     steppedAt = now
     if !situation.hardware.isEmpty, situation.hardware != self.situation.hardware {
       giveUp(because: "its interface has changed", into: &effects)
-      inquiry = nil
+      probing = nil
     }
     self.situation = situation
     highestClaim = situation.peers.reduce(highestClaim) { max($0, $1.stance.claim) }
@@ -170,11 +170,11 @@ public struct AddressElection: Sendable {
   ) {
     guard let tenure else {
       // Of two candidates that cannot see each other's rows and probe at once, the lower hardware address goes on.
-      guard let asked = inquiry, kind == .claim || hardware.lexicographicallyPrecedes(situation.hardware) else { return }
-      inquiry?.unanswered = 0
+      guard let asked = probing, kind == .claim || hardware.lexicographicallyPrecedes(situation.hardware) else { return }
+      probing?.unanswered = 0
       guard kind == .claim else { return }
-      inquiry?.answeredBy = hardware
-      if now - asked.since >= ElectionLimits.patience { inquiry?.nextAt = now + ElectionLimits.renewal }
+      probing?.answeredBy = hardware
+      if now - asked.since >= ElectionLimits.conflictTimeout { probing?.nextAt = now + ElectionLimits.renewal }
       return
     }
     guard kind == .claim else { return }
@@ -193,7 +193,7 @@ public struct AddressElection: Sendable {
   /// From here on the address is only kept, with a longer life, for the process that follows.
   public mutating func beginReload(at now: Instant, into effects: inout [Effect]) {
     update(situation, at: now, into: &effects)
-    (isReloading, inquiry) = (true, nil)
+    (isReloading, probing) = (true, nil)
     guard holds else { return }
     tenure?.renewedAt = now
     effects.append(.add(life: ElectionLimits.lifeInReload))
@@ -281,7 +281,7 @@ public struct AddressElection: Sendable {
       effects.append(.remove)
     }
     if let holder {
-      (predecessor, heir, inquiry) = ((holder.name, now), nil, nil)
+      (predecessor, heir, probing) = ((holder.name, now), nil, nil)
       return
     }
     let former = situation.peers.first { $0.name == predecessor?.name }
@@ -290,10 +290,10 @@ public struct AddressElection: Sendable {
       return take(because: "\(former.name) has handed it over", at: now, into: &effects)
     }
     guard isCandidate, isFirst(after: former), !awaitsReload(of: former, at: now) else {
-      inquiry = nil
+      probing = nil
       return
     }
-    var asking = inquiry ?? Inquiry(since: now, nextAt: now)
+    var asking = probing ?? Probing(since: now, nextAt: now)
     if now >= asking.nextAt {
       let hasGathered = situation.isInformed && (former != nil || now - asking.since >= ElectionLimits.gathering)
       if asksLink ? asking.unanswered >= ElectionLimits.probes : hasGathered {
@@ -304,7 +304,7 @@ public struct AddressElection: Sendable {
       asking.nextAt = now + ElectionLimits.probeGap
       if asksLink { effects.append(.send(.probe)) }
     }
-    inquiry = asking
+    probing = asking
   }
 
   private var isHandoverFresh: Bool { predecessor.map { steppedAt - $0.seenAt < ElectionLimits.stall } ?? false }
@@ -329,7 +329,7 @@ public struct AddressElection: Sendable {
 
   private mutating func take(because reason: String, at now: Instant, into effects: inout [Effect]) {
     let claim = nextClaim()
-    (inquiry, predecessor, heir) = (nil, nil, nil)
+    (probing, predecessor, heir) = (nil, nil, nil)
     tenure = Tenure(claim: claim, renewedAt: now)
     effects += [.add(life: ElectionLimits.life), .acquired(claim: claim, because: reason)]
     if asksLink { announce(at: now, into: &effects) }

@@ -11,7 +11,7 @@ public enum ElectionLimits {
   static let probes: Int = 3
   static let probeGap: Duration = .milliseconds(50)
   /// Whoever still answers by then is no killed or frozen holder, and is asked less often.
-  static let patience: Duration = .seconds(4)
+  static let conflictTimeout: Duration = .seconds(4)
   /// After the first announcement, for neighbours that have missed it.
   static let announcementDelays: [Duration] = [.seconds(1), .seconds(5)]
   /// Between two announcements against another node, and against a stranger, who may respond in kind (RFC 5227 2.4).

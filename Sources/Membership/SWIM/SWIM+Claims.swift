@@ -266,7 +266,7 @@ extension SWIM {
     if state == .alive, old.state == .suspect || old.state == .dead,
       entry.incarnation <= old.incarnation + MembershipLimits.refutationsInARow
     {
-      patience.refuted(old.state, members: liveCount, at: now)
+      gracePeriod.refuted(old.state, members: liveCount, at: now)
     }
     if state == .dead { scheduleKnock(at: now) }
     if !state.isLive { probes.removeAll { $0.target == name } }

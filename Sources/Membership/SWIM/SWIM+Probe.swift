@@ -83,7 +83,7 @@ extension SWIM {
       if kind == .verification { sendDatagram(.gossip, to: entry.member, telling: extra, into: &effects) }
       return
     }
-    let timeout = awareness.scaled(configuration.probeTimeout) + patience(with: entry, at: now) / 8
+    let timeout = awareness.scaled(configuration.probeTimeout) + gracePeriod(with: entry, at: now) / 8
     let probe = Probe(
       sequence: takeSequence(), target: name, kind: kind, startedAt: now, indirectAt: now + timeout,
       endAt: now + max(awareness.scaled(configuration.probeInterval), timeout * 2))
@@ -127,7 +127,7 @@ extension SWIM {
   private mutating func mayUseLink(for probe: Probe, at now: Instant) -> Bool {
     guard let linked, !linked.contains(probe.target), now - lastDatagramAt < MembershipLimits.deafness else { return true }
     guard probe.kind == .regular, now >= dialAllowedAt else { return false }
-    dialAllowedAt = now + patience.time(members: liveCount, at: now)
+    dialAllowedAt = now + gracePeriod.time(members: liveCount, at: now)
     return true
   }
 

@@ -58,13 +58,13 @@ extension SWIM {
     }
   }
 
-  func patience(with entry: MemberTable.Entry, at now: Instant) -> Duration {
-    entry.isLinkReset ? .zero : patience.time(members: liveCount, at: now)
+  func gracePeriod(with entry: MemberTable.Entry, at now: Instant) -> Duration {
+    entry.isLinkReset ? .zero : gracePeriod.time(members: liveCount, at: now)
   }
 
   /// Puts a conviction off, once.
   private mutating func prolong(_ suspicion: Suspicion, of entry: MemberTable.Entry, at now: Instant) -> Bool {
-    let time: Duration = patience(with: entry, at: now)
+    let time: Duration = gracePeriod(with: entry, at: now)
     guard time > .zero, !suspicion.isProlonged, entry.heardAt ?? .zero <= suspicion.startedAt else { return false }
     table.update(entry.member.name) {
       $0.suspicion?.isProlonged = true

@@ -9,7 +9,7 @@ import Primitives
 ///   of this node's own stayed without answer, and no word came from the member since.
 /// - *A stalled node accuses nobody.* A timer that fires late gives every suspicion and probe the time that was missed.
 /// - *Worker nodes only hint.* See `takeHint`.
-/// - *Overload calms itself.* See `Patience`; and a suspicion opens no link, since handshakes would slow the accused further.
+/// - *Overload calms itself.* See `OverloadGracePeriod`; and a suspicion opens no link, since handshakes would slow the accused further.
 public struct SWIM: Hashable, Sendable {
   public enum Input: Hashable, Sendable {
     /// The armed timer fired. Other inputs also do what is due.
@@ -109,7 +109,7 @@ public struct SWIM: Hashable, Sendable {
   var leaveDeadline: Instant?
   var strangerHintAllowedAt: Instant = .zero
   var refutationAllowedAt: Instant = .zero
-  var patience: Patience = Patience()
+  var gracePeriod: OverloadGracePeriod = OverloadGracePeriod()
   var lastDatagramAt: Instant = .zero
   var dialAllowedAt: Instant = .zero
   /// Knocks so far: every fourth also tries the link, for networks that drop UDP.
@@ -215,7 +215,7 @@ public struct SWIM: Hashable, Sendable {
   private mutating func noticeStall(at now: Instant, into effects: inout [Effect]) {
     guard let due = nextDeadline, now > due else { return }
     let late = now - due
-    patience.timerFired(late: late, members: liveCount, at: now)
+    gracePeriod.timerFired(late: late, members: liveCount, at: now)
     guard late > configuration.stallTolerance else { return }
     awareness.add(late > configuration.probeInterval * 2 ? 2 : 1)
     let allowance = late + configuration.probeTimeout

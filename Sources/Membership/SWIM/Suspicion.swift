@@ -19,7 +19,7 @@ struct Suspicion: Hashable, Sendable {
   var verifyAt: Instant?
   /// Set when the accusation was that the member left, so that it ends as `left`.
   var saidToHaveLeft = false
-  /// Set once it was prolonged by `Patience`.
+  /// Set once it was prolonged by `OverloadGracePeriod`.
   var isProlonged: Bool = false
 
   init(

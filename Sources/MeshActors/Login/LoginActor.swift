@@ -16,13 +16,13 @@ public distributed actor LoginActor: MeshActor {
   public static let name: String = "logins"
   public static let targets: [MeshTarget] = ActorTargets.logins
 
-  private let keeper: LoginKeeper
+  private let manager: LoginManager
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
   private var catalog: SecretCatalog?
 
-  public init(keeper: LoginKeeper, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
-    self.keeper = keeper
+  public init(manager: LoginManager, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
+    self.manager = manager
     self.cluster = cluster
     self.snapshots = snapshots
     self.actorSystem = actorSystem
@@ -43,19 +43,19 @@ public distributed actor LoginActor: MeshActor {
     guard login.problem == nil, let oidc = login.oidc, let session = LoginSession(bytes: session) else {
       throw MeshError(.unavailable, "\(cluster.local.name) cannot refresh that login")
     }
-    return RefreshReply.bytes(of: await keeper.refresher.refresh(session, of: login, oidc))
+    return RefreshReply.bytes(of: await manager.refresher.refresh(session, of: login, oidc))
   }
 
   /// Takes `RevokedLogins`. What a worker node tells is passed on, as it talks only to control nodes.
   public distributed func revoke(_ policy: String, _ logins: [UInt8]) async throws {
     let isOfWorker: Bool = callingWorker != nil
     _ = try await permitted(policy)
-    await keeper.logouts.add(RevokedLogins(bytes: logins), of: policy, spreads: isOfWorker)
+    await manager.logouts.add(RevokedLogins(bytes: logins), of: policy, spreads: isOfWorker)
   }
 
   public distributed func revoked(_ policy: String, _ digest: [UInt8]) async throws -> [UInt8] {
     _ = try await permitted(policy)
-    return await keeper.logouts.set(of: policy, unless: digest)
+    return await manager.logouts.set(of: policy, unless: digest)
   }
 
   private var callingWorker: NodeName? { RemoteCall.peer.flatMap { cluster.peerClass(of: $0).speaksForTheLog ? nil : $0.node } }

@@ -41,15 +41,15 @@ actor AddressHook {
 
   private func run(_ verb: Verb, _ claim: UInt64) async {
     var check = HealthCheck()
-    check.timeout = KeeperLimits.hookTime
-    var backoff = KeeperLimits.hookBackoff
+    check.timeout = AddressLimits.hookTime
+    var backoff = AddressLimits.hookBackoff
     var attempts = 0
     while !Task.isCancelled {
       let verdict = await CommandProbe.probe([program, verb.rawValue, "\(address)", "\(claim)"], check, on: loop)
       guard case .unhealthy(let reason) = verdict else { return await settled(claim, nil) }
       await settled(claim, "the hook's \(verb.rawValue) failed: \(reason)")
       attempts += 1
-      if verb == .release, attempts == KeeperLimits.releaseAttempts { return }
+      if verb == .release, attempts == AddressLimits.releaseAttempts { return }
       try? await Task.sleep(for: backoff.next())
     }
   }

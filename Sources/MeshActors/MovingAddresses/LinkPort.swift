@@ -36,7 +36,7 @@ final class LinkPort: EventHandler {
   /// The packets that wait, as far as a turn takes them, and whether that was all.
   func receive() -> (packets: [(packet: NeighbourPacket, sender: [UInt8])], isDrained: Bool) {
     var packets: [(packet: NeighbourPacket, sender: [UInt8])] = []
-    for _ in 0..<KeeperLimits.packetsPerTurn {
+    for _ in 0..<AddressLimits.packetsPerTurn {
       guard let (bytes, sender) = socket.receive() else { return (packets, true) }
       if let packet = isV6 ? NeighbourPacket(ipv6: bytes) : NeighbourPacket(arp: bytes) { packets.append((packet, sender)) }
     }

@@ -164,8 +164,8 @@ extension NodeParts {
   func logins(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
     on loop: EventLoop
-  ) -> LoginKeeper {
-    LoginKeeper(
+  ) -> LoginManager {
+    LoginManager(
       cluster: cluster, system: system, snapshots: snapshots, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: loop),
       allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts", clock: clock, warn: { [log] in log.warning($0) })
@@ -246,15 +246,6 @@ extension NodeParts {
     } catch {
       log.error("the gateways that were added by command are lost (\(error)); add them again")
       return []
-    }
-  }
-}
-
-extension NodeLog {
-  func note(_ news: DocumentNews) {
-    switch news {
-    case .good(let text): info(text)
-    case .bad(let text): warning(text)
     }
   }
 }

@@ -4,15 +4,15 @@ import MeshObjects
 import Primitives
 
 extension NodeRuntime {
-  func startAddressKeeper() async {
-    let surroundings = AddressKeeper.Surroundings(
+  func startAddressController() async {
+    let surroundings = AddressController.Surroundings(
       hook: file.addressHook.map { file.resolved($0) },
       reasonsNotReady: { [weak self] in await self?.reasonsNotReady ?? [] }, tell: { [log] in log.note($0) },
       acquired: { [ownTraffic, clock = parts.clock, name = node.name] address, claim, reason in
         let event = ClusterEvent.role(address, to: name.string, epoch: claim, because: reason, at: clock.milliseconds())
         Task { await ownTraffic.note([event]) }
       })
-    await addressKeeper.start(in: surroundings)
+    await addressController.start(in: surroundings)
     // The dashboard gathers the problems of all nodes, so only a node that is concerned tells of one.
     await ownTraffic.use(addressProblems: { [snapshots, cluster, name = node.name.string] in
       snapshots.movingAddresses.holdings(in: cluster.view).filter { holding in

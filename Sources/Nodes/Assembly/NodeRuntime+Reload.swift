@@ -50,7 +50,7 @@ extension NodeRuntime {
       log.error("the new program did not start, going back to the running one: \(error)")
       guard await fallBack(with: descriptors, isToldToEnd) else { return false }
     }
-    await addressKeeper.endReload()
+    await addressController.endReload()
     _ = await proxy.drain(within: .zero)
     DescriptorStore.shared.relinquish()
     return true
@@ -103,7 +103,7 @@ extension NodeRuntime {
 
   /// Stops all but the proxy, and withdraws nothing. Returns copies of the stored descriptors.
   private func freeze() async -> [String: Int32] {
-    await addressKeeper.beginReload()
+    await addressController.beginReload()
     isStopping = true
     await workloads.freeze()
     await snapshots.close()

@@ -31,14 +31,14 @@ actor NodeRuntime {
   nonisolated let discovery: DiscoveryController
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
-  nonisolated let addressKeeper: AddressKeeper
+  nonisolated let addressController: AddressController
   nonisolated let identities: CertificateManager
   nonisolated let borrowedSecrets: SecretBorrower
   nonisolated let configuration: ConfigurationClient
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: SPIFFEBundleCache
   nonisolated let keySets: JWKSCache
-  nonisolated let logins: LoginKeeper
+  nonisolated let logins: LoginManager
   nonisolated let xds: XDSServer
   nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now
@@ -102,7 +102,7 @@ actor NodeRuntime {
     logins = parts.logins(system, cluster, snapshots, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
-        LoginActor(keeper: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
+        LoginActor(manager: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
@@ -116,7 +116,7 @@ actor NodeRuntime {
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
-    addressKeeper = AddressKeeper(cluster: cluster, addresses: snapshots.movingAddresses, proxy: proxy, loop: loop)
+    addressController = AddressController(cluster: cluster, addresses: snapshots.movingAddresses, proxy: proxy, loop: loop)
     xds = XDSServer(
       workloads: workloads, identities: identities, snapshots: snapshots, traffic: ownTraffic, nodeAddress: node.address)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
@@ -180,7 +180,7 @@ actor NodeRuntime {
     tasks.append(Task { await self.watchTLSFiles() })
     tasks.append(Task { await MetricsPush(node: self).run() })
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
-    await startAddressKeeper()
+    await startAddressController()
     tasks.append(Task { await self.followGrant() })
     tasks.append(Task { await self.lastKnown.run() })
     tasks.append(Task { await self.dropLeftovers() })
@@ -333,7 +333,7 @@ actor NodeRuntime {
   ///
   /// - Parameter wanted: how long requests may take to finish; nil: `terminationDrainDuration`, which is 5 s in Istio.
   func stop(drain wanted: Duration?) async {
-    await addressKeeper.leave()
+    await addressController.leave()
     isStopping = true
     let written = await snapshots.serving?.snapshot.settings.proxy.terminationDrain
     let drain = wanted ?? written ?? .seconds(5)
@@ -343,7 +343,7 @@ actor NodeRuntime {
     await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
-    await addressKeeper.close()
+    await addressController.close()
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
     await snapshots.close()
     await workloads.close()

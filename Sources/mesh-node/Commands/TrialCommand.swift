@@ -47,7 +47,7 @@ func trialLines(_ trials: [TrialInfo]) -> [String] {
 struct TrialFollower {
   private static let pause: Duration = .milliseconds(250)
   /// Beyond a trial's duration. Its nodes go back after 30 s, and no verdict comes later.
-  private static let patience: Duration = .seconds(45)
+  private static let timeout: Duration = .seconds(45)
 
   let client: AdminClient
   let format: OutputFormat
@@ -84,8 +84,8 @@ struct TrialFollower {
   /// Programs read one value from standard output.
   private func tell(_ line: String) { if format == .table { Terminal.line(line) } else { Terminal.errorLine(line) } }
 
-  private func begin(_ request: TrialRequest, within patience: Duration) async throws -> TrialReport {
-    let deadline = ContinuousClock.now + patience
+  private func begin(_ request: TrialRequest, within timeout: Duration) async throws -> TrialReport {
+    let deadline = ContinuousClock.now + timeout
     var told: String?
     while true {
       let report: TrialReport
@@ -106,7 +106,7 @@ struct TrialFollower {
 
   /// Tells each step. The node may restart meanwhile.
   func follow(_ begun: TrialInfo) async throws -> TrialInfo {
-    let deadline = ContinuousClock.now + .seconds(begun.seconds - begun.judgedSeconds) + Self.patience
+    let deadline = ContinuousClock.now + .seconds(begun.seconds - begun.judgedSeconds) + Self.timeout
     var trial = begun
     while trial.isRunning {
       guard ContinuousClock.now < deadline else {

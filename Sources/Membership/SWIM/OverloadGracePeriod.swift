@@ -2,12 +2,12 @@ import Primitives
 
 /// Time that a node adds to its probes and suspicions while processors are short: its timers fire late, or members that it accused turn
 /// out to live. Each accusation makes work for all nodes, so without it an overload feeds itself.
-struct Patience: Hashable, Sendable {
+struct OverloadGracePeriod: Hashable, Sendable {
   /// Lateness that a timer has on an idle machine, too.
   private static let usualLateness: Duration = .milliseconds(15)
   private static let afterRefutedSuspicion: Duration = .milliseconds(300)
   private static let afterRefutedConviction: Duration = .seconds(1)
-  /// Seconds in which one second of patience wears off.
+  /// Seconds in which one second of it wears off.
   private static let wear: Int = 5
 
   /// When none is left.

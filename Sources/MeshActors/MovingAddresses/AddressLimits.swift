@@ -1,7 +1,7 @@
 import Primitives
 
 /// Times and sizes of a node's work for moving addresses.
-enum KeeperLimits {
+enum AddressLimits {
   /// Between two looks at the host's interfaces, the workers and the node's readiness.
   static let surveyInterval: Duration = .milliseconds(500)
   /// Workers that have not answered for so long serve nobody.

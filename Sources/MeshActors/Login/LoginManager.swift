@@ -11,7 +11,7 @@ import Traffic
 import Transport
 
 /// Does for this node's gateways what their workers cannot: it calls providers and other nodes, and keeps the keys of cookies.
-public actor LoginKeeper: LoginService {
+public actor LoginManager: LoginService {
   public typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
 
   nonisolated let refresher: SessionRefresher

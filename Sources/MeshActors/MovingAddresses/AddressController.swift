@@ -11,8 +11,8 @@ import Proxy
 ///
 /// It runs on the control loop, so that an address is removed and the row that says so is sent in one turn. Without a moving address
 /// it has no timer and no socket.
-public actor AddressKeeper {
-  /// The node around the keeper.
+public actor AddressController {
+  /// The node around the controller.
   public struct Surroundings: Sendable {
     /// The program of `addressHook`.
     let hook: String?
@@ -91,7 +91,7 @@ public actor AddressKeeper {
   public func start(in surroundings: Surroundings) {
     guard mode == .waiting else { return }
     (self.surroundings, mode) = (surroundings, .running)
-    informedAt = EventLoop.monotonicNow() + KeeperLimits.informationWait
+    informedAt = EventLoop.monotonicNow() + AddressLimits.informationWait
     follower = Task { for await _ in addresses.changes.stream { takeEntries() } }
   }
 
@@ -122,7 +122,7 @@ public actor AddressKeeper {
     publish()
     let hooks = posts.compactMap(\.hook)
     shutDown()
-    let deadline = ContinuousClock.now + KeeperLimits.hookWaitAtStop
+    let deadline = ContinuousClock.now + AddressLimits.hookWaitAtStop
     for hook in hooks {
       while await !hook.isIdle, ContinuousClock.now < deadline { try? await Task.sleep(for: .milliseconds(20)) }
     }
@@ -175,7 +175,7 @@ public actor AddressKeeper {
   }
 
   private func watchHost() async {
-    while (try? await Task.sleep(for: KeeperLimits.surveyInterval)) != nil, !posts.isEmpty {
+    while (try? await Task.sleep(for: AddressLimits.surveyInterval)) != nil, !posts.isEmpty {
       surveyHost()
       assess()
       askWorkers()
@@ -192,7 +192,7 @@ public actor AddressKeeper {
   private func watchNode() async {
     repeat {
       reasonNotReady = await surroundings?.reasonsNotReady().first
-    } while (try? await Task.sleep(for: KeeperLimits.surveyInterval)) != nil
+    } while (try? await Task.sleep(for: AddressLimits.surveyInterval)) != nil
   }
 
   private func surveyHost() {
@@ -254,7 +254,7 @@ public actor AddressKeeper {
     } catch { return .unable(error.reason) }
     if let obstacle = openPort(for: post) { return .unable(obstacle) }
     if let refusal = post.refusal, now < refusal.until { return .unable(refusal.reason) }
-    if let asked = workersAskedAt, now - asked > KeeperLimits.workerSilence { return .unable("its workers do not run") }
+    if let asked = workersAskedAt, now - asked > AddressLimits.workerSilence { return .unable("its workers do not run") }
     if let failure = entry.portFailure { return entry.openPorts == 0 ? .unable(failure) : .reserve(failure) }
     if view.control.posture(of: local.name) != .active { return .reserve("the node drains") }
     return reasonNotReady.map { .reserve($0) } ?? .ready
@@ -306,9 +306,9 @@ public actor AddressKeeper {
     if let timer = timer.take() { loop.cancel(timer) }
     guard let next = posts.map(\.election.nextDeadline).min() else { return }
     timer = loop.schedule(after: isDrained ? max(.zero, next - loop.now) : .milliseconds(1)) { [weak self] in
-      self?.assumeIsolated { keeper in
-        keeper.timer = nil
-        keeper.step()
+      self?.assumeIsolated { controller in
+        controller.timer = nil
+        controller.step()
       }
     }
   }
@@ -321,7 +321,7 @@ public actor AddressKeeper {
     do throws(SystemError) {
       for effect in effects { try perform(effect, for: post) }
     } catch {
-      post.refusal = ("\(error)", EventLoop.monotonicNow() + KeeperLimits.pauseAfterFailure)
+      post.refusal = ("\(error)", EventLoop.monotonicNow() + AddressLimits.pauseAfterFailure)
       post.situation.fitness = .unable("\(error)")
       let situation = post.situation
       guard mode != .reloading else { return }
