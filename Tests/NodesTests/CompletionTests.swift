@@ -27,8 +27,8 @@ extension ProcessTests {
     }
 
     static let replies: KeyValuePairs<String, String> = [
-      "ro": "words roles rollback rotate-gossip-key rotate-join-secret",
-      "help exp": "words explain export",
+      "ro": "words roles rollback rollout rotate-gossip-key rotate-join-secret",
+      "help exp": "words explain export expose",
       "-n shop --node n1 ge": "words get",
       "nonsense ": "words",
       "members --w": "words --watch",
