@@ -15,7 +15,7 @@ struct TrialDuties {
   func run() async {
     let witness = TrialWitness(
       cluster: node.cluster, snapshots: node.snapshots, traffic: node.ownTraffic,
-      trouble: { [weak node] in await node?.reasonsNotReady.first },
+      trouble: { await node.reasonsNotReady.first },
       follow: { [keySets = node.keySets, modules = node.modules, snapshots = node.snapshots] in
         await keySets.follow(snapshots)
         await modules.want(snapshots.modules)
