@@ -3,7 +3,7 @@ apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
 metadata: {name: door, namespace: metallb-system, labels: {use: door}}
 spec:
-  addresses: [192.0.2.0/24]
+  addresses: [192.0.2.0/24, 203.0.113.0/24]
   autoAssign: true
   avoidBuggyIPs: true
   serviceAllocation:

@@ -187,7 +187,7 @@ private struct Scene {
     }
     // The other kinds end the sender's own link, or belong to it.
     for kind in FrameKind.allCases where kind.rawValue >= FrameKind.raft.rawValue && kind != .request {
-      worker.send(kind, [.cancel, .unwatch].contains(kind) ? [] : [0xFF], to: node)
+      worker.send(kind, [.cancel, .unwatch, .unused].contains(kind) ? [] : [0xFF], to: node)
     }
     try await denied("send Raft messages", on: node, times: raft.count + 1)
     try await denied("renew or grant the lease", on: node, times: 3)
