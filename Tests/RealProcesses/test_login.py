@@ -3,6 +3,7 @@
 import base64
 import collections
 import json
+import random
 import re
 import ssl
 import subprocess
@@ -135,6 +136,22 @@ def test_a_cookie_from_before_the_logout_is_refused_everywhere(site):
     assert out.location.startswith(f"{site.provider.issuer}/end_session?id_token_hint=") and not browser.cookies
     eventually(lambda: [site.status("shop", gateway, kept) for gateway in site.gateways] == [401] * 3, "the cookie is refused")
     print(f"refused everywhere {time.monotonic() - began:.3f} s after the logout")
+
+
+def test_a_long_link_survives_the_login(site):
+    browser, link = site.browser(), "/app?" + "&".join(f"item={number}" for number in range(500))
+    assert browser.open(browser.begin(url("shop", link), site.provider, "ann")).location == link
+
+
+@pytest.mark.parametrize(("size", "is_named"), [(2900, True), (4500, False)])
+def test_the_logout_names_a_long_token_while_servers_take_the_url(site, size, is_named):
+    browser, site.relay.claims = site.browser(), {"filler": base64.b64encode(random.Random(size).randbytes(size)).decode()}
+    try:
+        assert browser.open(browser.begin(url("short"), site.provider, "ann")).status == 302
+    finally:
+        site.relay.claims = {}
+    location = browser.open(url("short", "/logout")).location
+    assert ("id_token_hint=" in location) == is_named and len(location) < 8000
 
 
 def test_a_login_returns_only_to_its_own_host(site):

@@ -289,7 +289,7 @@ def test_a_flow_moves_on_when_its_application_leaves(site):
 
 
 def test_a_node_without_udp_gets_no_flow_and_its_application_no_request(mesh_node, pytestconfig):
-    needs.skip_if(not pytestconfig.option.beside and "--beside names no earlier version")
+    needs.skip_if(not pytestconfig.option.beside and "left out on purpose: --beside names no earlier version")
     with Site(mesh_node) as mixed, socket.create_server((mixed.addresses["n2"], 9007)) as stream:
         mixed.command("init")
         mixed.start_node("n1")

@@ -5,8 +5,10 @@ public enum LoginLimits {
   public static let cookiePartsMax: Int = 4
   /// Of a session before it is deflated; also the most that a provider's answer may have.
   public static let sessionBytesMax: Int = 128 << 10
-  /// Of the path and query that a login returns to. They travel in `state`, and providers limit their URLs.
+  /// Of the path and query that a login returns to. They travel in `state`, and providers limit their URLs. Longer ones take a cookie.
   public static let returnBytesMax: Int = 1_200
+  /// Of the ID token in the URL of a logout. Servers commonly refuse a request line above 8 KiB.
+  public static let logoutHintBytesMax: Int = 7_500
   /// Of an `Authorization` header with a password. crypt takes 512 bytes, and SHA-crypt's time grows with them.
   public static let credentialBytesMax: Int = 1_024
   /// A right password is not hashed again for so long.

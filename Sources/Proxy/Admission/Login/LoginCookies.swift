@@ -9,7 +9,7 @@ import WebAssembly
 /// A value is `nonce · AES-256-GCM(packing · content)` in Base64. The purpose, the provider, the client and the cookie's domain are
 /// authenticated, and each policy has its own key.
 final class LoginCookies {
-  enum Purpose: UInt8 { case session, attempt, idToken }
+  enum Purpose: UInt8 { case session, attempt, idToken, target }
   private enum Packing: UInt8 { case plain, deflated }
 
   let key: [UInt8]
@@ -112,17 +112,46 @@ final class LoginCookies {
   static func challenge(of verifier: String) -> String { Base64.encode(SHA256.hash(Array(verifier.utf8)), .url) }
   static func nonce(of verifier: String) -> String { challenge(of: "nonce \(verifier)") }
 
+  // MARK: Links that are too long for `state`
+
+  /// Nil for other links, and for one that does not fit. All attempts share one cookie, so that abandoned ones do not pile up.
+  func targetHeader(_ target: String, of attempt: LoginAttempt, host: String) -> String? {
+    guard target != attempt.target, LoginAttempt.isLocal(target) else { return nil }
+    let value: String = seal(Array((attempt.challenge + target).utf8), as: .target, host: host)
+    guard value.utf8.count <= LoginLimits.cookieBytesMax else { return nil }
+    return header(
+      "\(name)-to", value, path: oidc.callbackPath, seconds: oidc.attemptSeconds,
+      oidc.sameSite == .strict ? .lax : oidc.sameSite)
+  }
+
+  func target(of attempt: LoginAttempt, in cookies: RequestCookies, host: String) -> String {
+    guard let content = cookies["\(name)-to"].flatMap({ open(Array($0), as: .target, host: host) }),
+      content.starts(with: attempt.challenge.utf8)
+    else { return attempt.target }
+    return String(decoding: content.dropFirst(attempt.challenge.utf8.count), as: UTF8.self)
+  }
+
   // MARK: The ID token for the logout
 
-  /// Clears the cookie for nil, and for a token that does not fit.
-  func idTokenHeader(_ token: String?, host: String) -> String {
-    let value: String = token.map { seal(Array($0.utf8), as: .idToken, host: host) } ?? ""
-    let fits: Bool = (1...LoginLimits.cookieBytesMax).contains(value.utf8.count)
-    return header(
-      "\(name)-id", fits ? value : "", path: oidc.logoutPath, seconds: fits ? oidc.refreshSeconds : 0, oidc.sameSite)
+  /// Sealed, the longest hint takes two cookies.
+  private var idTokenNames: [String] { ["\(name)-id", "\(name)-id1"] }
+
+  /// Clears the cookies for nil, and for a token that is too long.
+  func idTokenHeaders(_ token: String?, host: String) -> [String] {
+    let size: Int = LoginLimits.cookieBytesMax
+    var value: [UInt8] = []
+    if let token, token.utf8.count <= LoginLimits.logoutHintBytesMax {
+      value = Array(seal(Array(token.utf8), as: .idToken, host: host).utf8)
+    }
+    if value.count > size * idTokenNames.count { value = [] }
+    return idTokenNames.enumerated().map { part, name in
+      let piece: String = String(decoding: value.dropFirst(part * size).prefix(size), as: UTF8.self)
+      return header(name, piece, path: oidc.logoutPath, seconds: piece.isEmpty ? 0 : oidc.refreshSeconds, oidc.sameSite)
+    }
   }
 
   func idToken(in cookies: RequestCookies, host: String) -> String? {
-    cookies["\(name)-id"].flatMap { open(Array($0), as: .idToken, host: host) }.map { String(decoding: $0, as: UTF8.self) }
+    let value: [UInt8] = idTokenNames.flatMap { Array(cookies[$0] ?? []) }
+    return open(value, as: .idToken, host: host).map { String(decoding: $0, as: UTF8.self) }
   }
 }

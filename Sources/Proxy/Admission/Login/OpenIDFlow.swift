@@ -100,17 +100,21 @@ struct OpenIDFlow {
     }
     let verifier: String = Base64.encode(secureRandom(count: 32), .url)
     let query: String = head.query.map { "?" + head.headers.text($0) } ?? ""
+    let target: String = head.headers.text(head.path) + query
     let attempt: LoginAttempt = LoginAttempt(
       challenge: LoginCookies.challenge(of: verifier), ends: now + oidc.attemptSeconds, origin: origin,
-      target: head.headers.text(head.path) + query)
+      target: target)
     return ask(.provider) { answer in
       guard case .provider(let provider) = answer else { return .refused(replies.refusal(for: answer)) }
       let url: String = provider.authorizationURL(
         for: oidc, callback: callback, state: sealer.seal(attempt.bytes, as: .attempt, host: host),
         nonce: LoginCookies.nonce(of: verifier), challenge: attempt.challenge)
-      let cookie: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: verifier)
+      let cookies: [String] = [
+        sealer.attemptHeader(challenge: attempt.challenge, verifier: verifier),
+        sealer.targetHeader(target, of: attempt, host: host),
+      ].compactMap(\.self)
       return .refused(
-        replies.reply(.redirected, 302, "", "login_redirect", headers: [("location", url)], cookies: cleared + [cookie]))
+        replies.reply(.redirected, 302, "", "login_redirect", headers: [("location", url)], cookies: cleared + cookies))
     }
   }
 
@@ -153,13 +157,14 @@ struct OpenIDFlow {
     return ask(.code(code, verifier: verifier, nonce: nonce, callback: callback(for: attempt.origin))) { answer in
       guard case .session(let session, let idToken) = answer else { return .refused(replies.refusal(for: answer)) }
       guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
-      return .refused(arrival(from: attempt, .loggedIn, cookies: cookies + [sealer.idTokenHeader(idToken, host: host), used]))
+      return .refused(arrival(from: attempt, .loggedIn, cookies: cookies + sealer.idTokenHeaders(idToken, host: host) + [used]))
     }
   }
 
   /// Leads to the page that began the login. Its host is this one, or was checked to lie within `cookieDomain`.
   private func arrival(from attempt: LoginAttempt, _ event: WorkerLogins.Event, cookies: [String]) -> Admission.Refusal {
-    let place: String = (oidc.callbackAuthority == nil || oidc.cookieDomain == nil ? "" : attempt.origin) + attempt.target
+    let origin: String = oidc.callbackAuthority == nil || oidc.cookieDomain == nil ? "" : attempt.origin
+    let place: String = origin + sealer.target(of: attempt, in: sent, host: host)
     guard oidc.sameSite == .strict else {
       return replies.reply(event, 302, "", "login_done", headers: [("location", place)], cookies: cookies)
     }
@@ -174,7 +179,7 @@ struct OpenIDFlow {
 
   func logOut() -> StepResult {
     let idToken: String? = sealer.idToken(in: sent, host: host)
-    let cookies: [String] = sealer.clearing(of: sent) + [sealer.idTokenHeader(nil, host: host)]
+    let cookies: [String] = sealer.clearing(of: sent) + sealer.idTokenHeaders(nil, host: host)
     return ask(.logout(session?.session)) { answer in
       var place: String?
       if case .provider(let provider) = answer {
