@@ -170,7 +170,8 @@ print("add" if r["action"] == "Present" else "del", r["resolvedFQDN"], "10 TXT",
 
     def start(self) -> None:
         zone = self.write("zone", f"$ORIGIN {ZONE}.\n$TTL 10\n@ SOA ns admin 1 60 60 600 10\n@ NS ns\nns A 127.0.0.1\n@ A {FRONT}\n"
-                          f"* A {FRONT}\nnowhere A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n")
+                          f"* A {FRONT}\nnowhere A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n"
+                          "*.mon CNAME lb.other.test.\n_acme-challenge.astray CNAME lb.other.test.\n")
         self.spawn("knot", ["knotd", "-c", self.write("knot.conf", f"""server:\n  listen: 127.0.0.1@53\n  rundir: {self.directory}
 database:\n  storage: {self.directory}
 key:\n  - id: acme\n    algorithm: hmac-sha256\n    secret: {TSIG}\n  - id: old\n    algorithm: hmac-md5\n    secret: {TSIG}

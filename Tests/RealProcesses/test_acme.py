@@ -140,8 +140,36 @@ def test_expose(door):
     door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", host, f"www.{ZONE}", "--dry-run")))
 
 
+@pytest.mark.step
+def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
+    eventually(lambda: "healthy" in door.command("services"), "web runs")
+    one, two = f"one.{ZONE}", f"two.{ZONE}"
+    door.apply(door.issuer("pebble"), door.issuer("spare"), PLAIN.replace("name: plain,", "name: high,").replace("80,", "8081,"))
+    for written, host in [(f"{one}.", one), (two, two)]:
+        code, output = door.attempt("expose", "web", written, "--issuer", "pebble")
+        assert code == 0 and f"https://{host} leads to web" in output and "MESH0012" not in output, output
+    ingress = """{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: later},
+      spec: {ingressClassName: istio, defaultBackend: {service: {name: web, port: {number: 8080}}}}}"""
+    code, output = door.attempt("apply", "--strict", "-f", door.write("later.yaml", ingress))
+    assert code == 1 and "the listener http of" in output and "one-door-test would no longer be served" in output, output
+    code, output = door.attempt("expose", "web", f"three.{ZONE}", "--issuer", "pebble", "--http-port", "8081")
+    assert code == 1 and "the listener https of" in output and not door.report("three-door-test"), output
+    door.served(one)
+    door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", two, "--dry-run")))
+    assert "would no longer be served" in door.apply(PLAIN)
+    code, output = door.attempt("expose", "web", one)
+    assert code == 0 and "kind: VirtualService" in output and output.count(" deleted\n") == 4, output
+    report = door.report("one-door-test")
+    assert (report["namespace"], report["issuer"]["name"]) == ("istio-system", "pebble")
+    door.served(one)
+    door.command("delete", "-f", door.write("exposed.yaml", door.command("expose", "web", one, "--dry-run")))
+    door.command("delete", "clusterissuer/spare")
+    door.command("delete", "--wait", "-n", "istio-system", "gateway/high", "gateway/plain")
+
+
 def test_expose_says_what_is_wrong(door):
     for arguments, code, words in [(["web"], 2, "name a service and its host"), (["web", "https://a.test/"], 2, "not a host name"),
+                                   (["web", "a.test.."], 2, "not a host name"), (["web", "a_b.test"], 2, "not a host name"),
                                    (["wep", "a.test"], 1, "there is no service 'wep'"),
                                    (["web", "a.test", "--acme", "http://127.0.0.1/"], 2, "https URL"),
                                    (["web", "a.test", "--port", "8080", "--issuer", "none"], 1, "there is no issuer 'none'")]:
@@ -198,6 +226,14 @@ def test_dns_proves_a_name_and_its_wildcard(door, issue):
     # cert-manager's default algorithm, and a delegated name.
     issue(f"alias.{ZONE}", door.issuer("md5", by_update(signature="tsigKeyName: old", more="cnameStrategy: Follow,")),
           certificate("alias", "md5"), gateway("alias"))
+
+
+def test_a_wildcard_cname_is_not_followed_and_another_is_named(door):
+    door.apply(secret("tsig", TSIG), door.issuer("follow", by_update(more="cnameStrategy: Follow,")),
+               certificate("mon", "follow"), certificate("astray", "follow"))
+    eventually(lambda: door.report("mon").get("ready"), "the certificate is issued", 60)
+    eventually(lambda: f"_acme-challenge.astray.{ZONE} leads to lb.other.test" in json.dumps(door.report("astray")), "the CNAME is named", 60)
+    door.command("delete", "-n", "istio-system", "certificate/mon", "certificate/astray")
 
 
 def test_dns_by_a_hook(door, issue):

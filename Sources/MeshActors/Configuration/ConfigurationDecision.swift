@@ -36,6 +36,7 @@ struct ConfigurationDecision {
       }
       problems += conflicts(changeSet, control)
       problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
+      problems += GatewayDisplacement.findings(for: changeSet.objects, beside: current, settings)
       problems += OperatorAuthority.findings(for: changeSet.objects, now: now)
       problems += FilterAdmission.findings(for: changeSet.objects)
       problems += host?.findings(of: change, changeSet, over: current) ?? []

@@ -28,18 +28,22 @@ struct DNSSolver: Sendable {
   private var domain: String { challenge.name.hasPrefix("*.") ? String(challenge.name.dropFirst(2)) : challenge.name }
 
   func change(adding adds: Bool, _ secrets: IssuedSecrets) async throws {
-    let name = try await recordName(followingAliases: settings.followsAliases)
-    let zone = try await zone(of: name)
-    switch settings.provider {
-    case .update(let update): try await send(update, name, zone, adds: adds, secrets)
-    case .hook(let hook, let config): try await run(hook, config, name, zone, adds: adds)
-    case .unsupported(let reason): throw ACMEProblem(reason)
+    try await withRecordName(followingAliases: settings.followsAliases) { name in
+      let zone = try await self.zone(of: name)
+      switch settings.provider {
+      case .update(let update): try await send(update, name, zone, adds: adds, secrets)
+      case .hook(let hook, let config): try await run(hook, config, name, zone, adds: adds)
+      case .unsupported(let reason): throw ACMEProblem(reason)
+      }
     }
   }
 
-  /// Asks each of the zone's own servers: a cache would remember that the value was missing.
   func check() async throws {
-    let name = try await recordName(followingAliases: true)
+    try await withRecordName(followingAliases: true) { name in try await check(at: name) }
+  }
+
+  /// Asks each of the zone's own servers: a cache would remember that the value was missing.
+  private func check(at name: String) async throws {
     let zone = try await zone(of: name)
     let servers = try await resolve(.nameServer, of: zone).values(.nameServer).prefix(OrderLimits.nameServersMax)
     guard !servers.isEmpty else { throw ACMEProblem("the zone \(zone) has no NS record") }
@@ -92,14 +96,26 @@ struct DNSSolver: Sendable {
 
   // MARK: Questions
 
-  private func recordName(followingAliases: Bool) async throws -> String {
-    var name = "_acme-challenge.\(domain)"
-    guard followingAliases else { return name }
-    for _ in 0..<OrderLimits.aliasesMax {
-      guard let target = try await resolve(.alias, of: name).values(.alias, of: name).first else { return name }
-      name = target
+  /// Calls `body` with the name that has the TXT value. A problem behind a CNAME names that CNAME.
+  private func withRecordName(followingAliases: Bool, _ body: (String) async throws -> Void) async throws {
+    let own = "_acme-challenge.\(domain)"
+    var name = own
+    var followed = 0
+    do {
+      while followingAliases, let target = try await alias(of: name) {
+        // A wildcard's CNAME delegates nothing, and the TXT value takes its place. A record with the same target looks alike.
+        if followed == 0, (try? await alias(of: "*.\(domain)")) == target { break }
+        guard followed < OrderLimits.aliasesMax else { throw ACMEProblem("more than \(OrderLimits.aliasesMax) CNAMEs follow") }
+        (name, followed) = (target, followed + 1)
+      }
+      try await body(name)
+    } catch let problem as ACMEProblem where followed > 0 {
+      throw ACMEProblem("the CNAME of \(own) leads to \(name): \(problem.text)", isTransient: problem.isTransient)
     }
-    throw ACMEProblem("more than \(OrderLimits.aliasesMax) CNAMEs follow _acme-challenge.\(domain)")
+  }
+
+  private func alias(of name: String) async throws -> String? {
+    try await resolve(.alias, of: name).values(.alias, of: name).first
   }
 
   /// The nearest name above that has an SOA of its own; one that a CNAME leads to does not count.

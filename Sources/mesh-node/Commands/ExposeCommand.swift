@@ -56,10 +56,7 @@ private struct ExposeCommand {
     guard arguments.operands.count >= 2, let service = arguments.operands.first else {
       throw UsageError("name a service and its host: mesh-node expose web shop.example")
     }
-    hosts = Set(arguments.operands.dropFirst().map { $0.lowercased() }).sorted()
-    for host in hosts where !Exposure.isHost(host) {
-      throw UsageError("'\(host)' is not a host name: write it like shop.example, in ASCII and without scheme, port or path")
-    }
+    hosts = Set(try arguments.operands.dropFirst().map { try Self.host($0) }).sorted()
     for option in ["email", "acme-ca"] where arguments.value(option) != nil && arguments.value("acme") == nil {
       throw UsageError("--\(option) goes with --acme")
     }
@@ -88,10 +85,13 @@ private struct ExposeCommand {
       return .done
     }
     try refuseToReplace(ChangeSet([source]).objects.map(\.key))
-    var report = try apply(source)
+    let earlier = try earlierObjects()
+    try refuseToDisplace(source, replacing: earlier.map(\.key))
+    var report = try withoutOwnSharing(apply(source))
     if format == .table { for line in reportLines(report, dryRun: false, waited: true) { Terminal.line(line) } }
     (answer.report, answer.certificates) = (report, try await awaitCertificates(until: deadline))
     let isIssued = answer.certificates.allSatisfy(\.ready)
+    if isIssued, !earlier.isEmpty { try delete(earlier.map(\.document)) }
     // The HTTPS listeners open only now. Applying what is there changes nothing, and waits until every node serves them.
     if isIssued { report = try apply(source) }
     let port = ports.secure == 443 ? "" : ":\(ports.secure)"
@@ -107,10 +107,41 @@ private struct ExposeCommand {
     return .done
   }
 
-  private func apply(_ source: ConfigSource) throws -> ApplyReport {
-    let request = ApplyRequest(sources: [source], dryRun: false, wait: true, timeoutMilliseconds: 30_000, namespace: namespace)
+  private func apply(_ source: ConfigSource, dryRun: Bool = false) throws -> ApplyReport {
+    let request = ApplyRequest(
+      sources: [source], dryRun: dryRun, wait: !dryRun, timeoutMilliseconds: 30_000, namespace: namespace)
     return try client.call(AdminAPI.apply, request, timeout: .seconds(35))
   }
+
+  private func delete(_ documents: [String]) throws {
+    let request = DeleteRequest(
+      objects: [], sources: [ConfigSource(name: "expose", text: documents.joined(separator: "---\n"))], namespace: namespace,
+      ignoreNotFound: true, wait: false, timeoutMilliseconds: 30_000)
+    let report = try client.call(AdminAPI.delete, request, timeout: .seconds(35))
+    if format == .table { for line in reportLines(report, dryRun: false, waited: false) { Terminal.line(line) } }
+  }
+
+  /// In lower case, without the root's dot.
+  private static func host(_ written: String) throws(UsageError) -> String {
+    let host = (written.hasSuffix(".") ? String(written.dropLast()) : written).lowercased()
+    // A listener's host name has stricter rules than a certificate's.
+    guard Exposure.isHost(host), !host.hasSuffix("."),
+      !outline(of: host, in: "default", isIstio: false).contains(where: { read($0).hasErrors })
+    else {
+      throw UsageError("'\(written)' is not a host name: write it like shop.example, in ASCII and without scheme, port or path")
+    }
+    return host
+  }
+
+  /// A host's documents, whatever its service and issuer are.
+  private static func outline(of host: String, in namespace: String, isIstio: Bool) -> [String] {
+    let issuer = ObjectKey(kind: .clusterIssuer, namespace: "", name: "any")
+    var exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: issuer)
+    exposure.isIstio = isIstio
+    return exposure.documents(for: host)
+  }
+
+  private static func read(_ document: String) -> ChangeSet { ChangeSet([ConfigSource(name: "expose", text: document)]) }
 
   private static func port(_ option: String, _ arguments: Arguments) throws(UsageError) -> UInt16? {
     arguments.value(option) == nil ? nil : UInt16(try arguments.number(option, default: 0, in: 1...65_535))
@@ -172,7 +203,15 @@ private struct ExposeCommand {
       if let named = all.first(where: { $0.name == name }) { return named }
       throw CommandFailure("there is no issuer '\(name)' of type acme\(all.isEmpty ? "" : "; there is \(known)")")
     }
-    let used = Set(try reports().map(\.issuer)).filter(all.contains)
+    var had = Set(try reports().map(\.issuer))
+    if had.isEmpty {
+      had = Set(try reports(in: Exposure.certificateNamespace(for: namespace, isIstio: !isIstio)).map(\.issuer))
+      if let bound = had.first(where: { $0.kind == .issuer && $0.namespace != certificateNamespace }) {
+        throw CommandFailure(
+          "the certificate moves to \(certificateNamespace), where \(bound) does not order: name an --issuer")
+      }
+    }
+    let used = had.filter(all.contains)
     if let only = used.count == 1 ? used.first : all.count == 1 ? all.first : nil { return only }
     throw CommandFailure(
       all.isEmpty
@@ -182,21 +221,62 @@ private struct ExposeCommand {
 
   private func refuseToReplace(_ keys: [ObjectKey]) throws {
     for key in keys {
-      let stored = try client.objects("kind=\(key.kind.rawValue)&name=\(key.name)&form=row").filter {
-        $0.namespace == key.namespace
-      }
-      guard stored.contains(where: { $0.labels[Exposure.label.key] != Exposure.label.value }) else { continue }
+      guard let found = try stored(key), !Self.isOwn(found) else { continue }
       throw CommandFailure(
         "\(key) exists, and expose has not written it; delete it, or edit what --dry-run prints and apply that")
     }
   }
 
+  private func stored(_ key: ObjectKey) throws -> StoredObjectInfo? {
+    try client.objects("kind=\(key.kind.rawValue)&name=\(key.name)&form=row").first { $0.namespace == key.namespace }
+  }
+
+  private static func isOwn(_ object: StoredObjectInfo) -> Bool { object.labels[Exposure.label.key] == Exposure.label.value }
+
+  /// What the command has written for these hosts in the other API.
+  private func earlierObjects() throws -> [(key: ObjectKey, document: String)] {
+    var all: [(key: ObjectKey, document: String)] = []
+    for host in hosts {
+      var own: [(key: ObjectKey, document: String)] = []
+      for document in Self.outline(of: host, in: namespace, isIstio: !isIstio) {
+        guard let key = Self.read(document).objects.first?.key else { continue }
+        if key.kind == .certificate, key.namespace == certificateNamespace { continue }
+        if let found = try stored(key), Self.isOwn(found) { own.append((key, document)) }
+      }
+      // A Certificate alone may serve the same host in another namespace.
+      if own.contains(where: { $0.key.kind != .certificate }) { all += own }
+    }
+    return all
+  }
+
+  private func refuseToDisplace(_ source: ConfigSource, replacing earlier: [ObjectKey]) throws {
+    let losses = try apply(source, dryRun: true).findings.filter { finding in
+      finding.isOfDisplacement && !earlier.contains { finding.message.contains(" of \($0) ") }
+    }
+    guard !losses.isEmpty else { return }
+    let advice = "nothing was changed; choose --http-port and --https-port so that only one of the two APIs has them"
+    throw CommandFailure((losses.map(\.message) + [advice]).joined(separator: "\n"))
+  }
+
+  /// Exposed hosts are meant to share the gateways' address. The warning of that stays where any other Gateway may share it.
+  private func withoutOwnSharing(_ report: ApplyReport) throws -> ApplyReport {
+    let code = "MESH0012"
+    guard report.findings.contains(where: { $0.code == code }) else { return report }
+    let gateways = try client.objects("kind=\(ObjectKind.kubernetesGateway.rawValue)&form=row&consistent=true")
+    guard gateways.allSatisfy(Self.isOwn) else { return report }
+    var result = report
+    result.findings.removeAll { finding in
+      finding.code == code && gateways.contains { finding.message.contains("Gateway \($0.namespace)/\($0.name),") }
+    }
+    return result
+  }
+
   // MARK: Waiting
 
-  private func reports() throws -> [CertificateReport] {
+  private func reports(in place: String? = nil) throws -> [CertificateReport] {
     let names = hosts.map(Exposure.name)
     return try client.call(AdminAPI.orderedCertificates).filter {
-      $0.namespace == certificateNamespace && names.contains($0.name)
+      $0.namespace == (place ?? certificateNamespace) && names.contains($0.name)
     }
   }
 
