@@ -20,6 +20,7 @@ from xds_mesh import SIDECAR, document
 
 QUICK = ["--to", "v2", "--interval", "10s", "--step-weight", "30", "--max-weight", "50", "--success-rate", "90"]
 CALLED = ["failing", "good", "slow", "rpc", "stream", "envoy", "denied", "hanging", "manual"]
+UNCALLED = ["routed"]
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +29,7 @@ def mesh(mesh_node):
         mesh.start()
         kinds = {"rpc": "grpc", "stream": "tcp"}
         manners = {"failing": "failing", "rpc": "failing", "envoy": "failing", "slow": "slow", "hanging": "hanging"}
-        for name in CALLED:
+        for name in CALLED + UNCALLED:
             mesh.versions(name, manners.get(name, "good"), kinds.get(name, "http"))
         mesh.await_workloads()
         # The Service of `stream` is implied by its workloads.
@@ -92,6 +93,50 @@ def test_a_version_without_workloads_gets_nothing_and_cannot_be_promoted(mesh):
     mesh.command("rollout", "abort", "manual", node="n2")
     assert mesh.outcome("manual", 1)["message"].startswith("aborted by")
     assert set(mesh.counted("manual", since)) == {"v1"}
+
+
+def ended_from_files(mesh, name):
+    """Aborts a release that a new selector has begun."""
+    mesh.change("apply", [service(name, "v1"), canary(name, stepWeight=20)])
+    mesh.change("apply", [service(name, "v2")])
+    eventually(lambda: "no healthy endpoint" in mesh.release(name)["message"], "the release is in the log")
+    mesh.command("rollout", "abort", name)
+
+
+def test_status_tells_that_the_service_still_selects_the_failed_version(mesh):
+    ended_from_files(mesh, "left")
+    words = "still selects v2, which gets all requests if the Canary is deleted; apply the Service with the selector {app: left, version: v1}"
+    assert words in mesh.command("rollout", "status", "left")
+    assert words in " ".join(mesh.command("status").split())
+
+
+def test_going_back_succeeds_after_a_failure_but_fails_a_release_under_way(mesh):
+    ended_from_files(mesh, "back")
+    mesh.outcome("back", 1)
+    mesh.change("apply", [service("back", "v1")])
+    text = mesh.command("rollout", "status", "back", "--wait", node="n2")
+    assert "selects v1 again, after the release of v2 had failed" in text and "still selects" not in text
+    mesh.change("apply", [service("back", "v3")])
+    eventually(lambda: "v3 has no healthy endpoint" in mesh.release("back")["message"], "the next release")
+    mesh.change("apply", [service("back", "v1")])
+    assert mesh.outcome("back", 1)["message"] == "the Service selects v1 again"
+
+
+def test_routes_to_a_subset_are_named_and_keep_their_endpoints(mesh):
+    def route(**subset):
+        return document("VirtualService", "routed", {"hosts": ["routed"], "http": [{"route": [{"destination": {"host": "routed", **subset}}]}]})
+
+    rule = document("DestinationRule", "routed", {"host": "routed", "subsets": [{"name": "v1", "labels": {"version": "v1"}}]})
+    mesh.change("apply", [service("routed", "v1"), rule, route(subset="v1")])
+    named = "VirtualService default/routed to subset v1"
+    assert named in mesh.command("rollout", "start", "routed", "--to", "v2")
+    assert named in mesh.command("rollout", "status", "routed")
+    eventually(lambda: mesh.release("routed")["canary"]["healthyWorkloads"], "v2 is healthy")
+    refused = mesh.attempt("rollout", "promote", "routed")
+    assert refused.returncode == 1 and f"without endpoints: {named}" in refused.stderr, refused.stderr
+    mesh.change("apply", [route()])
+    assert "warning" not in mesh.command("rollout", "promote", "routed")
+    assert selected(mesh, "routed") == "v2"
 
 
 def test_kubectl_writes_a_canary_and_reads_its_status(mesh):

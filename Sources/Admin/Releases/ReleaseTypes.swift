@@ -37,6 +37,10 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
   public var failedRequest: String?
   /// Milliseconds since 1970; nil before the first release.
   public var began: UInt64?
+  /// true where the Service went back to the promoted selector after the release had failed.
+  public var isReverted: Bool?
+  /// What needs attention: routes that bypass the release, or a Service that still selects a failed version.
+  public var notes: [String]?
 
   public var isFailed: Bool { phase == "Failed" }
 }

@@ -49,15 +49,15 @@ struct Releases {
     // A new selector has begun a release, even if the leader has yet to say so.
     guard decided.began == record.release.began else { return decided }
     // A worker node may not ask the others for their counts.
-    return node.cluster.isWorker ? record.release : record.release.counted(as: decided)
+    return node.cluster.isWorker && record.release.phase.isUnderWay ? record.release : record.release.counted(as: decided)
   }
 
   private func info(_ record: ReleaseRecord, _ view: ClusterView) async -> ReleaseInfo {
     let release = await current(record, view)
     let plan = record.plan(in: view.control)
     let sides = ServiceRelease(primary: release.baseline, candidate: release.candidate)
-    let healthy = ReleaseObserver.workloads(in: record.service.namespace, view).filter { $0.health == .healthy }
-      .map { sides.side(of: $0, behind: record.service.name) }
+    let workloads = ReleaseObserver.workloads(in: record.service.namespace, view)
+    let healthy = workloads.filter { $0.health == .healthy }.map { sides.side(of: $0, behind: record.service.name) }
     let weight = release.phase == .succeeded ? 100 : healthy.contains(.canary) ? release.weight : 0
     func side(_ side: ReleaseSide, _ name: String, _ selector: Release.Selector, _ tally: (Judge) -> Tally) -> ReleaseInfo.Side
     {
@@ -67,6 +67,12 @@ struct Releases {
         failures: tally(release.judges.failures).failures, slow: tally(release.judges.slowness).failures)
     }
     let isHalted = release.phase.isUnderWay && !view.quorum.isReachable
+    var notes: [String] = []
+    if release.phase.isUnderWay {
+      notes = SubsetRoutes(of: record.service, release, workloads: workloads, in: view.control).notes
+    } else if let remedy = release.remedy(forSelector: ReleaseRecord.selector(of: record.service, in: view.control)) {
+      notes = [remedy]
+    }
     return ReleaseInfo(
       namespace: record.service.namespace, service: record.service.name, name: release.canary, phase: release.phase.rawValue,
       isUnderWay: release.phase.isUnderWay,
@@ -75,7 +81,8 @@ struct Releases {
       canary: release.candidate.isEmpty ? nil : side(.canary, release.names.candidate, release.candidate, \.candidate),
       weights: plan?.weights ?? [], doubt: release.judges.doubt, doubtMax: Judge.takeBackDoubt,
       slowMilliseconds: plan?.slowAfter?.inMilliseconds, failedRequest: release.failedRequest,
-      began: release.began == 0 ? nil : release.began)
+      began: release.began == 0 ? nil : release.began, isReverted: release.isReverted ? true : nil,
+      notes: notes.isEmpty ? nil : notes)
   }
 
   // MARK: Changing
@@ -115,6 +122,10 @@ struct Releases {
       let candidates = ReleaseObserver.candidates(of: ReleaseRecord(service: service, release: release), in: view)
       guard !isPromoted || candidates.contains(where: { $0.health == .healthy }) else {
         throw AdminFailure(code: .invalid, message: "\(release.names.candidate) has no healthy endpoint; nothing was changed")
+      }
+      let workloads = ReleaseObserver.workloads(in: service.namespace, view)
+      if isPromoted, let harm = SubsetRoutes(of: service, release, workloads: workloads, in: view.control).harmOfPromotion {
+        throw AdminFailure(code: .invalid, message: "\(harm); nothing was changed")
       }
       let reason = "\(isPromoted ? "promoted" : "aborted") by \(changes.author)"
       release.end(isPromoted: isPromoted, because: reason, at: node.clock.milliseconds())

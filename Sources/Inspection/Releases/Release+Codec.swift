@@ -8,6 +8,7 @@ extension Release {
     for number in [UInt64(weight), began, changed, unhealthySince ?? 0, judged] { writer.varint(number) }
     for judge in [judges.failures, judges.slowness] { judge.encode(to: &writer) }
     writer.map(callers) { $0.varint($1) }
+    writer.varint(isReverted ? UInt64(1) : UInt64(0))
     return writer.bytes
   }
 
@@ -31,6 +32,7 @@ extension Release {
       let node = try reader.text()
       callers[node] = try reader.varint()
     }
+    if reader.remaining > 0 { isReverted = try reader.varint() != 0 }
   }
 }
 

@@ -44,6 +44,8 @@ public struct Release: Hashable, Sendable {
   public internal(set) var judged: UInt64 = 0
   /// The attempts of those steps, by the node that made them.
   public internal(set) var callers: [String: UInt64] = [:]
+  /// The Service went back to the promoted selector after the release had failed.
+  public internal(set) var isReverted: Bool = false
 
   /// - Parameter selector: of the Service; empty where there is none.
   public init(canary: String, selector: Selector) {
@@ -66,11 +68,20 @@ public struct Release: Hashable, Sendable {
     return (name(baseline, beside: candidate), name(candidate, beside: baseline))
   }
 
+  /// What to do while the Service has a selector that was not promoted and no release is under way; otherwise nil.
+  public func remedy(forSelector selector: Selector) -> String? {
+    guard phase == .failed, !selector.isEmpty, selector != primary else { return nil }
+    let selected = selector == candidate ? names.candidate : "a version that was not promoted"
+    let labels = primary.map { "\($0.key): \($0.value)" }.sorted().joined(separator: ", ")
+    return "the Service still selects \(selected), which gets all requests if the Canary is deleted; "
+      + "apply the Service with the selector {\(labels)}"
+  }
+
   /// This phase and weight with the counts and the sentence of a later judgement, which the log may never get.
   public func counted(as judged: Release) -> Release {
     var release = self
     (release.judges, release.judged, release.callers) = (judged.judges, judged.judged, judged.callers)
-    release.message = judged.message
+    (release.message, release.isReverted) = (judged.message, judged.isReverted)
     return release
   }
 

@@ -51,6 +51,7 @@ public struct ReleaseDecision: Sendable {
     if selector.isEmpty || release.primary.isEmpty {
       release = Release(canary: release.canary, selector: selector)
     } else if selector == release.primary {
+      release.isReverted = release.phase == .failed
       guard release.phase.isUnderWay else { return }
       release.end(isPromoted: false, because: "the Service selects \(release.names.baseline) again", at: facts.now)
     } else if selector != release.candidate || !release.phase.isUnderWay {

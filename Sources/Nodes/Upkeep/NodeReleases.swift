@@ -39,7 +39,8 @@ struct NodeReleases {
       let state =
         release.phase == .progressing
         ? "\(record.id) is being released: \(release.names.candidate) gets \(release.weight) %" : Self.sentence(record)
-      return "\(state); see: mesh-node rollout status \(record.service.name) -n \(record.service.namespace)"
+      let remedy = release.remedy(forSelector: release.written).map { "; \($0)" } ?? ""
+      return "\(state)\(remedy); see: mesh-node rollout status \(record.service.name) -n \(record.service.namespace)"
     }
       + node.snapshots.releases.stopped.map {
         "this node sends \($0.release.names.candidate) of \($0.id) no requests: too many of its own have failed there"

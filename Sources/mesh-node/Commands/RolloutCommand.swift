@@ -11,6 +11,7 @@ extension Command {
       promote   gives the new version all requests now
       abort     takes it back now
       With --wait, the exit code is 0 once the version is promoted, and 1 if it is taken back.
+      It is 0 again once the Service has been set back to the promoted selector after a failure.
       Example: mesh-node rollout start reviews --to v2 --wait
       """,
     options: [
@@ -82,9 +83,12 @@ private struct RolloutCommand {
       for one in releases {
         table.row(
           one.service, one.namespace, one.phase, one.primary.name, one.canary?.name ?? "",
-          one.canary.map { "\($0.weight) %" } ?? "", one.message)
+          one.canary.map { "\($0.weight) %" } ?? "", one.isReverted == true ? one.reversion : one.message)
       }
-      return table.isEmpty ? ["No releases. Begin one with: mesh-node rollout start SERVICE --to VERSION"] : table.lines
+      let notes: [String] = releases.flatMap { one in
+        (one.notes ?? []).map { Terminal.clean("warning: \(one.namespace)/\(one.service): \($0)") }
+      }
+      return table.isEmpty ? ["No releases. Begin one with: mesh-node rollout start SERVICE --to VERSION"] : table.lines + notes
     }
     return .done
   }
@@ -125,6 +129,8 @@ private struct RolloutCommand {
     try show(last, as: format, table: \.lines)
     guard arguments.flag("wait") else { return .done }
     if last.isUnderWay { throw CommandFailure("the time of --timeout is over; the release goes on") }
+    // Who has waited for the release itself gets its failure, however soon the selector is set back.
+    if last.isReverted == true, !first.isUnderWay { return .done }
     return last.isFailed || last.phase == "Initializing" ? .failed : .done
   }
 
@@ -132,6 +138,7 @@ private struct RolloutCommand {
   private func follow(_ first: ReleaseInfo) async throws -> ReleaseInfo {
     let started = ContinuousClock.now
     var (last, heard, shown) = (first, started, "")
+    if first.isUnderWay { for line in first.noteLines { Terminal.errorLine(line) } }
     while last.isUnderWay, timeout == .zero || started.duration(to: .now) < timeout {
       if exchange(&shown, with: last.headline) != shown { Terminal.errorLine(Terminal.clean(shown)) }
       try await Task.sleep(for: .seconds(1))
@@ -165,10 +172,17 @@ private struct RolloutCommand {
 extension ReleaseInfo {
   /// `reviews v1 → v2: Progressing at 10 %, 41 of 60 requests`
   var headline: String {
+    if isReverted == true { return "\(service) \(primary.name): \(reversion)" }
     let versions = [primary.name, canary?.name].compactMap(\.self).joined(separator: " → ")
     let weight = isUnderWay ? " at \(canary?.weight ?? 0) %" : ""
     return "\(service) \(versions): \(phase)\(weight)\(message.isEmpty ? "" : ", \(message)")"
   }
+
+  fileprivate var reversion: String {
+    "the Service selects \(primary.name) again, after the release of \(canary?.name ?? "another version") had failed: \(message)"
+  }
+
+  fileprivate var noteLines: [String] { (notes ?? []).map { "warning: \(Terminal.clean($0))" } }
 
   fileprivate var lines: [String] {
     guard let canary else { return [Terminal.clean(headline)] }
@@ -179,6 +193,6 @@ extension ReleaseInfo {
       table.row(cells + (slowMilliseconds == nil ? [] : ["\(side.slow)"]))
     }
     let example = failedRequest.map { ["One of those requests: mesh-node explain \(Terminal.clean($0))"] } ?? []
-    return [Terminal.clean(headline)] + table.lines + example
+    return [Terminal.clean(headline)] + table.lines + example + noteLines
   }
 }
