@@ -15,13 +15,21 @@ struct TrialEvidence: Sendable {
 
   private let scope: TrialScope
   private let past: Tallies
+  /// Just before the trial.
+  private let latest: Tallies
+  private(set) var silence: TrialSilence
   private var cases: [TrialPair: Case] = [:]
   /// Of the pairs that the change concerns.
   private(set) var candidate: Tally = Tally()
   private(set) var baseline: Tally = Tally()
 
   /// - Parameter past: of the trial nodes, before the trial.
-  init(scope: TrialScope, past: Tallies) { (self.scope, self.past) = (scope, Self.spread(past)) }
+  init(scope: TrialScope, past: [TrialAnswer.Count]) {
+    self.scope = scope
+    self.past = Self.spread(Self.sum(past))
+    latest = Self.spread(Self.sum(past.map { TrialAnswer.Count(pair: $0.pair, tally: $0.latest ?? Tally()) }))
+    silence = TrialSilence(scope: scope, past: past)
+  }
 
   static func sum(_ counts: some Sequence<TrialAnswer.Count>) -> Tallies {
     counts.reduce(into: [:]) { $0[$1.pair, default: Tally()].add($1.tally) }
@@ -39,20 +47,43 @@ struct TrialEvidence: Sendable {
   mutating func observe(trialNodes: Tallies, others: Tallies) {
     for (pair, tally) in trialNodes where scope.contains(pair) { candidate.add(tally) }
     for (pair, tally) in others where scope.contains(pair) { baseline.add(tally) }
+    silence.observe(trialNodes: trialNodes, others: others)
     let others = Self.spread(others)
     for (pair, tally) in Self.spread(trialNodes) {
       guard cases[pair] != nil || cases.count < 4 * TrialLimits.pairsMax else { continue }
       var known = cases[pair] ?? Case()
+      let excused = excusedShare(of: pair)
       // Beside far fewer requests, not even a pair that fails wholly looks worse.
       if let theirs = others[pair], theirs.requests > tally.requests / 4 {
         known.others.add(theirs)
-        known.judge.observe(candidate: tally, baseline: theirs)
+        known.judge.observe(candidate: tally, baseline: Self.raise(theirs, to: excused))
       } else {
         let expected = Self.step(of: past[pair] ?? Tally(), beside: tally, owed: &known.owed)
-        known.judge.observe(candidate: tally, baseline: expected)
+        known.judge.observe(candidate: tally, baseline: Self.raise(expected, to: excused))
       }
       cases[pair] = known
     }
+  }
+
+  /// The share of a pair that failed on the trial nodes just before the trial, and so is not the change's doing.
+  private func excusedShare(of pair: TrialPair) -> Double {
+    guard let before = latest[pair].flatMap({ $0.requests > 0 ? $0 : nil }) ?? past[pair], before.failures > 0,
+      before.failures >= TrialLimits.excusingFailuresMin || !scope.contains(pair)
+    else { return 0 }
+    return min(1, Double(before.failures) / Double(max(1, before.requests)))
+  }
+
+  private static func raise(_ baseline: Tally, to share: Double) -> Tally {
+    let failures = UInt64((Double(min(baseline.requests, 1 << 50)) * share).rounded())
+    return Tally(requests: baseline.requests, failures: max(baseline.failures, failures))
+  }
+
+  /// A call that loses its service is counted under another name, so a new pair need not be a new call.
+  private func origin(of pair: TrialPair) -> String {
+    guard let former = silence.predecessor(of: pair), let before = past[former] else {
+      return "and none was counted under this name there before the trial"
+    }
+    return "in place of \(former.text), with \(before.failedText) there before the trial"
   }
 
   /// The past as one step of a baseline nine times as large. A pair without a past has to keep the limit alone.
@@ -75,7 +106,7 @@ struct TrialEvidence: Sendable {
     let comparison =
       known.others.requests > 0
       ? "\(known.others.failedText) on the other nodes"
-      : past[pair].map { "\($0.failedText) there before the trial" } ?? "and there was no such call before"
+      : past[pair].map { "\($0.failedText) there before the trial" } ?? origin(of: pair)
     return (
       known.judge.doubt,
       "\(pair.text): \(known.judge.candidate.failedText) requests failed or were refused on \(nodes), \(comparison)"

@@ -89,7 +89,7 @@ public struct TrialJudge: Sendable {
   private mutating func take(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
     let own = trial.nodes.compactMap { answers[$0] }
-    if evidence == nil { evidence = TrialEvidence(scope: trial.scope, past: TrialEvidence.sum(own.flatMap { $0.past ?? [] })) }
+    if evidence == nil { evidence = TrialEvidence(scope: trial.scope, past: own.flatMap { $0.past ?? [] }) }
     let living = trial.baseline.filter { answers[$0.key] != nil || !gone.contains($0.key) }
     let silent = living.filter { answers[$0.key]?.ageMilliseconds == nil && $0.value > 0 }
     func requests(_ nodes: [NodeName: UInt64]) -> Double { nodes.values.reduce(0) { $0 + Double($1) } }
@@ -108,6 +108,7 @@ public struct TrialJudge: Sendable {
         others: TrialEvidence.sum(others.flatMap { $0.steps[step] }))
       judgedSteps += 1
       if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt { harm = worst.sentence }
+      if harm == nil, let silent = evidence?.silence.sentence(on: names) { harm = "not judged: \(silent)" }
     }
     return nil
   }

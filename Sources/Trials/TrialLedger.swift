@@ -28,6 +28,23 @@ public struct TrialLedger: Sendable {
   /// A ring of five periods.
   private struct Recent: Sendable {
     var periods: InlineArray<5, Counts> = InlineArray(repeating: Counts())
+    /// The last two steps outside trials; the later one has the number `step`.
+    var earlier: Counts = Counts()
+    var later: Counts = Counts()
+    var step: UInt64 = 0
+
+    mutating func advance(to current: UInt64) {
+      guard current > step else { return }
+      (earlier, later, step) = (current == step + 1 ? later : Counts(), Counts(), current)
+    }
+
+    func past(of pair: TrialPair, at current: UInt64) -> TrialAnswer.Count {
+      var aged = self
+      aged.advance(to: current)
+      var latest = aged.earlier.tally
+      latest.add(aged.later.tally)
+      return TrialAnswer.Count(pair: pair, tally: tally, latest: latest, pace: max(aged.earlier.requests, aged.later.requests))
+    }
 
     var tally: Tally { periods.indices.reduce(into: Tally()) { $0.add(periods[$1].tally) } }
   }
@@ -47,6 +64,9 @@ public struct TrialLedger: Sendable {
 
   private var recent: [TrialPair: Recent] = [:]
   private var period: UInt64 = 0
+  /// Stands still during a trial, so that one which follows at once knows the calls from before both.
+  private var step: UInt64 = 0
+  private var clockStep: UInt64 = 0
   private var attended: Attended?
 
   public init() {}
@@ -73,9 +93,16 @@ public struct TrialLedger: Sendable {
     // What a change on trial breaks must not excuse the next one.
     let kept = attended?.past == nil ? counts : Counts(requests: counts.requests - min(counts.requests, counts.failures))
     recent[pair, default: Recent()].periods[Int(period % Self.periodCount)].add(kept)
+    guard attended == nil else { return }
+    let current = step
+    recent[pair]?.advance(to: current)
+    recent[pair]?.later.add(counts)
   }
 
   private mutating func advance(to now: Instant) {
+    let reached = max(clockStep, now.nanoseconds / (UInt64(TrialLimits.stepSeconds) * 1_000_000_000))
+    if attended == nil { step += reached - clockStep }
+    clockStep = reached
     let current = now.nanoseconds / Self.periodNanoseconds
     guard current > period else { return }
     let stale = (period + 1...current).suffix(Int(Self.periodCount)).map { Int($0 % Self.periodCount) }
@@ -92,7 +119,7 @@ public struct TrialLedger: Sendable {
   public mutating func attend(_ trial: Trial, on node: NodeName, at now: Instant) {
     let isTrialNode = trial.lives[node] != nil
     advance(to: now)
-    let past = isTrialNode ? recent.map { TrialAnswer.Count(pair: $0.key, tally: $0.value.tally) } : nil
+    let past = isTrialNode ? recent.map { [step] in $0.value.past(of: $0.key, at: step) } : nil
     attended = Attended(number: trial.number, stepsWanted: trial.steps, began: now, past: past)
   }
 

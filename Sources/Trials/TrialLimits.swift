@@ -9,6 +9,11 @@ public enum TrialLimits {
   static let silence: Duration = .seconds(15)
   /// With fewer requests on the trial nodes, a change is not judged.
   static let requestsMin: UInt64 = 20
+  /// A pair with so many requests in a step before the trial is not silent for `silentSteps` by chance.
+  static let busyRequestsMin: UInt64 = 10
+  static let silentSteps: Int = 4
+  /// Fewer failures before the trial excuse nothing in a pair that the change concerns.
+  static let excusingFailuresMin: UInt64 = 3
   /// The judge asks each trial node and each node of the baseline every second.
   public static let nodesMax: Int = 100
   static let baselineNodesMax: Int = 32

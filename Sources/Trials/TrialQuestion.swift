@@ -21,6 +21,9 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
   struct Count: Hashable, Sendable, Codable {
     let pair: TrialPair
     let tally: Tally
+    /// Only in `past`: the last 10 to 20 s, and the requests of the busier step among them.
+    var latest: Tally?
+    var pace: UInt32?
   }
 
   /// The incarnation of the node's process.

@@ -3,10 +3,26 @@
 import signal
 
 import pytest
-from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, PORT, Scene, eventually, outcome, policy, side_by_side  # noqa: F401
+from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, PORT, SERVICE, Scene, eventually, outcome, policy, side_by_side  # noqa: F401
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\nstringData: {a: b}\n"
 TRUST = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: istio, namespace: istio-system}\ndata: {mesh: 'trustDomainAliases: [old]'}\n"
+GATEWAY = """
+apiVersion: networking.istio.io/v1
+kind: Gateway
+metadata: {name: entrance}
+spec: {selector: {istio: ingressgateway}, servers: [{port: {number: 8090, name: http, protocol: HTTP}, hosts: ["*"]}]}
+"""
+CANARY = """
+apiVersion: flagger.app/v1beta1
+kind: Canary
+metadata: {name: web}
+spec:
+  provider: mesh-node
+  targetRef: {apiVersion: v1, kind: Service, name: web}
+  service: {port: 9001}
+  analysis: {interval: 1m, stepWeight: 10, maxWeight: 50}
+"""
 
 
 def a_policy_that_denies_all_is_dropped(program, _):
@@ -92,8 +108,17 @@ def an_abort_a_change_and_a_restart_end_a_trial(program, _):
         assert "the trial node n3" in outcome(apply, 1)["reason"]
 
 
+def a_closed_port_and_the_selector_of_a_canary_are_refused(program, _):
+    with Scene(program, nodes=1) as scene:
+        scene.start()
+        scene.apply(GATEWAY + "---" + CANARY, "--wait")
+        for text, words in [(GATEWAY.replace("8090", "31380"), "closes port 8090"),
+                            (SERVICE.replace("{app: web}", "{app: web, version: v2}"), "mesh-node rollout status web")]:
+            assert words in outcome(scene.try_out(text, "--trial", "40s"), 1)["told"]
+
+
 CASES = [a_policy_that_denies_all_is_dropped, a_lost_route_is_dropped_and_bad_requests_are_refused, a_harmless_change_is_promoted_by_a_successor,
-         an_abort_a_change_and_a_restart_end_a_trial]
+         an_abort_a_change_and_a_restart_end_a_trial, a_closed_port_and_the_selector_of_a_canary_are_refused]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.__name__)

@@ -37,7 +37,7 @@ import Testing
     mutating func trial(pairs count: Int, hasOutage: Bool = false, harm: Double? = nil) -> Int? {
       let pairs = (0..<count).map { TrialPair(.received, from: .unknown, to: .init(namespace: "a", name: "s\($0)")) }
       let usual = pairs.map { _ in [0.0005, 0.005, 0.03][generator.index(below: 3)] }
-      var evidence = TrialEvidence(scope: TrialScope([]), past: [:])
+      var evidence = TrialEvidence(scope: TrialScope([]), past: [])
       for number in 0..<12 {
         var (own, others) = (TrialEvidence.Tallies(), TrialEvidence.Tallies())
         for (pair, usual) in zip(pairs, usual) {

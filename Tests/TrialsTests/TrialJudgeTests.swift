@@ -49,6 +49,47 @@ import Testing
     #expect(failedBefore > 0 || ruling.reason.hasSuffix("0 of 100 there before the trial"))
   }
 
+  @Test(arguments: ["vanishes", "moves", "ends everywhere"])
+  func `calls that vanish on the trial nodes are not promoted`(traffic: String) throws {
+    var bench = try TrialBench()
+    let (sent, moved) = (TrialBench.pair(.sent, "web"), TrialBench.pair(.sent, "next"))
+    bench.count(50, sent, on: [0, 1, 2])
+    try bench.begin()
+    var steps = 0
+    let ruling = try bench.run {
+      healthy(&$0)
+      steps += 1
+      if traffic != "ends everywhere" || steps == 1 { $0.count(50, sent, on: [1, 2]) }
+      if traffic == "moves" { $0.count(50, moved, on: [0]) }
+    }
+    #expect(ruling.decision == (traffic == "vanishes" ? .drop : .promote))
+    #expect(traffic != "vanishes" || ruling.reason.hasPrefix("not judged: default/client → default/web was busy on n1"))
+  }
+
+  @Test(arguments: [0, 10, 50] as [UInt64])
+  func `failures from just before the trial do not count against the change`(failedBefore: UInt64) throws {
+    var bench = try TrialBench()
+    let db = TrialBench.pair(.received, "db")
+    bench.count(5_000, db, on: [0])
+    bench.now = bench.now + .seconds(60)
+    bench.count(50, failed: failedBefore, db, on: [0])
+    try bench.begin()
+    let ruling = try bench.run {
+      healthy(&$0)
+      $0.count(50, failed: 50, db, on: [0])
+      $0.count(50, db, on: [1, 2])
+    }
+    #expect(ruling.decision == (failedBefore == 50 ? .promote : .drop))
+  }
+
+  @Test func `a call that has become another pair is named by both`() throws {
+    var bench = try TrialBench()
+    bench.count(50, TrialBench.pair(.sent, "web"), on: [0])
+    try bench.begin()
+    let ruling = try bench.run { $0.count(50, failed: 50, TrialBench.pair(.sent, "unlisted"), on: [0]) }
+    #expect(ruling.reason.hasSuffix("in place of default/client → default/web, with 0 of 50 there before the trial"))
+  }
+
   @Test func `what one trial has broken does not excuse the next`() throws {
     var bench = try TrialBench(nodes: 1)
     for _ in 0..<2 {

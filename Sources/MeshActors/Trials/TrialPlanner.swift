@@ -43,6 +43,9 @@ public struct TrialPlanner: Sendable {
       guard let reason = Self.refusal(of: object, replacing: replaced.first { $0.key == object.key }) else { continue }
       throw MeshError(.invalid, "\(object.key) cannot be tried: \(reason); apply it by itself first")
     }
+    if let reason = Self.blindSpot(of: changed, replacing: replaced, beside: stored.filter { !keys.contains($0.key) }) {
+      throw MeshError(.invalid, reason)
+    }
     let view = cluster.view
     let reach = TrialReach(
       workloads: view.registry.workloads(live: []).map(\.row), stored: stored,
@@ -61,6 +64,37 @@ public struct TrialPlanner: Sendable {
 
   private static func addresses(of object: MeshObject?) -> [GatewayAPI.Address] {
     if case .kubernetesGateway(let gateway)? = object?.spec { gateway.addresses } else { [] }
+  }
+
+  private static func ports(of object: MeshObject) -> [UInt16] {
+    switch object.spec {
+    case .gateway(let gateway): gateway.servers.map(\.port)
+    case .kubernetesGateway(let gateway): gateway.listeners.map(\.port)
+    case .listenerSet(let set): set.listeners.map(\.port)
+    default: []
+    }
+  }
+
+  /// A change whose effect no count of the trial nodes would show.
+  private static func blindSpot(of changed: [MeshObject], replacing replaced: [MeshObject], beside others: [MeshObject])
+    -> String?
+  {
+    let remaining = Set((changed + others).flatMap { ports(of: $0) })
+    for old in replaced {
+      if let port = ports(of: old).first(where: { !remaining.contains($0) }) {
+        return "\(old.key) cannot be tried: it closes port \(port), and refused connections cannot be counted; "
+          + "keep that port in the trial, and remove it without one when its clients have moved"
+      }
+      guard case .service(let before) = old.spec,
+        case .service(let after)? = changed.first(where: { $0.key == old.key })?.spec, before.selector != after.selector
+      else { continue }
+      for other in others where other.key.namespace == old.key.namespace {
+        guard case .canary(let canary) = other.spec, canary.service == old.key.name else { continue }
+        return "\(old.key) cannot be tried: \(other.key) judges a new selector, which gets no request in a trial; "
+          + "apply it without --trial, and see: mesh-node rollout status \(old.key.name) -n \(old.key.namespace)"
+      }
+    }
+    return nil
   }
 
   /// What all nodes have to agree on cannot be tried on some.

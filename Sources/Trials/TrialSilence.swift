@@ -1,0 +1,61 @@
+import Inspection
+
+/// Finds calls that vanish on the trial nodes. A refused connection or a failed TLS handshake is no request, so it fails none.
+struct TrialSilence: Sendable {
+  /// Requests in a step just before the trial.
+  private let usual: [TrialPair: UInt64]
+  /// The busy pairs that the change concerns.
+  private let watched: [TrialPair]
+  private var steps: [TrialEvidence.Tallies] = []
+  /// For each watched pair that the other nodes have had, whether their last step has it.
+  private var goesOn: [TrialPair: Bool] = [:]
+
+  init(scope: TrialScope, past: [TrialAnswer.Count]) {
+    let usual: [TrialPair: UInt64] = past.reduce(into: [:]) { $0[$1.pair, default: 0] += UInt64($1.pace ?? 0) }
+    self.usual = usual
+    watched = usual.filter { $0.value >= TrialLimits.busyRequestsMin && scope.contains($0.key) }.keys.sorted()
+  }
+
+  mutating func observe(trialNodes: TrialEvidence.Tallies, others: TrialEvidence.Tallies) {
+    steps = Array(steps.suffix(TrialLimits.silentSteps - 1)) + [trialNodes]
+    for pair in watched {
+      let isHeard = (others[pair]?.requests ?? 0) > 0
+      if isHeard || goesOn[pair] != nil { goesOn[pair] = isHeard }
+    }
+  }
+
+  /// A pair that has fallen silent, unless it has ended on the other nodes, too, or its calls have become another pair.
+  func sentence(on nodes: String) -> String? {
+    guard steps.count == TrialLimits.silentSteps,
+      let pair = watched.first(where: { pace(of: $0) == 0 && goesOn[$0] != false && !hasMoved($0) })
+    else { return nil }
+    let seconds = TrialLimits.silentSteps * TrialLimits.stepSeconds
+    let elsewhere = goesOn[pair] == true ? ", while it goes on at the other nodes" : ""
+    return "\(pair.text) was busy on \(nodes) before the trial and has had no request there for \(seconds) s\(elsewhere)"
+  }
+
+  /// The pair that has ceased while `pair` has appeared.
+  func predecessor(of pair: TrialPair) -> TrialPair? {
+    usual.filter { $0.value > 0 && $0.key.isSibling(of: pair) && pace(of: $0.key) < Double($0.value) / 4 }
+      .max { ($0.value, $0.key) < ($1.value, $1.key) }?.key
+  }
+
+  private func pace(of pair: TrialPair) -> Double {
+    steps.reduce(0.0) { $0 + Double($1[pair]?.requests ?? 0) } / Double(max(1, steps.count))
+  }
+
+  /// A quarter is enough, since `usual` errs on the high side.
+  private func hasMoved(_ pair: TrialPair) -> Bool {
+    let siblings = Set(steps.flatMap { $0.keys }).filter { $0.isSibling(of: pair) }.sorted()
+    var gain: Double = 0
+    for sibling in siblings { gain += max(0, pace(of: sibling) - Double(usual[sibling] ?? 0)) }
+    return 4 * gain >= Double(usual[pair] ?? 0)
+  }
+}
+
+extension TrialPair {
+  /// Whether a change can turn the calls of one into those of the other: the end that counts them is the same.
+  fileprivate func isSibling(of other: TrialPair) -> Bool {
+    self != other && side == other.side && (side == .received ? called == other.called : caller == other.caller)
+  }
+}
