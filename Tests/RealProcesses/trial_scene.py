@@ -83,8 +83,9 @@ class Scene(Mesh):
         """Starts `apply -o json`; `outcome` waits for it."""
         arguments = [self.program, "apply", "-f", self.file(text), "--timeout", "1m", *options, "-o", "json",
                      "--config", self.cluster_file, "--node", node]
+        # A background job of a shell ignores Ctrl-C, and so would its children.
         self.processes[f"apply-{self.files}"] = self.applying = subprocess.Popen(
-            arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=self.directory)
+            ["env", "--default-signal=INT", *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, cwd=self.directory)
         open(f"{self.directory}/apply-{self.files}.log", "w").close()
         return self.applying
 
