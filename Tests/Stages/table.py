@@ -12,7 +12,7 @@ POOLS = {
     "build": Pool(lanes=1, niceness=17, minutes=60),
     "compute": Pool(lanes=2, niceness=19, minutes=60),
     # One lane where stages cannot have networks of their own.
-    "clock": Pool(lanes=3, niceness=0, minutes=30, opens_ports=True),
+    "clock": Pool(lanes=3, niceness=0, minutes=45, opens_ports=True),
 }
 
 PROGRAM = ".build/release/mesh-node"
