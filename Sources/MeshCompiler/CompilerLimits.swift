@@ -10,8 +10,6 @@ enum CompilerLimits {
   static let searchedDestinationsMax = 256
   /// Bytes of routes that stand behind the hosts of other Gateways, on all ports of one workload: as much as the default budget.
   static let sharedRouteBytesMax = 512 << 20
-  /// Services with one first label whose selectors are compared pair by pair: beyond it all are taken to share workloads.
-  static let comparedSelectorsMax = 32
   /// Hosts that may come, go or get other names in one snapshot and still be changed in place. Each wildcard among them has all
   /// wildcards of its port indexed again, so beyond it tables are put together anew.
   static let renamedHostsMax = 256

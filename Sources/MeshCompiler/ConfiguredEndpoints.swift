@@ -17,6 +17,9 @@ struct ConfiguredEndpoint: Sendable, Hashable {
   var serviceAccount = ""
   /// Its label in DNS, below a headless Service; empty: it has none.
   var hostname = ""
+
+  /// Its port behind a port of a service; nil where it has none.
+  func port(named name: String, target: UInt16) -> UInt16? { ports[name] ?? (usesTargetPorts ? target : nil) }
 }
 
 /// WorkloadEntries, Endpoints and EndpointSlices of a configuration, by the services they stand behind.
@@ -117,10 +120,9 @@ extension EndpointCompiler {
   /// Endpoints that objects of the configuration put behind a service's port.
   func configuredEndpoints(_ entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
     let port = entry.service.ports[index]
-    var target = port.number
-    if case .int(let number)? = entry.targets[index] { target = UInt16(clamping: number) }
+    let target = Self.targetPort(of: entry, port: index)
     return entry.written.flatMap { item -> [Labelled] in
-      guard let number = item.ports[port.name] ?? (item.usesTargetPorts ? target : nil) else { return [] }
+      guard let number = item.port(named: port.name, target: target) else { return [] }
       var found = endpoints(
         at: item.address, number, of: entry, labels: item.labels, locality: item.locality, weight: item.weight,
         serviceAccount: item.serviceAccount)

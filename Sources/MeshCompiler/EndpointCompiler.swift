@@ -106,7 +106,6 @@ struct EndpointCompiler {
   }
 
   private func externalEndpoints(_ entry: ServiceCatalog.Entry, _ written: ServiceEntry, port index: Int) -> [Labelled] {
-    let port = entry.service.ports[index]
     let byDefault = Self.targetPort(of: entry, port: index)
     if written.endpoints.isEmpty {
       let isDNS = written.resolution == .dns || written.resolution == .dnsRoundRobin
@@ -117,15 +116,20 @@ struct EndpointCompiler {
     }
     return written.endpoints.flatMap { endpoint -> [Labelled] in
       if endpoint.address.isEmpty { return [] }
-      let mapped = endpoint.ports.first { $0.key == port.name }.map { UInt16(clamping: $0.value) }
       return endpoints(
-        at: endpoint.address, mapped ?? byDefault, of: entry, labels: endpoint.endpointLabels,
+        at: endpoint.address, Self.port(of: endpoint, behind: entry, port: index), of: entry, labels: endpoint.endpointLabels,
         locality: Locality(parsing: endpoint.locality), weight: UInt32(clamping: max(1, endpoint.weight)),
         serviceAccount: endpoint.serviceAccount)
     }
   }
 
-  private static func targetPort(of entry: ServiceCatalog.Entry, port index: Int) -> UInt16 {
+  /// The port of an endpoint of a ServiceEntry that stands behind a port of the service.
+  static func port(of endpoint: WorkloadEntry, behind entry: ServiceCatalog.Entry, port index: Int) -> UInt16 {
+    let name = entry.service.ports[index].name
+    return endpoint.ports.first { $0.key == name }.map { UInt16(clamping: $0.value) } ?? targetPort(of: entry, port: index)
+  }
+
+  static func targetPort(of entry: ServiceCatalog.Entry, port index: Int) -> UInt16 {
     if case .int(let number)? = entry.targets[index] { return UInt16(clamping: number) }
     return entry.service.ports[index].number
   }

@@ -32,10 +32,19 @@ struct LocalWorkloadCompiler {
         workload: index, identity: entry.identity, address: record.address, ports: record.ports,
         services: behind.map { $0?.service }, outbound: item.table, outboundPort: record.outboundPort,
         isGateway: record.isGateway, health: record.health)
-      for (port, services) in zip(record.ports, fronts) where services.count > 1 {
-        workload.sharedPorts[port.port] = services.map(\.service)
+      let written = catalog.writtenFronts(of: record, selectedBy: candidates)
+      for (port, selecting) in zip(record.ports, fronts) where selecting.count + written.count > 1 {
+        var services = selecting.map(\.service)
+        for front in written where !front.isUDP && front.port == port.port && !services.contains(front.service) {
+          services.append(front.service)
+        }
+        if services.count > 1 { workload.sharedPorts[port.port] = services }
       }
       workload.udpServices = catalog.udpServices(of: record, among: candidates)
+      // Only a service that selects a workload opens a port of it to datagrams.
+      for front in written where front.isUDP && workload.udpServices[front.port]?.contains(front.service) == false {
+        workload.udpServices[front.port]?.append(front.service)
+      }
       workload.servicePorts = behind.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }

@@ -44,7 +44,6 @@ extension ServiceCatalog {
       // An alias is among the names of what it stands for.
       for target in both.compactMap(\.aliasTarget) where changes.renamed[target] == nil { changes.renamed[target] = [] }
     }
-    shared.settle(entries)
     for host in withAliases(withTargets(Set(changes.renamed.keys))) {
       let ports = (byHost[host] ?? []).flatMap { entries[$0].service.ports.map(\.number) }
       changes.renamed[host, default: []].formUnion(ports)

@@ -32,7 +32,8 @@ struct ServiceCatalog {
   private(set) var aliases: [String: [Int]] = [:]
   /// Services that are headless or have no address.
   private(set) var addressless: Set<Int> = []
-  var shared = SharedWorkloads()
+  /// By where they lead.
+  private(set) var writtenRoutes: [WrittenRoute.Target: [WrittenRoute]] = [:]
   let teams: Set<String>
 
   init(teams: Set<String> = []) { self.teams = teams }
@@ -73,7 +74,7 @@ struct ServiceCatalog {
     for name in entry.resolvedNames { byResolvedName[name, default: []].append(entry.id) }
     for address in entry.memberAddresses { byMemberAddress[address, default: []].append(entry.id) }
     if entry.service.isAddressless { addressless.insert(index) }
-    shared.add(entry, at: index)
+    for route in entry.writtenRoutes { writtenRoutes[route.target, default: []].append(route) }
   }
 
   private mutating func removeFromIndexes(_ index: Int) {
@@ -85,7 +86,7 @@ struct ServiceCatalog {
     for name in entry.resolvedNames { byResolvedName.remove(entry.id, at: name) }
     for address in entry.memberAddresses { byMemberAddress.remove(entry.id, at: address) }
     if entry.service.isAddressless { addressless.remove(index) }
-    shared.remove(entry, at: index)
+    for route in entry.writtenRoutes { writtenRoutes.remove(route, at: route.target) }
   }
 
   /// By host, then namespace.

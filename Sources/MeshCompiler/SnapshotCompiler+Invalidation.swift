@@ -141,7 +141,9 @@ extension SnapshotCompiler {
     definitions.update(changedDefinitions, objects, pool.catalog, settings)
     changedDefinitions = []
     changed.insert(.catalog)
+    let isFirst = pool.catalog.entries.isEmpty
     let changes = pool.use(services: definitions.takeUpdates())
+    fronts.invalidate(changes, isFirst: isFirst, pool.catalog, pool.workloads)
     dns.changedServices.formUnion(changes.entries.map(\.id))
     invalidation.add(hosts: changes.hosts)
     invalidation.renamed = changes.renamed

@@ -21,6 +21,10 @@ extension SnapshotCompiler {
     guard let earlier = pool.workloads.put(workload, key: key) else { return }
     for record in earlier { markServices(of: record) }
     markServices(of: workload)
+    // Most changes are of health alone, which no service selects by.
+    var old = earlier.first
+    old?.health = workload.health
+    if !pool.catalog.entries.isEmpty, old != workload { fronts.invalidate(workload: key) }
   }
 
   /// Forgets the workload called `<namespace>/<name>@<node>`.
@@ -30,6 +34,7 @@ extension SnapshotCompiler {
 
   mutating func dropWorkload(_ key: String) {
     guard let earlier = pool.workloads.remove(key) else { return }
+    fronts.invalidate(workload: key)
     for record in earlier { markServices(of: record) }
   }
 

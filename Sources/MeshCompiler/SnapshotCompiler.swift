@@ -66,6 +66,7 @@ public struct SnapshotCompiler: Sendable {
   var owningGateways: Set<ObjectKey> = []
   /// Holds the workloads, too: one owner, so that a change copies nothing.
   var pool: ClusterPool
+  var fronts = WorkloadFronts()
   var routes = CompiledRoutes()
   private let compiler: RouteCompiler
 
@@ -119,6 +120,7 @@ public struct SnapshotCompiler: Sendable {
     let edited = changedVirtualServices.isEmpty ? [] : virtualServices.update(changedVirtualServices, objects)
     changedVirtualServices = []
     var invalidation = updateSources()
+    fronts.settle(pool.catalog, pool.workloads)
     invalidateHiddenDestinations(of: edited, &invalidation)
     local = locals()
     invalidation.workloads = !local.elementsEqual(wereLocal) { $0.routesAlike($1) }
@@ -159,7 +161,7 @@ public struct SnapshotCompiler: Sendable {
       revision: revision, registryVersion: registryVersion, settings: shared, services: pool.catalog.services,
       addressless: pool.catalog.addressless, names: dns.names(for: local, sidecars),
       clusters: pool.clusters, workloads: workloads.table, outbound: routes.tables, localWorkloads: own,
-      gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: pool.catalog.shared.services, leaving: leaving,
+      gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: fronts.sharing, leaving: leaving,
       changes: SnapshotChanges(compiler: id, number: number, clusters: pool.takeChangedClusters()))
     let refused = workloads.refused.keys.sorted().compactMap { workloads.refused[$0]?.why }
     let found =

@@ -26,12 +26,14 @@ import Testing
     }
   }
 
-  @Test func `services that workloads may have in common are known`() throws {
+  @Test func `services that have a workload in common are known`() throws {
     let text =
       service("web", "{app: web}") + service("web-headless", "{app: web}") + service("web-v2", "{version: v2, app: web}")
       + service("ratings", "{app: ratings, tier: back}") + service("details", "{app: details, tier: back}")
       + service("v1", "{app: shop, version: v1}") + service("v2", "{app: shop, version: v2}")
-    let (snapshot, _) = try Fixture.compile(text, [try Fixture.workload("productpage")])
+    let behind = [["app": "web", "version": "v2"], ["app": "ratings", "tier": "back"], ["app": "shop", "version": "v1"]]
+    let workloads = try behind.enumerated().map { try Fixture.workload(nil, "w\($0.offset)", labels: $0.element) }
+    let (snapshot, _) = try Fixture.compile(text, workloads)
     #expect(snapshot.sharing.map { snapshot.services[$0].name }.sorted() == ["web", "web-headless", "web-v2"])
   }
 

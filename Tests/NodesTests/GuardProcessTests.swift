@@ -30,6 +30,33 @@ extension ProcessTests {
       try policyBesideAGateway(cluster)
     }
 
+    @Test func `a policy of one of two Services of a workload holds for calls from another node`() throws {
+      let cluster = try TestCluster(nodes: 2)
+      try cluster.initialize()
+      try cluster.startAll()
+      try cluster.run("details", on: "n1", port: 9080)
+      for node in ["n1", "n2"] { try cluster.waitUntilServed("/details/0", through: node) }
+      // The gateways call details. The other Service comes first by name, and their selectors have no label in common.
+      for (denied, status) in [("details", 403), ("all-v1", 200)] {
+        let text = """
+          apiVersion: v1
+          kind: Service
+          metadata: {name: all-v1}
+          spec: {selector: {version: v1}, ports: [{name: http, port: 9080}]}
+          ---
+          apiVersion: security.istio.io/v1
+          kind: AuthorizationPolicy
+          metadata: {name: closed}
+          spec: {targetRefs: [{group: "", kind: Service, name: \(denied)}], action: DENY, rules: [{}]}
+          """
+        let applied = try cluster.command(["apply", "--wait", "-f", "-"], input: text)
+        #expect(applied.status == 0, "\(applied)")
+        for node in ["n1", "n2"] {
+          #expect(try cluster.get("/details/0", through: node).status == status, "\(denied), \(node)")
+        }
+      }
+    }
+
     private func storedGuard(_ cluster: TestCluster) throws {
       let refused = try cluster.command(["apply", "-f", "-"], input: Self.guarded)
       #expect(refused.status == 1 && refused.errors.contains("error [MESH0010]"), "\(refused)")

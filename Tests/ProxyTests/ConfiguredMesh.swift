@@ -19,6 +19,8 @@ struct ConfiguredMesh: Sendable {
     var isGateway = false
     /// With which it is registered.
     var address = "127.0.0.1"
+    /// Besides `app`.
+    var labels: [String: String] = [:]
 
     static func client(_ name: String = "client", on node: String = "n1") -> Application { Application(name: name, node: node) }
     static func gateway(on node: String = "n1") -> Application { Application(name: "gateway", node: node, isGateway: true) }
@@ -35,7 +37,8 @@ struct ConfiguredMesh: Sendable {
 
     func record(meshPort: UInt16) -> WorkloadRecord {
       WorkloadRecord(
-        node: TestMesh.label(node), name: name, namespace: "default", service: nil, serviceAccount: name, labels: ["app": name],
+        node: TestMesh.label(node), name: name, namespace: "default", service: nil, serviceAccount: name,
+        labels: labels.merging(["app": name]) { $1 },
         address: address, meshAddress: "127.0.0.1", meshPort: meshPort,
         ports: (origin?.port).map { [WorkloadRecord.Port(name: "main", servicePort: nil, port: $0, protocol: speaks)] } ?? [],
         locality: Locality(parsing: ""), health: .healthy, isGateway: isGateway)

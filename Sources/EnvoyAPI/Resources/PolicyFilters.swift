@@ -26,7 +26,8 @@ struct PolicyFilters {
     (self.workload, self.enforcer, self.translation) = (workload, enforcer, translation)
     (address, port) = (AddressForm.parse(workload.address), workload.ports[position].port)
     let service = workload.services.indices.contains(position) ? workload.services[position] : nil
-    let own = service.flatMap { translation.snapshot.sharing.contains($0) ? nil : workload.accessByService[$0] }
+    let isShared = workload.sharedPorts[workload.ports[position].port] != nil
+    let own = service.flatMap { isShared ? nil : workload.accessByService[$0] }
     access = own ?? workload.accessByService[AccessPolicies.otherServices] ?? workload.access
     extensions = workload.filters.filter { $0.appliesToServer(port: workload.ports[position].port, service: nil) }
     let places = [true, false].map { PatchedRoute.Place(inbound: workload.ports[position].port, isTLS: $0) }

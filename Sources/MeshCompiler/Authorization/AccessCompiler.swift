@@ -127,10 +127,21 @@ struct AccessCompiler: Sendable {
   ) -> [Int: AccessPolicies] {
     if targeted.names.isEmpty { return [:] }
     let services = catalog.services(of: record)
-    let names = services.compactMap { targeted.names[$0] }
+    let written = catalog.writtenFronts(of: record, selectedBy: services).filter { !services.contains($0.service) }
+    func targets(with others: [Int]) -> [[ObjectKey]] {
+      (others.isEmpty ? services : services + catalog.sorted(Set(others).subtracting(services))).compactMap {
+        targeted.names[$0]
+      }
+    }
+    let names = targets(with: written.map(\.service))
     if names.isEmpty { return [:] }
     var result = [AccessPolicies.otherServices: access(at: selection.place(record, names), &asked)]
     for service in services { result[service] = access(at: selection.place(record, [targeted.names[service] ?? []]), &asked) }
+    // A written endpoint is no way round the policies of the services that select the workload, or of the one that it names.
+    for front in written where result[front.service] == nil {
+      let passed = [front.service] + written.filter { $0.service == front.service }.compactMap(\.through)
+      result[front.service] = access(at: selection.place(record, targets(with: passed)), &asked)
+    }
     return result
   }
 

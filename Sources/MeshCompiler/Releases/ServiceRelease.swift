@@ -23,9 +23,6 @@ public struct ServiceRelease: Sendable {
     return isPrimary && primary.count >= candidate.count ? .primary : .canary
   }
 
-  /// The labels that all its workloads have.
-  var commonLabels: [String: String] { candidate.isEmpty ? primary : primary.filter { candidate[$0.key] == $0.value } }
-
   /// The endpoints of a cluster, with their sides where it is split.
   ///
   /// A subset is never split. It has the candidate's endpoints only where it names no others, as a route for testers does.

@@ -69,7 +69,7 @@ struct InboundTargets: Sendable {
           protocol: declared.isHTTP2 ? declared : port.protocol, declared: declared,
           endpoint: UpstreamKey.endpoint(workload.address, port.port),
           cluster: workload.inbound.indices.contains(position) ? workload.inbound[position] : nil)
-        target.isAmbiguous = target.service.map(snapshot.sharing.contains) ?? false
+        target.isAmbiguous = workload.sharedPorts[port.port] != nil
         target.isLegacyHTTP = LegacyHTTP.isSet(in: facts.labels)
         byWorkload[index].append(target)
         named.append((Self.serverName(port.port, facts), target))

@@ -84,7 +84,7 @@ extension ServingState {
     return InboundTarget(
       localWorkload: localWorkload, port: listener.port, service: service, protocol: speaks, declared: speaks,
       endpoint: UpstreamKey.endpoint(endpoint.address, endpoint.port), cluster: cluster,
-      isAmbiguous: service.map(snapshot.sharing.contains) ?? false,
+      isAmbiguous: snapshot.localWorkloads[localWorkload].sharedPorts.values.contains { $0.first == service },
       isLegacyHTTP: inboundTargets.isLegacyHTTP(ofLocal: localWorkload))
   }
 

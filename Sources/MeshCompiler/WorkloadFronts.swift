@@ -1,0 +1,93 @@
+import SnapshotModel
+
+/// The services that have a workload in common with another one.
+///
+/// Which of them a call was for, only its sender knows; so it says that, but only where there is a question. Selectors do not tell:
+/// two that have no label in common can select one workload. So this goes by the workloads, and looks only at those that a change
+/// concerns.
+struct WorkloadFronts {
+  /// Indices into the catalog's entries.
+  private(set) var sharing: Set<Int> = []
+  /// Workloads that were looked at since the beginning.
+  private(set) var visited = 0
+  /// The services of each workload that has several, by its key.
+  private var byWorkload: [String: Set<ServiceID>] = [:]
+  /// How many of those workloads each service has.
+  private var counts: [ServiceID: Int] = [:]
+  private var staleWorkloads: Set<String> = []
+  private var staleIndices: Set<Int> = []
+
+  /// Takes note of a workload that has come, gone or changed.
+  mutating func invalidate(workload key: String) { staleWorkloads.insert(key) }
+
+  /// Takes note of changed services.
+  ///
+  /// - Parameter isFirst: the catalog had no service before.
+  mutating func invalidate(_ changes: ServiceCatalog.Changes, isFirst: Bool, _ catalog: ServiceCatalog, _ store: WorkloadStore)
+  {
+    staleIndices.formUnion(changes.indices)
+    var met: Set<ObjectIdentifier> = []
+    for versions in Dictionary(grouping: changes.entries, by: \.id).values {
+      for workload in Self.workloads(concernedBy: versions, catalog, store) {
+        // Where all services are new, a workload that is met once has only one.
+        if isFirst, met.insert(ObjectIdentifier(workload)).inserted { continue }
+        staleWorkloads.insert(workload.record.key)
+      }
+    }
+  }
+
+  /// Brings `sharing` up to date.
+  mutating func settle(_ catalog: ServiceCatalog, _ store: WorkloadStore) {
+    for key in staleWorkloads {
+      let old = byWorkload[key] ?? []
+      let new = store.record(key).map { Self.sharedServices(of: $0, catalog) } ?? []
+      if old == new { continue }
+      byWorkload[key] = new.isEmpty ? nil : new
+      for id in old.symmetricDifference(new) {
+        let count = counts[id, default: 0] + (new.contains(id) ? 1 : -1)
+        counts[id] = count == 0 ? nil : count
+        if let index = catalog.index(of: id) { staleIndices.insert(index) }
+      }
+    }
+    for index in staleIndices {
+      let isSharing = index < catalog.entries.count && counts[catalog.entries[index].id] != nil
+      // Snapshots hold the set: a write copies it.
+      if isSharing != sharing.contains(index) { sharing.formSymmetricDifference([index]) }
+    }
+    visited += staleWorkloads.count
+    (staleWorkloads, staleIndices) = ([], [])
+  }
+
+  /// Empty where it has only one. A gateway of a node is called at its own ports, where no service is named.
+  private static func sharedServices(of record: WorkloadRecord, _ catalog: ServiceCatalog) -> Set<ServiceID> {
+    if record.isNodeGateway { return [] }
+    let selecting = catalog.services(of: record)
+    let all = Set(selecting + catalog.writtenFronts(of: record, selectedBy: selecting).map(\.service))
+    return all.count > 1 ? Set(all.map { catalog.entries[$0].id }) : []
+  }
+
+  /// - Parameter versions: of one service, before and after a change; only one where it has come or gone.
+  private static func workloads(concernedBy versions: [ServiceCatalog.Entry], _ catalog: ServiceCatalog, _ store: WorkloadStore)
+    -> [WorkloadStore.Entry]
+  {
+    let isAlike = versions.count == 2 && versions[0].selectsAlike(versions[1])
+    let selecting = isAlike ? [] : versions
+    var routes: Set<WrittenRoute> = []
+    for version in versions {
+      if isAlike { routes.formSymmetricDifference(version.writtenRoutes) } else { routes.formUnion(version.writtenRoutes) }
+    }
+    var addresses = Set(routes.map(\.target.address))
+    let named = addresses.flatMap { catalog.byHost[$0] ?? [] }.map { catalog.entries[$0] }.filter(\.selectsWorkloads)
+    addresses.formUnion(named.flatMap(\.memberAddresses))
+    return (selecting + named).flatMap { store.membersWithCanary(of: $0) } + addresses.flatMap { store.entries(at: $0) }
+  }
+}
+
+extension ServiceCatalog.Entry {
+  /// Whether both select the same ports of the same workloads.
+  fileprivate func selectsAlike(_ other: ServiceCatalog.Entry) -> Bool {
+    guard service.origin == other.service.origin, selectsWorkloads == other.selectsWorkloads else { return false }
+    guard release?.primary == other.release?.primary, release?.candidate == other.release?.candidate else { return false }
+    return selector == other.selector && service.ports == other.service.ports && targets == other.targets
+  }
+}

@@ -1,0 +1,104 @@
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+// A service also leads to workloads that it does not select: by a WorkloadEntry or an endpoint with a workload's address, and by an
+// endpoint with the name of another service. Such calls do not leave the mesh, so only the workload's node can apply its policies.
+
+/// From a port of a service to an endpoint that is written, and may be of the mesh.
+struct WrittenRoute: Hashable {
+  struct Target: Hashable {
+    /// Of the service. Policies of another namespace have no say at a workload: their issuers of tokens would count there.
+    let namespace: String
+    /// An address, or a host in lower case.
+    let address: String
+    let port: UInt16
+  }
+
+  let service: ServiceID
+  let servicePort: UInt16
+  let isUDP: Bool
+  let target: Target
+}
+
+/// A service that leads to a port of a workload by a written endpoint.
+struct WrittenFront {
+  /// An index into the catalog's entries.
+  let service: Int
+  let port: UInt16
+  let isUDP: Bool
+  /// The service whose name the endpoint has; nil: it has the workload's address.
+  let through: Int?
+}
+
+extension ServiceCatalog.Entry {
+  var writtenRoutes: Set<WrittenRoute> {
+    if selectsWorkloads, written.isEmpty { return [] }
+    let routes = routesOfPorts(service.ports.indices, isUDP: false)
+    return Set(service.udpPorts.isEmpty ? routes : routes + overUDP.routesOfPorts(service.udpPorts.indices, isUDP: true))
+  }
+
+  private func routesOfPorts(_ ports: Range<Int>, isUDP: Bool) -> [WrittenRoute] {
+    let names = resolvedNames
+    var routes: [WrittenRoute] = []
+    for index in ports {
+      let port = service.ports[index]
+      func add(_ address: String, _ number: UInt16, _ mode: EntryTLSMode) {
+        let name = names.isEmpty ? address : address.lowercased()
+        let isName = names.contains(name)
+        guard isName || mode != .plain else { return }
+        let target = WrittenRoute.Target(namespace: service.namespace, address: isName ? name : address, port: number)
+        routes.append(WrittenRoute(service: id, servicePort: port.number, isUDP: isUDP, target: target))
+      }
+      for item in written {
+        guard let number = item.port(named: port.name, target: EndpointCompiler.targetPort(of: self, port: index)) else {
+          continue
+        }
+        add(item.address, number, EntryTLSMode(item.labels, serviceAccount: item.serviceAccount))
+      }
+      for part in parts.isEmpty ? [self] : parts {
+        guard case .entry(let entry) = part.source, let own = part.service.ports.firstIndex(where: { $0.number == port.number })
+        else { continue }
+        for item in entry.endpoints {
+          let mode = EntryTLSMode(item.labels, serviceAccount: item.serviceAccount)
+          add(item.address, EndpointCompiler.port(of: item, behind: part, port: own), mode)
+        }
+      }
+    }
+    return routes
+  }
+}
+
+extension ServiceCatalog {
+  /// In the order of their services.
+  ///
+  /// - Parameter selecting: the services that select the workload.
+  func writtenFronts(of record: WorkloadRecord, selectedBy selecting: [Int]) -> [WrittenFront] {
+    if writtenRoutes.isEmpty || record.isNodeGateway { return [] }
+    var found: [WrittenFront] = []
+    func routes(to address: String, _ port: UInt16) -> [WrittenRoute] {
+      writtenRoutes[WrittenRoute.Target(namespace: record.namespace, address: address, port: port)] ?? []
+    }
+    func addNames(of named: Int, _ servicePort: UInt16, leadingTo port: UInt16) {
+      guard entries[named].selectsWorkloads else { return }
+      for route in routes(to: entries[named].service.host, servicePort) {
+        guard let service = index(of: route.service) else { continue }
+        found.append(WrittenFront(service: service, port: port, isUDP: route.isUDP, through: named))
+      }
+    }
+    for port in record.ports {
+      for route in routes(to: record.address, port.port) {
+        guard let service = index(of: route.service) else { continue }
+        found.append(WrittenFront(service: service, port: port.port, isUDP: route.isUDP, through: nil))
+        if !route.isUDP { addNames(of: service, route.servicePort, leadingTo: port.port) }
+      }
+    }
+    for service in selecting {
+      for (position, port) in entries[service].service.ports.enumerated() {
+        guard let own = EndpointCompiler.target(of: entries[service], port: position, in: record) else { continue }
+        addNames(of: service, port.number, leadingTo: record.ports[own].port)
+      }
+    }
+    return found.sorted { entries[$0.service].id < entries[$1.service].id }
+  }
+}
