@@ -22,6 +22,7 @@ struct WorkloadStore {
           address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
           serverName: "\(port.port).\(record.name).\(record.namespace).workload.mesh", identity: identity)
         mesh.isOfNode = own == nil
+        mesh.nodeTakesUDP = record.nodeTakesUDP
         mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
           key: EndpointCompiler.key("\(record.node)/\(record.namespace)/\(record.name):\(port.port)"), address: address,

@@ -99,6 +99,7 @@ public struct Endpoint: Sendable, Hashable {
     public var isLegacyHTTP = false
     /// False where the workload's own Envoy or gRPC listens there.
     public var isOfNode = true
+    public var nodeTakesUDP = true
     public init(address: String, port: UInt16, serverName: String, identity: SPIFFEID) {
       self.address = address
       self.port = port

@@ -16,6 +16,8 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var meshPort: UInt16
   /// The addresses of the owning node: one, or one of each family.
   public var nodeAddresses: [String] = []
+  /// False where the owning node runs a version without UDP.
+  public var nodeTakesUDP = true
   public var ports: [Port]
   public var locality: Locality
   public var weight: UInt32

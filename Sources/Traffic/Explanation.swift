@@ -80,6 +80,8 @@ public struct Explanation: Hashable, Sendable, Codable {
     public var isEligible: Bool
     /// True for a `LegacyHTTP` workload, else nil.
     public var isLegacyHTTP: Bool?
+    /// True where a flow cannot go to it, as its node runs a version without UDP; else nil.
+    public var lacksUDP: Bool?
   }
 }
 
@@ -271,7 +273,8 @@ extension Explanation {
 extension Explanation.ClusterView {
   init(_ cluster: Cluster, _ snapshot: MeshSnapshot) {
     let anyHealthy = cluster.endpoints.contains { $0.health == .healthy }
-    let shown = cluster.endpoints.prefix(TrafficLimits.explainedEndpointsMax)
+    let all = cluster.endpoints + cluster.endpointsWithoutUDP
+    let shown = all.prefix(TrafficLimits.explainedEndpointsMax)
     self.init(
       name: cluster.name, loadBalancer: cluster.loadBalancer.algorithm.word, tls: cluster.tls.word,
       destinationRule: cluster.destinationRule,
@@ -279,13 +282,14 @@ extension Explanation.ClusterView {
         let facts = endpoint.workload.flatMap {
           snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0] : nil
         }
+        let lacksUDP = cluster.isUDP && endpoint.mesh?.nodeTakesUDP == false
         return Explanation.EndpointView(
           address: AddressForm.hostPort(endpoint.address, endpoint.port), workload: facts.map { "\($0.namespace)/\($0.name)" },
           node: facts?.node.string, locality: endpoint.locality.description, priority: endpoint.priority,
           weight: endpoint.weight, health: endpoint.health,
-          isEligible: endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable,
-          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil)
-      }, endpointsNotShown: cluster.endpoints.count - shown.count, canaryWeight: cluster.release?.weight,
+          isEligible: !lacksUDP && (endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable),
+          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, lacksUDP: lacksUDP ? true : nil)
+      }, endpointsNotShown: all.count - shown.count, canaryWeight: cluster.release?.weight,
       canary: cluster.release?.canaryName)
   }
 }

@@ -24,10 +24,21 @@ struct WorkloadFeed {
     case some(gone: [String], put: [WorkloadRecord])
   }
 
+  /// What a node's own row says of the way to its workloads.
+  private struct MeshPort: Equatable {
+    /// The first `ControlState.commandVersion` whose nodes take flows.
+    private static let udpVersion: UInt16 = 6
+
+    let number: UInt16
+    let takesUDP: Bool
+
+    init(_ row: NodeRow) { (number, takesUDP) = (row.meshPort, row.commandVersion >= Self.udpVersion) }
+  }
+
   private let local: NodeName
   private var mark: UInt64?
   private var surroundings = Surroundings()
-  private var meshPorts: [NodeName: UInt16] = [:]
+  private var meshPorts: [NodeName: MeshPort] = [:]
 
   init(local: NodeName) { self.local = local }
 
@@ -37,7 +48,7 @@ struct WorkloadFeed {
     surroundings = new
     defer { mark = registry.changeMark }
     guard let mark, let changed = registry.keysChanged(since: mark) else {
-      meshPorts = Dictionary(registry.nodes.map { ($0.owner, $0.row.meshPort) }) { first, _ in first }
+      meshPorts = Dictionary(registry.nodes.map { ($0.owner, MeshPort($0.row)) }) { first, _ in first }
       return .everything(registry.workloads(live: new.live).map { record($0) })
     }
     var keys = changed.filter { $0.kind == .workload }
@@ -63,8 +74,10 @@ struct WorkloadFeed {
     if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
-      let port = registry.meshPort(of: key.owner)
-      if meshPorts.updateValue(port, forKey: key.owner) != port { owners.insert(key.owner) }
+      var port: MeshPort?
+      if case .node(let row)? = registry.row(key)?.content { port = MeshPort(row) }
+      if meshPorts[key.owner] != port { owners.insert(key.owner) }
+      meshPorts[key.owner] = port
     }
     return owners
   }
@@ -79,6 +92,7 @@ struct WorkloadFeed {
       placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
     record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
+    record.nodeTakesUDP = placed.owner == local || meshPorts[placed.owner]?.takesUDP == true
     // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
     let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)
     if placed.owner == local, record.health == .unhealthy, surroundings.uncertified.contains(account) {

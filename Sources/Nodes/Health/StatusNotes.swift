@@ -27,6 +27,7 @@ struct StatusNotes {
     notes += await TrialDuties(node: node).notes()
     if let serving = await node.snapshots.serving {
       notes += serving.unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
+      notes += Self.nodesWithoutUDP(in: serving.snapshot)
       notes += node.proxy.compressionProblems
     }
     notes += node.proxy.logins.problems
@@ -72,5 +73,22 @@ struct StatusNotes {
     }
     // The finding about the object names the real file.
     return notes.filter { !$0.contains(HostUse.closedFile) }
+  }
+
+  /// Only those that a route of this node's gateways would lead to.
+  private static func nodesWithoutUDP(in snapshot: MeshSnapshot) -> [String] {
+    var services: [NodeName: Set<String>] = [:]
+    for gateway in snapshot.gateways {
+      guard case .udp(let routes) = gateway.role else { continue }
+      for index in routes.flatMap(\.destinations).compactMap(\.cluster) {
+        let cluster = snapshot.clusters.peek(index)
+        for workload in cluster.endpointsWithoutUDP.compactMap(\.workload) {
+          services[snapshot.workloads[workload].node, default: []].insert(cluster.host)
+        }
+      }
+    }
+    return services.sorted { $0.key < $1.key }.map { name, hosts in
+      "\(name) runs a version without UDP, so its workloads of \(hosts.sorted().joined(separator: ", ")) get no datagrams: upgrade it"
+    }
   }
 }
