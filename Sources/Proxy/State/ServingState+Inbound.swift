@@ -18,6 +18,9 @@ extension ServingState {
   /// The port that a server name of the mesh port leads to.
   func inboundTarget(serverName: [UInt8]) -> InboundTarget? { inboundTargets[serverName] }
 
+  /// Whether a server name of the mesh port leads to a port of either protocol.
+  func serves(serverName: [UInt8]) -> Bool { inboundTargets[serverName] != nil || inboundTargets.udp[serverName] != nil }
+
   /// The server name of a port of a local workload.
   func inboundName(of target: InboundTarget) -> [UInt8] {
     guard snapshot.localWorkloads.indices.contains(target.localWorkload) else { return [] }
