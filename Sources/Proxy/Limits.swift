@@ -164,7 +164,7 @@ public enum ProxyLimits {
   static let splicePipeBytes = 256 * 1024
   /// Pipes a worker keeps for reuse: two descriptors each.
   static let pooledPipes = 16
-  /// Endpoints tried for one opaque connection: nothing of it has been sent, so all are safe.
+  /// Attempts at the endpoints of one opaque connection: nothing of it has been sent, so all are safe.
   static let connectAttempts = 3
   /// How long a client that could not be connected has for the first bytes of a request, to which it is answered.
   static let firstBytesAfterFailure: Duration = .seconds(1)

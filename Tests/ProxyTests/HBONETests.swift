@@ -25,9 +25,12 @@ import Testing
   /// Carries connections to a port, and holds their bytes back while it is cut.
   private final class Line: Sendable {
     let isCut = Mutex(false)
+    /// The next bytes of the calling node end their connection.
+    let breaksOnce = Mutex(false)
 
-    private func carry(_ from: Wire, _ to: Wire) {
+    private func carry(_ from: Wire, _ to: Wire, mayBreak: Bool = false) {
       while case let bytes = from.receive(), !bytes.isEmpty {
+        if mayBreak, breaksOnce.withLock({ exchange(&$0, with: false) }) { return from.endSending() }
         while isCut.withLock({ $0 }) { poll(nil, 0, 10) }
         guard to.send(bytes) else { return }
       }
@@ -37,7 +40,7 @@ import Testing
       Origin { _, near in
         let far = Wire.connect(port: port)
         Origin.thread { self.carry(far, near) }
-        self.carry(near, far)
+        self.carry(near, far, mayBreak: true)
       }
     }
   }
@@ -159,19 +162,31 @@ import Testing
     let nodes = try await nodes(origin.port, over: line)
     let port = nodes.port
     let heard = await blocking { () -> [String] in
-      func ask(_ wire: Wire, _ word: String) -> String {
-        wire.send("\(word).")
-        return wire.receive(until: ".")
-      }
       let (idle, busy) = (Wire.connect(port: port), Wire.connect(port: port))
-      let before = [ask(idle, "one"), ask(busy, "two")]
+      let before = [idle.ask("one"), busy.ask("two")]
       line.isCut.withLock { $0 = true }
-      let during = ask(busy, "three")
+      let during = busy.ask("three")
       line.isCut.withLock { $0 = false }
-      return before + [during, ask(idle, "four")]
+      return before + [during, idle.ask("four")]
     }
     #expect(heard == ["one.", "two.", "", "four."])
     #expect(nodes.relay?.connections == 1)
+    await nodes.stop()
+  }
+
+  @Test func `a connection whose mesh connection breaks before the answer is tried again at the only endpoint`() async throws {
+    let (origin, line) = (Origin.echo(), Line())
+    let nodes = try await nodes(origin.port, over: line)
+    let port = nodes.port
+    let heard = await blocking { () -> [String] in
+      let first = Wire.connect(port: port)
+      // After a second round trip nothing of the handshake is under way.
+      let before = [first.ask("one"), first.ask("two")]
+      line.breaksOnce.withLock { $0 = true }
+      return withExtendedLifetime(first) { before + [Wire.connect(port: port).ask("three")] }
+    }
+    #expect(heard == ["one.", "two.", "three."])
+    #expect(nodes.relay?.connections == 2)
     await nodes.stop()
   }
 
@@ -209,5 +224,12 @@ import Testing
     #expect(heard == "")
     #expect(origin.connections == 0)
     await foreign.stop()
+  }
+}
+
+extension Wire {
+  fileprivate func ask(_ word: String) -> String {
+    send("\(word).")
+    return receive(until: ".")
   }
 }

@@ -1,5 +1,8 @@
 import HTTPCodec
+import Proxy
+import SnapshotModel
 import Synchronization
+import TestSupport
 import Testing
 
 /// Services that an HTTPRoute has asked about its requests (`ExternalAuth`), at a gateway and for clients of the mesh.
@@ -58,6 +61,43 @@ import Testing
     #expect(checks.prefix(4).allSatisfy { $0.hasPrefix("GET /check/a?b=c HTTP/1.1\r\n") }, "\(checks)")
     #expect(checks.suffix(4).allSatisfy { $0.hasPrefix("GET /a?b=c HTTP/1.1\r\n") && !$0.contains("x-more") })
     #expect(checks[0].lowercased().contains("x-more: 2\r\n") && !checks[0].lowercased().contains("cookie"))
+  }
+
+  @Test func `a request finds its backend although the clusters get other numbers while it is judged`() async throws {
+    let authorizer = Origin { origin, wire in
+      _ = wire.receive(until: "\r\n\r\n")
+      origin.awaitPermission()
+      wire.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+    }
+    let text = Self.route("\(Self.filter("protocol: HTTP, backendRef: {name: auth, port: 80}, http: {}")), \(Self.backend)")
+    let applications: [ConfiguredMesh.Application] = [
+      .client(), .gateway(), .server("reviews", Origin.text("here")), .server("auth", authorizer),
+    ]
+    let served = Mutex<MeshSnapshot?>(nil)
+    let asking = Mutex<Wire?>(nil)
+    try await ConfiguredMesh.run(
+      text, applications,
+      editing: { snapshot in
+        if !snapshot.gateways.isEmpty { served.withLock { $0 = snapshot } }
+        return snapshot
+      }
+    ) { mesh in
+      let wire = Wire.connect(port: mesh.gateways[8080] ?? 0)
+      wire.send(Self.get("\r\n"))
+      authorizer.awaitConnection()
+      asking.withLock { $0 = wire }
+    } afterwards: { nodes in
+      let old = try #require(served.withLock { $0 })
+      let clusters = Array(old.clusters)
+      let next = MeshSnapshot(
+        revision: 2, registryVersion: 1, settings: old.settings, services: Array(old.services),
+        clusters: Array(clusters[1...]) + [clusters[0]], workloads: Array(old.workloads), outbound: old.outbound,
+        localWorkloads: old.localWorkloads, gateways: old.gateways, tcp: old.tcp, inbound: old.inbound)
+      _ = await nodes["n1"]?.publish(ProxyState(snapshot: next, listeners: []))
+      authorizer.permit()
+      let wire = try #require(asking.withLock { $0 })
+      #expect(await blocking { wire.receive(until: "\r\n\r\n") }.hasPrefix("HTTP/1.1 200"))
+    }
   }
 
   @Test func `one that speaks gRPC is told the fields that it may know, and bodies up to a length`() async throws {

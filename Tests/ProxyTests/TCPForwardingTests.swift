@@ -1,5 +1,6 @@
 import Glibc
 import HTTPCodec
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
@@ -232,6 +233,34 @@ import Testing
     #expect(echoes == [true, true])
     #expect(named.connections == 1)
     #expect(other.connections == 1)
+  }
+
+  @Test(arguments: [false, true])
+  func `a connection that waits for its first bytes goes to the endpoints of the snapshot that comes meanwhile`(
+    isRenumbered: Bool
+  )
+    async throws
+  {
+    func state(_ endpoint: Endpoint, isRenumbered: Bool) -> ProxyState {
+      var mesh = TestMesh.database([endpoint])
+      let route = mesh.tcp[0].ports[0].services[0].routes[0]
+      mesh.tcp[0].ports[0].serverNames = [ServerNameRoute(pattern: ServerNamePattern("*.example.com"), route: route)]
+      let other = mesh.cluster("other", endpoints: [TestMesh.endpoint(closedPort(), key: 3)])
+      mesh.clusters?.insert(other, at: isRenumbered ? 0 : 1)
+      return mesh.state()
+    }
+    let origin = Origin.echo()
+    let before = state(TestMesh.endpoint(closedPort(), key: 1), isRenumbered: false)
+    let runtime = try ProxyRuntime(workers: 1, serving: before)
+    let port = await runtime.publish(before).address(of: TestMesh.client)?.port ?? 0
+    let wire = Wire.connect(port: port)
+    wire.send(Self.connect)
+    #expect(await blocking { wire.receive(until: "\r\n\r\n") }.hasPrefix("HTTP/1.1 200"))
+    _ = await runtime.publish(state(TestMesh.endpoint(origin.port, key: 2), isRenumbered: isRenumbered))
+    let hello = Self.hello("api.example.com")
+    wire.send(hello)
+    #expect(await blocking { wire.receive(count: hello.count) } == hello)
+    await runtime.stop()
   }
 
   /// A ClientHello with nothing but a server name.

@@ -192,7 +192,7 @@ extension Exchange {
       let cluster = routing.facts.hasSession ? session.join(drawn) : drawn
       if routing.facts.asksAuthorizers, !admitByRoute() { return }
       routing.cluster = cluster
-      routing.clusterState = worker.clusterManager[cluster]
+      routing.clusterState = worker.clusterState(cluster, of: state)
       guard selectBuiltinFilters() else { return }
       guard let delay = routing.plan.fault.delay else { return afterDelay() }
       info.flags.insert(.delayInjected)
@@ -292,13 +292,7 @@ extension Exchange {
     let endpoints = snapshot.clusters[cluster].endpoints
     if endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key { return endpoints[ticket.index] }
     if let found = endpoints.first(where: { $0.key == ticket.key }) { return found }
-    // The balancer already knows a newer snapshot than this request.
-    let name = snapshot.clusters[cluster].name
-    let clusters = worker.state.snapshot.clusters
-    let found = clusters.index(named: name, near: cluster)
-    var newer = found.flatMap { clusters[$0].endpoints.first { $0.key == ticket.key } }
-    newer?.workload = nil
-    return newer
+    return worker.clusterManager.newerEndpoint(ticket, of: cluster, in: snapshot)
   }
 
   private func stickyHash(_ cluster: ClusterIndex) -> UInt64? {

@@ -167,7 +167,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     switch plan {
     case .forward(let cluster, _), .passthrough(let cluster):
       guard snapshot.clusters.indices.contains(cluster) else { return refuse(.noCluster) }
-      clusterState = worker.clusterManager[cluster]
+      clusterState = worker.clusterState(cluster, of: state)
       beginAttempt()
     case .noCluster: refuse(.noCluster)
     case .blackHole: refuse(.blackHole)
@@ -176,9 +176,11 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   }
 
   /// The cluster it goes to; nil inbound.
-  var cluster: Cluster? {
+  var cluster: Cluster? { clusterIndex.map { snapshot.clusters[$0] } }
+
+  private var clusterIndex: ClusterIndex? {
     switch plan {
-    case .forward(let index, _), .passthrough(let index): snapshot.clusters[index]
+    case .forward(let index, _), .passthrough(let index): index
     default: nil
     }
   }
@@ -191,13 +193,14 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       if enter(target), let inboundAdmission { connect(EndpointAddress(inboundAdmission, for: caller, in: state)) }
       return
     }
-    guard let cluster, let clusterState else { return refuse(.noCluster) }
+    guard let cluster, let clusterIndex, let clusterState else { return refuse(.noCluster) }
     if cluster.discovery == .originalDestination { return connectOutside() }
     if routeInput.isAutoPassthrough, attempts == 1 { tried = AutoPassthrough.unreachableEndpoints(of: cluster) }
     let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
     guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
-      caller.accepts(chosen, of: cluster),
-      let found = cluster.endpoints.first(where: { $0.key == chosen.key }), !tried.contains(chosen.key)
+      caller.accepts(chosen, of: cluster), !tried.contains(chosen.key),
+      let found = cluster.endpoints.first(where: { $0.key == chosen.key })
+        ?? worker.clusterManager.newerEndpoint(chosen, of: clusterIndex, in: snapshot)
     else { return refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
     guard count(clusterState, cluster) else { return refuse(.overflow) }
     endpoint = found
@@ -286,7 +289,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
     cancel(&timer)
-    if isFlow, (server as? UpstreamTunnel)?.wasNotProcessed == true { tried.removeLast(min(1, tried.count)) }
+    if (server as? UpstreamTunnel)?.wasCutOff == true { tried.removeLast(min(1, tried.count)) }
     server?.close(abortively: true)
     server = nil
     worker.counters.upstreamConnectFailures += 1

@@ -18,8 +18,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   private var hasEnded = false
   private var hasEndedWriting = false
   private var failure: Int32 = 0
-  /// It failed only because its connection was ending, as at a reload: another one to the same node may do.
-  private(set) var wasNotProcessed = false
+  /// The node was reached, but the stream or its connection ended without an answer, as at a reload: another one may do.
+  private(set) var wasCutOff = false
   let addressText: String
 
   init(_ head: RequestHead, to address: SocketAddress, for observer: any TCPConnectObserver) {
@@ -77,7 +77,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   func upstreamFailed(_ failure: UpstreamFailure) {
     upstream = nil
     self.failure = ECONNRESET
-    wasNotProcessed = failure.reason == .notProcessed || failure.isStale
+    wasCutOff = failure.reason == .notProcessed || failure.reason == .closed || failure.reason == .reset
     if let waiting = connecting {
       connecting = nil
       if case .connect(let reason) = failure.reason { return waiting.connectFailed(reason) }

@@ -48,6 +48,19 @@ struct ClusterManager {
     self.loads = loads
   }
 
+  /// Where a cluster of an earlier snapshot stands now; nil when it is gone.
+  func index(of cluster: ClusterIndex, in earlier: MeshSnapshot) -> ClusterIndex? {
+    snapshot?.clusters.index(named: earlier.clusters.name(cluster), near: cluster)
+  }
+
+  /// An endpoint that the balancer knows already, and the snapshot of a call does not. That snapshot has no number for its workload.
+  func newerEndpoint(_ ticket: HostTicket, of cluster: ClusterIndex, in earlier: MeshSnapshot) -> Endpoint? {
+    guard let snapshot, let index = index(of: cluster, in: earlier) else { return nil }
+    var newer = snapshot.clusters[index].endpoints.first { $0.key == ticket.key }
+    newer?.workload = nil
+    return newer
+  }
+
   subscript(_ cluster: ClusterIndex) -> ClusterState? {
     mutating get {
       guard clusters.indices.contains(cluster) else { return nil }

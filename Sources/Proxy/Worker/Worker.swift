@@ -151,6 +151,12 @@ final class Worker: TurnHandler {
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
   }
 
+  /// A call that has waited for a check or for its client's first bytes may have an earlier state, whose clusters have other numbers.
+  @inline(__always) func clusterState(_ cluster: ClusterIndex, of own: ServingState) -> ClusterState? {
+    guard let index = own === state ? cluster : clusterManager.index(of: cluster, in: own.snapshot) else { return nil }
+    return clusterManager[index]
+  }
+
   /// Listens at `address`; returns it with the port the kernel chose.
   func open(
     _ listener: ProxyListener, at address: SocketAddress, balance: ConnectionBalancer
