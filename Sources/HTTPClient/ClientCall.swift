@@ -58,7 +58,9 @@ final class ClientCall: EventHandler {
     timer = loop.schedule(after: deadline.instant - loop.now) { self.fail("no answer within \(self.deadline.limit)") }
     guard let proxy else {
       return resolve(url, lookUp) { [self] found in
-        connect(to: found.filter { refusal(of: $0) == nil }, otherwise: found.last.flatMap(refusal))
+        let allowed = found.filter { refusal(of: $0) == nil }
+        if allowed.isEmpty, let reason = found.last.flatMap(refusal) { return fail(reason, cause: .refusedAddress) }
+        connect(to: allowed)
       }
     }
     // Behind a proxy, the names of other networks often have no address, or their lookups no answer.
@@ -79,15 +81,15 @@ final class ClientCall: EventHandler {
   /// - Parameter known: the server's addresses as this host sees them. The proxy may choose any, so all have to be allowed.
   private func turn(to proxy: ForwardProxy, _ known: [IPAddress], _ lookUp: HTTPClient.LookUp) {
     guard !isOver, !hasTurnedToProxy else { return }
-    if let reason = known.compactMap(refusal).first { return fail(reason) }
+    if let reason = known.compactMap(refusal).first { return fail(reason, cause: .refusedAddress) }
     hasTurnedToProxy = true
-    resolve(proxy.url, lookUp) { [self] in connect(to: $0, otherwise: nil) }
+    resolve(proxy.url, lookUp) { [self] in connect(to: $0) }
   }
 
-  private func connect(to found: [IPAddress], otherwise refusal: String?) {
+  private func connect(to found: [IPAddress]) {
     guard !isOver else { return }
     addresses = found[...]
-    connectNext(refusal ?? "the name has no address, or no name server answers")
+    connectNext("the name has no address, or no name server answers")
   }
 
   /// Whether the caller waits no longer.
@@ -186,8 +188,8 @@ final class ClientCall: EventHandler {
 
   // MARK: End
 
-  private func fail(_ reason: String) {
-    guard hasTurnedToProxy, let proxy else { return settle(.failure(HTTPClientError(url, reason, at: connection?.address))) }
+  private func fail(_ reason: String, cause: HTTPClientError.Cause = .other) {
+    guard hasTurnedToProxy, let proxy else { return settle(.failure(HTTPClientError(url, reason, at: connection?.address, cause: cause))) }
     settle(.failure(HTTPClientError(url, "through the proxy \(proxy.url.authority): \(reason)")))
   }
 

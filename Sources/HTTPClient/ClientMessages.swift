@@ -92,9 +92,17 @@ public struct HTTPClientError: Error, Hashable, Sendable, CustomStringConvertibl
   /// Without the server.
   public let reason: String
   public let description: String
+  public let cause: Cause
+
+  public enum Cause: Hashable, Sendable {
+    /// The caller's `AddressRule` has kept the request from being sent.
+    case refusedAddress
+    case other
+  }
 
   /// - Parameter address: that the server's name has led to.
-  public init(_ url: HTTPURL, _ reason: String, at address: SocketAddress? = nil) {
+  public init(_ url: HTTPURL, _ reason: String, at address: SocketAddress? = nil, cause: Cause = .other) {
+    self.cause = cause
     let place = url.isAddress ? "" : address.map { " at \($0)" } ?? ""
     self.reason = String(reason.prefix(ClientLimits.reasonBytesMax))
     description = String("\(url.authority)\(place): \(reason)".prefix(ClientLimits.reasonBytesMax))

@@ -44,6 +44,7 @@ enum Asking {
 
 extension Result<HTTPClient.Response, HTTPClientError> {
   var text: String? { (try? get()).map { String(decoding: $0.body, as: UTF8.self) } }
+  var cause: HTTPClientError.Cause? { if case .failure(let error) = self { error.cause } else { nil } }
 }
 
 /// Requests and answers of HTTP/1.1, without TLS.
@@ -186,9 +187,13 @@ extension Result<HTTPClient.Response, HTTPClientError> {
     var rules = HTTPClient.Rules()
     rules.addresses = .outward()
     let server = try server(.ok([0x61]))
-    Asking.expect(try await Asking.get(server, rules: rules), failsWith: "127.0.0.1 is a loopback address")
-    #expect(server.requests.isEmpty)
+    let refused = try await Asking.get(server, rules: rules)
+    Asking.expect(refused, failsWith: "127.0.0.1 is a loopback address")
+    #expect(refused.cause == .refusedAddress && server.requests.isEmpty)
     rules.addresses = .outward(exceptions: ["Bundle.Test"])
+    var short = rules
+    short.bodyBytesMax = 1
+    #expect(try await Asking.get(try self.server(.ok([0x61, 0x62])), rules: short).cause == .other)
     #expect(try await Asking.get(try self.server(.ok([0x61])), rules: rules).text == "a")
   }
 

@@ -70,7 +70,7 @@ actor ProviderClient {
     do throws(HTTPClientError) {
       return try await client.document(at: url, rules, within: LoginServiceLimits.providerTime)
     } catch {
-      let hint: String = error.reason.contains("not asked") ? "; add the host to keySetHosts in the cluster file" : ""
+      let hint: String = error.cause == .refusedAddress ? "; add the host to keySetHosts in the cluster file" : ""
       throw .unavailable("the provider's configuration cannot be fetched: \(error)\(hint)")
     }
   }
