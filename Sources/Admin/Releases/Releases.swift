@@ -140,7 +140,7 @@ struct Releases {
     while true {
       try await node.configuration.reachDecided(deadline: deadline, includingAuxiliary: true)
       let view = node.cluster.view
-      if let holder = view.control.roles[.configuration].holder, view.nodesWithoutReleases.contains(holder) {
+      if let holder = view.control.roles[.configuration].holder, view.liveOlderNodes.contains(holder) {
         throw AdminFailure(
           code: .unavailable,
           message: "\(holder) holds the configuration role, and its version knows no releases; upgrade it, or: "

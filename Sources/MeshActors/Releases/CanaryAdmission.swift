@@ -80,7 +80,7 @@ struct CanaryAdmission {
     guard auxiliary?.deletes.contains(key) != true, let release = written ?? ReleaseRecord(of: service, in: control)?.release,
       !release.primary.isEmpty, let selector = put.spec?.selector, selector != release.primary, selector != release.written
     else { return }
-    let older = view().nodesWithoutReleases.map(\.string).sorted()
+    let older = view().liveOlderNodes.map(\.string)
     guard !older.isEmpty else { return }
     refuse(
       service.description,

@@ -27,7 +27,7 @@ public struct ReleaseObserver: Sendable {
     var facts = ReleaseDecision.Facts(
       now: clock.milliseconds(), selector: ReleaseRecord.selector(of: record.service, in: view.control))
     guard record.release.phase.isUnderWay else { return ReleaseDecision(record.release, plan, facts) }
-    facts.olderNodes = view.nodesWithoutReleases.map(\.string)
+    facts.olderNodes = view.liveOlderNodes.map(\.string)
     facts.hasHealthyCandidate = Self.candidates(of: record, in: view).contains { $0.health == .healthy }
     let question = ReleaseQuestion(service: record.service, began: record.release.began, after: record.release.judged)
     let asked = view.members.filter { $0.state.isLive && callers?.contains($0.name.string) != false }.map(\.name)
@@ -73,13 +73,5 @@ public struct ReleaseObserver: Sendable {
       return false
     }
     return id.utf8.allSatisfy { NameForm.isAlphanumeric($0) || $0 == UInt8(ascii: "-") }
-  }
-}
-
-extension ClusterView {
-  /// Live nodes that go by a Service's own selector, whatever its Canary says.
-  public var nodesWithoutReleases: [NodeName] {
-    let live = Set(members.filter(\.state.isLive).map(\.name))
-    return registry.nodes.filter { $0.row.commandVersion < MeshRecords.commandVersion && live.contains($0.owner) }.map(\.owner)
   }
 }

@@ -19,8 +19,7 @@ public struct TrialPlanner: Sendable {
 
   /// Why a trial has to wait. An older node would neither count for it nor, as the leader, judge it.
   public var obstacle: String? {
-    let view = cluster.view
-    let older = view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter { view.member($0)?.state.isLive == true }
+    let older = cluster.view.liveOlderNodes
     guard !older.isEmpty else { return nil }
     return "the version of \(older.map(\.string).joined(separator: ", ")) knows no trials; upgrade every node"
   }
