@@ -1,14 +1,24 @@
 import HTTPCodec
+import SnapshotModel
+import Traffic
 
 // Every final response reaches the client by these, through the built-in filters: an upstream's, a plug-in's and the proxy's own.
 extension Exchange {
   @inline(__always) func send(_ response: inout ResponseHead, closing: Bool, to client: any Downstream) {
     managed?.prepareResponse(&response)
+    if original.maySetLoginCookie { keepPrivate(&response) }
     if let builtins = routing.builtins {
       builtins.encode(&response, answering: head.method)
       info.notes?.response = response.headers
     }
     info.responseHeadBytes = UInt64(client.respond(response, closing: closing))
+  }
+
+  /// Comes after all that can write caching fields: the application, routes, plug-ins and error pages.
+  @inline(never) private func keepPrivate(_ response: inout ResponseHead) {
+    PrivateResponse.restrict(&response.headers)
+    if manager.patches.capitalisesResponses, !caller.isHTTP2 { response.headers.capitaliseNames() }
+    info.notes?.response = response.headers
   }
 
   @inline(__always) func send(body bytes: UnsafeBufferPointer<UInt8>, to client: any Downstream) {

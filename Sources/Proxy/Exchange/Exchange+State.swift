@@ -145,6 +145,8 @@ extension Exchange {
     var additions: ResponseAdditions?
     /// Names as the client wrote them, where the mesh keeps their case and the caller is a node that told them.
     var spellings: [UInt8]?
+    /// A login has paused or answered the request. One that passes at once gets no cookie.
+    var maySetLoginCookie = false
   }
 
   /// Apart from the exchange, since few requests have one.

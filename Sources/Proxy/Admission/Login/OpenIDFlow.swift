@@ -75,9 +75,9 @@ struct OpenIDFlow {
       guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
       passage.refreshed = refreshed
       caches.count(.refreshed, of: login)
-      // A shared cache must not hand the cookie to others.
-      let headers: [(String, String)] = cookies.map { ("set-cookie", $0) } + [("cache-control", "private")]
-      changes.responseFields = headers.map { CheckResponse.Field(name: Array($0.utf8), value: Array($1.utf8), action: .append) }
+      changes.responseFields = cookies.map {
+        CheckResponse.Field(name: Array("set-cookie".utf8), value: Array($0.utf8), action: .append)
+      }
       return .goesOn(changes)
     }
   }

@@ -26,7 +26,11 @@ struct LoginStep {
   }
 
   static func run(_ request: some RequestSubject, _ pipeline: AdmissionPipeline) -> StepResult {
-    LoginStep(request, pipeline)?.run() ?? .passed
+    guard let step = LoginStep(request, pipeline) else { return .passed }
+    let result: StepResult = step.run()
+    if case .passed = result { return result }
+    step.exchange.original.maySetLoginCookie = true
+    return result
   }
 
   /// Claims, filters and authorizers may have given the request another route since.
