@@ -259,6 +259,20 @@ import Testing
     #expect(shared(Self.gateway("internal", listener: "port: 81, protocol: HTTP"), Self.gateway("external")) == 0)
   }
 
+  @Test func `exposed hosts share their ports without a warning, except with other Gateways or under one name`() {
+    func exposed(_ host: String, in namespace: String = "default") -> String {
+      let issuer = ObjectKey(kind: .clusterIssuer, namespace: "", name: "any")
+      return Exposure(namespace: namespace, service: "web", port: 80, issuer: issuer).documents(for: host)[1]
+    }
+    func isNamed(_ new: String, _ old: String...) -> Bool {
+      plan(new, over: old).findings.contains { $0.code == AnalysisMessage.sharedGatewayPort.rawValue }
+    }
+    #expect(!isNamed(exposed("b.test"), exposed("a.test")))
+    #expect(isNamed(exposed("a.test", in: "other"), exposed("a.test")))
+    let inner = Self.gateway("inner", listener: "port: 80, protocol: HTTP, hostname: inner.test")
+    #expect(isNamed(exposed("b.test"), exposed("a.test"), inner) && isNamed(inner, exposed("a.test")))
+  }
+
   @Test func `an alias with an authority of its own is named`() {
     func named(_ mesh: String) -> Bool {
       plan("{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: '{\(mesh)}'}}")

@@ -16,10 +16,18 @@ enum ExposureAnalysis {
     let position: Int
     let gateway: AnalyzedResource
     let addresses: Set<String>
+    /// The host that `expose` has opened it for.
+    let exposedHost: String?
 
     /// A Gateway that asks for no address has those of all nodes.
     func sharesAddress(with other: Listener) -> Bool {
       addresses.isEmpty || other.addresses.isEmpty || !addresses.isDisjoint(with: other.addresses)
+    }
+
+    /// Exposed hosts are all public, and meant to share the gateways' address.
+    func isMeantToShare(with other: Listener) -> Bool {
+      guard let own = exposedHost, let others = other.exposedHost else { return false }
+      return own != others
     }
   }
 
@@ -27,8 +35,10 @@ enum ExposureAnalysis {
     for (port, listeners) in listenersByPort(input).sorted(by: { $0.key < $1.key }) {
       var told: Set<String> = []
       for own in listeners where told.insert(own.owner.label).inserted {
-        guard let other = listeners.first(where: { $0.gateway.fullName != own.gateway.fullName && own.sharesAddress(with: $0) })
-        else { continue }
+        let other = listeners.first {
+          $0.gateway.fullName != own.gateway.fullName && own.sharesAddress(with: $0) && !own.isMeantToShare(with: $0)
+        }
+        guard let other else { continue }
         report.add(
           .sharedGatewayPort, own.owner, at: (.spec / "listeners")[own.position] / "port",
           "port \(port) has the same address as that of the Gateway \(other.gateway.fullName), so whoever reaches one reaches "
@@ -62,10 +72,13 @@ enum ExposureAnalysis {
     var found: [Int: [Listener]] = [:]
     for (owner, gateway) in input.all(.kubernetesGateway).map({ ($0, $0) }) + sets where isServed(gateway, input) {
       guard let addresses = sharedAddresses(of: gateway, input) else { continue }
+      let isExposed = owner.labels[Exposure.label.key] == Exposure.label.value
       for (position, listener) in owner.spec["listeners"].items.enumerated() where listener["protocol"].text != "UDP" {
         guard let port = listener["port"].number else { continue }
         found[port, default: []].append(
-          Listener(owner: owner, position: position, gateway: gateway, addresses: Set(addresses.map(AddressForm.canonical))))
+          Listener(
+            owner: owner, position: position, gateway: gateway, addresses: Set(addresses.map(AddressForm.canonical)),
+            exposedHost: isExposed ? listener["hostname"].text : nil))
       }
     }
     return found
