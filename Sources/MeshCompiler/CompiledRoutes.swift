@@ -194,12 +194,13 @@ struct CompiledRoutes {
         objects: sources.gatewayObjects,
         workload: pool.workloads.entries[workload].record, client: gateway.scope, localWorkload: index,
         delta: gatewayCaches[client]?.knowsAllTables == true ? delta : nil)
+      let servers = compiler.servers()
       var found = gatewayCaches[client, default: VirtualHostCache()].sharing(with: nil, invalidated: invalidated) { cache in
-        compiler.compile(&cache, pool: &pool, findings: &gatewayFindings)
+        compiler.compile(servers, &cache, pool: &pool, findings: &gatewayFindings)
       }
       if let gatewayAPI = sources.gatewayAPI {
         found += compiler.compile(
-          gatewayAPI, owning: sources.owningGateways, beside: found, pool: &pool, findings: &gatewayFindings)
+          gatewayAPI, owning: sources.owningGateways, beside: servers, pool: &pool, findings: &gatewayFindings)
       }
       ports.add(found, of: compiler.workload) { created[$0] ?? sources.gatewayAPI?.created[$0] }
     }

@@ -25,13 +25,10 @@ enum DefaultGatewayService {
     let records = workloads.indices(in: name.namespace, selector: gateway.labels).lazy.map { workloads.entries[$0].record }
     guard let record = records.first(where: isBackend) else { return nil }
     let scope = GatewayScope(objects[GatewayScope.key]?.stored.object)
-    var opened: Set<UInt16> = []
-    for stored in objects.oldestFirst(.gateway).map(\.stored) {
-      guard case .gateway(let spec) = stored.object.spec, settings.mayConfigure(record, from: stored.key.namespace),
-        scope.selects(spec, stored.key, namespace: record.namespace, labels: record.labels)
-      else { continue }
-      opened.formUnion(spec.servers.filter { $0.bind == nil || NodePorts.isEveryAddress($0.bind) }.map(\.port))
-    }
+    let servers = IstioServers(
+      at: GatewaySite(record, hosts: []), among: objects.oldestFirst(.gateway).map(\.stored), scope, teams: settings.teams
+    ) { $0 }
+    let opened = Set(servers.all.filter { $0.spec.bind == nil || NodePorts.isEveryAddress($0.spec.bind) }.compactMap(\.port))
     let usual = [
       Service.Port(number: 80, name: "http2", protocol: .http), Service.Port(number: 443, name: "https", protocol: .https),
     ]

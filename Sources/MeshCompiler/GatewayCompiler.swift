@@ -38,17 +38,21 @@ struct GatewayCompiler {
       : CredentialIndex(objects, namespace: workload.namespace)
   }
 
-  func compile(_ cache: inout VirtualHostCache, pool: inout ClusterPool, findings: inout [Finding]) -> [GatewayListener] {
+  private var site: GatewaySite {
+    GatewaySite(workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
+  }
+
+  func servers() -> IstioServers {
+    IstioServers(at: site, among: objects, GatewayScope(among: objects), teams: settings.teams, openedPort: listeningPort)
+  }
+
+  func compile(_ servers: IstioServers, _ cache: inout VirtualHostCache, pool: inout ClusterPool, findings: inout [Finding])
+    -> [GatewayListener]
+  {
     if delta == nil { cache.begin() }
     defer { cache.end() }
     var listeners: [GatewayPlace: Listener] = [:]
-    let scope = GatewayScope(among: objects)
-    for stored in objects {
-      guard case .gateway(let gateway) = stored.object.spec, settings.mayConfigure(workload, from: stored.key.namespace),
-        scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels)
-      else { continue }
-      for (index, server) in gateway.servers.enumerated() { add(server, index, of: stored.key, to: &listeners, &findings) }
-    }
+    for server in servers.all { add(server, to: &listeners, &findings) }
     var result: [GatewayListener] = []
     for place in listeners.keys.sorted(by: { ($0.port, $0.bind ?? "") < ($1.port, $1.bind ?? "") }) {
       guard let listener = listeners[place] else { continue }
@@ -76,15 +80,14 @@ struct GatewayCompiler {
 
   /// Ports of the Gateway API's Gateways, where Istio's leave them free.
   func compile(
-    _ topology: GatewayAPI.Topology, owning: Set<ObjectKey>, beside others: [GatewayListener], pool: inout ClusterPool,
+    _ topology: GatewayAPI.Topology, owning: Set<ObjectKey>, beside servers: IstioServers, pool: inout ClusterPool,
     findings: inout [Finding]
   ) -> [GatewayListener] {
-    let site = GatewaySite(workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
     let gatewayAPI = GatewayAPI.ListenerCompiler(
       topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning)
-    let opened = Set(others.map(\.port))
-    let owner = { (port: UInt16, isUDP: Bool) in
-      !isUDP && opened.contains(port) ? "a port of a Gateway of networking.istio.io" : settings.nodePorts?.owner(of: port)
+    let owner = { (port: UInt16, isUDP: Bool) -> String? in
+      let isTaken = servers.holder(of: port, isUDP: isUDP) != nil
+      return settings.nodePorts?.owner(of: port) ?? (isTaken ? "a port of a Gateway of networking.istio.io" : nil)
     }
     var listeners = gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
       let query = DestinationQuery(
@@ -101,11 +104,9 @@ struct GatewayCompiler {
   }
 
   /// The first class of protocol on a port keeps it; a later server of another class is left out.
-  private func add(
-    _ server: Gateway.Server, _ index: Int, of key: ObjectKey, to listeners: inout [GatewayPlace: Listener],
-    _ findings: inout [Finding]
-  ) {
-    let place = place(of: server)
+  private func add(_ found: IstioServers.Server, to listeners: inout [GatewayPlace: Listener], _ findings: inout [Finding]) {
+    let (server, index, key) = (found.spec, found.index, found.gateway)
+    let place = place(of: server, at: found.port)
     if place.bind == nil || NodePorts.isEveryAddress(place.bind), let owner = settings.nodePorts?.owner(of: place.port) {
       findings.append(
         Finding(
@@ -130,14 +131,14 @@ struct GatewayCompiler {
   }
 
   /// Servers with different addresses, or sockets, share nothing (Istio, `bind`). The gateway's own address is opened anyway.
-  private func place(of server: Gateway.Server) -> GatewayPlace {
-    if let bind = server.bind, bind.hasPrefix("unix://") { return GatewayPlace(port: 0, bind: bind) }
+  private func place(of server: Gateway.Server, at port: UInt16?) -> GatewayPlace {
+    guard let port else { return GatewayPlace(port: 0, bind: server.bind) }
     let own = GatewayLabels.addresses(workload.labels)
     let isImplied =
       own.isEmpty
       ? server.bind == settings.localAddress && settings.secondAddress == nil
       : NodePorts.isEveryAddress(server.bind) || own == [server.bind ?? ""]
-    return GatewayPlace(port: listeningPort(server.port), bind: isImplied ? nil : server.bind)
+    return GatewayPlace(port: port, bind: isImplied ? nil : server.bind)
   }
 
   /// A server's port is the port of the gateway's Service when one is known: what is opened is the target port.

@@ -97,13 +97,6 @@ extension MeshSettings {
   /// Nil for a namespace that is no team's.
   func reach(of namespace: String) -> TeamReach? { TeamReach(namespace, among: teams, domain: domain) }
 
-  /// Whether the objects of a namespace may configure a gateway workload. One that was added for a team's Gateway has the labels
-  /// that the team wrote there, and must not draw others' Gateways, and the Secrets of Ingresses, to itself.
-  func mayConfigure(_ gateway: WorkloadRecord, from namespace: String) -> Bool {
-    let hasLabelsOfTeam = teams.contains(gateway.namespace) && gateway.labels[GatewayLabels.gatewayName] != nil
-    return namespace == gateway.namespace || !teams.contains(namespace) && !hasLabelsOfTeam
-  }
-
   /// Where an application of this node is called.
   func applicationAddress(of record: WorkloadRecord) -> String {
     guard callsLocalhost, record.node == snapshot.localNode, !record.isGateway else { return record.address }

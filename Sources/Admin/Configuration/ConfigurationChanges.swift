@@ -87,14 +87,12 @@ struct ConfigurationChanges {
 extension FindingInfo {
   /// Whether it says that a document was skipped, which the list of changes says, too.
   public var isOfSkipped: Bool { code == Finding.Code.skipped }
-  /// Whether it says that the change takes a listener offline.
-  public var isOfDisplacement: Bool { code == Finding.Code.conflictingGateways && message.contains(GatewayDisplacement.words) }
 
   init(_ finding: Finding) {
     let object = finding.object.isEmpty ? "" : finding.object + (finding.path.isEmpty ? "" : " ")
     self.init(
       level: finding.severity.rawValue, code: finding.code, file: finding.source, line: finding.line, column: finding.column,
       field: object + finding.path.description,
-      message: finding.reason, hint: finding.hint)
+      message: finding.reason, hint: finding.hint, displaced: finding.displaced?.description)
   }
 }

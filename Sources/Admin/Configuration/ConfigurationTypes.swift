@@ -164,6 +164,8 @@ public struct FindingInfo: Codable, Sendable, Hashable {
   public var field: String
   public var message: String
   public var hint: String?
+  /// The Gateway or ListenerSet that loses a listener by the change, as `Kind namespace/name`.
+  public var displaced: String?
 }
 
 public struct StoredObjectInfo: Codable, Sendable, Hashable {

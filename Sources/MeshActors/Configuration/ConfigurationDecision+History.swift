@@ -1,3 +1,4 @@
+import Cluster
 import Consensus
 import MeshObjects
 import Primitives
@@ -33,6 +34,21 @@ extension ConfigurationDecision {
       reply: ConfigReply(
         isAccepted: true, revision: control.revision.number, changes: written + deletes.map { change($0, "deleted") },
         findings: []))
+  }
+
+  /// The same with a warning for each listener that its records take offline.
+  func warningOfDisplacement(in current: ConfigurationIndex, _ settings: ReferenceRules.Settings, _ secrets: SecretSeal)
+    -> ConfigurationDecision
+  {
+    func key(_ record: RecordKey) -> ObjectKey? {
+      GatewayDisplacement.kinds.first { $0.rawValue == record.kind }
+        .map { ObjectKey(kind: $0, namespace: record.namespace, name: record.name) }
+    }
+    let written: [MeshObject] = puts.filter { key($0.key) != nil }
+      .compactMap { try? MeshObject.decode(canonical: $0.bytes, opening: secrets.open) }
+    var answer: ConfigReply = reply
+    answer.findings += GatewayDisplacement.findings(writing: written, deleting: deletes.compactMap(key), in: current, settings)
+    return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
   }
 
   /// The refusal of a change that was planned on another revision than the present one; nil when it was not.

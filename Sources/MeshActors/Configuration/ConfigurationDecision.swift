@@ -36,7 +36,7 @@ struct ConfigurationDecision {
       }
       problems += conflicts(changeSet, control)
       problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
-      problems += GatewayDisplacement.findings(for: changeSet.objects, beside: current, settings)
+      problems += GatewayDisplacement.findings(writing: changeSet.objects, in: current, settings)
       problems += OperatorAuthority.findings(for: changeSet.objects, now: now)
       problems += FilterAdmission.findings(for: changeSet.objects)
       problems += host?.findings(of: change, changeSet, over: current) ?? []
@@ -46,6 +46,7 @@ struct ConfigurationDecision {
       var keys = Self.keys(names, problems: &problems) + changeSet.objects.map(\.key)
       if ignoresMissing { keys.removeAll { current[$0] == nil } }
       plan = Plan(deleting: keys, from: &current, settings: settings)
+      problems += GatewayDisplacement.findings(deleting: keys, in: current, settings)
       // What does nothing may well be deleted.
       problems += changeSet.findings.filter {
         $0.severity == .error && $0.code != Finding.Code.unenforcedGuard && !$0.sparesStored
@@ -53,7 +54,8 @@ struct ConfigurationDecision {
       if names.isEmpty, sources.isEmpty { problems.append(nothing(in: "")) }
     case .rollBack(let revision):
       return ConfigurationDecision(
-        rollingBack: LogIndex(revision), control, showsDifference: change.isDryRun, now: now)
+        rollingBack: LogIndex(revision), control, showsDifference: change.isDryRun, now: now
+      ).warningOfDisplacement(in: current, settings, secrets)
     }
     let findings = problems + plan.findings
     let isAccepted = !findings.contains { $0.severity >= leastRefused }

@@ -17,6 +17,12 @@ extension GatewayAPI {
     static let programmed = Condition("Programmed", true, "Programmed")
     static let resolved = Condition("ResolvedRefs", true, "ResolvedRefs")
     static let unconflicted = Condition("Conflicted", false, "NoConflicts")
+
+    /// `Accepted` of a Gateway or ListenerSet with so many listeners, of which these are not accepted.
+    static func listenersNotValid(_ names: [String], of count: Int) -> Condition {
+      Condition(
+        "Accepted", names.count < count, "ListenersNotValid", "listeners that are not accepted: \(names.joined(separator: ", "))")
+    }
   }
 
   /// Why a reference leads nowhere.

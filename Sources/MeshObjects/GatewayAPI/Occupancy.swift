@@ -22,7 +22,21 @@ extension GatewayAPI {
     /// Indices of the topology's listeners that have a port on some node.
     private var opened: Set<Int> = []
     private var obstacles: [Int: String] = [:]
+    /// Listeners at the workloads where Istio's Gateways and Ingresses leave them their port.
+    private(set) var spared: Set<Seat> = []
+    /// The others, with the Gateway or Ingress that has the port.
+    private(set) var displaced: [(seat: Seat, taker: ObjectKey)] = []
+    private var takers: [Int: ObjectKey] = [:]
     private let scope: GatewayScope
+    private let teams: Set<String>
+
+    /// A listener at one gateway workload.
+    struct Seat: Hashable {
+      /// An index into the topology's listeners.
+      let listener: Int
+      let node: Int
+      let site: Int
+    }
 
     private struct Claim {
       let site: Int
@@ -33,18 +47,28 @@ extension GatewayAPI {
     }
 
     /// - Parameter objects: oldest first.
-    init(_ topology: Topology, _ fleet: Fleet, objects: [StoredObject], domain: String) {
+    init(_ topology: Topology, _ fleet: Fleet, objects: [StoredObject], domain: String, teams: Set<String>) {
       scope = GatewayScope(among: objects)
+      self.teams = teams
       let owning = topology.placements.values.filter { placement in
         placement.ownHosts(domain: domain).contains { fleet.absentHosts.contains($0) }
           || fleet.nodes.joined().contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
       }
-      let others = objects.filter { $0.key.kind == .gateway || $0.key.kind == .service }
+      let root = MeshConfiguration.of(objects.first { $0.key == MeshConfiguration.key }?.object)?.rootNamespace
+      let ofIngresses = IngressRules(
+        objects.filter { !teams.contains($0.key.namespace) }, domain: domain,
+        rootNamespace: root ?? MeshConfiguration.key.namespace, adopted: AdoptedClasses(among: objects)
+      ).objects
+      let gateways = (objects + ofIngresses).filter { $0.key.kind == .gateway }.sorted(by: StoredObject.isOlder)
+      let services = objects.filter { $0.key.kind == .service }
       let keys = Set(owning.map(\.gateway))
-      for sites in fleet.nodes {
-        for claims in claims(of: sites, topology, keys, others).values { settle(claims, topology) }
+      for (node, sites) in fleet.nodes.enumerated() {
+        for claims in claims(of: sites, on: node, topology, keys, gateways, services).values { settle(claims, topology) }
       }
     }
+
+    /// The Gateway of Istio or the Ingress that has the port of a listener that no node opens.
+    func taker(from listener: Int) -> ObjectKey? { opened.contains(listener) ? nil : takers[listener] }
 
     /// Why no node opens a listener's port; nil when one does.
     func obstacle(to listener: Int) -> String? {
@@ -52,7 +76,8 @@ extension GatewayAPI {
     }
 
     private mutating func claims(
-      of sites: [GatewaySite], _ topology: Topology, _ owning: Set<ObjectKey>, _ others: [StoredObject]
+      of sites: [GatewaySite], on node: Int, _ topology: Topology, _ owning: Set<ObjectKey>, _ gateways: [StoredObject],
+      _ services: [StoredObject]
     ) -> [GatewayPlace: [Claim]] {
       var claims: [GatewayPlace: [Claim]] = [:]
       var served: [ObjectKey: [String]] = [:]
@@ -64,14 +89,11 @@ extension GatewayAPI {
             claims[GatewayPlace(port: port, bind: address + suffix, isUDP: isUDP), default: []].append(claim)
           }
         }
-        for stored in others {
-          guard case .gateway(let gateway) = stored.object.spec,
-            scope.selects(gateway, stored.key, namespace: site.namespace, labels: site.labels)
-          else { continue }
-          let claim = Claim(site: position, gateway: stored.key, created: stored.created, listener: nil)
-          for server in gateway.servers {
-            add(claim, site.port(ofServer: server.port, behind: others), at: server.bind.map { [$0] } ?? site.addresses)
-          }
+        let servers = IstioServers(at: site, among: gateways, scope, teams: teams) { site.port(ofServer: $0, behind: services) }
+        for server in servers.all {
+          guard let port = server.port else { continue }
+          let claim = Claim(site: position, gateway: IngressRules.origin(of: server.gateway), created: server.created, listener: nil)
+          add(claim, port, at: server.spec.bind.map { [$0] } ?? site.addresses)
         }
         var here: [ObjectKey: [String]] = [:]
         for (key, placement) in topology.placements where placement.isServed(by: site, hasOwnGateways: owning.contains(key)) {
@@ -83,9 +105,18 @@ extension GatewayAPI {
             continue
           }
           guard let addresses = here[listener.gateway], let placement = topology.placements[listener.gateway] else { continue }
+          let port = placement.port(listener.spec.port, at: site)
+          let seat = Seat(listener: index, node: node, site: position)
+          if let taker = servers.holder(of: port, isUDP: listener.spec.isUDP) {
+            displaced.append((seat, taker))
+            takers[index] = taker
+            obstacles[index] = "\(taker) has this port, and shares it with no listener of the Gateway API"
+            continue
+          }
+          spared.insert(seat)
           let created = topology.created[listener.gateway] ?? 0
           let claim = Claim(site: position, gateway: listener.gateway, created: created, listener: index)
-          add(claim, placement.port(listener.spec.port, at: site), at: addresses, isUDP: listener.spec.isUDP)
+          add(claim, port, at: addresses, isUDP: listener.spec.isUDP)
         }
         served.merge(here) { first, more in first + more.filter { !first.contains($0) } }
       }
@@ -93,7 +124,7 @@ extension GatewayAPI {
       return claims
     }
 
-    /// The workload with the oldest Gateway has the address and port. There Istio's Gateways come first, then the others by age.
+    /// The workload with the oldest Gateway has the address and port. There the listeners come by age.
     private mutating func settle(_ claims: [Claim], _ topology: Topology) {
       guard let oldest = claims.min(by: { $0.created < $1.created }) else { return }
       var held: [Claim] = []
@@ -110,7 +141,7 @@ extension GatewayAPI {
     }
 
     private func excludes(_ first: Claim, _ second: Claim, _ topology: Topology) -> Bool {
-      guard let one = first.listener, let other = second.listener else { return second.listener != nil }
+      guard let one = first.listener, let other = second.listener else { return false }
       let (a, b) = (topology.listeners[one].spec, topology.listeners[other].spec)
       let transport = Topology.transport(a)
       return transport != Topology.transport(b) || transport == "TCP" || a.isUDP

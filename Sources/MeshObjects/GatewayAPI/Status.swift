@@ -32,7 +32,7 @@ extension GatewayAPI {
       let topology = Topology(objects: ordered, services: services, domain: domain, teams: teams)
       var writer = StatusWriter(
         topology: topology, ownAddresses: own, usable: Set(fleet?.nodes.joined().flatMap(\.addresses) ?? own),
-        occupancy: fleet.map { Occupancy(topology, $0, objects: ordered, domain: domain) },
+        occupancy: fleet.map { Occupancy(topology, $0, objects: ordered, domain: domain, teams: teams) },
         holdings: fleet?.holdings,
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
@@ -83,12 +83,14 @@ private struct StatusWriter {
         Condition("Programmed", false, "AddressNotUsable", "no gateway has \(missing.joined(separator: ", "))")
       } else if let occupancy, occupancy.addresses[key] == nil {
         Condition("Programmed", false, "AddressNotAssigned", "no gateway serves it; see: mesh-node gateway list")
+      } else if let displacement = displacement(of: key) {
+        displacement
       } else if isServed, !moving.isEmpty, let holdings {
         Condition.programmed(at: moving, holdings)
       } else {
         isServed ? Condition.programmed : Condition("Programmed", false, "Invalid", "no listener is served")
       }
-    var all = [accepted, programmed]
+    var all = [acceptance(of: key), programmed]
     if let references = references(of: key) { all.append(references) }
     if spec.frontend.allowsInsecureFallback {
       all.append(
@@ -123,12 +125,36 @@ private struct StatusWriter {
         Condition(
           "Programmed", false, accepted.reason == "ParentNotAccepted" ? "ParentNotProgrammed" : accepted.reason,
           accepted.message)
+      } else if let displacement = displacement(of: key) {
+        displacement
       } else if isProgrammed(key) {
         Condition.programmed
       } else {
         Condition("Programmed", false, "ListenersNotValid", "no listener is served")
       }
-    return .map([("conditions", conditions([accepted, programmed], of: key)), ("listeners", listeners(of: key))])
+    return .map([("conditions", conditions([acceptance(of: key), programmed], of: key)), ("listeners", listeners(of: key))])
+  }
+
+  /// `Programmed` of a Gateway or ListenerSet that has lost a port. Its other listeners may do no more than redirect there.
+  private func displacement(of owner: ObjectKey) -> Condition? {
+    for index in topology.ownListeners[owner] ?? 0..<0 {
+      guard let taker = occupancy?.taker(from: index) else { continue }
+      let name = topology.listeners[index].spec.name
+      return Condition("Programmed", false, "PortUnavailable", "\(taker) has the port of the listener \(name)")
+    }
+    return nil
+  }
+
+  private func acceptance(of owner: ObjectKey) -> Condition {
+    let own = topology.acceptance(of: owner)
+    guard own.isTrue, displacement(of: owner) != nil, let all = topology.ownListeners[owner] else { return own }
+    let refused = all.filter { !accepted(listener: $0).isTrue }.map { topology.listeners[$0].spec.name }
+    return .listenersNotValid(refused, of: all.count)
+  }
+
+  private func accepted(listener index: Int) -> Condition {
+    guard let taker = occupancy?.taker(from: index) else { return topology.listeners[index].accepted }
+    return Condition("Accepted", false, "PortUnavailable", "\(taker) has this port")
   }
 
   /// Whether some listener of a Gateway or ListenerSet is served.
@@ -146,7 +172,7 @@ private struct StatusWriter {
     .list(
       (topology.ownListeners[owner] ?? 0..<0).map { index in
         let listener = topology.listeners[index]
-        let all = [listener.accepted, listener.conflicted, programmed(listener: index), listener.resolved]
+        let all = [accepted(listener: index), listener.conflicted, programmed(listener: index), listener.resolved]
         let kinds = listener.supportedKinds.map { YAMLNode.map([("group", .text($0.group)), ("kind", .text($0.kind))]) }
         return .map([
           ("attachedRoutes", .number(listener.attachedRoutes.count)),

@@ -180,8 +180,7 @@ extension GatewayAPI {
       let isUnusable = owner.kind == .listenerSet && !own.contains { $0.accepted.isTrue && $0.resolved.isTrue }
       let refused = own.filter { isUnusable || !$0.accepted.isTrue }
       if refused.isEmpty { return .accepted }
-      let names = refused.map(\.spec.name).joined(separator: ", ")
-      return Condition("Accepted", refused.count < own.count, "ListenersNotValid", "listeners that are not accepted: \(names)")
+      return .listenersNotValid(refused.map(\.spec.name), of: own.count)
     }
 
     /// Of a Gateway those of its own, of a ListenerSet those that it adds.

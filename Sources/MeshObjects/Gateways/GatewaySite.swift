@@ -53,6 +53,13 @@ public struct GatewaySite: Hashable, Sendable {
     return targetPorts[number] ?? number
   }
 
+  /// Whether Istio's Gateways of a namespace may select it. One that was added for a team's Gateway has the labels that the team
+  /// wrote there, and must not draw others' Gateways, and the Secrets of Ingresses, to itself.
+  package func mayBeConfigured(from other: String, teams: Set<String>) -> Bool {
+    let hasLabelsOfTeam = teams.contains(namespace) && labels[GatewayLabels.gatewayName] != nil
+    return other == namespace || !teams.contains(other) && !hasLabelsOfTeam
+  }
+
   func isSelected(by service: KubernetesService, in namespace: String) -> Bool {
     namespace == self.namespace && !service.selector.isEmpty && Labels.match(service.selector, labels)
   }

@@ -30,6 +30,8 @@ public struct Finding: Hashable, Sendable, CustomStringConvertible {
   public var hosts: [String] = []
   /// An error by a rule that is younger than objects in store: such an object can still be applied unchanged, and deleted.
   public var sparesStored = false
+  /// The Gateway or ListenerSet that loses a listener by the change.
+  public var displaced: ObjectKey?
 
   public init(
     severity: Severity, code: String, source: String = "", position: SourcePosition? = nil, object: String = "",
@@ -62,7 +64,7 @@ public struct Finding: Hashable, Sendable, CustomStringConvertible {
 
 /// Between nodes it has what people are told.
 extension Finding: Codable {
-  private enum CodingKeys: String, CodingKey { case severity, code, source, line, column, object, path, reason, hint }
+  private enum CodingKeys: String, CodingKey { case severity, code, source, line, column, object, path, reason, hint, displaced }
 }
 
 extension Finding {

@@ -87,7 +87,7 @@ private struct ExposeCommand {
     try refuseToReplace(ChangeSet([source]).objects.map(\.key))
     let earlier = try earlierObjects()
     try refuseToDisplace(source, replacing: earlier.map(\.key))
-    var report = try withoutOwnSharing(apply(source))
+    var report = try apply(source)
     if format == .table { for line in reportLines(report, dryRun: false, waited: true) { Terminal.line(line) } }
     (answer.report, answer.certificates) = (report, try await awaitCertificates(until: deadline))
     let isIssued = answer.certificates.allSatisfy(\.ready)
@@ -251,24 +251,11 @@ private struct ExposeCommand {
 
   private func refuseToDisplace(_ source: ConfigSource, replacing earlier: [ObjectKey]) throws {
     let losses = try apply(source, dryRun: true).findings.filter { finding in
-      finding.isOfDisplacement && !earlier.contains { finding.message.contains(" of \($0) ") }
+      finding.displaced != nil && !earlier.contains { $0.description == finding.displaced }
     }
     guard !losses.isEmpty else { return }
     let advice = "nothing was changed; choose --http-port and --https-port so that only one of the two APIs has them"
     throw CommandFailure((losses.map(\.message) + [advice]).joined(separator: "\n"))
-  }
-
-  /// Exposed hosts are meant to share the gateways' address. The warning of that stays where any other Gateway may share it.
-  private func withoutOwnSharing(_ report: ApplyReport) throws -> ApplyReport {
-    let code = "MESH0012"
-    guard report.findings.contains(where: { $0.code == code }) else { return report }
-    let gateways = try client.objects("kind=\(ObjectKind.kubernetesGateway.rawValue)&form=row&consistent=true")
-    guard gateways.allSatisfy(Self.isOwn) else { return report }
-    var result = report
-    result.findings.removeAll { finding in
-      finding.code == code && gateways.contains { finding.message.contains("Gateway \($0.namespace)/\($0.name),") }
-    }
-    return result
   }
 
   // MARK: Waiting

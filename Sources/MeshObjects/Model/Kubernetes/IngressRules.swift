@@ -32,6 +32,12 @@ package struct IngressRules {
   /// Whether an object was made of an Ingress.
   package static func made(_ key: ObjectKey) -> Bool { key.name.utf8.contains(0x5F) }
 
+  /// The Ingress that a Gateway was made of, or else the Gateway.
+  static func origin(of gateway: ObjectKey) -> ObjectKey {
+    let parts = gateway.name.split(separator: "_").map(String.init)
+    return parts.count == 2 ? ObjectKey(kind: .ingress, namespace: parts[0], name: parts[1]) : gateway
+  }
+
   /// In the order of the Ingresses' ages.
   package var objects: [StoredObject] {
     var result: [StoredObject] = []

@@ -1,0 +1,86 @@
+import Primitives
+import SnapshotModel
+
+/// Listeners of the Gateway API that a change takes offline, since Istio's Gateways or Ingresses come to have their port.
+package enum GatewayDisplacement {
+  private static let portKinds: Set<ObjectKind> = [
+    .gateway, .ingress, .ingressClass, .kubernetesGateway, .listenerSet, .gatewayClass,
+  ]
+  /// With what decides whether a listener is served, and at which port.
+  package static let kinds: Set<ObjectKind> = portKinds.union([
+    .service, .secret, .configMap, .namespace, .referenceGrant, .ipAddressPool, .l2Advertisement,
+  ])
+
+  /// A listener at one gateway workload, by names that outlast a change.
+  private struct Listener: Hashable {
+    let owner: ObjectKey
+    let name: String
+    var node: Int = 0
+    var site: Int = 0
+  }
+
+  private struct Loss {
+    let listener: Listener
+    let port: UInt16
+    let taker: ObjectKey
+  }
+
+  /// - Parameter current: the configuration before, with its Secrets open.
+  package static func findings(
+    writing written: [MeshObject] = [], deleting deleted: [ObjectKey] = [], in current: ConfigurationIndex,
+    _ settings: ReferenceRules.Settings
+  ) -> [Finding] {
+    let changed = written.filter { kinds.contains($0.key.kind) && !$0.isSealed && current[$0.key]?.object != $0 }
+    let gone = Set(changed.map(\.key) + deleted)
+    guard (changed + gone.compactMap { current[$0]?.object }).contains(where: { movesPorts($0, settings) }) else { return [] }
+    let before = current.all(of: kinds)
+    guard before.contains(where: { $0.key.kind == .kubernetesGateway }) else { return [] }
+    let after =
+      before.filter { !gone.contains($0.key) } + changed.map { StoredObject($0, created: current[$0.key]?.created ?? .max) }
+    let losses = share(after, settings).lost
+    guard !losses.isEmpty else { return [] }
+    let served = share(before, settings).served
+    var told: Set<Listener> = []
+    return losses.compactMap { loss -> Finding? in
+      let (owner, name) = (loss.listener.owner, loss.listener.name)
+      // A team takes no port from others, and is not told their names.
+      let isHidden = settings.teams.contains(loss.taker.namespace) && loss.taker.namespace != owner.namespace
+      guard !isHidden, served.contains(loss.listener), told.insert(Listener(owner: owner, name: name)).inserted
+      else { return nil }
+      var finding = Finding(
+        severity: .warning, code: Finding.Code.conflictingGateways, object: loss.taker.description, path: .spec,
+        reason: "the listener \(name) of \(owner) would no longer be served: Istio's Gateways and Ingresses share port "
+          + "\(loss.port) with no listener of the Gateway API",
+        hint: "use one API on this port, or another port, or give that Gateway an address of its own (gateway add --for)")
+      finding.displaced = owner
+      return finding
+    }
+  }
+
+  private static func movesPorts(_ object: MeshObject, _ settings: ReferenceRules.Settings) -> Bool {
+    if case .service(let service) = object.spec {
+      return settings.gatewaySites.contains { $0.isSelected(by: service, in: object.key.namespace) }
+    }
+    return portKinds.contains(object.key.kind) || object.key.kind == .namespace
+      || [AdoptedClasses.key, GatewayScope.key, MeshConfiguration.key].contains(object.key)
+  }
+
+  private static func share(_ objects: [StoredObject], _ settings: ReferenceRules.Settings) -> (
+    served: Set<Listener>, lost: [Loss]
+  ) {
+    let ordered = DiscoveredNamespaces.visible(objects).sorted(by: StoredObject.isOlder)
+    let topology = GatewayAPI.Topology(
+      objects: ordered, services: ChunkedArray(), domain: settings.domain, teams: settings.teams)
+    // The two APIs meet within one workload, so its node does not matter.
+    let fleet = GatewayAPI.Fleet(nodes: settings.gatewaySites.map { [$0] })
+    let occupancy = GatewayAPI.Occupancy(topology, fleet, objects: ordered, domain: settings.domain, teams: settings.teams)
+    func listener(_ seat: GatewayAPI.Occupancy.Seat) -> Listener {
+      let found = topology.listeners[seat.listener]
+      return Listener(owner: found.owner, name: found.spec.name, node: seat.node, site: seat.site)
+    }
+    let lost = occupancy.displaced.map { seat, taker in
+      Loss(listener: listener(seat), port: topology.listeners[seat.listener].spec.port, taker: taker)
+    }
+    return (Set(occupancy.spared.map(listener)), lost)
+  }
+}
