@@ -25,7 +25,7 @@ extension ClusterCore {
   func partFromForeign(_ node: NodeName) {
     guard !linkedNodes.contains(node), foreignNodes.insert(node).inserted else { return }
     membership.exclude(foreignNodes)
-    if let member = membership.members.first(where: { $0.name == node }), node != local.name {
+    if let member = membership.member(node), node != local.name {
       if member.state.isLive { membership.feed(.peerLeaving(node, incarnation: member.incarnation)) }
       membership.forget(node)
       registry.forget(node)

@@ -110,7 +110,7 @@ extension ClusterCore {
 
   func part(from node: NodeName, reason: String) {
     links.disconnect(node, reason: reason)
-    guard let member = membership.members.first(where: { $0.name == node }), member.state.isLive else { return }
+    guard let member = membership.member(node), member.state.isLive else { return }
     membership.feed(.peerLeaving(node, incarnation: member.incarnation))
   }
 

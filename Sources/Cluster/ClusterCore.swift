@@ -189,7 +189,7 @@ final class ClusterCore: TurnHandler {
       membership.feed(.linkDown(node, SWIM.LinkDownReason(cause)))
       raft.feed(.peerUnreachable(node))
     case .leaving(let node, _):
-      if let incarnation = membership.members.first(where: { $0.name == node })?.incarnation {
+      if let incarnation = membership.member(node)?.incarnation {
         membership.feed(.peerLeaving(node, incarnation: incarnation))
       }
     case .joining(let node, let token, let authority, let address):
@@ -292,7 +292,7 @@ final class ClusterCore: TurnHandler {
     guard case .rows(let rows, _)? = try? RegistryMessage(decoding: row), rows.count == 1, let signed = rows.first,
       let claimed = try? Row(payload: signed.payload), claimed.key.owner == node,
       case .workload(let workload) = claimed.content,
-      membership.members.first(where: { $0.name == node })?.state.isLive == true,
+      membership.member(node)?.state.isLive == true,
       case .node(let owner)? = registry.registry.row(.node(node))?.content, claimed.version >= owner.floor,
       verifier.verify(signed, node, owner.certificates)
     else { return nil }
@@ -432,7 +432,7 @@ extension ClusterCore {
         members: membership.members, raft: raftStatus, control: awaitsHardening ? raft.state.hardened : raft.state,
         heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
         registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
-        clockLeads: clockLeads.filter { member in membership.members.contains { $0.name == member.key && $0.state.isLive } },
+        clockLeads: clockLeads.filter { membership.member($0.key)?.state.isLive == true },
         foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
         dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: raft.isLeader ? nil : exclusion), change)
   }

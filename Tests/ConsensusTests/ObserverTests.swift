@@ -93,6 +93,26 @@ struct ObserverTests {
     #expect(bench.state == bench.voter.state)
   }
 
+  @Test func `an observer applies entries while the log keeps growing`() throws {
+    var bench = try bench(1)
+    func step(_ message: CatchUpMessage) throws -> [CatchUpMessage] {
+      var effects: [Observer.Effect] = []
+      bench.observer.handle(
+        .received(message, from: name("v")), state: bench.state, voters: [name("v")], believesAnyone: false, at: .zero,
+        into: &effects)
+      for case .apply(let entries) in effects { for entry in entries { _ = try bench.state.apply(entry) } }
+      return effects.compactMap { if case .send(let pull, _) = $0 { bench.voter.answer(pull) } else { nil } }
+    }
+    var answers = try step(.head(bench.voter.state.head))
+    for number in 1..<UInt64(10) {
+      let asked = bench.voter.state
+      try bench.voter.commit(number)
+      #expect(try step(.head(bench.voter.state.head)).isEmpty)
+      answers = try step(#require(answers.first))
+      #expect(bench.state == asked && answers.count == 1)
+    }
+  }
+
   @Test func `who is far behind takes the whole state`() throws {
     var bench = try bench(3000)
     try bench.announce()

@@ -27,6 +27,23 @@ import Testing
     #expect(convictions(cluster) == 0)
   }
 
+  @Test func `a node that is short of CPU does not follow a hasty conviction`() throws {
+    let records = try (0..<20).map {
+      MemberRecord(name: try NodeName("n\($0)"), address: NodeAddress(host: "10.0.0.\($0 + 1)", port: 1), incarnation: 1)
+    }
+    for isStrained in [true, false] {
+      let now = Instant.zero + .seconds(100)
+      var swim = SWIM(local: records[0], knowing: records, configuration: SWIMConfiguration(), seed: 1, at: now)
+      if isStrained { swim.gracePeriod.refuted(.dead, members: 20, at: now) }
+      var effects: [SWIM.Effect] = []
+      let accused = records[1].name
+      swim.accuse(accused, at: now, into: &effects)
+      for other in records[2...5] { swim.table.update(accused) { _ = $0.suspicion?.confirm(by: other.name) } }
+      swim.followConviction(of: accused, incarnation: 1, at: now, into: &effects)
+      #expect(swim.member(accused)?.state == (isStrained ? .suspect : .dead))
+    }
+  }
+
   @Test func `the slowing has a bound, and a closed link is none of it`() throws {
     var times: [Duration] = []
     for resetsLinks in [true, false] {

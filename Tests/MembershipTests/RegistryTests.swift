@@ -34,6 +34,19 @@ import Testing
 
   private static func empty() throws -> Registry { Registry(owner: try NodeName("z"), incarnation: 1, seed: 2, at: .zero) }
 
+  @Test func `a signature is checked once, and not at all in an echo of the node's own rows`() throws {
+    var (registry, rows) = try Self.owner("a", workloads: ["details", "reviews"])
+    var other = try Self.empty()
+    var checks = 0
+    let counting: Registry.Verify = {
+      checks += 1
+      return Cluster.verify($0, owner: $1, certificates: $2)
+    }
+    #expect(other.merge(rows, verify: counting, at: .zero).accepted == 3)
+    #expect(registry.merge(rows, verify: counting, at: .zero).rejected.isEmpty)
+    #expect(checks == 3)
+  }
+
   @Test func `rows are taken from their owner's signature, in any order of arrival`() throws {
     let (registry, rows) = try Self.owner("a", workloads: ["details", "reviews"])
     var other = try Self.empty()

@@ -134,10 +134,10 @@ import Testing
     let key = PrivateKey.generate()
     let id = try SPIFFEID(parsing: workload)
     let other = try SPIFFEID(parsing: "spiffe://cluster.local/ns/default/sa/admin")
-    let plain = try CertificateSigningRequest.make(key: key)
+    let plain = try CertificateSigningRequest(der: CertificateSigningRequest.make(key: key).der)
     #expect(plain.requestedIdentity == nil && plain.publicKey == key.publicKey)
     #expect(try signer.issue(for: plain, identity: id, now: now, lifetime: 60).spiffeID() == id)
-    let asking = try CertificateSigningRequest.make(key: key, identity: other)
+    let asking = try CertificateSigningRequest(der: CertificateSigningRequest.make(key: key, identity: other).der)
     #expect(asking.requestedIdentity == other)
     #expect(throws: CertificateError.unexpectedIdentity(other.description)) {
       try signer.issue(for: asking, identity: id, now: now, lifetime: 60)

@@ -25,6 +25,8 @@ public struct Observer: Sendable, Equatable {
 
   private struct Pull: Sendable, Equatable {
     let peer: NodeName
+    /// The target at the beginning: a pull that followed a growing log would apply nothing until the log rests.
+    let goal: CatchUpMessage.Head
     var until: Instant
     /// Not yet known to be the voters'.
     var trial: ControlState
@@ -79,6 +81,7 @@ public struct Observer: Sendable, Equatable {
     _ input: Input, state: ControlState, voters: [NodeName], believesAnyone: Bool, at now: Instant,
     into effects: inout [Effect]
   ) {
+    var state: ControlState = state
     switch input {
     case .tick:
       if now - heardAt > Self.silence { ask(believesAnyone ? nearPeers : voters, at: now, into: &effects) }
@@ -91,7 +94,7 @@ public struct Observer: Sendable, Equatable {
         ask(voters, at: now, into: &effects)
       }
     case .received(.entries(let entries, let after), let peer):
-      take(entries, after: after, from: peer, state, at: now, into: &effects)
+      take(entries, after: after, from: peer, &state, at: now, into: &effects)
     case .received(.unavailable(let after), let peer):
       guard let pull, pull.peer == peer, pull.trial.applied.index == after else { break }
       self.pull = nil
@@ -145,7 +148,7 @@ public struct Observer: Sendable, Equatable {
     let gap = target.head.index.distance(from: state.applied.index)
     guard gap > 0, gap <= RaftLimits.recentEntriesMax else { return beginTransfer(at: now, into: &effects) }
     let peer = source(target.voter)
-    pull = Pull(peer: peer, until: now + Self.timeout, trial: state)
+    pull = Pull(peer: peer, goal: target.head, until: now + Self.timeout, trial: state)
     effects.append(.send(.pull(after: state.head, through: target.head.index), to: peer))
   }
 
@@ -163,8 +166,9 @@ public struct Observer: Sendable, Equatable {
 
   // MARK: Entries
 
+  /// - Parameter state: becomes the one that the effects lead to.
   private mutating func take(
-    _ entries: [LogEntry], after: LogIndex, from peer: NodeName, _ state: ControlState, at now: Instant,
+    _ entries: [LogEntry], after: LogIndex, from peer: NodeName, _ state: inout ControlState, at now: Instant,
     into effects: inout [Effect]
   ) {
     guard var pull, pull.peer == peer, pull.trial.applied.index == after, let target else { return }
@@ -173,23 +177,24 @@ public struct Observer: Sendable, Equatable {
       if peer != target.voter { distrusted[peer] = now + Self.timeout }
       return
     }
-    for entry in entries.prefix(while: { $0.index <= target.head.index }) {
+    for entry in entries.prefix(while: { $0.index <= pull.goal.index }) {
       guard (try? pull.trial.apply(entry)) != nil else { return distrust(peer, at: now, into: &effects) }
       pull.entries.append(entry)
       pull.bytes += entry.cost
     }
-    guard pull.trial.applied.index >= target.head.index else {
+    guard pull.trial.applied.index >= pull.goal.index else {
       guard pull.bytes <= RaftLimits.recentBytesMax else { return beginTransfer(at: now, into: &effects) }
       pull.until = now + Self.timeout
-      effects.append(.send(.pull(after: pull.trial.head, through: target.head.index), to: peer))
+      effects.append(.send(.pull(after: pull.trial.head, through: pull.goal.index), to: peer))
       self.pull = pull
       return
     }
-    guard pull.trial.history == target.head.digest else { return distrust(peer, at: now, into: &effects) }
+    guard pull.trial.history == pull.goal.digest else { return distrust(peer, at: now, into: &effects) }
     // The log of a node that has just become a learner may have brought some of them meanwhile.
     let news = pull.entries.filter { $0.index > state.applied.index }
-    self.target = nil
-    if !news.isEmpty { effects.append(.apply(news)) }
+    guard news.first?.index == state.applied.index.next else { return }
+    effects.append(.apply(news))
+    state = pull.trial
   }
 
   private mutating func distrust(_ peer: NodeName, at now: Instant, into effects: inout [Effect]) {

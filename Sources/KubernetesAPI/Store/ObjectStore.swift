@@ -144,7 +144,7 @@ actor ObjectStore {
     guard watchers.keys.contains(where: { caches[$0]?.resource.view != nil }) else { return }
     do { _ = try await node.snapshots.awaitServing(revision: node.cluster.view.control.revision.number) } catch { return }
     // A snapshot's registry version cannot be waited for: changes of the nodes' own rows make no snapshot.
-    await node.snapshots.registryChanged()
+    await node.snapshots.workloadsMayHaveChanged()
     await takeSnapshot()
     refresh()
   }

@@ -4,6 +4,7 @@ extension Registry {
   private struct Candidate {
     let row: Row
     let signed: SignedRow
+    var isVerified: Bool = false
   }
 
   /// Takes the rows that are newer than what is known and truly their owner's. Nothing is taken on the sender's word.
@@ -38,10 +39,13 @@ extension Registry {
     // The newest node row that proves itself brings the certificates for the others of this batch, whatever their order.
     var chains: [[[UInt8]]] = []
     if let known = owners[owner]?.certificates, !known.isEmpty { chains.append(known) }
-    for candidate in candidates.reversed() {
+    var candidates: ArraySlice<Candidate> = candidates
+    for index in candidates.indices.reversed() {
+      let candidate: Candidate = candidates[index]
       guard case .node(let node) = candidate.row.content, isNewer(candidate.row) else { continue }
       if verify(candidate.signed, owner, node.certificates) {
         chains.insert(node.certificates, at: 0)
+        candidates[index].isVerified = true
         break
       }
     }
@@ -66,7 +70,7 @@ extension Registry {
       return
     }
     if case .node(let node) = row.content {
-      guard verify(candidate.signed, key.owner, node.certificates) else {
+      guard candidate.isVerified || verify(candidate.signed, key.owner, node.certificates) else {
         result.rejected.append(.signature(key))
         return
       }
@@ -107,8 +111,10 @@ extension Registry {
   private func checkOwn(_ candidates: ArraySlice<Candidate>, verify: Verify, into result: inout MergeResult) {
     var chains = owners[owner].map { [$0.certificates] } ?? []
     for case .node(let node) in candidates.map(\.row.content) { chains.append(node.certificates) }
-    let own = candidates.last { candidate in chains.contains { verify(candidate.signed, owner, $0) } }
-    guard let highest = own?.row.version, highest > RowVersion(incarnation: incarnation, sequence: sequence) else { return }
-    result.rejected.append(.ownRowAhead(highest))
+    let current: RowVersion = RowVersion(incarnation: incarnation, sequence: sequence)
+    let ahead: Candidate? = candidates.last { candidate in
+      candidate.row.version > current && chains.contains { verify(candidate.signed, owner, $0) }
+    }
+    if let ahead { result.rejected.append(.ownRowAhead(ahead.row.version)) }
   }
 }

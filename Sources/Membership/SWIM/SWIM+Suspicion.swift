@@ -98,10 +98,10 @@ extension SWIM {
   }
 
   /// Another member's suspicion came to its end. Ours need not run on if all it still waits for is time: this node's own probe
-  /// failed, as many as it takes have confirmed, and the member was not heard.
+  /// failed, as many as it takes have confirmed, and the member was not heard. A node that is short of CPU waits its own time.
   mutating func followConviction(of name: NodeName, incarnation: UInt64, at now: Instant, into effects: inout [Effect]) {
     guard let entry = table[name], let suspicion = entry.suspicion, entry.incarnation == incarnation,
-      suspicion.ownProbeFailed, suspicion.isConfirmed
+      suspicion.ownProbeFailed, suspicion.isConfirmed, gracePeriod(with: entry, at: now) == .zero
     else { return }
     if let heardAt = entry.heardAt, heardAt > suspicion.startedAt { return }
     decide(suspicion, of: entry, at: now, into: &effects)

@@ -89,17 +89,22 @@ public actor CertificateManager {
     async let following: Void = followTrustChanges()
     async let watching: Void = watchValidity()
     async let waking: Void = news.signal(atChangesOf: cluster)
+    var pauses: Backoff = Self.retries
     while !Task.isCancelled {
       await followOperator()
       await keepAuthority()
       await announce(authority.certificate)
       await removeReplacedAuthorities()
       await renewDue()
-      try? await Task.sleep(for: pollsFast ? .milliseconds(50) : .milliseconds(250))
+      if !pollsFast { pauses.reset() }
+      try? await Task.sleep(for: pollsFast ? pauses.next() : Self.retries.limit)
       if isAtRest { await news.wait(atMost: CertificateRest.renewalInterval) }
     }
     _ = await (following, watching, waking)
   }
+
+  /// Each attempt costs the CA a signature, and nodes that start together all wait for it.
+  private static let retries: Backoff = Backoff(from: .milliseconds(50), upTo: .milliseconds(250))
 
   private var isAtRest: Bool {
     !isSelfIssued && !awaitsCertificates && troubles.isEmpty && renewedAuthority == nil && !cluster.view.hasRenewedAuthorities
@@ -129,9 +134,10 @@ public actor CertificateManager {
       for key in accounts.keys.sorted() where workloads[key] == nil { load(key) }
     }
     let deadline = ContinuousClock.now + limit
+    var pauses: Backoff = Self.retries
     while ContinuousClock.now < deadline, awaitsCertificates {
       await renewDue()
-      if awaitsCertificates { try? await Task.sleep(for: .milliseconds(50)) }
+      if awaitsCertificates { try? await Task.sleep(for: pauses.next()) }
     }
     await changed(holdings)
   }

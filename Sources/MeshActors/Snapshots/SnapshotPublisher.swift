@@ -246,8 +246,8 @@ public actor SnapshotPublisher {
     isPublishing = false
   }
 
-  /// Refreshes unless no workload has changed: after each revision every node writes its own row, which no snapshot depends on.
-  public func registryChanged() async {
+  /// Refreshes unless no workload has changed: no snapshot depends on a node's own row, or on a suspicion.
+  public func workloadsMayHaveChanged() async {
     let view = cluster.view
     let isSettled = !isPublishing && !isClosed && decoded.isCurrent(view.control, secrets: cluster.secrets)
     if isSettled, !feed(view) { markServed(view.registry) } else { await refresh() }

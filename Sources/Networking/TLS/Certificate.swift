@@ -49,10 +49,12 @@ public struct Certificate: Hashable, Sendable {
     guard der.count <= TLSLimits.certificateBytesMax else {
       throw .tooLarge("the certificate", bytesMax: TLSLimits.certificateBytesMax)
     }
-    guard let parsed = parseDER(der, { d2i_X509(nil, $0, $1) }) else { throw .malformed("the certificate") }
-    let handle = CertificateHandle(owning: parsed.value)
-    guard parsed.isWhole else { throw .malformed("the certificate") }
-    try self.init(handle)
+    self = try RecentCertificates.shared.certificate(der) { () throws(CertificateError) in
+      guard let parsed = parseDER(der, { d2i_X509(nil, $0, $1) }) else { throw .malformed("the certificate") }
+      let handle = CertificateHandle(owning: parsed.value)
+      guard parsed.isWhole else { throw .malformed("the certificate") }
+      return try Certificate(handle)
+    }
   }
 
   /// Takes over a certificate of OpenSSL's.

@@ -26,7 +26,14 @@ public struct CertificateSigningRequest: Sendable {
     let count = i2d_X509_REQ(request, &encoded)
     guard count > 0, let encoded else { throw .refused(OpenSSLErrors.words()) }
     defer { CRYPTO_free(encoded, #file, #line) }
-    return try CertificateSigningRequest(der: Array(UnsafeBufferPointer(start: encoded, count: Int(count))))
+    return CertificateSigningRequest(
+      der: Array(UnsafeBufferPointer(start: encoded, count: Int(count))), publicKey: key.publicKey, requestedIdentity: identity)
+  }
+
+  private init(der: [UInt8], publicKey: PublicKey, requestedIdentity: SPIFFEID?) {
+    self.der = der
+    self.publicKey = publicKey
+    self.requestedIdentity = requestedIdentity
   }
 
   /// Reads a request and checks its signature (proof of possession), the strength of its key, and that it asks neither to

@@ -124,12 +124,17 @@ public struct PublicKey: Hashable, Sendable {
   public let der: [UInt8]
 
   init?(of handle: KeyHandle) {
+    guard let der = P256Encoding.der(of: handle) ?? Self.encoded(handle) else { return nil }
+    self.handle = handle
+    self.der = der
+  }
+
+  static func encoded(_ handle: KeyHandle) -> [UInt8]? {
     var encoded: UnsafeMutablePointer<UInt8>?
     let count = i2d_PUBKEY(handle.pointer, &encoded)
     guard count > 0, let encoded else { return nil }
-    self.handle = handle
-    der = Array(UnsafeBufferPointer(start: encoded, count: Int(count)))
-    CRYPTO_free(encoded, #file, #line)
+    defer { CRYPTO_free(encoded, #file, #line) }
+    return Array(UnsafeBufferPointer(start: encoded, count: Int(count)))
   }
 
   /// Reads a DER key; weak and unknown kinds are refused.

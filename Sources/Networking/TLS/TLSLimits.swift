@@ -10,6 +10,8 @@ public enum TLSLimits {
   public static let trustBundleCertificatesMax = 8192
   /// Certificates up to which a bundle has one OpenSSL store for all chains; making it costs the square of their number.
   static let wholeStoreCertificatesMax: Int = 16
+  /// Parsed certificates that are kept, about 5 KiB each: the two of each node that has joined in the last seconds.
+  static let recentCertificatesMax: Int = 128
   /// Revocation lists in one file: one for each authority that may stand in a chain.
   public static let revocationListsMax = 256
   /// Certificates of a peer's chain, leaf included: leaf, node CA, operator's intermediate, and room for two more.

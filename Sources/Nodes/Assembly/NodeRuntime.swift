@@ -241,10 +241,10 @@ actor NodeRuntime {
       let hasServedRecords = view.control.auxiliary.mesh.hasOtherServedRecords(than: before.control.auxiliary.mesh)
       before = view
       if change.contains(.members) { system.update(gone: Set(view.members.filter { !$0.state.isLive }.map(\.name))) }
-      if hasServedRecords || !change.isDisjoint(with: [.objects, .members, .trust, .addresses]) {
+      if hasServedRecords || !change.isDisjoint(with: [.objects, .trust, .addresses]) {
         await snapshots.refresh()
-      } else if change.contains(.registry) {
-        await snapshots.registryChanged()
+      } else if !change.isDisjoint(with: [.registry, .members]) {
+        await snapshots.workloadsMayHaveChanged()
       }
       if change.contains(.objects) {
         await followBundles()
@@ -285,8 +285,10 @@ actor NodeRuntime {
     }
   }
 
-  /// Returns to the system the memory that a change, a handshake storm or a burst of traffic has left free.
+  /// Returns to the system the memory that the start, a change, a handshake storm or a burst of traffic has left free.
   private static func returnMemory() async {
+    try? await Task.sleep(for: .seconds(2))
+    ProgramPages.unmap()
     var stall = Duration.zero
     while !Task.isCancelled {
       // The allocator is locked while it walks the heap: a large heap is walked less often.

@@ -1,0 +1,39 @@
+import Glibc
+
+/// The pages of the program's file that are mapped into this process. The start runs much code once, and the kernel maps 64 KiB
+/// around each page that is touched.
+enum ProgramPages {
+  /// Unmaps them. They stay in the page cache, and those that are still in use come back without a read from disk.
+  static func unmap() {
+    guard let program = realpath("/proc/self/exe", nil) else { return }
+    defer { free(program) }
+    guard let file = fopen("/proc/self/smaps", "re") else { return }
+    defer { fclose(file) }
+    let lines: AnyIterator<String> = AnyIterator {
+      withUnsafeTemporaryAllocation(of: CChar.self, capacity: 2 * Int(PATH_MAX)) { line in
+        fgets(line.baseAddress, Int32(line.count), file).map { String(cString: $0) }
+      }
+    }
+    for range in unchanged(of: String(cString: program), smaps: lines) {
+      _ = madvise(UnsafeMutableRawPointer(bitPattern: range.lowerBound), range.count, MADV_DONTNEED)
+    }
+  }
+
+  /// The read-only mappings of a file that have no page of their own: relocations and a debugger's breakpoints would be lost.
+  static func unchanged(of path: String, smaps lines: some Sequence<String>) -> [Range<UInt>] {
+    var ranges: [Range<UInt>] = []
+    var candidate: Range<UInt>?
+    for line in lines {
+      if line.hasPrefix("Anonymous:") || line.hasPrefix("Swap:") {
+        if !line.hasSuffix(" 0 kB\n") { candidate = nil }
+        if line.hasPrefix("Swap:"), let range = exchange(&candidate, with: nil) { ranges.append(range) }
+      } else if line.hasSuffix(" \(path)\n") {
+        let words: [Substring] = line.split(separator: " ")
+        let bounds: [UInt] = words[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
+        guard bounds.count == 2, bounds[0] < bounds[1], words[1] == "r--p" || words[1] == "r-xp" else { continue }
+        candidate = bounds[0]..<bounds[1]
+      }
+    }
+    return ranges
+  }
+}
