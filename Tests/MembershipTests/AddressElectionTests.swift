@@ -3,7 +3,7 @@ import Testing
 
 @testable import Membership
 
-/// Hosts on one link, in steps of 10 ms. Gossip is a picture of each peer that lags, and turns to death after a silence.
+/// Hosts on one link, in steps of 10 ms. Gossip is a picture of each peer that lags, and turns to suspicion and death after a silence.
 private struct Link {
   struct Host {
     let name: NodeName
@@ -23,6 +23,7 @@ private struct Link {
   var now = Instant.zero + .seconds(100)
   var generator: SeededGenerator
   var hasStranger = false
+  var deadAfter = Duration.milliseconds(1200)
   var acquisitions: [UInt64] = []
   /// Where the neighbours send the address's traffic.
   var announcer: Int?
@@ -65,8 +66,8 @@ private struct Link {
       hosts[index].known[other] = (hosts[other].election.stance, now)
     }
     let peers = hosts[index].known.sorted { $0.key < $1.key }.map { other, seen in
-      AddressElection.Peer(
-        name: hosts[other].name, state: now - seen.at > .milliseconds(1200) ? .dead : .alive, stance: seen.stance)
+      let state: MemberState = now - seen.at > deadAfter ? .dead : now - seen.at > .milliseconds(350) ? .suspect : .alive
+      return AddressElection.Peer(name: hosts[other].name, state: state, stance: seen.stance)
     }
     var situation = AddressElection.Situation(fitness: hosts[index].fitness, peers: peers, hardware: hosts[index].hardware)
     situation.isInherited = hosts[index].expiry > now
@@ -141,6 +142,32 @@ private struct Link {
       link.hosts[holder].hasPeers = true
       link.run(.milliseconds(500))
     }
+  }
+
+  @Test(arguments: UInt64(1)...10, [Fault.unplugged, .frozen, .withoutPeers])
+  private func `a late verdict of gossip does not delay the move`(seed: UInt64, fault: Fault) throws {
+    var link = try Link(3, seed: seed)
+    link.deadAfter = .seconds(5)
+    link.run(.seconds(2))
+    let holder = try #require(link.holders.first)
+    link.hosts[holder].isPlugged = fault != .unplugged
+    link.hosts[holder].runs = fault != .frozen
+    link.hosts[holder].hasPeers = fault != .withoutPeers
+    link.run(.seconds(7))
+    // A frozen holder's kernel answers until the address ends.
+    #expect(link.doubled == .zero && link.silent <= .milliseconds(fault == .unplugged ? 1300 : 250))
+    #expect(link.holders.count == 1 && (link.holders == [holder]) == (fault == .withoutPeers))
+  }
+
+  @Test(arguments: UInt64(1)...10) func `a link that is away for less than gossip forgives moves nothing`(seed: UInt64) throws {
+    var link = try Link(3, seed: seed)
+    link.run(.seconds(2))
+    let holder = try #require(link.holders.first)
+    link.hosts[holder].isPlugged = false
+    link.run(.milliseconds(900))
+    link.hosts[holder].isPlugged = true
+    link.run(.seconds(3))
+    #expect(link.holders == [holder] && link.acquisitions == [1])
   }
 
   @Test(arguments: UInt64(1)...10) func `candidates that never hear each other's gossip choose one holder`(seed: UInt64) throws

@@ -4,7 +4,8 @@ import Primitives
 /// address is free.
 ///
 /// A holder keeps the address until it dies, drains or meets a higher claim. Without a live holder, the first candidate probes, and
-/// takes the address when nobody answers. The address has a short life in the kernel, so a holder that stops running stops answering.
+/// takes the address when nobody answers. It begins while the holder is only suspect, since a verdict can take seconds where a witness
+/// is slow. The address has a short life in the kernel, so a holder that stops running stops answering.
 public struct AddressElection: Sendable {
   public enum Fitness: Hashable, Sendable {
     case ready
@@ -273,7 +274,8 @@ public struct AddressElection: Sendable {
   // MARK: Waiting
 
   private mutating func seek(at now: Instant, into effects: inout [Effect]) {
-    let holder = situation.peers.first { $0.state.isLive && $0.stance.holds }
+    let holders = situation.peers.filter { $0.state.isLive && $0.stance.holds }
+    let holder = holders.first { $0.state == .alive } ?? holders.first
     var isCandidate = situation.fitness == .ready
     if case .reserve = situation.fitness { isCandidate = true }
     if exchange(&mayInherit, with: false), situation.isInherited {
@@ -281,8 +283,11 @@ public struct AddressElection: Sendable {
       effects.append(.remove)
     }
     if let holder {
-      (predecessor, heir, probing) = ((holder.name, now), nil, nil)
-      return
+      (predecessor, heir) = ((holder.name, now), nil)
+      guard asksLink, holder.state == .suspect else {
+        probing = nil
+        return
+      }
     }
     let former = situation.peers.first { $0.name == predecessor?.name }
     // The holder has removed the address before it wrote this, and has named one node alone.
@@ -296,8 +301,9 @@ public struct AddressElection: Sendable {
     var asking = probing ?? Probing(since: now, nextAt: now)
     if now >= asking.nextAt {
       let hasGathered = situation.isInformed && (former != nil || now - asking.since >= ElectionLimits.gathering)
-      if asksLink ? asking.unanswered >= ElectionLimits.probes : hasGathered {
-        let reason = former.map { $0.state.isLive ? "\($0.name) has given it up" : "\($0.name) is \($0.state)" }
+      let isForgiven = holder != nil && now - asking.since < ElectionLimits.suspicion
+      if asksLink ? asking.unanswered >= ElectionLimits.probes && !isForgiven : hasGathered {
+        let reason = former.map { $0.state.isLive && holder == nil ? "\($0.name) has given it up" : "\($0.name) is \($0.state)" }
         return take(because: reason ?? "nobody held it", at: now, into: &effects)
       }
       asking.unanswered += 1

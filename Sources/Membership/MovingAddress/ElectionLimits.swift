@@ -10,6 +10,8 @@ public enum ElectionLimits {
   /// Unanswered probes after which an address is free, and the time that each has.
   static let probes: Int = 3
   static let probeGap: Duration = .milliseconds(50)
+  /// A suspect holder keeps the address for as long as gossip forgives a stall, even if the link is silent.
+  static let suspicion: Duration = SWIMConfiguration().suspicionMin
   /// Whoever still answers by then is no killed or frozen holder, and is asked less often.
   static let conflictTimeout: Duration = .seconds(4)
   /// After the first announcement, for neighbours that have missed it.
