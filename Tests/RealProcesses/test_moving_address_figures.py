@@ -108,8 +108,6 @@ class TestNodes:
     @pytest.mark.parametrize("fault", BOUNDS)
     def test_silence(self, site, fault, trials, capsys):
         name, hosts, gateways = site
-        if fault == "drains" and name == "no quorum":
-            return
         silences, healings = {address: [] for address in ADDRESSES}, []
         while wanting := [address for address in ADDRESSES if len(silences[address]) < trials]:
             found, healing = trial(hosts, gateways, fault, wanting[0])

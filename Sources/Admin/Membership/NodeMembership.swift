@@ -24,7 +24,7 @@ struct NodeMembership {
     let name = try member(request.name)
     if name != node.name { try WorkerNodeRefusal.check("drain another node", on: node) }
     let lost = isDraining ? await ServiceDirectory(node: node).servicesLost(without: name) : []
-    try await log.commit(.setPosture(name, isDraining ? .draining : .active))
+    try await store(isDraining: isDraining, of: name)
     let isWorker = cluster.view.control.rights.isWorker(name)
     guard isDraining else { return ["message": "\(name) takes traffic\(isWorker ? "" : ", roles and votes") again"] }
     do {
@@ -41,6 +41,18 @@ struct NodeMembership {
     let warning = lost.isEmpty ? "" : "\nwarning: no other node has healthy instances of \(lost.joined(separator: ", "))"
     let moved = isWorker ? "" : ", its roles and vote have moved"
     return ["message": "\(name) drains: its workloads get no new requests" + moved + warning]
+  }
+
+  /// Moving addresses need no quorum, so a node hands over its own also when the drain cannot be stored.
+  private func store(isDraining: Bool, of name: NodeName) async throws {
+    let addresses = node.snapshots.movingAddresses
+    do { try await log.commit(.setPosture(name, isDraining ? .draining : .active)) } catch {
+      guard name == node.name, addresses.isServedHere, !cluster.view.quorum.isReachable else { throw error }
+      addresses.drainsWithoutQuorum = isDraining
+      let failure = AdminFailure(error)
+      let effect = isDraining ? "hands its moving addresses to a node that is ready" : "stands by for moving addresses again"
+      throw AdminFailure(code: failure.code, message: "\(failure.message)\nall the same, \(name) \(effect)")
+    }
   }
 
   private static func isBusy(_ name: NodeName, _ view: ClusterView) -> Bool {

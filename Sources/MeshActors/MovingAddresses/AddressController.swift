@@ -215,6 +215,7 @@ public actor AddressController {
     if mode != .reloading {
       let view = cluster.view
       let rows = AddressRows(view)
+      if view.quorum.isReachable { addresses.drainsWithoutQuorum = false }
       for post in posts {
         let fitness = fitness(of: post, view, rows)
         let peers = rows.peers(for: post.entry).filter { $0.name != cluster.local.name }
@@ -256,7 +257,7 @@ public actor AddressController {
     if let refusal = post.refusal, now < refusal.until { return .unable(refusal.reason) }
     if let asked = workersAskedAt, now - asked > AddressLimits.workerSilence { return .unable("its workers do not run") }
     if let failure = entry.portFailure { return entry.openPorts == 0 ? .unable(failure) : .reserve(failure) }
-    if view.control.posture(of: local.name) != .active { return .reserve("the node drains") }
+    if view.control.posture(of: local.name) != .active || addresses.drainsWithoutQuorum { return .reserve("the node drains") }
     return reasonNotReady.map { .reserve($0) } ?? .ready
   }
 

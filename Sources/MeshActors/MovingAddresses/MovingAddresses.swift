@@ -25,10 +25,20 @@ public final class MovingAddresses: Sendable {
   }
 
   private let state: Mutex<State> = Mutex(State())
-  /// Yields after each snapshot that has moving addresses or has lost them, for one reader.
+  private let unstoredDrain: Atomic<Bool> = Atomic(false)
+  /// Yields after each snapshot that has moving addresses or has lost them, and when `drainsWithoutQuorum` changes; for one reader.
   let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
   var entries: [Entry] { state.withLock { $0.entries } }
+
+  /// This node listens at one of the addresses.
+  public var isServedHere: Bool { entries.contains { $0.openPorts > 0 } }
+
+  /// The node was told to drain while the log could not store that. It ends when the quorum is back.
+  public var drainsWithoutQuorum: Bool {
+    get { unstoredDrain.load(ordering: .relaxed) }
+    set { if unstoredDrain.exchange(newValue, ordering: .relaxed) != newValue { changes.continuation.yield() } }
+  }
 
   /// Before the listeners of a snapshot are opened.
   func expect(_ addresses: [MovingAddress]) { AbsentAddresses.inForce = Set(addresses.compactMap { IPAddress($0.address) }) }
