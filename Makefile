@@ -108,7 +108,7 @@ shared-limit: $(BUILT) ## a rate limit that three gateways share, under load and
 	$(call rings,shared_limit -s)
 
 udp: $(BUILT) ## 50,000 DNS questions through a gateway and a second node, and 1,000 stalled clients of compression; root
-	$(call rings,udp error_pages -s --questions=50000 --stalled=1000)
+	$(call rings,udp error_pages -s --questions=50000 --stalled=1000 --timed)
 
 bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, WRITE=file
 	$(call python) Tests/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \

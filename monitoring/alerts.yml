@@ -198,12 +198,29 @@ groups:
           summary: "{{ $labels.instance }} has all the UDP flows that it may have, and ends idle ones early"
           action: mesh-node top
       - alert: MeshSkipsCompression
-        expr: rate(mesh_responses_not_compressed_total[5m]) > 0
+        expr: rate(mesh_responses_not_compressed_total{reason="memory"}[5m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} sends responses uncompressed: slow clients hold the memory of its encoders"
           action: mesh-node top
+      # The gauge knows the codings of policies, the counter also those of EnvoyFilters.
+      - alert: MeshCompressionLibraryMissing
+        expr: >-
+          count by (cluster, instance) (mesh_compression_available == 0
+          or rate(mesh_responses_not_compressed_total{reason="library"}[15m]) > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks the library of a coding that it should compress with"
+          action: mesh-node status
+      - alert: MeshResponsePolicyFails
+        expr: min by (cluster, policy) (mesh_response_policy_working) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An error page or a target of the BackendTrafficPolicy {{ $labels.policy }} is missing or taken"
+          action: mesh-node status
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

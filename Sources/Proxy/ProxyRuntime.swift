@@ -115,15 +115,6 @@ public final class ProxyRuntime: Sendable {
   /// Why files that the served state names for TLS cannot be used, a sentence for each.
   public var tlsProblems: [String] { book.withLock { $0.serving }?.tls.problems ?? [] }
 
-  /// A sentence for each coding of a BackendTrafficPolicy whose library this host lacks.
-  public var compressionProblems: [String] {
-    let wanted = Set((snapshot?.gateways ?? []).flatMap { $0.responses?.compressors ?? [] })
-    return wanted.filter { !$0.isInstalled }.map {
-      "responses are not compressed by \($0.coding): its library is not installed"
-    }
-    .sorted()
-  }
-
   /// The files of certificates, keys and revocations that are other than when they were read, as they are now.
   public var changedTLSFiles: Set<FileStamp> {
     let read = book.withLock { $0.serving }?.tls.files ?? []
@@ -278,8 +269,7 @@ public final class ProxyRuntime: Sendable {
       return (
         counters: worker.counters, connections: worker.openConnections, underWay: underWay,
         reading: worker.telemetry.metrics.reading, dryRuns: worker.dryRuns.metrics, limits: worker.rateLimiter.counts.metrics,
-        features: UDPTally.metrics(of: worker.udpIfUsed?.allTallies ?? []) + worker.responseCounts.metrics
-          + (worker.logins?.metrics ?? [])
+        features: Self.featureMetrics(of: worker)
       )
     }
     var statistics = ProxyStatistics()
@@ -295,6 +285,13 @@ public final class ProxyRuntime: Sendable {
     statistics.exports = ExportStatus.sums(exports.joined())
     statistics.filters = filterStores.metrics
     return statistics
+  }
+
+  /// Each worker's counts of UDP, error pages, compression and logins, without the cost of all `statistics`.
+  public func featureMetrics() async -> [[MetricFamily]] { await collect { Self.featureMetrics(of: $0) } }
+
+  private static func featureMetrics(of worker: Worker) -> [MetricFamily] {
+    UDPTally.metrics(of: worker.udpIfUsed?.allTallies ?? []) + worker.responseCounts.metrics + (worker.logins?.metrics ?? [])
   }
 
   /// The calls to workloads and gateways of this node.

@@ -57,7 +57,35 @@ struct MonitoringFilesTests {
             - {series: 'mesh_trials_total{cluster="c",node="n1",outcome="dropped"}', values: '2x10 3x10'}
             - {series: 'mesh_release_phase{namespace="shop",service="new",phase="Failed"}', values: '0x5 1x15'}
             - {series: 'mesh_release_phase{namespace="shop",service="old",phase="Failed"}', values: '1x20'}
+            - {series: 'mesh_response_policy_working{instance="a",policy="shop/pages"}', values: '0x20'}
+            - {series: 'mesh_response_policy_working{instance="b",policy="shop/pages"}', values: '0x20'}
+            - {series: 'mesh_response_policy_working{instance="a",policy="shop/whole"}', values: '1x20'}
+            - {series: 'mesh_compression_available{instance="a",coding="br"}', values: '0x20'}
+            - {series: 'mesh_compression_available{instance="c",coding="br"}', values: '1x20'}
+            - {series: 'mesh_responses_not_compressed_total{instance="b",reason="library"}', values: '0+5x20'}
+            - {series: 'mesh_responses_not_compressed_total{instance="c",reason="memory"}', values: '0+5x20'}
           alert_rule_test:
+            - eval_time: 15m
+              alertname: MeshResponsePolicyFails
+              exp_alerts:
+                - exp_labels: {severity: warning, policy: shop/pages}
+                  exp_annotations:
+                    summary: An error page or a target of the BackendTrafficPolicy shop/pages is missing or taken
+                    action: mesh-node status
+            - eval_time: 15m
+              alertname: MeshCompressionLibraryMissing
+              exp_alerts:
+                - exp_labels: {severity: warning, instance: a}
+                  exp_annotations: {summary: a lacks the library of a coding that it should compress with, action: mesh-node status}
+                - exp_labels: {severity: warning, instance: b}
+                  exp_annotations: {summary: b lacks the library of a coding that it should compress with, action: mesh-node status}
+            - eval_time: 19m
+              alertname: MeshSkipsCompression
+              exp_alerts:
+                - exp_labels: {severity: warning, instance: c, reason: memory}
+                  exp_annotations:
+                    summary: "c sends responses uncompressed: slow clients hold the memory of its encoders"
+                    action: mesh-node top
             - eval_time: 15m
               alertname: MeshReleaseTakenBack
               exp_alerts:

@@ -3,6 +3,8 @@
 import base64
 import json
 import os
+import socket
+import sys
 import threading
 import urllib.request
 
@@ -10,11 +12,30 @@ import needs
 import pytest
 from browser import Browser, find
 from mesh import Mesh, eventually
+from test_udp import ECHO, ask, gateway, route, service
 
 SERVICES = {"productpage": ["v1"], "details": ["v1"], "ratings": ["v1"], "reviews": ["v1", "v2"]}
 # Names of rules are free text, and have to stay text in the page.
 ODD = "<img src=x onerror=document.title=1> & 'more' \u05e9"
-VIEWS = ["map", "services", "service?name=default/reviews", "nodes", "config", "config?tab=history", "ask"]
+VIEWS = ["map", "services", "service?name=default/reviews", "gateways", "nodes", "config", "config?tab=history", "ask"]
+RESPONSES_AND_LOGIN = """---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: pages}
+spec:
+  targetRefs: [{group: networking.istio.io, kind: Gateway, name: entrance}]
+  compressor: [{type: Gzip}]
+  responseOverride:
+  - {match: {statusCodes: [{value: 404}]}, response: {body: {inline: "There is no such page here, and there never was."}}}
+  - {match: {statusCodes: [{value: 503}]}, response: {body: {type: ValueRef, valueRef: {group: "", kind: ConfigMap, name: absent}}}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {name: staff}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: door}]
+  basicAuth: {users: {name: users}}
+"""
 
 
 def configuration():
@@ -220,6 +241,40 @@ def test_a_trial_has_a_line_while_it_runs(mesh, page):
     page.wait("!document.querySelector('.trial')", "the end of the trial")
 
 
+def test_the_gateways_show_udp_error_pages_and_logins_with_their_problems(mesh, page, tmp_path, pytestconfig):
+    def row(table, name):
+        cells = f"[...document.querySelectorAll('[aria-label=\"{table}\"] tbody tr')].map(r => [...r.cells].map(c => c.textContent.trim()))"
+        return next((found[1:] for found in page.run(cells) if name in found[0]), [""])
+
+    own, file = mesh.addresses["n1"], tmp_path / "door.yaml"
+    file.write_text(gateway("door", [("UDP", 7001), ("UDP", 7002), ("HTTP", 7080)]) + service("echo", "{app: echo}")
+                    + route("echo", 7001, "echo") + RESPONSES_AND_LOGIN)
+    mesh.run("echo", 9007, [sys.executable, ECHO, "echo", own, "9007"], node="n1", options=["--address", own, "--health-exec", "true"])
+    show(page, "gateways")
+    assert "is in use here" in page.text("main")
+    with socket.socket(type=socket.SOCK_DGRAM) as other, socket.socket(type=socket.SOCK_DGRAM) as client:
+        other.bind((own, 7002))
+        client.connect((own, 7001))
+        mesh.command("apply", "--wait", "-f", str(file), check=False)
+        try:
+            eventually(lambda: ask(client, seconds=1) == b"echo", "a datagram comes back", 120)
+            with socket.create_connection((own, 8080), 60) as web:
+                web.sendall(b"GET /nowhere HTTP/1.1\r\nhost: a\r\naccept-encoding: gzip\r\n\r\n")
+                assert b"content-encoding: gzip" in web.recv(4096)
+            page.wait("document.querySelector('main').textContent.includes('Compressed responses: 1 gzip.')", "the counts")
+            assert row("UDP ports", "7001/udp") == ["default/door", "UDPRoute default/echo", "echo.default.svc.cluster.local", "open"]
+            assert row("UDP ports", "7002/udp")[-1].startswith("not open")
+            assert all(int(count) > 0 for count in row("UDP traffic", "echo.default")[:3])
+            pages, shown, codings, state = row("Error pages and compression", "default/pages")
+            assert (pages, shown, codings) == ("for 404", "1", "gzip") and "ConfigMap default/absent is not found" in state
+            assert "users" in row("Logins", "default/staff")[-1]
+            page.wait("document.querySelector('.verdict').textContent.includes('7002/udp')", "the closed port among the problems")
+            if pytestconfig.option.shots:
+                shoot(page, pytestconfig.option.shots, ["gateways"], "in-use-")
+        finally:
+            mesh.command("delete", "--wait", "-f", str(file))
+
+
 def test_a_dead_workload_is_seen(mesh, page):
     show(page, "services")
     row = "[...document.querySelectorAll('tbody tr')].find(e => e.textContent.includes('details'))"
@@ -237,15 +292,15 @@ def revision(mesh):
     return json.loads(mesh.command("history", "-o", "json"))[0]["revision"]
 
 
-def shoot(page, folder):
+def shoot(page, folder, views=VIEWS, prefix=""):
     os.makedirs(folder, exist_ok=True)
     for width, height in ((1440, 900), (360, 740)):
         for is_dark in (False, True):
             page.size(width, height, is_dark)
-            for view in VIEWS:
+            for view in views:
                 show(page, view)
                 page.run("new Promise(on => setTimeout(on, 1500))")
                 picture = page.send("Page.captureScreenshot", format="png", captureBeyondViewport=False)["data"]
-                name = f"{view.split('?')[0]}{'-history' if 'tab' in view else ''}-{width}{'-dark' if is_dark else ''}.png"
+                name = f"{prefix}{view.split('?')[0]}{'-history' if 'tab' in view else ''}-{width}{'-dark' if is_dark else ''}.png"
                 with open(f"{folder}/{name}", "wb") as out:
                     out.write(base64.b64decode(picture))

@@ -4,10 +4,11 @@ import contextlib
 import http.client
 import http.server
 import json
+import queue
 import socket
 import subprocess
 import threading
-import zlib
+import time
 
 import needs
 import pytest
@@ -73,6 +74,8 @@ class Application(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     # Lets a held response go on.
     release = threading.Event()
+    # The parts of a paced response; an empty one ends it.
+    parts = queue.Queue()
 
     def log_message(self, *_):
         pass
@@ -116,6 +119,13 @@ class Application(http.server.BaseHTTPRequestHandler):
         self.release.wait(600)
         self.chunk(b"")
 
+    def paced(self, _):
+        self.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.begin(200)
+        while part := self.parts.get(timeout=600):
+            self.chunk(part)
+        self.chunk(b"")
+
     def cut(self, number):
         self.begin(int(number))
         self.chunk(TEXT[:1000])
@@ -142,11 +152,6 @@ class Site(Mesh):
         lines = head.decode().splitlines()
         fields = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines[1:])}
         return 0 if done.returncode else int(lines[0].split()[1]), fields, body
-
-    def get(self, path):
-        connection = http.client.HTTPConnection(self.addresses["n1"], PORT, timeout=60)
-        connection.request("GET", path, headers={"accept-encoding": "gzip, br;q=0.5"})
-        return connection.getresponse()
 
     def metrics(self):
         with contextlib.closing(http.client.HTTPConnection(self.addresses["n1"], 15020, timeout=60)) as connection:
@@ -239,7 +244,40 @@ spec:
         (ancestor,) = json.loads(site.command("get", "btp", name, "-o", "json"))["status"]["ancestors"]
         assert (ancestor["ancestorRef"]["name"], ancestor["conditions"][0]["reason"]) == ("door", reason)
     assert "ConfigMap default/absent is not found" in site.command("status", check=False) + site.command("analyze", check=False)
+    assert 'mesh_response_policy_working{policy="default/later"} 0' in site.metrics()
     site.command("delete", "--wait", "btp", "later")
+    assert "default/later" not in site.metrics()
+
+
+def test_a_page_that_is_deleted_shows_in_metrics_and_explain_until_it_is_back(site):
+    def told():
+        explained = site.command("explain", "--gateway", str(PORT), "GET", "http://shop.test/empty")
+        return 'mesh_response_policy_working{policy="default/door"} 0' in site.metrics(), "ConfigMap default/sorry is not found" in explained
+
+    site.command("delete", "--wait", "configmap", "sorry")
+    try:
+        assert told() == (True, True) and b"Sorry" not in site.curl("/empty")[2]
+    finally:
+        site.apply(OBJECTS)
+    assert told() == (False, False) and 'mesh_response_policy_working{policy="default/door"} 1' in site.metrics()
+
+
+def test_a_library_that_is_missing_is_reported(mesh_node):
+    needs.programs("curl")
+    with Site(mesh_node, nodes=1) as site:
+        # The loader stops at a file that is no library.
+        open(f"{site.directory}/libbrotlienc.so.1", "w").close()
+        site.prefix = lambda _node: ["env", f"LD_LIBRARY_PATH={site.directory}"]
+        site.start()
+        site.apply(OBJECTS)
+        for accepted, coding in (("br", None), ("br, gzip", "gzip"), ("identity", None)):
+            _, fields, body = site.curl("/nowhere", "--compressed", "-H", f"accept-encoding: {accepted}")
+            assert fields.get("content-encoding") == coding and b"Sorry" in body
+        lines = site.metrics().splitlines()
+        assert {'mesh_compression_available{coding="br"} 0', 'mesh_compression_available{coding="gzip"} 1',
+                'mesh_responses_not_compressed_total{reason="library"} 1'} <= set(lines)
+        for command in (["status"], ["explain", "--gateway", str(PORT), "GET", "http://shop.test/empty"]):
+            assert "not compressed by br: its library is not installed" in site.command(*command, check=False)
 
 
 @pytest.mark.parametrize(("accepted", "coding"), [("gzip", "gzip"), ("gzip, br", "br"), ("gzip, br, zstd", "zstd"), ("zstd;q=0, gzip", "gzip"),
@@ -260,9 +298,25 @@ def test_revalidation_gives_304(site):
     assert (status, fields["etag"], fields["vary"]) == (304, 'W/"v1"', "Accept-Encoding")
 
 
-def test_a_streamed_part_does_not_wait_for_the_next(site):
-    with contextlib.closing(site.get("/app/stream/200")) as response:
-        assert zlib.decompressobj(31).decompress(response.read1()) == b"first part"
+@pytest.mark.parametrize("coding", ["gzip", "br", "zstd"])
+def test_a_streamed_part_does_not_wait_for_the_next(site, version, coding, pytestconfig):
+    url = f"http://{site.addresses['n1']}:{PORT}/app/paced/"
+    options = ["-sN", "-m", "60", "--compressed", "-H", f"accept-encoding: {coding}", "-w", "%header{content-encoding}", version]
+    delays = []
+    with subprocess.Popen(["curl", *options, url], stdout=subprocess.PIPE) as curl:
+        try:
+            for number in range(21):
+                part, began = b"part %d\n" % number, time.monotonic()
+                Application.parts.put(part)
+                assert curl.stdout.readline() == part
+                delays.append(time.monotonic() - began)
+        finally:
+            Application.parts.put(b"")
+        assert curl.stdout.read().decode() == coding
+    # The first part also waits for curl to start.
+    slowest = max(delays[1:])
+    print(f"\nthe slowest part took {slowest * 1000:.1f} ms")
+    assert slowest < 0.05 or not pytestconfig.option.timed
 
 
 def test_a_cut_body_never_looks_complete(site, version):

@@ -266,6 +266,7 @@ def test_a_port_of_another_program_is_reported_and_the_node_stays_ready(site):
         other.bind((site.address, 7010))
         with site.having(gateway("taken", [("UDP", 7010)]), check=False):
             assert site.is_ready("n1") and f"cannot open {site.address}:7010/udp" in site.command("status", check=False)
+            assert f"{site.address}:7010/udp is not open on n1" in site.command("explain", "--gateway", "7010", "udp://any", check=False)
             assert site.metric("mesh_udp_port_open", address=f"{site.address}:7010") == 0
             assert site.metric("mesh_udp_port_open", address=f"{site.address}:53") == 1
 

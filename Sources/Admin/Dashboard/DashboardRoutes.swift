@@ -21,6 +21,7 @@ struct DashboardRoutes {
     case ("GET", "numbers"): await MapPanel(node: node).numbers()
     case ("GET", "recent"): try HTTPResponse(json: await RecentPanel(node: node).recent())
     case ("GET", "service"): try HTTPResponse(json: await ServicePanel(node: node).service(named: query["name"] ?? ""))
+    case ("GET", "gateways"): try HTTPResponse(json: await GatewaysPanel(node: node).gateways())
     case ("GET", "nodes"): try HTTPResponse(json: await NodesPanel(node: node).hosts())
     case ("GET", "request"): try HTTPResponse(json: await RequestsPanel(node: node).request(id: query["id"] ?? ""))
     case ("GET", "config"): try HTTPResponse(json: await configuration.configuration())

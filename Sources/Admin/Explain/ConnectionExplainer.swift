@@ -24,8 +24,10 @@ struct ConnectionExplainer {
     let connection = target.connection
     var explanation: Explanation
     let caller: ExplainCaller
+    var entered: GatewayListener?
     if let port = request.gatewayPort {
       let (gateway, routes) = try server(at: port, of: request.gatewayAddress, isUDP: target.isUDP, snapshot)
+      entered = gateway
       explanation = Explanation(connection, atGatewayBy: routes, isUDP: target.isUDP, snapshot)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       let call = target.call(from: nil, to: "", port: port)
@@ -36,7 +38,10 @@ struct ConnectionExplainer {
       explanation = Explanation(connection, in: snapshot.tcp[table], fallback: snapshot.outbound[table].fallback, snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
-    return await RequestExplainer(node: node).answer(request, target, explanation, from: caller, snapshot)
+    let explainer = RequestExplainer(node: node)
+    var found = await explainer.answer(request, target, explanation, from: caller, snapshot)
+    if let entered { await explainer.addState(of: entered, to: &found) }
+    return found
   }
 
   private func server(at port: UInt16, of address: String?, isUDP: Bool, _ snapshot: MeshSnapshot) throws(AdminFailure) -> (

@@ -5,6 +5,7 @@ import Membership
 import MeshActors
 import MeshObjects
 import Primitives
+import Proxy
 import SnapshotModel
 import Traffic
 
@@ -32,10 +33,11 @@ struct RequestExplainer {
     if target.isOpaque { return try await ConnectionExplainer(node: node).explain(request, target, snapshot) }
     var explanation: Explanation
     let caller: ExplainCaller
-    var moving: String?
+    var entered: GatewayListener?
+    var responsePolicies: [ResponsePolicy] = []
     if let port = request.gatewayPort {
       let gateway = try gateway(port, at: request.gatewayAddress, for: target, snapshot)
-      moving = gateway.isAtMovingAddress ? gateway.bind : nil
+      entered = gateway
       let entrance = await place(
         "the gateway", gateway.access(for: target.head, isHTTPS: target.isHTTPS), target.call(from: nil, to: "", port: port))
       let (head, claims) = entrance.admitted
@@ -43,7 +45,7 @@ struct RequestExplainer {
       explanation = Explanation(target.head, isHTTPS: target.isHTTPS, at: gateway, snapshot, claims: claims)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       explanation.add([entrance], isBeforeRoutes: true)
-      explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
+      responsePolicies = explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
       explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
@@ -52,8 +54,22 @@ struct RequestExplainer {
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
     var found = await answer(request, target, explanation, from: caller, snapshot)
-    found.movingAddress = node.snapshots.movingAddresses.holdings(in: node.cluster.view).first { $0.address == moving }?.text
+    if let entered { await addState(of: entered, to: &found) }
+    if !responsePolicies.isEmpty {
+      found.notes += ResponsePolicyReport(await node.snapshots.serving).notes(about: responsePolicies)
+    }
     return found
+  }
+
+  /// Adds who holds the listener's address, and why its port is not open.
+  func addState(of listener: GatewayListener, to answer: inout ExplainAnswer) async {
+    if listener.isAtMovingAddress {
+      answer.movingAddress =
+        node.snapshots.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
+    }
+    for status in await node.snapshots.serving?.listeners ?? [] where status.listener.gatewayPlace == listener.place {
+      if let error = status.error { answer.notes.append("\(status.listener.name) is not open on \(node.name): \(error)") }
+    }
   }
 
   /// Adds the policies of the receivers to the explanation of the route.

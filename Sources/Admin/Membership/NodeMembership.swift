@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import MeshActors
 import Primitives
 import Transport
 

@@ -33,6 +33,9 @@ static const unsigned char flowing_js[] = {
 static const unsigned char format_js[] = {
 #embed "../Page/format.js"
 };
+static const unsigned char gateways_js[] = {
+#embed "../Page/gateways.js"
+};
 static const unsigned char icon_svg[] = {
 #embed "../Page/icon.svg"
 };
@@ -95,7 +98,7 @@ static const dashboard_file files[] = {
     FILE_OF(picture, js), FILE_OF(place, js), FILE_OF(plan, js), FILE_OF(question, js),
     FILE_OF(release, js),
     FILE_OF(service, js), FILE_OF(services, js), FILE_OF(state, js), FILE_OF(style, css),
-    FILE_OF(condition, js), FILE_OF(flowing, js),
+    FILE_OF(condition, js), FILE_OF(flowing, js), FILE_OF(gateways, js),
 };
 
 size_t dashboard_file_count(void) { return sizeof files / sizeof *files; }

@@ -10,11 +10,12 @@ import { map } from './map.js'
 import { services } from './services.js'
 import { service } from './service.js'
 import { nodes } from './nodes.js'
+import { gateways } from './gateways.js'
 import { config } from './config.js'
 import { ask as question } from './question.js'
 
-const views = { map, services, service, nodes, config, ask: question }
-const tabs = [['map', 'Map'], ['services', 'Services'], ['nodes', 'Nodes'], ['config', 'Configuration'], ['ask', 'Ask']]
+const views = { map, services, service, gateways, nodes, config, ask: question }
+const tabs = [['map', 'Map'], ['services', 'Services'], ['gateways', 'Gateways'], ['nodes', 'Nodes'], ['config', 'Configuration'], ['ask', 'Ask']]
 const view = () => views[state.place.view] || map
 
 // Each view names what it needs: [path, arguments, true if once is enough]. It reads the answers from state.got.

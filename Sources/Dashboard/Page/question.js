@@ -50,6 +50,7 @@ function explained(found, a) {
   const step = (title, ...content) => h('li', { key: title }, h('h2', null, title), h('div', null, content))
   const quoted = text => `'${text.replaceAll("'", `'\\''`)}'`
   return [h('ol', { class: 'steps' },
+    found.movingAddress ? step('Address', h('p', null, found.movingAddress)) : null,
     step('Host', e.virtualHost ? h('p', null, h('code', null, e.virtualHost)) : h('p', null, 'No virtual host claims ', h('code', null, e.authority))),
     e.rules.length ? step('Route', h('ul', { class: 'tried' },
       e.rules.map((rule, i) => h('li', { key: i, class: rule.isDeciding ? 'hit' : '' }, icon(rule.isDeciding ? 'fine' : 'none'), h('b', null, rule.name),

@@ -303,7 +303,9 @@ public struct AddressElection: Sendable {
       let hasGathered = situation.isInformed && (former != nil || now - asking.since >= ElectionLimits.gathering)
       let isForgiven = holder != nil && now - asking.since < ElectionLimits.suspicion
       if asksLink ? asking.unanswered >= ElectionLimits.probes && !isForgiven : hasGathered {
-        let reason = former.map { $0.state.isLive && holder == nil ? "\($0.name) has given it up" : "\($0.name) is \($0.state)" }
+        let reason = former.map {
+          $0.state.isLive && holder == nil ? "\($0.name) has given it up" : "\($0.name) is \($0.state)"
+        }
         return take(because: reason ?? "nobody held it", at: now, into: &effects)
       }
       asking.unanswered += 1

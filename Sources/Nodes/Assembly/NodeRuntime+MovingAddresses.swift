@@ -14,10 +14,11 @@ extension NodeRuntime {
       })
     await addressController.start(in: surroundings)
     // The dashboard gathers the problems of all nodes, so only a node that is concerned tells of one.
-    await ownTraffic.use(addressProblems: { [snapshots, cluster, name = node.name.string] in
-      snapshots.movingAddresses.holdings(in: cluster.view).filter { holding in
+    await ownTraffic.use(gatewayProblems: { [snapshots, cluster, name = node.name.string] in
+      let addresses: [String] = snapshots.movingAddresses.holdings(in: cluster.view).filter { holding in
         holding.problem != nil && (holding.holder ?? holding.standby.first ?? cluster.view.aliveNodes.min()?.string) == name
       }.map(\.text)
+      return addresses + (await snapshots.serving?.gatewayProblems ?? [])
     })
   }
 }

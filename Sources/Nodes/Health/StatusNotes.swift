@@ -26,9 +26,8 @@ struct StatusNotes {
     notes += await node.modules.problems + node.proxy.filterProblems()
     notes += await TrialDuties(node: node).notes()
     if let serving = await node.snapshots.serving {
-      notes += serving.unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
+      notes += serving.gatewayProblems
       notes += Self.nodesWithoutUDP(in: serving.snapshot)
-      notes += node.proxy.compressionProblems
     }
     notes += node.proxy.logins.problems
     notes += NodeReleases(node: node).notes
@@ -90,5 +89,13 @@ struct StatusNotes {
     return services.sorted { $0.key < $1.key }.map { name, hosts in
       "\(name) runs a version without UDP, so its workloads of \(hosts.sorted().joined(separator: ", ")) get no datagrams: upgrade it"
     }
+  }
+}
+
+extension SnapshotPublisher.Serving {
+  /// What this host keeps its gateways from, although the node is ready: UDP ports, and codings.
+  var gatewayProblems: [String] {
+    unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
+      + ResponsePolicyReport.missingLibraries(of: ResponsePolicyReport(self).policies)
   }
 }

@@ -18,12 +18,13 @@ struct NodeMetrics {
     let statistics = await node.proxy.statistics()
     let releases = NodeReleases(node: node).metrics
     let trials = await TrialDuties(node: node).metrics()
+    let responses = await ResponsePolicyMetrics.families(of: node)
     return own(statistics) + releases + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
       certificates(await node.certificates), await node.ownTraffic.refusalMetric(), await udpPorts(),
     ]
       + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
       + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
-      + OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.parts.clock.seconds).all)
+      + OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.parts.clock.seconds).all) + responses
   }
 
   /// Numbers of the node itself, beside Istio's of its traffic.

@@ -11,6 +11,8 @@ struct ResponseCounts {
   var compressed: [String: UInt64] = [:]
   /// Responses that went out as they were, since the encoders had no memory left.
   var uncompressed: UInt64 = 0
+  /// The same, since the host lacks the library of each coding that the client accepts.
+  var lackingLibrary: UInt64 = 0
 
   mutating func count(_ rule: ResponseOverride) {
     overrides[overrides[rule.policy] != nil || overrides.count < Self.policiesMax ? rule.policy : "other", default: 0] += 1
@@ -22,7 +24,8 @@ struct ResponseCounts {
         name: name, help: help, kind: .counter, labelNames: [label],
         series: counts.sorted { $0.key < $1.key }.map { MetricSeries(labelValues: [$0.key], value: .number(Double($0.value))) })
     }
-    let skipped = compressed.isEmpty && uncompressed == 0 ? [:] : ["memory": uncompressed]
+    var skipped: [String: UInt64] = compressed.isEmpty && uncompressed == 0 ? [:] : ["memory": uncompressed]
+    if lackingLibrary > 0 { skipped["library"] = lackingLibrary }
     return [
       counter("mesh_response_overrides_total", "Responses that an error page has replaced.", by: "policy", overrides),
       counter("mesh_responses_compressed_total", "Responses that were compressed.", by: "coding", compressed),

@@ -31,7 +31,8 @@ public final class ResponsePolicyTable: Sendable {
   private let fallback: ResponsePolicy?
   /// Requests have to be kept as they came.
   public let hasRedirects: Bool
-  public let compressors: Set<Compressor.Library>
+  /// Each once, by name.
+  public let policies: [ResponsePolicy]
 
   public init(routes: [RouteKey: ResponsePolicy], sections: [Section], fallback: ResponsePolicy?) {
     self.routes = routes
@@ -39,7 +40,7 @@ public final class ResponsePolicyTable: Sendable {
     self.fallback = fallback
     let all = routes.values + sections.compactMap(\.policy) + [fallback].compactMap(\.self)
     hasRedirects = all.contains { $0.overrides?.contains { if case .redirect = $0.action { true } else { false } } == true }
-    compressors = Set(all.flatMap { $0.compressors ?? [] }.map(\.library))
+    policies = Dictionary(all.map { ($0.name, $0) }) { first, _ in first }.values.sorted { $0.name < $1.name }
   }
 
   /// The most specific policy: of the rule, the route, the listener, the Gateway.

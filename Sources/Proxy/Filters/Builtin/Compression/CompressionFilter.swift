@@ -18,7 +18,12 @@ final class CompressionFilter: BuiltinFilter {
     let fitting = CompressibleResponse.compressors(for: head, among: offered)
     if fitting.isEmpty { return nil }
     CompressibleResponse.addVary(to: &head.headers)
-    guard let library = accepted.choose(among: fitting.filter(\.library.isInstalled))?.library else { return nil }
+    guard let library = accepted.choose(among: fitting.filter(\.library.isInstalled))?.library else {
+      if fitting.contains(where: { !$0.library.isInstalled }), accepted.choose(among: fitting) != nil {
+        counts.lackingLibrary += 1
+      }
+      return nil
+    }
     // The client has stored the compressed response, with its weak tag.
     if head.status == 304 { CompressibleResponse.weakenETag(in: &head.headers) }
     guard method != .head, head.framing != .none else { return nil }
@@ -29,6 +34,7 @@ final class CompressionFilter: BuiltinFilter {
     let length: UInt64? = if case .length(let length) = head.framing { length } else { nil }
     guard let encoder = library.makeEncoder(length: length) else {
       budget.release(library.encoderBytes)
+      counts.uncompressed += 1
       return nil
     }
     (self.budget, reserved, self.encoder) = (budget, library.encoderBytes, encoder)

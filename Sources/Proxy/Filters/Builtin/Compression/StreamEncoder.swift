@@ -9,7 +9,7 @@ protocol StreamEncoder: AnyObject {
 
 extension Compressor.Library {
   /// The first call opens the library.
-  var isInstalled: Bool {
+  public var isInstalled: Bool {
     switch self {
     case .gzip: Zlib.system != nil
     case .brotli: BrotliEncoder.library != nil

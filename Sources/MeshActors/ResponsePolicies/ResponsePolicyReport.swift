@@ -1,0 +1,49 @@
+import Consensus
+import MeshObjects
+import Proxy
+import SnapshotModel
+
+/// How error pages and compression stand on this node, for `status`, `explain`, metrics and the dashboard.
+public struct ResponsePolicyReport: Sendable {
+  /// Those that hold at this node's gateways, by name.
+  public let policies: [ResponsePolicy]
+  private let findings: [String: [Finding]]
+
+  public init(_ serving: SnapshotPublisher.Serving?) {
+    var seen: Set<String> = []
+    let attached: [ResponsePolicy] = (serving?.snapshot.gateways ?? []).flatMap { $0.responses?.policies ?? [] }
+    policies = attached.filter { seen.insert($0.name).inserted }.sorted { $0.name < $1.name }
+    findings = Dictionary(grouping: serving?.findings ?? [], by: \.object)
+  }
+
+  /// All BackendTrafficPolicies as `namespace/name`, also those that hold nowhere.
+  public static func names(in control: ControlState) -> [String] {
+    let kind: String = ObjectKind.backendTrafficPolicy.rawValue
+    return control.objects.compactMap { $0.key.kind == kind ? "\($0.key.namespace)/\($0.key.name)" : nil }.sorted()
+  }
+
+  /// Pages and targets that are missing, and targets that an older policy has.
+  public func problems(of name: String) -> [String] {
+    (findings["\(ObjectKind.backendTrafficPolicy.rawValue) \(name)"] ?? []).map(\.reason)
+  }
+
+  /// For each coding that the policies offer, whether this host has its library.
+  public static func codings(of policies: [ResponsePolicy]) -> [(name: String, isInstalled: Bool)] {
+    let libraries: [Compressor.Library] = policies.flatMap { $0.compressors ?? [] }.map(\.library)
+    return Dictionary(libraries.map { ($0.coding, $0.isInstalled) }) { first, _ in first }.sorted { $0.key < $1.key }
+      .map { ($0.key, $0.value) }
+  }
+
+  /// A sentence for each coding whose library this host lacks.
+  public static func missingLibraries(of policies: [ResponsePolicy]) -> [String] {
+    codings(of: policies).filter { !$0.isInstalled }.map {
+      "responses are not compressed by \($0.name): its library is not installed"
+    }
+  }
+
+  /// What keeps these policies from their whole effect.
+  public func notes(about policies: [ResponsePolicy]) -> [String] {
+    policies.flatMap { policy in problems(of: policy.name).map { "BackendTrafficPolicy \(policy.name): \($0)" } }
+      + Self.missingLibraries(of: policies)
+  }
+}
