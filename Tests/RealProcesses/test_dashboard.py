@@ -12,7 +12,8 @@ import needs
 import pytest
 from browser import Browser, find
 from mesh import Mesh, eventually
-from test_udp import ECHO, ask, gateway, route, service
+from test_udp import ECHO, ask, gateway, route
+from test_udp import service as udp_service
 
 SERVICES = {"productpage": ["v1"], "details": ["v1"], "ratings": ["v1"], "reviews": ["v1", "v2"]}
 # Names of rules are free text, and have to stay text in the page.
@@ -247,7 +248,7 @@ def test_the_gateways_show_udp_error_pages_and_logins_with_their_problems(mesh, 
         return next((found[1:] for found in page.run(cells) if name in found[0]), [""])
 
     own, file = mesh.addresses["n1"], tmp_path / "door.yaml"
-    file.write_text(gateway("door", [("UDP", 7001), ("UDP", 7002), ("HTTP", 7080)]) + service("echo", "{app: echo}")
+    file.write_text(gateway("door", [("UDP", 7001), ("UDP", 7002), ("HTTP", 7080)]) + udp_service("echo", "{app: echo}")
                     + route("echo", 7001, "echo") + RESPONSES_AND_LOGIN)
     mesh.run("echo", 9007, [sys.executable, ECHO, "echo", own, "9007"], node="n1", options=["--address", own, "--health-exec", "true"])
     show(page, "gateways")
