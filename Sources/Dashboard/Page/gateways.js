@@ -58,7 +58,7 @@ const udp = ({ udpPorts, udpTraffic }, here) => udpPorts.length + udpTraffic.len
 function responses({ responses, compressed, notCompressed }, here) {
   const done = tally(compressed), plain = Object.entries(notCompressed).sort().map(([lack, n]) => `${number(n)} for lack of ${lack === 'library' ? 'a library' : lack}`)
   return responses.length + done.length + plain.length && section('Error pages and compression', here,
-    responses.length ? table('Error pages and compression', ['Policy', 'Pages', ['Shown', 'number'], 'Codings', last], responses.map(r => judged(r.policy,
+    responses.length ? table('Error pages and compression', ['Policy', ['Pages', 'words'], ['Shown', 'number'], 'Codings', last], responses.map(r => judged(r.policy,
       [links('BackendTrafficPolicy', [r.policy]), lines(r.pages), number(r.replaced), r.codings.join(', ') || '–'],
       r.problems, 1, r.isAttached ? 'in force' : 'at no gateway of this node'))) : null,
     done.length + plain.length ? h('p', { class: 'sub' }, `Compressed responses: ${done.join(', ') || 'none'}.`, plain.length ? ` Sent plain: ${plain.join(', ')}.` : '') : null)
