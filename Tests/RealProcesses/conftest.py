@@ -21,7 +21,7 @@ def pytest_addoption(parser):
     add("--from", dest="earlier", metavar="SOURCE", help="upgrade: the commit or program to start with")
     add("--affected", metavar="SOURCE", help="healing: the commit or program to start with")
     add("--trials", type=int, default=20, help="moving_address_figures: trials of each fault in each family")
-    add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack, releases_long, trials_long: an earlier version, to run on one host")
+    add("--beside", metavar="PROGRAM", type=os.path.abspath, help="dual_stack, releases_long, trials_long, udp: an earlier version, to run on one host")
     add("--envoy", action="store_true", help="gateway_api: the gateway and the sidecars are Envoys")
     add("--shots", metavar="FOLDER", help="dashboard: take pictures of every view, light and dark, wide and narrow")
     add("--whole", action="store_true", help="shop: also PostgreSQL, PHP, mosquitto, cron, podman, and every order of a reboot")
@@ -29,7 +29,7 @@ def pytest_addoption(parser):
     add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls, a multiple of 20")
     add("--questions", type=int, default=2000, help="udp: the number of DNS questions")
     add("--stalled", type=int, default=50, help="error_pages: the number of clients that stall")
-    add("--timed", action="store_true", help="error_pages: judge how soon a streamed part arrives; for a quiet machine")
+    add("--timed", action="store_true", help="udp, error_pages: judge the rate of answers, and how soon a streamed part arrives; for a quiet machine")
     add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")
 
 

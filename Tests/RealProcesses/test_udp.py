@@ -22,6 +22,9 @@ ECHO = os.path.join(os.path.dirname(os.path.abspath(__file__)), "udp_echo.py")
 API = "apiVersion: gateway.networking.k8s.io/v1"
 # With so many descriptors, the table of flows is full at less than a quarter of them.
 DESCRIPTORS = 2048
+QUESTIONS_PER_SECOND = 2000
+# By so much the last answer may come after its question was due: 2 % of the time of 50,000.
+LAG_SECONDS_MAX = 0.5
 NEAR, FAR, BOTH, HALF, WEB = 7001, 7002, 7003, 7004, 7080
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="port 53 needs root")
@@ -67,7 +70,13 @@ OBJECTS = (
     + service("near", "{kind: echo, app: near}") + service("far", "{kind: echo, app: far}") + service("both", "{kind: echo}")
     + route("near", NEAR, "near") + route("far", FAR, "far") + route("both", BOTH, "both") + route("half", HALF, "far", "missing")
     + route("dns", 53, "dns", number=53) + route("dns", 53, "dns", kind="TCP", number=53)
+    + route("web", WEB, "web", kind="HTTP", number=9080)
     + """---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec: {ports: [{name: http, port: 9080}]}
+---
 apiVersion: v1
 kind: Service
 metadata: {name: dns}
@@ -120,6 +129,12 @@ class Site(Mesh):
         wanted = [f'{key}="{value}' for key, value in labels.items()]
         return sum(float(line.split()[-1]) for line in lines if re.match(rf"{name}[{{ ]", line) and all(part in line for part in wanted))
 
+    def connections_to_mesh_port(self, node):
+        """The callers' ends of those that are established."""
+        end = f"{int.from_bytes(socket.inet_aton(self.addresses[node]), sys.byteorder):08X}:{15008:04X}"
+        with open("/proc/net/tcp") as table:
+            return {row[1] for row in map(str.split, table) if row[2:4] == [end, "01"]}
+
     def client(self, port):
         client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         client.connect((self.address, port))
@@ -128,6 +143,11 @@ class Site(Mesh):
     def ask(self, port, datagram=b"who", seconds=1):
         with self.client(port) as client:
             return ask(client, datagram, seconds)
+
+    def page(self):
+        with contextlib.closing(http.client.HTTPConnection(self.address, WEB, timeout=30)) as connection:
+            connection.request("GET", "/zone")
+            return connection.getresponse().read().decode()
 
     def dig(self, *options):
         arguments = ["dig", "+short", "+tries=1", f"@{self.address}", "www.shop.test", *options]
@@ -159,8 +179,10 @@ def site(mesh_node):
         site.run("dns", 5353, ["knotd", "-c", f"{site.directory}/knot.conf"], options=["--address", site.addresses["n2"]])
         site.run_echo("near", "n1")
         site.run_echo("far", "n2")
+        site.run("web", 9080, [sys.executable, "-m", "http.server", "-b", site.address, "-d", site.directory, "9080"],
+                 node="n1", options=["--address", site.address])
         site.change("apply", OBJECTS)
-        eventually(lambda: site.ask(NEAR) and site.ask(FAR) and site.dig() == "192.0.2.80", "all applications answer", 120)
+        eventually(lambda: site.ask(NEAR) and site.ask(FAR) and site.dig() == "192.0.2.80" and site.page() == ZONE, "all applications answer", 120)
         yield site
 
 
@@ -187,7 +209,7 @@ def test_questions_from_changing_ports_leave_no_flows(site, pytestconfig):
     began = time.monotonic()
     with selectors.DefaultSelector() as waiting:
         while answered < count:
-            while sent < min(count, answered + 100, (time.monotonic() - began) * 2000):
+            while sent < min(count, answered + 100, (time.monotonic() - began) * QUESTIONS_PER_SECOND):
                 client = site.client(53)
                 client.send(question(sent))
                 waiting.register(client, selectors.EVENT_READ, (sent, time.monotonic()))
@@ -197,9 +219,37 @@ def test_questions_from_changing_ports_leave_no_flows(site, pytestconfig):
                 waiting.unregister(key.fileobj).fileobj.close()
                 answered += 1
             assert all(time.monotonic() - key.data[1] < 30 for key in waiting.get_map().values()), f"no answer after {answered}"
+    seconds = time.monotonic() - began
     left = [site.metric("mesh_udp_flows", node, destination_service="dns.") for node in ("n1", "n2")]
-    print(f"\n{count} questions at {count / (time.monotonic() - began):.0f} a second; flows left: {left}")
+    print(f"\n{count} questions at {count / seconds:.0f} a second; flows left: {left}")
     assert max(left) < 200
+    if pytestconfig.option.timed:
+        assert seconds < count / QUESTIONS_PER_SECOND + LAG_SECONDS_MAX
+
+
+def test_the_conformance_cases_of_udproute_pass(mesh_node):
+    """Those that send datagrams; GatewayStatusConformanceTests has the checks of their status."""
+    import test_gateway_api as suite
+
+    if not suite.UPSTREAM.exists():
+        pytest.skip(needs.NO_CONFORMANCE)
+    cases = [case for case in suite.cases_of(suite.UPSTREAM) if case.id.startswith("UDPRoute")]
+    assert cases and not any(case.marks for case in cases)
+    with contextlib.contextmanager(suite.running)(mesh_node, suite.UPSTREAM, uses_envoy=False) as runner:
+        for case in cases:
+            suite.check(runner, *case.values)
+
+
+def test_a_new_snapshot_keeps_the_connections_that_carry_flows(site):
+    def connections_after_flows():
+        # So many that each worker has had one.
+        assert {site.ask(FAR, seconds=30) for _ in range(40)} == {b"far"}
+        return site.connections_to_mesh_port("n2")
+
+    before = connections_after_flows()
+    with site.having(service("unrelated", "{app: unrelated}")):
+        after = connections_after_flows()
+    assert after and after <= before
 
 
 def test_a_flow_keeps_its_endpoint_and_a_missing_backend_drops_its_share(site):
@@ -255,9 +305,7 @@ def test_http_is_served_while_the_table_is_full(site):
             assert number % 20 or ask(busy) == name
         assert DESCRIPTORS / 8 < site.metric("mesh_udp_flows") <= DESCRIPTORS / 4
         assert site.metric("mesh_udp_flows_evicted_total") > 0
-        with contextlib.closing(http.client.HTTPConnection(site.address, WEB, timeout=30)) as connection:
-            connection.request("GET", "/")
-            assert connection.getresponse().status == 404
+        assert site.page() == ZONE
 
 
 def test_a_port_of_another_program_is_reported_and_the_node_stays_ready(site):
@@ -299,12 +347,23 @@ def test_a_node_without_udp_gets_no_flow_and_its_application_no_request(mesh_nod
         mixed.run_echo("near", "n1")
         mixed.run_echo("far", "n2")
         mixed.change("apply", OBJECTS)
-        eventually(lambda: mixed.command("config", "endpoints", "--fqdn", "both").count(" healthy") == 2, "both are endpoints")
-        assert {mixed.ask(BOTH, seconds=30) for _ in range(20)} == {b"near"} and mixed.ask(FAR) is None
-        eventually(lambda: mixed.metric("mesh_udp_dropped_total", reason="unreachable", destination_service="far."), "it is counted")
+
+        def explained():
+            return mixed.command("explain", "--gateway", str(BOTH), "udp://door", check=False)
+
+        eventually(lambda: explained().count(" healthy ") == 2, "both applications are known")
+        assert re.search(r"✗ .* on n2\n +left out: its node runs a version without UDP", explained())
+        assert "n2 runs a version without UDP, so its workloads of both." in " ".join(mixed.command("status", check=False).split())
+        assert {mixed.ask(BOTH, seconds=30) for _ in range(200)} == {b"near"} and mixed.ask(FAR) is None
+        eventually(lambda: mixed.metric("mesh_udp_dropped_total", reason="no_endpoint", destination_service="far."), "it is counted")
         stream.setblocking(False)
         with pytest.raises(BlockingIOError):
             stream.accept()
+        mixed.processes["n2"].kill()
+        mixed.processes["n2"].wait()
+        mixed.start_node("n2")
+        eventually(lambda: mixed.ask(FAR) == b"far", "the upgraded node gets flows", 120)
+        assert "without UDP" not in explained() + mixed.command("status", check=False)
 
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
