@@ -67,7 +67,7 @@ def policy(name, spec):
 
 OBJECTS = (
     gateway("door", [("UDP", 53), ("TCP", 53), ("HTTP", WEB), *(("UDP", port) for port in (NEAR, FAR, BOTH, HALF))])
-    + service("near", "{kind: echo, app: near}") + service("far", "{kind: echo, app: far}") + service("both", "{kind: echo}")
+    + service("near", "{app: near}") + service("far", "{app: far}") + service("both", "{kind: echo}")
     + route("near", NEAR, "near") + route("far", FAR, "far") + route("both", BOTH, "both") + route("half", HALF, "far", "missing")
     + route("dns", 53, "dns", number=53) + route("dns", 53, "dns", kind="TCP", number=53)
     + route("web", WEB, "web", kind="HTTP", number=9080)
