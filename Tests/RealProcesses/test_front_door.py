@@ -207,7 +207,7 @@ def test_each_host_is_switched_off_in_turn(door: Door, capsys: pytest.CaptureFix
             visitor.await_pages()
             host.boot()
             door.await_workloads(door.hosts)
-            door.await_holder(standby=2)
+            assert door.await_holder(standby=2) != host.name
             visitor.await_pages()
         assert not visitor.surprises
         silences[host.name] = visitor.silence()

@@ -218,6 +218,7 @@ def test_a_good_version_is_promoted(mesh, name):
     assert release["phase"] == "Succeeded" and release["canary"]["requests"] >= 30
     mesh.settles_on(name, "v2", calls=10)
     assert selected(mesh, name) == "v2" and release["canary"]["failures"] == 0
+    assert "failed" not in mesh.counted(name, len(mesh.before[name]))
     assert [line["weight"] for line in mesh.audited(name) if "uid" not in line] == [30, 50, 0]
 
 
