@@ -99,7 +99,7 @@ filters: $(BUILT) ## WebAssembly plug-ins, Lua and external processors; MEASURE=
 	$(if $(MEASURE),scripts/with-xds-clients Tests/RealProcesses/filter_bench.py $(PROGRAM),$(call rings,filters filters_host filters_scripts))
 
 login: $(BUILT) ## logins with Glewlwyd, also through restarts and without quorum, beside oauth2-proxy where that is installed
-	$(call rings,login login_life -s)
+	$(call rings,login login_life -s --timed)
 
 acme: $(BUILT) ## certificates from Pebble, through the death of the node that orders: MINUTES=n (10) of short ones under load (root)
 	$(call rings,acme -s --minutes=$(or $(MINUTES),10))

@@ -76,6 +76,9 @@ class Witness(ThreadingHTTPServer):
         self.trust: ssl.SSLContext = ssl.create_default_context(cafile=f"{folder}/api.crt")
         # The first part of the path, the status and the payload.
         self.seen: list[tuple[str, int, dict[str, Any]]] = []
+        # The types of the challenges that Pebble was told to validate.
+        self.validations: list[str] = []
+        self.refused_nonces: int = 0
         self.windows: dict[str, bytes] = {}
         self.questions: list[str] = []
         self.before_answer: Callable[[str, dict[str, Any] | None], None] = lambda _step, _payload: None
@@ -109,8 +112,12 @@ class Witness(ThreadingHTTPServer):
             content = response.read()
         if step == "dir":
             content = json.dumps({**json.loads(content), "renewalInfo": "https://127.0.0.1:14443/windows"}).encode()
+        if response.status == 400 and json.loads(content)["type"] == "urn:ietf:params:acme:error:badNonce":
+            self.refused_nonces += 1
         if response.status < 300:
             if payload is not None:
+                if step == "chalZ":
+                    self.validations.append(json.loads(content)["type"])
                 self.seen.append((step, response.status, payload))
             self.before_answer(step, payload)
         return response.status, response.getheaders(), content
@@ -170,7 +177,7 @@ print("add" if r["action"] == "Present" else "del", r["resolvedFQDN"], "10 TXT",
 
     def start(self) -> None:
         zone = self.write("zone", f"$ORIGIN {ZONE}.\n$TTL 10\n@ SOA ns admin 1 60 60 600 10\n@ NS ns\nns A 127.0.0.1\n@ A {FRONT}\n"
-                          f"* A {FRONT}\nnowhere A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n"
+                          f"* A {FRONT}\nnowhere A 127.0.0.81\nnever A 127.0.0.81\n_acme-challenge.alias CNAME delegated\n"
                           "*.mon CNAME lb.other.test.\n_acme-challenge.astray CNAME lb.other.test.\n")
         self.spawn("knot", ["knotd", "-c", self.write("knot.conf", f"""server:\n  listen: 127.0.0.1@53\n  rundir: {self.directory}
 database:\n  storage: {self.directory}

@@ -29,7 +29,7 @@ def pytest_addoption(parser):
     add("--calls", type=int, default=10_000, help="clients: the number of unary gRPC calls, a multiple of 20")
     add("--questions", type=int, default=2000, help="udp: the number of DNS questions")
     add("--stalled", type=int, default=50, help="error_pages: the number of clients that stall")
-    add("--timed", action="store_true", help="udp, error_pages: judge the rate of answers, and how soon a streamed part arrives; for a quiet machine")
+    add("--timed", action="store_true", help="udp, error_pages, login: judge rates and times; for a quiet machine")
     add("--workloads", type=int, default=1000, help="host_limits: the number of workloads")
 
 

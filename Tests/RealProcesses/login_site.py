@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 import urllib.parse
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from login_provider import GROUPS, Answer, Browser, Provider
@@ -23,7 +23,7 @@ from mesh import eventually
 from replaceable import ReloadableMesh
 
 PORT: int = 8080
-OIDC_HOSTS: tuple[str, ...] = ("shop", "other", "short", "groups", "claims", "api", "strict", "board")
+OIDC_HOSTS: tuple[str, ...] = ("shop", "other", "short", "groups", "claims", "api", "strict", "board", "twin")
 ROUTES: str = "route: [{destination: {host: web.default.svc.cluster.local}}]"
 
 
@@ -67,8 +67,10 @@ class Quiet(BaseHTTPRequestHandler):
     def log_message(self, *_: object) -> None:
         pass
 
-    def answer(self, status: int, text: str) -> None:
+    def answer(self, status: int, text: str, fields: Iterable[tuple[str, str]] = ()) -> None:
         self.send_response(status)
+        for field in fields:
+            self.send_header(*field)
         self.send_header("content-type", "application/json")
         self.send_header("content-length", str(len(text.encode())))
         self.end_headers()
@@ -77,7 +79,8 @@ class Quiet(BaseHTTPRequestHandler):
 
 class Application(Quiet):
     def do_GET(self) -> None:
-        self.answer(200, json.dumps({"path": self.path, **{name.lower(): value for name, value in self.headers.items()}}))
+        seen = {name.lower(): value for name, value in self.headers.items()}
+        self.answer(200, json.dumps({"path": self.path, **seen}), json.loads(seen.get("x-answer-with", "{}")).items())
 
 
 class TokenRelay(ThreadingHTTPServer):
@@ -193,8 +196,14 @@ class Site(ReloadableMesh):
         except OSError:
             return None
 
-    def metrics(self) -> str:
-        return Browser().request("GET", f"http://{self.gateways[0]}:15020/metrics").body
+    def metrics(self, gateway: str | None = None) -> str:
+        return Browser().request("GET", f"http://{gateway or self.gateways[0]}:15020/metrics").body
+
+    def events(self, login: str, event: str) -> int:
+        """At all gateways."""
+        start = f'mesh_login_events_total{{policy="default/{login}",event="{event}"}} '
+        lines = [line for gateway in self.gateways for line in self.metrics(gateway).splitlines()]
+        return sum(int(line.removeprefix(start)) for line in lines if line.startswith(start))
 
     def logs(self) -> str:
         return super().logs() + self.provider.logs()

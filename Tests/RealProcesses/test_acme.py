@@ -80,21 +80,23 @@ def minutes(request):
 
 @pytest.fixture
 def issue(door, minutes):
-    def issue(host, *documents):
-        """Applies, and returns the certificate that all gateways then show; it has taken one order."""
+    def issue(host, *documents, by=None):
+        """Applies, and returns the certificate that all gateways then show; it has taken one order, and challenges of type `by`."""
+        told = len(door.witness.validations)
         before, began = len(door.witness.orders(host)), time.monotonic()
         door.apply(*documents)
         shown = door.served(host)
         print(f"{host}: served by all after {(seconds := time.monotonic() - began):.1f} s")
         assert seconds < 10 or not minutes
         assert len(door.witness.orders(host)) == before + 1
+        assert by is None or set(door.witness.validations[told:]) == {by}
         return shown
     return issue
 
 
 @pytest.mark.step
 def test_tls_alpn_where_there_is_no_port_80(door, issue):
-    issue(f"alpn.{ZONE}", door.issuer("pebble"), certificate("alpn"), gateway("alpn"))
+    issue(f"alpn.{ZONE}", door.issuer("pebble"), certificate("alpn"), gateway("alpn"), by="tls-alpn-01")
     assert door.witness.count("sign-me-up", 201) == 1
     # A server that demands client certificates lets the authority in, and keeps its CA.
     door.apply(secret("mutual", Path(door.directory, "api.crt").read_text(), "ca.crt", "istio-system"),
@@ -148,12 +150,33 @@ def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
     for written, host in [(f"{one}.", one), (two, two)]:
         code, output = door.attempt("expose", "web", written, "--issuer", "pebble")
         assert code == 0 and f"https://{host} leads to web" in output and "MESH0012" not in output, output
+    assert "MESH0012" not in door.attempt("analyze")[1]
     ingress = """{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: later},
       spec: {ingressClassName: istio, defaultBackend: {service: {name: web, port: {number: 8080}}}}}"""
     code, output = door.attempt("apply", "--strict", "-f", door.write("later.yaml", ingress))
     assert code == 1 and "the listener http of" in output and "one-door-test would no longer be served" in output, output
     code, output = door.attempt("expose", "web", f"three.{ZONE}", "--issuer", "pebble", "--http-port", "8081")
     assert code == 1 and "the listener https of" in output and not door.report("three-door-test"), output
+    door.served(one)
+
+    def programmed():
+        conditions = json.loads(door.command("get", "gtw", "one-door-test", "-o", "json"))["status"]["conditions"]
+        return next(each["reason"] for each in conditions if each["type"] == "Programmed")
+
+    def displaces(*arguments):
+        code, output = door.attempt(*arguments, "--wait")
+        assert code == 0, output
+        return "one-door-test would no longer be served" in output, programmed()
+
+    taken, free = (True, "PortUnavailable"), (False, "Programmed")
+    shield = "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: istio}, spec: {controller: other.test/ingress}}"
+    assert displaces("apply", "-f", "later.yaml") == taken
+    revision = str(json.loads(door.command("history", "-o", "json"))[0]["revision"])
+    assert displaces("apply", "-f", door.write("shield.yaml", shield)) == free
+    assert displaces("delete", "-f", "shield.yaml") == taken
+    assert displaces("delete", "-f", "later.yaml") == free
+    assert displaces("rollback", revision) == taken
+    assert displaces("delete", "-f", "later.yaml") == free
     door.served(one)
     door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", two, "--dry-run")))
     assert "would no longer be served" in door.apply(PLAIN)
@@ -185,8 +208,10 @@ def test_http_comes_before_redirects_and_policies(door, issue):
 kind: AuthorizationPolicy
 metadata: {name: closed, namespace: istio-system}
 spec: {selector: {matchLabels: {istio: ingressgateway}}, action: DENY, rules: [{}]}""")
+    accounts = door.witness.count("sign-me-up", 201)
     shown = issue(f"plain.{ZONE}", certificate("plain", more=f"ipAddresses: [{FRONT}], commonName: plain.{ZONE},"),
-                  gateway("plain").replace("name: plain,", "name: plain-tls,", 1))
+                  gateway("plain").replace("name: plain,", "name: plain-tls,", 1), by="http-01")
+    assert door.witness.count("sign-me-up", 201) == accounts
     assert FRONT in openssl(shown, "-text")
     door.command("delete", "-n", "istio-system", "authorizationpolicy/closed")
 
@@ -220,8 +245,11 @@ spec:
 
 @pytest.mark.step
 def test_dns_proves_a_name_and_its_wildcard(door, issue):
+    accounts = door.witness.count("sign-me-up", 201)
     issue(f"wild.{ZONE}", secret("tsig", TSIG), door.issuer("dns", by_update()),
-          certificate("wild", "dns", [f"wild.{ZONE}", f"*.wild.{ZONE}"]), gateway("wild"))
+          certificate("wild", "dns", [f"wild.{ZONE}", f"*.wild.{ZONE}"]), gateway("wild"), by="dns-01")
+    # The steps so far have sent too many requests for Pebble to have taken every nonce.
+    assert door.witness.count("sign-me-up", 201) == accounts + 1 and door.witness.refused_nonces
     eventually(lambda: not door.texts(f"_acme-challenge.wild.{ZONE}"), "the values are deleted")
     # cert-manager's default algorithm, and a delegated name.
     issue(f"alias.{ZONE}", door.issuer("md5", by_update(signature="tsigKeyName: old", more="cnameStrategy: Follow,")),
@@ -263,6 +291,29 @@ def test_a_failure_shows_everywhere_and_the_other_challenge_is_next(door):
     door.apply(certificate("nowhere", "hasty", more=""))
     eventually(lambda: "failed tls-alpn-01" in door.report("nowhere").get("problem", ""), "the next order fails otherwise", 50)
     door.command("delete", "-n", "istio-system", "certificate/nowhere", "gateway/nowhere")
+
+
+@pytest.mark.step
+def test_edits_and_a_restart_make_no_fifth_validation_in_an_hour(door, minutes):
+    """ACMETests has a whole week of this, in virtual time."""
+    told, began = len(door.witness.validations), int(time.time())
+
+    def edit(number):
+        door.apply(certificate("never", "hasty", more=f"privateKey: {{algorithm: ECDSA, size: {(256, 384)[number % 2]}}},"), gateway("never"))
+
+    for number in range(1, 5):
+        edit(number)
+        eventually(lambda number=number: len(door.witness.validations) == told + number and door.report("never").get("nextAttempt"),
+                   f"validation {number} fails", 50)
+        if number == 2 and minutes:
+            door.processes[node := door.orderer()].terminate()
+            door.processes[node].wait()
+            door.start_node(node)
+            eventually(lambda node=node: door.is_ready(node), "the node is back", 120)
+    edit(5)
+    eventually(lambda: began + 3600 <= door.report("never").get("nextAttempt", 0) <= time.time() + 3600, "the order waits for an hour")
+    assert len(door.witness.validations) == told + 4 == told + len(door.witness.orders(f"never.{ZONE}"))
+    door.command("delete", "-n", "istio-system", "certificate/never", "gateway/never")
 
 
 @pytest.mark.step
@@ -318,7 +369,8 @@ def test_preferred_chain(door):
 
 
 # Pebble's path of a request, and whether it is one that writes.
-DEATHS = [("finalize-order", True), ("order-plz", True), ("sign-me-up", True), ("authZ", False), ("chalZ", True), ("certZ", False)]
+DEATHS = [("finalize-order", True), ("order-plz", True), ("sign-me-up", True), ("my-order", False), ("authZ", False), ("chalZ", True),
+          ("certZ", False)]
 
 
 @pytest.mark.parametrize(("step", "writes"), DEATHS)
@@ -365,18 +417,22 @@ def test_a_forgotten_account_and_renewal_windows(door):
     name = eventually(questions, "the window is asked for")[0]
     door.witness.windows[name] = b'{"suggestedWindow": "broken"}'
     usual, asked = door.report("advised")["renewalTime"], len(questions())
-    eventually(lambda: len(questions()) > asked, "it is asked for again")
+    # The second question shows that the answer to the first has been read.
+    eventually(lambda: len(questions()) > asked + 1, "it is asked for twice more", 60)
     assert door.report("advised")["renewalTime"] == usual and len(door.witness.orders(host)) == 1
-    refused = []
+    refused, checks = [], []
 
     def refuse_replacement(step, payload):
         if step == "order-plz" and "replaces" in payload:
             refused.append(payload["replaces"])
+            checks.append(len(questions()))
             return problem("alreadyReplaced", 409)
 
     door.witness.instead = refuse_replacement
     door.witness.windows[name] = b'{"suggestedWindow": {"start": "2020-01-01T00:00:00Z", "end": "2020-01-02T00:00:00.5+01:00"}}'
+    asked = len(questions())
     second = door.served(host, other_than=first)
+    assert checks[0] <= asked + 1, "the next check renews"
     door.witness.instead = lambda _step, _payload: None
     assert time.time() < usual and refused == [name] and len(door.witness.orders(host)) == 2
     assert openssl(first, "-pubkey") != openssl(second, "-pubkey")

@@ -1,4 +1,4 @@
-"""Logins at three gateways, with Glewlwyd as the provider."""
+"""Logins at three gateways, with Glewlwyd as the provider. With --timed, the time that a logout takes is judged."""
 
 import base64
 import collections
@@ -13,7 +13,7 @@ import urllib.parse
 import needs
 import pytest
 from login_provider import CLIENT_ID, CLIENT_SECRET, Browser
-from login_site import Site, at_once, document, policy, routes, secret, target, url
+from login_site import ROUTES, Site, at_once, document, policy, routes, secret, target, url
 from mesh import eventually
 
 
@@ -27,11 +27,13 @@ def site(mesh_node):
 
 def test_a_login_begins_at_one_gateway_returns_at_the_second_and_holds_at_the_third(site):
     browser, (first, second, third) = site.browser(), site.gateways
+    before = [site.events("shop", event) for event in ("redirected", "logged_in")]
     back = browser.open(browser.begin(url("shop", "/app/cart?item=1"), site.provider, "ann", at=first), at=second)
     assert (back.status, back.location) == (302, "/app/cart?item=1")
     assert all("; Secure; HttpOnly; SameSite=Lax" in cookie for cookie in back.cookies)
     page = browser.open(url("shop", back.location), at=third)
     assert page.status == 200 and json.loads(page.body)["path"] == "/app/cart?item=1" and not page.cookies
+    assert [site.events("shop", event) for event in ("redirected", "logged_in")] == [count + 1 for count in before]
 
 
 def test_twenty_requests_with_one_expired_cookie_make_one_refresh(site):
@@ -49,6 +51,24 @@ def test_twenty_requests_with_one_expired_cookie_make_one_refresh(site):
         browser.keep(cookie)
     again = browser.open(url("short"))
     assert again.status == 200 and answers[-1].cookies and not again.cookies
+
+
+def test_a_response_that_sets_our_cookie_is_private_whatever_the_application_says(site):
+    shared = {"Cache-Control": "public, max-age=60, s-maxage=600", "CDN-Cache-Control": "max-age=600", "Surrogate-Control": "max-age=600"}
+    browser = site.expired()
+    refreshed, later = (browser.request("GET", url("short"), {"x-answer-with": json.dumps(shared)}) for _ in range(2))
+    assert refreshed.status == 200 and refreshed.cookies
+    assert [refreshed.headers.get_all(name) for name in shared] == [["private, max-age=60"], None, None]
+    assert not later.cookies and {name: later.headers[name] for name in shared} == shared
+    assert site.browser().open(url("short")).headers.get_all("cache-control") == ["private, no-store"]
+
+
+def test_a_provider_on_loopback_needs_its_host_in_the_cluster_file(site):
+    # The application stands in for it.
+    objects = site.provider.objects("near", target("near")).replace(site.provider.issuer, f"http://{site.gateways[0]}:9001")
+    site.apply(routes("near") + objects)
+    eventually(lambda: "add the host to keySetHosts" in site.command("status", check=False), "status says what to do")
+    site.command("delete", "--wait", "securitypolicy/near", "virtualservice/near")
 
 
 def test_a_provider_that_is_down_leaves_the_cookie_and_an_invalid_grant_ends_the_login(site):
@@ -104,7 +124,7 @@ def test_a_preflight_needs_no_login_only_where_the_gateway_answers_it(site):
 def test_a_wrong_state_or_nonce_is_refused(site):
     browser = site.browser()
     callback = browser.begin(url("shop", "/app"), site.provider, "ann")
-    assert browser.open(callback.replace("state=", "state=AAAA")).status == 401
+    assert browser.open(callback.replace("state=", "state=AAAA")).status == 401 and not browser.cookie_header()
     assert site.browser().open(callback).status == 401, "another browser"
     start = browser.open(url("shop", "/app"))
     back = browser.open(site.provider.consent("ann", re.sub("nonce=[^&]+", "nonce=other", start.location)))
@@ -128,14 +148,23 @@ def test_a_changed_cookie_and_that_of_another_policy_are_refused(site):
     assert site.get("other", cookie=f"{other}={value}").status == 401
 
 
-def test_a_cookie_from_before_the_logout_is_refused_everywhere(site):
+def test_the_cookie_of_another_policy_of_the_same_host_and_client_is_refused(site):
+    for side in ("left", "right"):
+        site.apply(routes(side, f"{{match: [{{uri: {{prefix: /{side}}}}}], {ROUTES}}}", host="twin") + site.provider.objects(side, target(side)))
+    (left, value), (right, own) = (site.logged_in("twin", page=page).cookie_header().split("=") for page in ("/left", "/right"))
+    cookies = [f"{right}={own}", f"{left}={value}", f"{right}={value}"]
+    assert [site.get("twin", "/right", cookie=cookie).status for cookie in cookies] == [200, 401, 401]
+
+
+def test_a_cookie_from_before_the_logout_is_refused_everywhere(site, request):
     browser = site.logged_in("shop")
     kept = browser.copy()
     assert [site.status("shop", gateway, kept) for gateway in site.gateways] == [200] * 3
-    out, began = browser.open(url("shop", "/logout")), time.monotonic()
+    began, out = time.monotonic(), browser.open(url("shop", "/logout"))
     assert out.location.startswith(f"{site.provider.issuer}/end_session?id_token_hint=") and not browser.cookies
     eventually(lambda: [site.status("shop", gateway, kept) for gateway in site.gateways] == [401] * 3, "the cookie is refused")
-    print(f"refused everywhere {time.monotonic() - began:.3f} s after the logout")
+    print(f"refused everywhere {(seconds := time.monotonic() - began):.3f} s after the logout")
+    assert seconds < 2 or not request.config.getoption("--timed")
 
 
 def test_a_long_link_survives_the_login(site):
