@@ -190,18 +190,18 @@ def test_a_reload_keeps_the_address_and_fails_no_call(hosts):
 
 @step
 def test_a_drain_without_a_quorum_hands_the_address_over(hosts):
-    hosts.start_node("n4")
-    hosts.settle(*NODES, "n4")
     for node in others("n1"):
         hosts.send(node, signal.SIGKILL)
-    holder = hosts.settle("n1", "n4")[FIRST]
+    hosts.settle("n1")
+    hosts.start_node("n4")
+    assert hosts.settle("n1", "n4")[FIRST] == "n1"
     # There and back, so that a control node and a worker node drain, and one that was undrained takes the address.
-    for node in (holder, "n4" if holder == "n1" else "n1"):
+    for node, undrained in [("n1", "n1 stands by for moving addresses again"), ("n4", "may not end a drain")]:
         with Watch(hosts) as watch:
             said = hosts.command("drain", node=node)
             assert "no quorum" in said and f"{node} hands its moving addresses" in said
             hosts.await_move(FIRST, node)
-            assert f"{node} stands by for moving addresses again" in hosts.command("undrain", node=node)
+            assert undrained in hosts.command("undrain", node=node)
             heir = hosts.settle("n1", "n4")[FIRST]
         assert not watch.doubled and heir != node and f"{node} has handed it over" in hosts.log(heir, 100)
     for node in others("n1"):
