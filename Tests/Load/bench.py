@@ -1,6 +1,8 @@
 """Measures mesh-node beside Envoy, nginx, HAProxy, Traefik and Caddy: the same work through each in turn, in one run, several rounds.
 
 usage: bench.py MESH_NODE MESH_LOAD [--quick] [--only NAME] [--write docs/reference/benchmarks.md]
+
+The manual has the captured call and the other work in a block each. With --write, --only can be "captured", for that block alone.
 """
 
 import contextlib
@@ -17,20 +19,22 @@ import time
 
 from go_peers import Caddy, Traefik
 from pairs import Direct, OursCaptured, pairs
-from peers import (Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, NewerHAProxy, NewerNginx, Nginx,
+from peers import (Envoy, EnvoyGuarded, EnvoyScaled, HAProxy, HAProxyScaled, Nginx,
                    NginxScaled, Ours, OursGuarded, OursOnCores, OursScaled, OursTwoHops, Site, answers, eventually, version)
+from tables import NEWER, added, grid, machine, size, versions, write_block
 
-BEGIN, END = "<!-- measured: begin -->", "<!-- measured: end -->"
 CALL = "captured, STRICT, a policy"
 CALL_RATE = 1000
-NEWER = [kind for kind in (NewerNginx, NewerHAProxy) if kind.program]
+CALL_ONLY = "captured"
+# A node gives the pages of its start back after 2 s.
+REST_SECONDS = 5
 
 
 class Bench:
     def __init__(self, mesh_node, mesh_load, quick, only):
         self.mesh_node, self.mesh_load, self.quick, self.only = mesh_node, mesh_load, quick, only
         self.seconds, self.rounds = (1, 1) if quick else (2, 3)
-        self.results, self.notes = {}, []
+        self.results, self.notes, self.call_notes = {}, [], []
         self.directory = tempfile.mkdtemp(prefix="mesh-bench-")
         network = f"127.{random.randint(16, 90)}.{random.randint(0, 254)}"
         self.site = Site(self.directory, network, random.randint(20000, 30000))
@@ -68,16 +72,18 @@ class Bench:
 
     # MARK: Measuring
 
-    def measure(self, scenario, peers, load, unit="requests", rounds=None):
-        """One scenario over all peers, in turn, `rounds` times."""
+    def measure(self, scenario, peers, load, unit="requests", rounds=None, warm_up=None):
+        """One scenario over all peers, in turn, `rounds` times. `warm_up` runs before each turn, and is not counted."""
         if not self.wanted(scenario):
             return
         for turn in range(rounds or self.rounds):
             for peer in peers:
                 if (scenario, peer.name) in self.failed:
                     continue
-                before = peer.cpu_seconds()
                 try:
+                    if warm_up:
+                        warm_up(peer)
+                    before = peer.cpu_seconds()
                     result = load(peer)
                     if result["requests"] <= result.get("errors", 0):
                         raise RuntimeError(f"{result.get('errors', 0)} errors and {result['requests']} answers")
@@ -94,6 +100,11 @@ class Bench:
                       + (f"  {result['errors']} errors" if result.get("errors") else ""), flush=True)
 
     failed = set()
+
+    def open_loop(self, scenario, peers, load, rate, connections, rounds=None):
+        """A closed loop first makes the proxies open their own connections, whose handshakes would otherwise be the p99."""
+        self.measure(scenario, peers, lambda peer: load(peer, rate=rate, connections=connections, seconds=self.seconds * 2),
+                     rounds=rounds, warm_up=lambda peer: load(peer, connections=connections, seconds=1))
 
     def start(self, peers):
         running = []
@@ -151,8 +162,7 @@ class Bench:
                      lambda peer: self.connect(peer, "tls", "--tls", "bench.example"), rounds=2)
         self.measure("TCP, MB one way, 4 connections", self.able(peers, "tcp"), self.push, rounds=2)
         rate = 4000
-        self.measure(f"one hop at {rate}/s, open loop", web,
-                     lambda peer: self.http(peer, rate=rate, connections=128, seconds=self.seconds * 2), rounds=2)
+        self.open_loop(f"one hop at {rate}/s, open loop", web, self.http, rate, connections=128, rounds=2)
 
     def is_served(self, peer):
         try:
@@ -184,10 +194,9 @@ class Bench:
 
         for peer in peers:
             eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
-        self.measure("two hops with mTLS, 1 KB, 64 connections", peers, load)
+        self.measure("two hops with mTLS, 1 KB, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
         rate = 3000
-        self.measure(f"two hops at {rate}/s, open loop", peers,
-                     lambda peer: load(peer, rate=rate, connections=128, seconds=self.seconds * 2), rounds=2)
+        self.open_loop(f"two hops at {rate}/s, open loop", peers, load, rate, connections=128, rounds=2)
 
     def call(self, peers):
         def load(peer, **options):
@@ -195,9 +204,8 @@ class Bench:
 
         for peer in peers:
             eventually(lambda: self.is_meshed(peer), f"{peer.name} answers by two hops", 60)
-        self.measure(f"{CALL}, 64 connections", peers, load)
-        self.measure(f"{CALL}, {CALL_RATE}/s, open loop", [*peers, Direct(self.site)],
-                     lambda peer: load(peer, rate=CALL_RATE, connections=16, seconds=self.seconds * 2))
+        self.measure(f"{CALL}, 64 connections", peers, load, warm_up=lambda peer: load(peer, seconds=1))
+        self.open_loop(f"{CALL}, {CALL_RATE}/s, open loop", [*peers, Direct(self.site)], load, CALL_RATE, connections=16)
 
     def is_meshed(self, peer):
         try:
@@ -238,6 +246,7 @@ class Bench:
     def memory(self, name, peers):
         if not self.wanted(name):
             return
+        time.sleep(REST_SECONDS)
         for peer in peers:
             self.note_memory(name, peer, peer.resident_bytes())
             self.note_memory(f"{name}, without mapped files", peer, peer.private_bytes())
@@ -292,14 +301,20 @@ class Bench:
         site, have_envoy = self.site, version("envoy", "--version")
         have = {Nginx: version("nginx", "-v"), HAProxy: version("haproxy", "-v"), Envoy: have_envoy,
                 Traefik: version("traefik", "version"), Caddy: version("caddy", "version")}
-        for kind, found in have.items():
-            if not found:
-                self.notes.append(f"{kind.name} is not installed here")
 
         def present(*peers):
             return [peer for peer in peers if all(have[kind] for kind in have if isinstance(peer, kind))]
 
-        self.run_pairs(present)
+        def note_missing(*kinds):
+            self.notes += [f"{kind.name} is not installed here" for kind in kinds if not have[kind]]
+
+        note_missing(Nginx, HAProxy, Envoy)
+        self.run_call(present)
+        self.call_notes, self.notes = self.notes, []
+        if self.only == CALL_ONLY:
+            return
+        note_missing(*have)
+        self.run_two_hops(present)
         self.with_peers(present(Ours(site, 1, self.mesh_node), Nginx(site, 11), HAProxy(site, 12), Envoy(site, 13),
                                 Traefik(site, 14), Caddy(site, 15)) + [kind(site, host) for host, kind in enumerate(NEWER, 16)],
                         self.one_hop)
@@ -312,11 +327,13 @@ class Bench:
             self.with_peers(present(OursScaled(site, 41, self.mesh_node), NginxScaled(site, 51), HAProxyScaled(site, 52),
                                     EnvoyScaled(site, 53)), self.scaled)
 
-    def run_pairs(self, present):
+    def run_call(self, present):
         site = self.site
         if self.wanted(f"{CALL}, 64 connections") or self.wanted(f"{CALL}, {CALL_RATE}/s, open loop"):
             self.with_peers(present(OursCaptured(site, 91, self.mesh_node, self.origin_command()), *pairs(site, policy=True)), self.call)
-        self.with_peers(present(OursTwoHops(site, 21, self.mesh_node), *pairs(site, policy=False)), self.two_hops)
+
+    def run_two_hops(self, present):
+        self.with_peers(present(OursTwoHops(self.site, 21, self.mesh_node), *pairs(self.site, policy=False)), self.two_hops)
 
     # MARK: The report
 
@@ -326,8 +343,16 @@ class Bench:
             table[name] = {key: statistics.median(one[key] for one in rounds) for key in rounds[0] if key != "errors"}
         return table
 
-    def report(self):
-        measured = [(scenario, self.medians(scenario)) for scenario in self.results]
+    def reports(self):
+        """For each block of the manual: its name, its text, and whether it is fit to be written: without root the call has only the peers."""
+        for block, is_call, notes in ((CALL_ONLY, True, self.call_notes), ("measured", False, self.notes)):
+            scenarios = [scenario for scenario in self.results if scenario.startswith(CALL) == is_call]
+            if scenarios or notes:
+                has_ours = bool(scenarios) and (not is_call or all(Ours.name in self.results[one] for one in scenarios))
+                yield block, self.report(scenarios, notes), has_ours
+
+    def report(self, scenarios, notes):
+        measured = [(scenario, self.medians(scenario)) for scenario in scenarios]
 
         def those_with(key):
             return [(scenario, table) for scenario, table in measured if all(key in one for one in table.values())]
@@ -352,62 +377,9 @@ class Bench:
             lines += ["", "| workers | CPU for each request, µs | requests each second | busiest worker's share |", "|---|---|---|---|"]
             lines += [f"| {name}, {scenario.split(', ', 1)[1]} | {one['cpu']:.1f} | {int(one['perSecond']):,} | {one['busiest']:.0%} |"
                       for scenario, table in workers for name, one in table.items()]
-        if self.notes:
-            lines += ["", "Said during the run:", ""] + [f"- {note}" for note in dict.fromkeys(self.notes)]
+        if notes:
+            lines += ["", "Said during the run:", ""] + [f"- {note}" for note in dict.fromkeys(notes)]
         return "\n".join(lines)
-
-
-COLUMNS = ["mesh-node", "nginx", "HAProxy", "Envoy", "Traefik", "Caddy"] + [kind.name for kind in NEWER]
-
-
-def grid(title, rows, cell):
-    """A table with a line for each work and a column for each proxy; a proxy that was measured in two ways has both in its cell."""
-    lines = ["", f"| {title} | " + " | ".join(COLUMNS) + " |", "|---" * (len(COLUMNS) + 1) + "|"]
-    for scenario, table in rows:
-        cells = {column: [] for column in COLUMNS}
-        for name, one in table.items():
-            column, _, way = name.partition(" pair, ")
-            text = column in cells and cell(one, table.get(COLUMNS[0]))
-            if text:
-                cells[column].append(f"{way}: {text}" if way else text)
-        if any(cells.values()):
-            lines.append(f"| {scenario} | " + " | ".join("; ".join(cells[column]) for column in COLUMNS) + " |")
-    return lines if len(lines) > 3 else []
-
-
-def added(table):
-    return {name: " / ".join(f"{(one[key] - table[Direct.name][key]) / 1000:.2f}" for key in ("p50", "p99")) for name, one in table.items()}
-
-
-def size(count):
-    return f"{count / 1e6:.1f} MB" if count > 1e6 else f"{count / 1024:.1f} KB"
-
-
-def machine():
-    with open("/proc/cpuinfo") as info:
-        model = next((line.split(":", 1)[1].strip() for line in info if line.startswith("model name")), "an unknown processor")
-    return f"{os.cpu_count()} cores ({model}), Linux {os.uname().release}"
-
-
-def commit():
-    done = subprocess.run(["git", "-C", os.path.dirname(os.path.abspath(__file__)), "rev-parse", "--short", "HEAD"], capture_output=True, text=True)
-    return done.stdout.strip() or "unknown"
-
-
-def versions(mesh_node):
-    found = [version(mesh_node, "version", "-o", "json") and f"mesh-node of commit {commit()}", version("nginx", "-v"), version("haproxy", "-v"),
-             version("envoy", "--version"), version("traefik", "version"), version("caddy", "version"), version("h2load", "--version")]
-    found += [f"newer {version(kind.program, '-v')}" for kind in NEWER]
-    names = []
-    for text in found:
-        if text:
-            text = re.sub(r"nginx version: nginx/", "nginx ", text)
-            text = re.sub(r"HAProxy version (\S+).*", r"HAProxy \1", text)
-            text = re.sub(r".*envoy +version: [0-9a-f]+/([\d.]+)/.*", r"Envoy \1", text)
-            text = re.sub(r"^Version: +", "Traefik ", text)
-            text = re.sub(r"^v([\d.]+).*", r"Caddy \1", text)
-            names.append(text)
-    return ", ".join(names)
 
 
 def main():
@@ -415,20 +387,21 @@ def main():
     write = arguments.index("--write") if "--write" in arguments else None
     target = arguments[write + 1] if write is not None else None
     only = arguments[arguments.index("--only") + 1] if "--only" in arguments else ""
+    if target and only not in ("", CALL_ONLY):
+        sys.exit(f"--write would erase the rows that '{only}' leaves out: measure all, or --only {CALL_ONLY}")
     bench = Bench(os.path.abspath(arguments[0]), os.path.abspath(arguments[1]), "--quick" in arguments, only)
     began = time.monotonic()
     try:
         with bench.origin():
             bench.run()
     finally:
-        report = bench.report()
-        print("\n" + report + f"\n\n{time.monotonic() - began:.0f} s")
-    if target:
-        with open(target) as source:
-            text = source.read()
-        head, rest = text.split(BEGIN, 1)
-        with open(target, "w") as out:
-            out.write(head + BEGIN + "\n" + report + "\n" + END + rest.split(END, 1)[1])
+        reports = list(bench.reports())
+        print("".join(f"\n{report}\n" for _, report, _ in reports) + f"\n{time.monotonic() - began:.0f} s")
+    for block, report, has_ours in reports if target else ():
+        if has_ours:
+            write_block(target, block, report)
+        else:
+            print(f"the block '{block}' of {target} stays as it is: mesh-node was not measured")
 
 
 if __name__ == "__main__":

@@ -15,8 +15,9 @@ import sys
 import time
 from concurrent import futures
 
-from bench import NEWER, Bench
+from bench import CALL_ONLY, Bench
 from peers import Envoy, HAProxy, Nginx, Ours
+from tables import NEWER
 
 ROUNDS, ROUND_SECONDS, TURN_SECONDS = 5, 4, 0.1
 # A timetable cannot be paused, and these others take longer than a turn or have a clear winner.
@@ -65,7 +66,10 @@ class Turns(Bench):
             return [ours, *(peer for peer in peers if shutil.which(peer.program))]
 
         print("| work | mesh-node, µs | peers' CPU to it: median of the rounds (least to most) |\n|---|---|---|")
-        self.run_pairs(present)
+        self.run_call(present)
+        if self.only == CALL_ONLY:
+            return
+        self.run_two_hops(present)
         others = [kind(self.site, host) for host, kind in enumerate([Nginx, HAProxy, Envoy, *NEWER], 11)]
         self.with_peers(present(Ours(self.site, 1, self.mesh_node), *others), self.one_hop)
 
