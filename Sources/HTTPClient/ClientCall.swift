@@ -189,7 +189,9 @@ final class ClientCall: EventHandler {
   // MARK: End
 
   private func fail(_ reason: String, cause: HTTPClientError.Cause = .other) {
-    guard hasTurnedToProxy, let proxy else { return settle(.failure(HTTPClientError(url, reason, at: connection?.address, cause: cause))) }
+    guard hasTurnedToProxy, let proxy else {
+      return settle(.failure(HTTPClientError(url, reason, at: connection?.address, cause: cause)))
+    }
     settle(.failure(HTTPClientError(url, "through the proxy \(proxy.url.authority): \(reason)")))
   }
 

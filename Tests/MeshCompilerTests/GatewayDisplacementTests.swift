@@ -46,7 +46,8 @@ import Testing
       meshPort: 15008, ports: [], locality: Locality(parsing: ""), health: .healthy, isGateway: true)
   }
 
-  private static func warnings(writing new: [String] = [], deleting gone: [String] = [], over old: [String]) throws -> [Finding] {
+  private static func warnings(writing new: [String] = [], deleting gone: [String] = [], over old: [String]) throws -> [Finding]
+  {
     var settings = ReferenceRules.Settings()
     settings.gatewaySites = [GatewaySite(try workload(), hosts: ["127.0.0.1"])]
     func objects(_ documents: [String]) -> [MeshObject] { documents.flatMap { Fixture.stored($0) }.map(\.object) }

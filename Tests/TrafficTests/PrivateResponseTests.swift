@@ -32,7 +32,9 @@ import Traffic
     "X-Accel-Expires",
   ])
   func `a field that shared caches obey first is removed`(name: String) throws {
-    let headers = try Self.restricted(["set-cookie: theme=dark; Expires=Wed, 01 Jan 2070 00:00:00 GMT", Self.own, "\(name): 60"])
+    let headers = try Self.restricted([
+      "set-cookie: theme=dark; Expires=Wed, 01 Jan 2070 00:00:00 GMT", Self.own, "\(name): 60",
+    ])
     #expect(try Self.value(name.lowercased(), headers) == "")
     #expect(try Self.value("cache-control", headers) == "private")
   }

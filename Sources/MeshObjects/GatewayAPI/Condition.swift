@@ -21,7 +21,8 @@ extension GatewayAPI {
     /// `Accepted` of a Gateway or ListenerSet with so many listeners, of which these are not accepted.
     static func listenersNotValid(_ names: [String], of count: Int) -> Condition {
       Condition(
-        "Accepted", names.count < count, "ListenersNotValid", "listeners that are not accepted: \(names.joined(separator: ", "))")
+        "Accepted", names.count < count, "ListenersNotValid",
+        "listeners that are not accepted: \(names.joined(separator: ", "))")
     }
   }
 

@@ -92,7 +92,8 @@ extension GatewayAPI {
         let servers = IstioServers(at: site, among: gateways, scope, teams: teams) { site.port(ofServer: $0, behind: services) }
         for server in servers.all {
           guard let port = server.port else { continue }
-          let claim = Claim(site: position, gateway: IngressRules.origin(of: server.gateway), created: server.created, listener: nil)
+          let claim = Claim(
+            site: position, gateway: IngressRules.origin(of: server.gateway), created: server.created, listener: nil)
           add(claim, port, at: server.spec.bind.map { [$0] } ?? site.addresses)
         }
         var here: [ObjectKey: [String]] = [:]

@@ -64,7 +64,9 @@ public struct Finding: Hashable, Sendable, CustomStringConvertible {
 
 /// Between nodes it has what people are told.
 extension Finding: Codable {
-  private enum CodingKeys: String, CodingKey { case severity, code, source, line, column, object, path, reason, hint, displaced }
+  private enum CodingKeys: String, CodingKey {
+    case severity, code, source, line, column, object, path, reason, hint, displaced
+  }
 }
 
 extension Finding {
