@@ -243,8 +243,12 @@ import Testing
   {
     func state(_ endpoint: Endpoint, isRenumbered: Bool) -> ProxyState {
       var mesh = TestMesh.database([endpoint])
-      let route = mesh.tcp[0].ports[0].services[0].routes[0]
-      mesh.tcp[0].ports[0].serverNames = [ServerNameRoute(pattern: ServerNamePattern("*.example.com"), route: route)]
+      var service = mesh.tcp[0].ports[0].services[0]
+      service.protocol = .tls
+      mesh.tcp[0].ports[0].replaceService(at: 0, with: service)
+      mesh.tcp[0].ports[0].serverNames = [
+        ServerNameRoute(pattern: ServerNamePattern("*.example.com"), route: service.routes[0])
+      ]
       let other = mesh.cluster("other", endpoints: [TestMesh.endpoint(closedPort(), key: 3)])
       mesh.clusters?.insert(other, at: isRenumbered ? 0 : 1)
       return mesh.state()
