@@ -2,11 +2,25 @@ import CNGHTTP2
 import HTTPCodec
 
 /// The fields of one outgoing header section as the library takes them: pointers into a header block, in an array that is
-/// used again. The library copies names (lower-casing them) and values before `submit` returns.
+/// used again. The library copies values, and names that are not known (lower-casing them), before `submit` returns.
 struct FieldVector {
   private var entries: UnsafeMutablePointer<nghttp2_nv>
   private var capacity = 128
   private(set) var count = 0
+  private let knownNames = Self.knownNames
+
+  /// By raw value. Never changed or freed, so the library needs no copy of them.
+  nonisolated(unsafe) private static let knownNames: UnsafePointer<UnsafeBufferPointer<UInt8>> = {
+    let names = UnsafeMutablePointer<UnsafeBufferPointer<UInt8>>.allocate(capacity: KnownHeader.allCases.count)
+    for known in KnownHeader.allCases {
+      let name = UnsafeMutableBufferPointer<UInt8>.allocate(capacity: known.name.utf8.count)
+      _ = name.initialize(from: known.name.utf8)
+      (names + Int(known.rawValue)).initialize(to: UnsafeBufferPointer(name))
+    }
+    return UnsafePointer(names)
+  }()
+
+  private static var lastingName: UInt32 { NGHTTP2_NV_FLAG_NO_COPY_NAME.rawValue }
 
   init() { entries = .allocate(capacity: capacity) }
 
@@ -17,7 +31,7 @@ struct FieldVector {
   mutating func removeAll() { count = 0 }
 
   mutating func add(_ name: StaticString, _ value: UnsafeBufferPointer<UInt8>) {
-    append(UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), value, neverIndexed: false)
+    append(UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), value, flags: Self.lastingName)
   }
 
   /// Adds the fields that may cross from one connection to another (RFC 9113 8.2.2). `bytes` are the block's.
@@ -27,20 +41,20 @@ struct FieldVector {
       switch field.known {
       case .host, .connection, .keepAlive, .proxyConnection, .transferEncoding, .upgrade: continue
       case .te where !Self.isTrailers(value): continue
-      default: append(UnsafeBufferPointer(rebasing: bytes[field.name]), value, neverIndexed: Self.isUnique(field))
+      case .other: append(UnsafeBufferPointer(rebasing: bytes[field.name]), value, flags: NGHTTP2_NV_FLAG_NONE.rawValue)
+      default:
+        let indexing = Self.isUnique(field) ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE
+        append(knownNames[Int(field.known.rawValue)], value, flags: Self.lastingName | indexing.rawValue)
       }
     }
   }
 
-  private mutating func append(
-    _ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, neverIndexed: Bool
-  ) {
+  private mutating func append(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, flags: UInt32) {
     if count == capacity { grow() }
-    let flags = neverIndexed ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE
     (entries + count).initialize(
       to: nghttp2_nv(
         name: UnsafeMutablePointer(mutating: name.baseAddress), value: UnsafeMutablePointer(mutating: value.baseAddress),
-        namelen: name.count, valuelen: value.count, flags: UInt8(truncatingIfNeeded: flags.rawValue)))
+        namelen: name.count, valuelen: value.count, flags: UInt8(truncatingIfNeeded: flags)))
     count += 1
   }
 

@@ -27,6 +27,13 @@ struct FrameWalk {
     let step = min(skip, bytes.count - position)
     position += step
     skip -= step
+    if seen == 0, bytes.count - position >= 9 {
+      let raw = UnsafeRawBufferPointer(bytes)
+      start = UInt64(bigEndian: raw.loadUnaligned(fromByteOffset: position, as: UInt64.self)) >> 24
+      stream = UInt32(bigEndian: raw.loadUnaligned(fromByteOffset: position + 5, as: UInt32.self))
+      seen = 9
+      position += 9
+    }
     while position < bytes.count, seen < 9 {
       let byte = bytes[position]
       if seen < 5 { start = start << 8 | UInt64(byte) } else { stream = stream << 8 | UInt32(byte) }

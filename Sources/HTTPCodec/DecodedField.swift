@@ -11,17 +11,15 @@ extension HeaderBlock {
   mutating func addDecoded(
     name: Span<UInt8>, value: Span<UInt8>, limits: MessageLimits, allowUnderscores: Bool
   ) throws(MessageError) -> KnownHeader {
-    guard !name.isEmpty, name.count <= Int(UInt16.max) else { throw MessageError(.malformedFieldName) }
-    var hash = HeaderName.hashSeed
-    for i in name.indices {
-      let byte = name[i]
-      // A token, and in lower case already (RFC 9113 8.2.1).
-      guard byte == ByteClass.lowercasedToken[Int(byte)], byte != 0 else { throw MessageError(.malformedFieldName) }
-      if byte == 0x5F, !allowUnderscores { throw MessageError(.underscoreInName) }
-      hash = HeaderName.hashed(hash, byte)
+    let known: KnownHeader
+    let hash: UInt32
+    if let found = KnownHeaderTable.shared.find(exactly: name) {
+      (known, hash) = found
+    } else {
+      known = .other
+      hash = try Self.checkedHash(name, allowUnderscores: allowUnderscores)
     }
     try Self.checkDecoded(value)
-    let known = KnownHeaderTable.shared.find(name, hash: hash)
     // Browsers send every cookie apart: all of them are one field, which the bytes of the head bound.
     guard fields.count < limits.fields || known == .cookie && mayContain(.cookie) else {
       throw MessageError(.tooManyFields, status: 431)
@@ -33,6 +31,20 @@ extension HeaderBlock {
       HeaderField(
         line: start..<bytes.count, nameLength: name.count, value: valueStart..<(bytes.count - 2), known: known, hash: hash))
     return known
+  }
+
+  @inline(__always) private static func checkedHash(_ name: Span<UInt8>, allowUnderscores: Bool) throws(MessageError) -> UInt32
+  {
+    guard !name.isEmpty, name.count <= Int(UInt16.max) else { throw MessageError(.malformedFieldName) }
+    var hash = HeaderName.hashSeed
+    for i in name.indices {
+      let byte = name[i]
+      // A token, and in lower case already (RFC 9113 8.2.1).
+      guard byte == ByteClass.lowercasedToken[Int(byte)], byte != 0 else { throw MessageError(.malformedFieldName) }
+      if byte == 0x5F, !allowUnderscores { throw MessageError(.underscoreInName) }
+      hash = HeaderName.hashed(hash, byte)
+    }
+    return hash
   }
 
   static func checkDecoded(_ value: Span<UInt8>) throws(MessageError) {

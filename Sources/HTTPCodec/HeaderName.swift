@@ -182,6 +182,8 @@ struct KnownHeaderTable: Sendable {
     var length: UInt8 = 0
   }
   private var slots = [Slot](repeating: Slot(), count: 256)
+  /// The same by `shape(of:)`, which reads three bytes of a name where the hash reads all.
+  private var shapes = [Slot](repeating: Slot(), count: 256)
   /// The names, each at 64 times its raw value.
   private var names: [UInt8]
 
@@ -193,11 +195,36 @@ struct KnownHeaderTable: Sendable {
       var slot = Self.slot(of: hash)
       while slots[slot].known != .other { slot = (slot + 1) & 255 }
       slots[slot] = Slot(hash: hash, known: known, length: UInt8(truncatingIfNeeded: name.count))
+      var shape = Self.shape(of: name.span)
+      while shapes[shape].known != .other { shape = (shape + 1) & 255 }
+      shapes[shape] = slots[slot]
       for (index, byte) in name.enumerated() { names[Int(known.rawValue) * Self.nameBytes + index] = byte }
     }
   }
 
   private static func slot(of hash: UInt32) -> Int { Int((hash ^ (hash >> 16) ^ (hash >> 8)) & 255) }
+
+  /// - Parameter name: not empty.
+  @inline(__always) private static func shape(of name: Span<UInt8>) -> Int {
+    (name.count &* 29 &+ Int(name[name.count &- 1]) &* 7 &+ Int(name[name.count >> 1]) &* 3 &+ Int(name[0])) & 255
+  }
+
+  /// The known name that has exactly these bytes, which may be any. So they are a lower-case token without an underscore.
+  @inline(__always) func find(exactly name: Span<UInt8>) -> (known: KnownHeader, hash: UInt32)? {
+    guard !name.isEmpty else { return nil }
+    var shape = Self.shape(of: name)
+    while true {
+      let slot = shapes[shape]
+      if slot.known == .other { return nil }
+      if Int(slot.length) == name.count {
+        let start = Int(slot.known.rawValue) * Self.nameBytes
+        if Bytes.equal(name, names.span.extracting(start..<(start + name.count)), ignoring: 0) {
+          return (slot.known, slot.hash)
+        }
+      }
+      shape = (shape + 1) & 255
+    }
+  }
 
   func find(_ name: Span<UInt8>, hash: UInt32) -> KnownHeader {
     var slot = Self.slot(of: hash)

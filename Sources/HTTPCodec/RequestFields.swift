@@ -13,7 +13,7 @@ public struct RequestFields: Sendable {
   }
 
   private let parser: RequestParser
-  private var pseudo: [Range<Int>?] = Array(repeating: nil, count: 5)
+  private var pseudo = InlineArray<5, Range<Int>?>(repeating: nil)
   private var sawRegularField = false
   private var crumbs = CookieCrumbs()
   private var size = DecodedSize()

@@ -46,6 +46,31 @@ import Testing
     }
   }
 
+  @Test func `a decoded name passes as known only when every byte is the known one`() {
+    func decode(_ name: [UInt8]) -> HeaderField? {
+      var block = HeaderBlock()
+      let value: [UInt8] = [0x31]
+      _ = try? block.addDecoded(name: name.span, value: value.span, limits: MessageLimits(), allowUnderscores: false)
+      return block.fields.first
+    }
+    #expect(decode([]) == nil)
+    for known in KnownHeader.allCases where known != .other {
+      let name = Array(known.name.utf8)
+      var names = [name, Array(name.dropLast()), name + [0x78], name + [0]]
+      for at in name.indices {
+        for byte in [name[at] ^ 0x20, name[at] ^ 0x80, name[at] ^ 1, 0x5F, 0x3A, 0] {
+          names.append(name[..<at] + [byte] + name[(at + 1)...])
+        }
+      }
+      for other in names {
+        let isAllowed = !other.contains { $0 == 0x5F || (0x41...0x5A).contains($0) }
+        let expected = isAllowed ? HeaderName(bytes: other) : nil
+        let field = decode(other)
+        #expect(field?.known == expected?.known && field?.hash == expected?.hash, "\(other)")
+      }
+    }
+  }
+
   @Test func `every known name fits into a set, and is found by its name in any case`() {
     for known in KnownHeader.allCases where known != .other {
       #expect(known.rawValue < 64)
