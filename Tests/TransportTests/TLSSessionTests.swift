@@ -1,3 +1,4 @@
+import COpenSSL
 import Glibc
 import Primitives
 import Testing
@@ -28,6 +29,23 @@ private let reviews = "spiffe://cluster.local/ns/default/sa/bookinfo-reviews"
     #expect(pair.client.version == "TLSv1.3")
     #expect(pair.client.applicationProtocol == "h2" && pair.server.applicationProtocol == "h2")
     #expect(pair.server.peerChain.count == 1)
+  }
+
+  @Test func `an error that other work has left in the thread's queue fails no session`() throws {
+    func leaveAnError() {
+      _ = BIO_new_file("", "r")
+      #expect(ERR_peek_error() != 0)
+    }
+    let pair = try pair(TestAuthority())
+    try pair.connect()
+    leaveAnError()
+    #expect(pair.server.receive(16) == .wouldBlock)
+    var result = IOResult.bytes(0)
+    while case .bytes = result {
+      leaveAnError()
+      result = pair.client.send(String(repeating: "a", count: 16_384))
+    }
+    #expect(result == .wouldBlock)
   }
 
   @Test func `a large transfer passes through full sockets and moving buffers, both ways`() throws {

@@ -179,7 +179,7 @@ public final class TLSSession {
     guard !buffer.isEmpty else { return .wouldBlock }
     var count = 0
     let (hadPending, before) = (hasPending, BIO_number_read(SSL_get_rbio(ssl)))
-    ERR_clear_error()
+    Self.forgetEarlierErrors()
     errno = 0
     let result = SSL_read_ex(ssl, buffer.baseAddress, buffer.count, &count)
     let code = errno
@@ -194,7 +194,7 @@ public final class TLSSession {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
     var count = 0
-    ERR_clear_error()
+    Self.forgetEarlierErrors()
     errno = 0
     let result = SSL_write_ex(ssl, buffer.baseAddress, buffer.count, &count)
     let code = errno
@@ -205,6 +205,11 @@ public final class TLSSession {
       return .failed(code)
     }
     return outcome(result, code)
+  }
+
+  /// `SSL_get_error` takes whatever is in the thread's queue for this session's. Clearing walks all its places, also when empty.
+  @inline(__always) private static func forgetEarlierErrors() {
+    if ERR_peek_error() != 0 { ERR_clear_error() }
   }
 
   /// Whether bytes wait inside the session, for which no edge will come. A reader that stops early has to look.
