@@ -17,8 +17,8 @@ import Primitives
 public final class HTTP2Session {
   public let role: HTTP2Role
   public let limits: HTTP2Limits
-  /// The receiver of events; has to outlive its use by the session or be set to nil.
-  @exclusivity(unchecked) public weak var events: (any HTTP2Events)?
+  /// The receiver of events, held until `connectionLost`. A weak reference would slow every count of the receiver's references.
+  @exclusivity(unchecked) public var events: (any HTTP2Events)?
   /// Why the session ended by its own decision or for the peer's errors; nil while it is well.
   @exclusivity(unchecked) public internal(set) var failure: HTTP2Error?
   /// The peer sent GOAWAY, or we did: no new streams.
@@ -141,6 +141,13 @@ public final class HTTP2Session {
   /// A call that fails only for lack of memory.
   func check(_ result: Int32) {
     if result == NGHTTP2_ERR_NOMEM.rawValue { fail(.codecFailure, .internalError) }
+  }
+
+  /// For an owner that may be dropped without `connectionLost`: it is the receiver of events, and held, during `body` only.
+  package func telling(_ receiver: any HTTP2Events, _ body: () -> Void) {
+    events = receiver
+    body()
+    events = nil
   }
 
   // MARK: Receiving
@@ -273,6 +280,7 @@ public final class HTTP2Session {
   /// The transport is gone: every live stream is told of its end. Streams whose request was never written, or that the
   /// peer said it would not process, are reported so.
   public func connectionLost() {
+    defer { events = nil }
     guard !isReceiving, output == nil else { return }
     if failure == nil { fail(.codecFailure, .internalError) }
     lastGoAwayIsWritten = true

@@ -23,7 +23,6 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
       let used = try? parser.parse(bytes.span, from: 0, into: &head)
     else { return nil }
     head.setScheme(secure: request.url.isSecure)
-    session.events = self
     let body = bytes[used...]
     guard let stream = session.request(head, ends: body.isEmpty) else { return nil }
     if !body.isEmpty {
@@ -34,7 +33,7 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
   }
 
   /// Frames of the library's own are collected at once: it may end the connection by them.
-  private func collect() { session.send(into: &output, upTo: .max) }
+  private func collect() { session.telling(self) { session.send(into: &output, upTo: .max) } }
 
   package func send(into output: inout [UInt8]) {
     output += self.output
@@ -44,7 +43,7 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
   package func receive(
     _ bytes: UnsafeBufferPointer<UInt8>, now: Instant
   ) throws(ExchangeError) -> HTTPClient.Response? {
-    try? session.receive(bytes, now: now)
+    session.telling(self) { try? session.receive(bytes, now: now) }
     collect()
     if outcome == nil, session.isFinished {
       throw ExchangeError("not an acceptable answer: \(session.failure?.reason.rawValue ?? "http2_protocol_violation")")
@@ -54,7 +53,7 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
 
   package func finish() throws(ExchangeError) -> HTTPClient.Response {
     let isCut = response.status != 0
-    session.connectionLost()
+    session.telling(self) { session.connectionLost() }
     guard let answer = try? outcome?.get() else {
       throw ExchangeError(isCut ? "the answer was cut" : "the connection ended without an answer")
     }

@@ -46,6 +46,15 @@ import Testing
     #expect(allocations[1] == allocations[0])
   }
 
+  @Test func `A session lets its receiver go when the connection is lost`() {
+    let session = HTTP2Session(.server)
+    session.events = Recorder()
+    weak let receiver = session.events
+    #expect(receiver != nil)
+    session.connectionLost()
+    #expect(receiver == nil)
+  }
+
   @Test func `Connections that come and go use the memory of those before`() throws {
     let pool = HTTP2MemoryPool()
     let first = try exchange(pool, rounds: [20])[0]

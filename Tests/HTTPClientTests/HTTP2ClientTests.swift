@@ -58,7 +58,6 @@ import Testing
       guard connection.write(output) else { break }
     }
     session.connectionLost()
-    withExtendedLifetime(events) {}
   }
 
   private var rules: HTTPClient.Rules {

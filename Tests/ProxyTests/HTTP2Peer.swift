@@ -40,7 +40,6 @@ final class HTTP2Peer: HTTP2Events {
   init(_ role: HTTP2Role, over wire: Wire, limits: HTTP2Limits = HTTP2Limits()) {
     self.wire = wire
     session = HTTP2Session(role, limits: limits)
-    session.events = self
   }
 
   static func client(port: UInt16, limits: HTTP2Limits = HTTP2Limits()) -> HTTP2Peer {
@@ -110,7 +109,7 @@ final class HTTP2Peer: HTTP2Events {
     var output: [UInt8] = []
     while session.wantsWrite {
       output.removeAll(keepingCapacity: true)
-      session.send(into: &output)
+      session.telling(self) { session.send(into: &output) }
       if output.isEmpty || !wire.send(output) { return }
     }
   }
@@ -124,7 +123,7 @@ final class HTTP2Peer: HTTP2Events {
       let bytes = wire.receive()
       if bytes.isEmpty {
         isLost = true
-        session.connectionLost()
+        session.telling(self) { session.connectionLost() }
         return isDone(self)
       }
       receive(bytes)
@@ -133,7 +132,7 @@ final class HTTP2Peer: HTTP2Events {
   }
 
   func receive(_ bytes: [UInt8]) {
-    bytes.withUnsafeBufferPointer { try? session.receive($0, now: .zero) }
+    session.telling(self) { bytes.withUnsafeBufferPointer { try? session.receive($0, now: .zero) } }
   }
 
   /// What a stream brought, once it is complete or broken.

@@ -9,7 +9,8 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   let session: HTTP2Session
   private let worker: Worker
   private var stream: ByteStream
-  private weak var owner: (any HTTP2CarrierOwner)?
+  /// Held until the connection is closed.
+  private var owner: (any HTTP2CarrierOwner)?
   private var registration: Registration?
   private var output = OutputBuffer()
   private var canRead = true
@@ -51,14 +52,14 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
 
   /// Bytes that were read before the connection was known to be HTTP/2.
   func receive(_ bytes: UnsafeBufferPointer<UInt8>) {
-    guard !isClosed, !bytes.isEmpty else { return }
+    guard let owner, !bytes.isEmpty else { return }
     session.withholdsConnectionWindow = worker.overload.level > .normal
     do throws(HTTP2Error) {
       try session.receive(bytes, now: worker.loop.now)
     } catch {
-      owner?.carrier(self, failed: error)
+      owner.carrier(self, failed: error)
     }
-    owner?.carrierReceived(self)
+    owner.carrierReceived(self)
     flush()
   }
 
@@ -139,9 +140,9 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
   // MARK: The end
 
   private func lost(_ reason: HTTP2CarrierEnd) {
-    guard !isClosed else { return }
+    guard let owner else { return }
     close()
-    owner?.carrier(self, lost: reason)
+    owner.carrier(self, lost: reason)
   }
 
   /// Ends the connection. The owner is not told.
@@ -151,6 +152,7 @@ final class HTTP2Carrier: EventHandler, TurnHandler {
     if let registration { worker.loop.deregister(registration) }
     registration = nil
     stream.close()
+    owner = nil
   }
 }
 

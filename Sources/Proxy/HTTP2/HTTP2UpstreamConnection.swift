@@ -24,6 +24,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   let key: UpstreamKey
   let session: HTTP2Session
   private let terms: UpstreamTerms
+  private let isMesh: Bool
   private var phase = Phase.connecting
   private var stream: ByteStream
   private var registration: Registration?
@@ -69,8 +70,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.terms = terms
     self.worker = worker
     addressText = address.description
-    session = HTTP2Session(
-      .client, limits: key.security == .mesh ? .mesh : HTTP2Limits(), pool: worker.http2Memory)
+    isMesh = key.security == .mesh
+    session = HTTP2Session(.client, limits: isMesh ? .mesh : HTTP2Limits(), pool: worker.http2Memory)
     openedAt = worker.loop.now
     lastReceived = openedAt
     idleSince = openedAt
@@ -142,7 +143,6 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     }
   }
 
-  private var isMesh: Bool { key.security == .mesh }
   /// Applications may take frequent pings for an attack (gRPC, `too_many_pings`); nodes do not.
   private var silenceMax: Duration { isMesh ? ProxyLimits.silenceOfNode : ProxyLimits.silenceBeforePing }
   private var pingTime: Duration { isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime }
