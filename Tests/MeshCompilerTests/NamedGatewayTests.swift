@@ -70,6 +70,15 @@ import Testing
 
   private static func key(_ name: String) -> ObjectKey { ObjectKey(kind: .kubernetesGateway, namespace: "default", name: name) }
 
+  @Test func `status and compiler agree on a target port that goes by its name`() throws {
+    let text = Self.localService.replacing("8081", with: "web").replacing(GatewaySite.untranslatedLabel, with: "other")
+    var record = try Self.record(GatewayDefinition(name: "istio-ingressgateway"))
+    record.ports = [WorkloadRecord.Port(name: "web", servicePort: nil, port: 8082, protocol: .http)]
+    let compiled = try Fixture.compile(text + Self.istio("in", selecting: "ingressgateway"), [record]).snapshot
+    #expect(compiled.gateways.map(\.port) == [8082])
+    #expect(GatewaySite(record, hosts: []).port(ofServer: 80, behind: Fixture.stored(text)) == 8082)
+  }
+
   @Test func `each gateway opens the Gateways that select it, at its own addresses`() throws {
     let text = Self.istio("in", selecting: "ingressgateway") + Self.istio("out", selecting: "egressgateway")
     let egress = GatewayDefinition(name: "istio-egressgateway", addresses: ["127.0.0.8", "::1"])

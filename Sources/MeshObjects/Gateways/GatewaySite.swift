@@ -10,6 +10,7 @@ public struct GatewaySite: Hashable, Sendable {
   public var hosts: [String]
   /// The ports that it opens for those of its own service.
   public var targetPorts: [UInt16: UInt16]
+  private var namedPorts: [String: UInt16] = [:]
 
   public init(name: String, namespace: String, labels: [String: String], hosts: [String], targetPorts: [UInt16: UInt16] = [:]) {
     self.name = name
@@ -25,6 +26,7 @@ public struct GatewaySite: Hashable, Sendable {
       name: record.name, namespace: record.namespace, labels: record.labels, hosts: hosts,
       targetPorts: Dictionary(ports) { first, _ in first })
     serviceAccount = record.serviceAccount
+    namedPorts = Dictionary(record.ports.map { ($0.name, $0.port) }) { first, _ in first }
   }
 
   /// Where it listens.
@@ -41,6 +43,7 @@ public struct GatewaySite: Hashable, Sendable {
     guard isSelected(by: service, in: namespace), let port = service.ports.first(where: { $0.port == number && !$0.isUDP })
     else { return nil }
     if case .int(let target)? = port.targetPort { return UInt16(clamping: target) }
+    if case .string(let name)? = port.targetPort, let target = namedPorts[name] { return target }
     return targetPorts[number] ?? number
   }
 
