@@ -128,7 +128,9 @@ import Testing
       let bytes = wire.receive()
       wire.send(bytes.reversed())
     }
-    let mesh = TestMesh(endpoints: [TestMesh.endpoint(origin.port)])
+    var route = TestMesh.route()
+    route.responseHeaders.set = [.init(name: Array("x-word".utf8), value: Array("set".utf8))]
+    let mesh = TestMesh(endpoints: [TestMesh.endpoint(origin.port)], routes: [route])
     let (texts, _) = try await mesh.run { port in
       let wire = Wire.connect(port: port)
       wire.send("GET / HTTP/1.1\r\nHost: reviews\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
@@ -137,6 +139,7 @@ import Testing
       return [head, wire.receiveAll()]
     }
     #expect(texts.first?.hasPrefix("HTTP/1.1 101 ") == true)
+    #expect(texts.first?.contains("\r\nx-word: set\r\n") == true)
     #expect(texts.last == "cba")
   }
 

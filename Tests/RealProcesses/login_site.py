@@ -80,6 +80,8 @@ class Quiet(BaseHTTPRequestHandler):
 class Application(Quiet):
     def do_GET(self) -> None:
         seen = {name.lower(): value for name, value in self.headers.items()}
+        if "upgrade" in seen:
+            return self.answer(101, "", [("connection", "upgrade"), ("upgrade", seen["upgrade"])])
         self.answer(200, json.dumps({"path": self.path, **seen}), json.loads(seen.get("x-answer-with", "{}")).items())
 
 

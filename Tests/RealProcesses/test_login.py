@@ -53,6 +53,15 @@ def test_twenty_requests_with_one_expired_cookie_make_one_refresh(site):
     assert again.status == 200 and answers[-1].cookies and not again.cookies
 
 
+def test_a_websocket_that_causes_the_refresh_brings_the_new_cookie(site):
+    browser = site.expired()
+    upgrade = {"connection": "upgrade", "upgrade": "websocket", "sec-websocket-version": "13", "sec-websocket-key": "A" * 22 + "=="}
+    switched = browser.request("GET", url("short"), upgrade)
+    assert switched.status == 101 and switched.cookies
+    again = browser.open(url("short"))
+    assert again.status == 200 and not again.cookies
+
+
 def test_a_response_that_sets_our_cookie_is_private_whatever_the_application_says(site):
     shared = {"Cache-Control": "public, max-age=60, s-maxage=600", "CDN-Cache-Control": "max-age=600", "Surrogate-Control": "max-age=600"}
     browser = site.expired()

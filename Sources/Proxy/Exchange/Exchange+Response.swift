@@ -162,6 +162,8 @@ extension Exchange: UpstreamObserver {
     let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
     response.headers.removeHopByHop(keepingUpgrade: true)
     response.headers.remove(Names.neverToClients)
+    if let stickyField = routing.stickyField { session.addSticky(stickyField, to: &response.headers) }
+    applyResponseChanges(&response.headers)
     response.headers.add(Names.connection, Names.upgradeValue)
     if !caller.isHTTP2 { WebSocket.completeResponse(&response, to: head) }
     if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
