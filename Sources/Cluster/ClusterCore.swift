@@ -33,6 +33,7 @@ final class ClusterCore: TurnHandler {
   private lazy var awaitsHardening = local.beginsHardened
   private var pending: ClusterChange = []
   private var isPublishing = false
+  private let batching: NewsBatching = NewsBatching()
   var isReporting = false
   var isRowDue: Bool = false
   var areCandidatesDue: Bool = false
@@ -224,7 +225,7 @@ final class ClusterCore: TurnHandler {
       updatePeersSoon()
     }
     candidatesChanged()
-    publish(.members)
+    publish(.members, mayWait: changes.allSatisfy { NewsBatching.mayWait(memberFrom: $0.old, to: $0.new) })
   }
 
   private func livePeersChanged() {
@@ -269,7 +270,8 @@ final class ClusterCore: TurnHandler {
     registryVersion &+= 1
     rowsChanged(changes)
     auditUngranted(changes)
-    publish(.registry)
+    let areArrivals: Bool = changes.allSatisfy { NewsBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }
+    publish(.registry, mayWait: areArrivals && !changes.isEmpty)
   }
 
   func publish(workload: WorkloadRow) throws {
@@ -410,6 +412,13 @@ extension ClusterCore {
     guard !isPublishing else { return }
     isPublishing = true
     loop.atEndOfTurn(self)
+  }
+
+  private func publish(_ change: ClusterChange, mayWait: Bool) {
+    let delay: Duration = mayWait ? NewsBatching.delay(gracePeriod: membership.gracePeriod) : .zero
+    guard delay > .zero else { return publish(change) }
+    pending.formUnion(change)
+    batching.end(after: delay, on: loop) { [weak self] in self?.publishPending() }
   }
 
   func turnEnded() {

@@ -354,6 +354,8 @@ def test_a_node_without_udp_gets_no_flow_and_its_application_no_request(mesh_nod
         eventually(lambda: explained().count(" healthy ") == 2, "both applications are known")
         assert re.search(r"✗ .* on n2\n +left out: its node runs a version without UDP", explained())
         assert "n2 runs a version without UDP, so its workloads of both." in " ".join(mixed.command("status", check=False).split())
+        # Its health check does not look at its socket.
+        eventually(lambda: mixed.ask(NEAR), "the near application listens")
         assert {mixed.ask(BOTH, seconds=30) for _ in range(200)} == {b"near"} and mixed.ask(FAR) is None
         eventually(lambda: mixed.metric("mesh_udp_dropped_total", reason="no_endpoint", destination_service="far."), "it is counted")
         stream.setblocking(False)

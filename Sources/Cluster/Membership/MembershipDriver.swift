@@ -114,6 +114,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   func member(_ name: NodeName) -> Member? { swim.member(name) }
   func use(linked: [NodeName]?) { swim.linked = linked }
   var localHealthScore: Int { swim.localHealthScore }
+  var gracePeriod: Duration { swim.gracePeriod(at: EventLoop.monotonicNow()) }
   var unreachedByUDP: [NodeName] { members.filter { $0.state == .alive && pings.isSilent($0.name) }.map(\.name) }
 
   func feed(_ input: SWIM.Input) {

@@ -127,7 +127,7 @@ extension SWIM {
   private mutating func mayUseLink(for probe: Probe, at now: Instant) -> Bool {
     guard let linked, !linked.contains(probe.target), now - lastDatagramAt < MembershipLimits.deafness else { return true }
     guard probe.kind == .regular, now >= dialAllowedAt else { return false }
-    dialAllowedAt = now + gracePeriod.time(members: liveCount, at: now)
+    dialAllowedAt = now + gracePeriod(at: now)
     return true
   }
 

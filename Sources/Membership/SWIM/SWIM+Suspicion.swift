@@ -59,7 +59,7 @@ extension SWIM {
   }
 
   func gracePeriod(with entry: MemberTable.Entry, at now: Instant) -> Duration {
-    entry.isLinkReset ? .zero : gracePeriod.time(members: liveCount, at: now)
+    entry.isLinkReset ? .zero : gracePeriod(at: now)
   }
 
   /// Puts a conviction off, once.

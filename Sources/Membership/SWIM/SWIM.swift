@@ -161,6 +161,9 @@ public struct SWIM: Hashable, Sendable {
   /// How slow this node seems to itself: 0 healthy, up to `SWIMConfiguration.awarenessMax`.
   public var localHealthScore: Int { awareness.score }
 
+  /// Time that this node adds to its suspicions because processors are short.
+  public func gracePeriod(at now: Instant) -> Duration { gracePeriod.time(members: liveCount, at: now) }
+
   /// Takes one input, does everything that is due, and appends what the driver has to do. `now` never goes backwards.
   public mutating func handle(_ input: Input, at now: Instant, into effects: inout [Effect]) {
     noticeStall(at: now, into: &effects)

@@ -1,0 +1,46 @@
+import Membership
+import Primitives
+import Testing
+
+@testable import Cluster
+
+@Suite struct NewsBatchingTests {
+  private func row(of owner: String = "n2", _ health: WorkloadHealth?) throws -> Row {
+    let name = try DNSLabel("web")
+    let key = RowKey.workload(try NodeName(owner), namespace: name, name: name)
+    guard let health else { return Row(key: key, version: .zero, content: .tombstone(deletedAtMilliseconds: 1)) }
+    let workload = WorkloadRow(
+      name: name, namespace: name, service: name, serviceAccount: name, address: "127.0.0.1", ports: [], health: health)
+    return Row(key: key, version: .zero, content: .workload(workload))
+  }
+
+  private func member(_ state: MemberState, host: String = "127.0.0.2") throws -> Member {
+    let record = MemberRecord(name: try NodeName("n2"), address: NodeAddress(host: host, port: 15010), incarnation: 1)
+    return Member(record: record, state: state, since: .zero)
+  }
+
+  @Test func `only workloads that come to other nodes wait`() throws {
+    let local = try NodeName("n1")
+    #expect(NewsBatching.mayWait(rowFrom: nil, to: try row(.healthy), at: local))
+    #expect(NewsBatching.mayWait(rowFrom: try row(.starting), to: try row(.healthy), at: local))
+    #expect(!NewsBatching.mayWait(rowFrom: nil, to: try row(of: "n1", .healthy), at: local))
+    for next in [try row(.leaving), try row(.unhealthy), try row(.starting), try row(nil), nil] {
+      #expect(!NewsBatching.mayWait(rowFrom: try row(.healthy), to: next, at: local))
+    }
+  }
+
+  @Test func `a suspicion waits, and no death, return or move`() throws {
+    #expect(NewsBatching.mayWait(memberFrom: nil, to: try member(.alive)))
+    #expect(NewsBatching.mayWait(memberFrom: try member(.alive), to: try member(.suspect)))
+    #expect(NewsBatching.mayWait(memberFrom: try member(.suspect), to: try member(.alive)))
+    for next in [try member(.dead), try member(.left), try member(.alive, host: "127.0.0.3"), nil] {
+      #expect(!NewsBatching.mayWait(memberFrom: try member(.alive), to: next))
+    }
+    #expect(!NewsBatching.mayWait(memberFrom: try member(.dead), to: try member(.alive)))
+  }
+
+  @Test func `nothing waits on a calm node, and nothing for long`() {
+    #expect(NewsBatching.delay(gracePeriod: .zero) == .zero)
+    #expect(NewsBatching.delay(gracePeriod: .seconds(60)) == ClusterLimits.newsDelayMax)
+  }
+}
