@@ -84,8 +84,10 @@ public struct RevisionPropagation: Sendable {
 
   private func answer(of node: NodeName, about revision: UInt64, _ deadline: ContinuousClock.Instant) async -> Answer {
     while ContinuousClock.now < deadline {
-      let served = try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-        try await ProxyActor.on(node, using: system).awaitServing(revision: revision)
+      let served: UInt64? = await result(by: deadline) {
+        try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
+          try await ProxyActor.on(node, using: system).awaitServing(revision: revision)
+        }
       }
       if let served, served >= revision { return .serves(await unopenedPorts(of: node, deadline)) }
       let state = cluster.view.member(node)?.state ?? .left
