@@ -1,7 +1,7 @@
 import Primitives
 
-/// Time that a node adds to its probes and suspicions while processors are short: its timers fire late, or members that it accused turn
-/// out to live. Each accusation makes work for all nodes, so without it an overload feeds itself.
+/// Time that a node adds to its probes, gossip and suspicions while processors are short: its timers fire late, or members that it accused
+/// turn out to live. Each accusation makes work for all nodes, so without it an overload feeds itself.
 struct OverloadGracePeriod: Hashable, Sendable {
   /// Lateness that a timer has on an idle machine, too.
   private static let usualLateness: Duration = .milliseconds(15)

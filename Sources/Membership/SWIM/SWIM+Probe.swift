@@ -56,7 +56,7 @@ extension SWIM {
   // MARK: Starting
 
   mutating func startRegularProbe(at now: Instant, into effects: inout [Effect]) {
-    nextProbeAt = now + awareness.scaled(regularInterval)
+    nextProbeAt = now + awareness.scaled(regularInterval) + gracePeriod(at: now) / 8
     guard let target = nextInOrder() else { return }
     startProbe(of: target, kind: .regular, at: now, into: &effects)
   }

@@ -37,7 +37,8 @@ extension SWIM {
     suspicion.saidToHaveLeft = saidToHaveLeft
     if !ownProbeFailed {
       // In a small cluster all look at once; in a large one the looks are spread, so that they do not flood the accused.
-      let spread = liveCount <= 32 ? Duration.zero : configuration.suspicionMin / 2
+      // Under overload most of them come after the refutation, and so are not needed.
+      let spread = liveCount <= 32 ? Duration.zero : (configuration.suspicionMin + gracePeriod(with: entry, at: now)) / 2
       suspicion.verifyAt = now + generator.duration(in: .zero...spread)
     }
     for doubter in entry.doubters where doubter != accuser { _ = suspicion.confirm(by: doubter) }
