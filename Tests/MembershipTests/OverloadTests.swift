@@ -44,6 +44,24 @@ import Testing
     }
   }
 
+  @Test func `a node that is short of CPU gossips less than half as often`() throws {
+    let records = try (0..<100).map {
+      MemberRecord(name: try NodeName("n\($0)"), address: NodeAddress(host: "10.0.0.\($0 + 1)", port: 1), incarnation: 1)
+    }
+    let sent = [true, false].map { isStrained in
+      let start = Instant.zero + .seconds(100)
+      var swim = SWIM(local: records[0], knowing: records, configuration: SWIMConfiguration(), seed: 1, at: start)
+      for _ in 0..<(isStrained ? 6 : 0) { swim.gracePeriod.refuted(.dead, members: 100, at: start) }
+      for record in records { swim.rumors.enqueue(.alive(record)) }
+      var effects: [SWIM.Effect] = []
+      while let now = swim.nextDeadline.map({ max($0, start) }), now < start + .seconds(1) {
+        swim.handle(.tick, at: now, into: &effects)
+      }
+      return effects.count { if case .sendDatagram(let message, _) = $0 { message.body == .gossip } else { false } }
+    }
+    #expect(sent[0] > 0 && sent[0] * 2 < sent[1], "\(sent)")
+  }
+
   @Test func `the slowing has a bound, and a closed link is none of it`() throws {
     var times: [Duration] = []
     for resetsLinks in [true, false] {
