@@ -53,8 +53,9 @@ import Testing
       var swim = SWIM(local: records[0], knowing: records, configuration: SWIMConfiguration(), seed: 1, at: start)
       for _ in 0..<(isStrained ? 6 : 0) { swim.gracePeriod.refuted(.dead, members: 100, at: start) }
       for record in records { swim.rumors.enqueue(.alive(record)) }
+      swim.nextGossipAt = start
       var effects: [SWIM.Effect] = []
-      while let now = swim.nextDeadline.map({ max($0, start) }), now < start + .seconds(1) {
+      while let now = swim.nextDeadline, now < start + .seconds(1) {
         swim.handle(.tick, at: now, into: &effects)
       }
       return effects.count { if case .sendDatagram(let message, _) = $0 { message.body == .gossip } else { false } }
