@@ -86,8 +86,7 @@ struct GatewayCompiler {
     let gatewayAPI = GatewayAPI.ListenerCompiler(
       topology: topology, settings: settings, localWorkload: localWorkload, site: site, owning: owning)
     let owner = { (port: UInt16, isUDP: Bool) -> String? in
-      let isTaken = servers.holder(of: port, isUDP: isUDP) != nil
-      return settings.nodePorts?.owner(of: port) ?? (isTaken ? "a port of a Gateway of networking.istio.io" : nil)
+      settings.nodePorts?.owner(of: port) ?? servers.holder(of: port, isUDP: isUDP).map { "a port of \($0)" }
     }
     var listeners = gatewayAPI.compile(ownedBy: owner, findings: &findings) { target, gateway in
       let query = DestinationQuery(

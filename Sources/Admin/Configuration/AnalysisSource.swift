@@ -16,7 +16,9 @@ struct AnalysisSource {
       (try? MeshObject.decode(canonical: stored.bytes))?.yaml
     }
     let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
-    let closed = await node.snapshots.confinedFeed.findings
+    // Analyzers find the conflicts among Istio's Gateways by themselves.
+    let displaced: [Finding] = await node.gatewayConflicts().filter { $0.path == .spec / "listeners" }
+    let closed = await node.snapshots.confinedFeed.findings + displaced
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,

@@ -64,7 +64,7 @@ public struct LiveConfiguration: Codable, Sendable {
   public var sharedAccounts: [SharedAccount]?
   /// Nodes whose ports are missing.
   public var missing: [MissingNode]?
-  /// Of objects that reach beyond a team's namespace; nil from nodes that know no teams.
+  /// Of objects that reach beyond a team's namespace or that this node leaves out; nil from nodes that know no teams.
   public var teamFindings: [Finding]?
 }
 

@@ -36,7 +36,7 @@ struct RequestExplainer {
     var entered: GatewayListener?
     var responsePolicies: [ResponsePolicy] = []
     if let port = request.gatewayPort {
-      let gateway = try gateway(port, at: request.gatewayAddress, for: target, snapshot)
+      let gateway = try await gateway(port, at: request.gatewayAddress, for: target, snapshot)
       entered = gateway
       let entrance = await place(
         "the gateway", gateway.access(for: target.head, isHTTPS: target.isHTTPS), target.call(from: nil, to: "", port: port))
@@ -131,17 +131,20 @@ struct RequestExplainer {
   }
 
   /// The server of a gateway port that gets the request: on a port of several, the one whose certificate its host is shown.
-  private func gateway(_ port: UInt16, at address: String?, for target: ExplainTarget, _ snapshot: MeshSnapshot) throws
+  private func gateway(_ port: UInt16, at address: String?, for target: ExplainTarget, _ snapshot: MeshSnapshot) async throws
     -> GatewayListener
   {
     let all = snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all)
-    let orders = target.isHTTPS ? node.certificateReports.notes(about: target.host).map { "; \($0)" }.joined() : ""
+    let orders: [String] = target.isHTTPS ? node.certificateReports.notes(about: target.host) : []
+    let conflicts: [String] = await node.gatewayConflicts().prefix(3).map { "\($0.object): \($0.reason)" }
+    let causes: String = (conflicts + orders).map { "; \($0)" }.joined()
     guard !all.isEmpty else {
       let open = Set(snapshot.gateways.map(\.place.name)).sorted().joined(separator: ", ")
+      let place: String = "\(port)" + (address.map { " at \($0)" } ?? "")
       throw AdminFailure(
         code: .notFound,
         message:
-          "node \(node.name) opens no gateway port \(port)\(open.isEmpty ? "" : "; it opens \(open)"); try --node\(orders)")
+          "node \(node.name) opens no gateway port \(place)\(open.isEmpty ? "" : "; it opens \(open)"); try --node\(causes)")
     }
     let fitting = all.filter { $0.role.isTLS == target.isHTTPS }
     guard !fitting.isEmpty else {
@@ -155,12 +158,12 @@ struct RequestExplainer {
       let names = fitting.flatMap(\.serverNames).map(\.text).joined(separator: ", ")
       throw AdminFailure(
         code: .notFound,
-        message: "no server of gateway port \(port) answers for \(target.host): they answer for \(names)\(orders)")
+        message: "no server of gateway port \(port) answers for \(target.host): they answer for \(names)\(causes)")
     }
     if case .https(let tls) = chosen.role {
       for case .missing(let reason) in tls.sources {
         throw AdminFailure(
-          code: .notFound, message: "TLS handshakes on gateway port \(port) for \(target.host) fail: \(reason)\(orders)")
+          code: .notFound, message: "TLS handshakes on gateway port \(port) for \(target.host) fail: \(reason)\(causes)")
       }
     }
     guard case .https = chosen.role else {

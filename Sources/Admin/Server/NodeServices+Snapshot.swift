@@ -21,6 +21,11 @@ extension NodeServices {
     }
   }
 
+  /// Listeners and servers that this node's gateways leave out, since others have their port or host.
+  func gatewayConflicts() async -> [Finding] {
+    (await snapshots.serving?.findings ?? []).filter { $0.code == Finding.Code.conflictingGateways && $0.severity == .error }
+  }
+
   var certificateReports: CertificateReports { CertificateReports(cluster.view, at: clock.seconds) }
 
   func sharedAccounts() async -> [SharedAccount] {

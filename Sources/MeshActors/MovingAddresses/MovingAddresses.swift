@@ -84,7 +84,7 @@ public final class MovingAddresses: Sendable {
     } else if let asking = standby.first(where: { !$0.stance.problem.isEmpty }) {
       holding.problem = asking.stance.problem
     } else if standby.isEmpty, !all.contains(where: { $0.stance.phase == .reloading }) {
-      holding.problem = holding.obstacles.first ?? "no live gateway serves it; see: mesh-node gateway list"
+      holding.problem = holding.obstacles.first ?? "no live gateway opens its ports; see: mesh-node analyze, gateway list"
     }
     return holding
   }
