@@ -171,9 +171,12 @@ def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
     taken, free = (True, "PortUnavailable"), (False, "Programmed")
     shield = "{apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: istio}, spec: {controller: other.test/ingress}}"
     assert displaces("apply", "-f", "later.yaml") == taken
+    secure = ingress.replace("later", "secure").replace("spec: {", "spec: {tls: [{hosts: [other.test], secretName: missing}], ")
+    door.command("apply", "--wait", "-f", door.write("secure.yaml", secure))
     for question in (["analyze"], ["status"], ["explain", "--gateway", "443", f"https://{one}/"]):
         output = " ".join(door.attempt(*question)[1].split())
         assert "is not served: port 80 is a port of Ingress default/later" in output, output
+    door.command("delete", "--wait", "-f", "secure.yaml")
     revision = str(json.loads(door.command("history", "-o", "json"))[0]["revision"])
     assert displaces("apply", "-f", door.write("shield.yaml", shield)) == free
     assert displaces("delete", "-f", "shield.yaml") == taken
