@@ -240,6 +240,13 @@ def test_passwords_of_every_kind_and_a_missing_secret(site):
     assert "cannot work" in site.command("explain", "--gateway", "8080", "GET", url("basic"), check=False)
 
     site.apply(secret("users", {".htpasswd": "".join(f"{user}:{text}\r\n" for user, text in HASHES.items())}))
+
+    def refusals():
+        return sum(float(count) for count in re.findall(r'^mesh_refusals_total{.*reason="denied".*} (\S+)', site.metrics(), re.M))
+
+    before = refusals()
+    assert [site.get("basic").status, site.get("shop").status, ask("sha", "wrong").status] == [401] * 3
+    assert eventually(lambda: refusals() - before, "the wrong password counts") == 1, "a challenge is no refusal"
     for user in HASHES:
         assert json.loads(ask(user, "secret").body)["x-user"] == user
         assert ask(user, "wrong").status == 401

@@ -84,14 +84,14 @@ extension MeshSnapshot {
 }
 
 extension RefusedCall.Reason {
-  /// Nil for a redirect to a login, a filter's successful response, and for what counts as the service's failure, such as an overflow.
+  /// Nil for a login's redirect or challenge, a filter's successful response, and for what counts as the service's failure, such as an overflow.
   init?(ofAdmission answer: LocalReply) {
     let failures = ["filter_failed", "filter_not_loaded", "filter_made_", "filters_need_", "ext_proc_error", "ext_authz_error"]
     if answer.flags.contains(.rateLimited) {
       self = .rateLimited
     } else if answer.flags.contains(.rateLimitServiceError) || failures.contains(where: answer.details.hasPrefix) {
       self = .filterFailed
-    } else if answer.status < 400 {
+    } else if answer.status < 400 || answer.details.hasPrefix(LoginReplies.challengeDetails) {
       return nil
     } else if answer.isDenial {
       self =

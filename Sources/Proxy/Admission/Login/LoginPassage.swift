@@ -51,6 +51,8 @@ struct LoginWait {
 
 /// The gateway's own responses for one login. Each is counted.
 struct LoginReplies {
+  static let challengeDetails: String = "login_denied_no_credentials"
+
   let login: Login
   let caches: WorkerLogins
 
@@ -69,6 +71,11 @@ struct LoginReplies {
 
   func denial(_ text: String, headers: [(String, String)] = [], cookies: [String] = []) -> Admission.Refusal {
     reply(.refused, 401, text, "login_denied", headers: headers, cookies: cookies)
+  }
+
+  /// For a client that has shown nothing yet: the first step of every login, and no refusal that an operator should look at.
+  func challenge(_ text: String, headers: [(String, String)] = [], cookies: [String] = []) -> Admission.Refusal {
+    reply(.refused, 401, text, Self.challengeDetails, headers: headers, cookies: cookies)
   }
 
   /// For a fault that only this request shows.

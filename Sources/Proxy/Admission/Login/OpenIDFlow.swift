@@ -91,7 +91,7 @@ struct OpenIDFlow {
 
   private func begin(_ head: RequestHead, clearing cleared: [String]) -> StepResult {
     guard head.mayBeRedirected(by: oidc) else {
-      return .refused(replies.denial("log in with a browser first", cookies: cleared))
+      return .refused(replies.challenge("log in with a browser first", cookies: cleared))
     }
     let callback: String = callback(for: origin)
     // Otherwise the browser would drop the cookies.

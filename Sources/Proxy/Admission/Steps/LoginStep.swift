@@ -138,11 +138,14 @@ struct LoginStep {
   /// Nil for a right password.
   private func checkPassword(_ passwords: PasswordLogin, _ replies: LoginReplies) -> StepResult? {
     if passage.isPasswordRight { return nil }
-    func denial() -> Admission.Refusal {
-      let challenge: String = "Basic realm=\"\(replies.login.policy)\", charset=\"UTF-8\""
-      return replies.denial("the user or the password is missing or wrong", headers: [("www-authenticate", challenge)])
+    let text: String = "the user or the password is missing or wrong"
+    func headers() -> [(String, String)] {
+      [("www-authenticate", "Basic realm=\"\(replies.login.policy)\", charset=\"UTF-8\"")]
     }
-    guard let (user, password) = exchange.head.basicCredentials else { return .refused(denial()) }
+    func denial() -> Admission.Refusal { replies.denial(text, headers: headers()) }
+    guard let (user, password) = exchange.head.basicCredentials else {
+      return .refused(replies.challenge(text, headers: headers()))
+    }
     // An unknown user takes as long as a known one.
     let isKnown: Bool = passwords.hashes[user] != nil
     let hash: String = passwords.hashes[user] ?? passwords.hashes.first?.value ?? ""
