@@ -84,6 +84,7 @@ import Testing
       objects: Fixture.stored(text), services: [], domain: "cluster.local", address: "127.0.0.1", fleet: fleet)
     let status = DocumentTree(all.status(of: Self.key))
     #expect(Self.condition("Programmed", of: status) == (lost.isEmpty ? "True Programmed" : "False PortUnavailable"))
+    #expect(all.displacements.count == lost.count && all.displaced == (lost.isEmpty ? [] : [Self.key]))
     let accepted: [String] = ["True Accepted", "True ListenersNotValid", "False ListenersNotValid"]
     #expect(Self.condition("Accepted", of: status) == accepted[lost.count])
     #expect(status["listeners"].items.count == 2)

@@ -17,8 +17,9 @@ struct AnalysisSource {
     }
     let reachable = await NodeInspection(node: node).reachablePorts(ofAllNodes: query["hosts"] == "all")
     // Analyzers find the conflicts among Istio's Gateways by themselves.
-    let displaced: [Finding] = await node.gatewayConflicts().filter { $0.path == .spec / "listeners" }
-    let closed = await node.snapshots.confinedFeed.findings + displaced
+    let here: [Finding] = await node.snapshots.serving?.unservedListeners ?? []
+    let anywhere: [Finding] = await ConfigurationReader(node: node).gatewayStatus()?.displacements ?? []
+    let closed = await node.snapshots.confinedFeed.findings + (here + anywhere).removingRepeats()
     return LiveConfiguration(
       objects: objects.joined(separator: "---\n"), registry: await registeredObjects(),
       isolatesTenants: node.cluster.view.control.settings.isolatesTenants ?? node.settings.isolatesTenants,

@@ -53,7 +53,10 @@ struct ConfigurationReader {
     let control = node.cluster.view.control
     let asked = Self.asked(filter, in: control)
     let form = query["form"].flatMap(ObjectForm.init)
-    let hasStatus = form != .row && asked.contains { GatewayAPI.Status.groups.contains($0.key.group) }
+    let listening: [String] = [ObjectKind.kubernetesGateway, .listenerSet].map(\.rawValue)
+    let hasStatus = asked.contains {
+      GatewayAPI.Status.groups.contains($0.key.group) && (form != .row || listening.contains($0.key.kind))
+    }
     var status = ObjectStatus(gateways: hasStatus ? await gatewayStatus() : nil, control: control)
     if form != .row, asked.contains(where: { $0.key.group == CertManager.group }) {
       status.certificates = node.certificateReports
@@ -67,7 +70,7 @@ struct ConfigurationReader {
   }
 
   /// The status of Gateway API objects; nil where there are none.
-  private func gatewayStatus() async -> GatewayAPI.Status? {
+  func gatewayStatus() async -> GatewayAPI.Status? {
     let control = node.cluster.view.control
     guard control.objects.keys.contains(where: { GatewayAPI.Status.groups.contains($0.group) }) else { return nil }
     let objects = control.sortedObjects.compactMap { key, stored in

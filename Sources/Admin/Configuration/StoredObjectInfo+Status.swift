@@ -37,12 +37,13 @@ extension StoredObjectInfo {
     let allocated = object?.allocatedAddresses { all.addresses[$0].map { "\($0)" } } ?? []
     let name = ObjectKey(kind: kind, namespace: key.namespace, name: key.name)
     let status = all.gateways?.status(of: name) ?? all.certificates?.status(of: name) ?? .status(of: allocated)
+    let isEnforced: Bool = object.map { $0.isEnforced && !all.isOfForeignClass($0) } ?? kind.isAlwaysEnforced
     self.init(
       kind: kind.documentKind, apiVersion: kind.apiVersion, namespace: key.namespace, name: key.name, labels: shown.labels,
       creationIndex: stored.created.number, resourceVersion: stored.version.number,
       yaml: form == nil || form == .yaml ? shown.yaml(status: status) : "",
       json: form == nil || form == .json ? shown.json(status: status) : "",
-      enforced: object.map { $0.isEnforced && !all.isOfForeignClass($0) } ?? kind.isAlwaysEnforced,
+      enforced: isEnforced && all.gateways?.displaced.contains(name) != true,
       addresses: allocated.isEmpty ? nil : allocated.map(\.value),
       generation: kind.group.isEmpty ? nil : shown.generation)
   }

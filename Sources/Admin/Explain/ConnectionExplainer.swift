@@ -26,7 +26,7 @@ struct ConnectionExplainer {
     let caller: ExplainCaller
     var entered: GatewayListener?
     if let port = request.gatewayPort {
-      let (gateway, routes) = try server(at: port, of: request.gatewayAddress, isUDP: target.isUDP, snapshot)
+      let (gateway, routes) = try await server(at: port, of: request.gatewayAddress, isUDP: target.isUDP, snapshot)
       entered = gateway
       explanation = Explanation(connection, atGatewayBy: routes, isUDP: target.isUDP, snapshot)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
@@ -44,17 +44,16 @@ struct ConnectionExplainer {
     return found
   }
 
-  private func server(at port: UInt16, of address: String?, isUDP: Bool, _ snapshot: MeshSnapshot) throws(AdminFailure) -> (
+  private func server(at port: UInt16, of address: String?, isUDP: Bool, _ snapshot: MeshSnapshot) async throws -> (
     GatewayListener, [TCPRoute]
   ) {
     for gateway in snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all, isUDP: isUDP) {
       if case .udp(let routes) = gateway.role { return (gateway, routes) }
       if case .tcp(let routes) = gateway.role { return (gateway, routes) }
     }
-    throw AdminFailure(
-      code: .notFound,
-      message:
-        "node \(node.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); see: mesh-node config listeners")
+    throw await node.gatewayFailure(
+      "node \(node.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); see: mesh-node config listeners",
+      at: port)
   }
 }
 

@@ -135,16 +135,15 @@ struct RequestExplainer {
     -> GatewayListener
   {
     let all = snapshot.gateways(on: port, at: address, hosts: node.settings.hosts.all)
-    let orders: [String] = target.isHTTPS ? node.certificateReports.notes(about: target.host) : []
-    let conflicts: [String] = await node.gatewayConflicts().prefix(3).map { "\($0.object): \($0.reason)" }
-    let causes: String = (conflicts + orders).map { "; \($0)" }.joined()
+    func failure(_ message: String) async -> AdminFailure {
+      let orders: [String] = target.isHTTPS ? node.certificateReports.notes(about: target.host) : []
+      return await node.gatewayFailure(message, at: port, notes: orders)
+    }
     guard !all.isEmpty else {
       let open = Set(snapshot.gateways.map(\.place.name)).sorted().joined(separator: ", ")
       let place: String = "\(port)" + (address.map { " at \($0)" } ?? "")
-      throw AdminFailure(
-        code: .notFound,
-        message:
-          "node \(node.name) opens no gateway port \(place)\(open.isEmpty ? "" : "; it opens \(open)"); try --node\(causes)")
+      throw await failure(
+        "node \(node.name) opens no gateway port \(place)\(open.isEmpty ? "" : "; it opens \(open)"); try --node")
     }
     let fitting = all.filter { $0.role.isTLS == target.isHTTPS }
     guard !fitting.isEmpty else {
@@ -156,14 +155,11 @@ struct RequestExplainer {
     let named = fitting.flatMap { server in server.serverNames.filter { $0.admits(host) }.map { (server, $0) } }
     guard let chosen = named.min(by: { ServerNamePattern.isMoreSpecific($0.1, $1.1) })?.0 else {
       let names = fitting.flatMap(\.serverNames).map(\.text).joined(separator: ", ")
-      throw AdminFailure(
-        code: .notFound,
-        message: "no server of gateway port \(port) answers for \(target.host): they answer for \(names)\(causes)")
+      throw await failure("no server of gateway port \(port) answers for \(target.host): they answer for \(names)")
     }
     if case .https(let tls) = chosen.role {
       for case .missing(let reason) in tls.sources {
-        throw AdminFailure(
-          code: .notFound, message: "TLS handshakes on gateway port \(port) for \(target.host) fail: \(reason)\(causes)")
+        throw await failure("TLS handshakes on gateway port \(port) for \(target.host) fail: \(reason)")
       }
     }
     guard case .https = chosen.role else {

@@ -21,9 +21,11 @@ extension NodeServices {
     }
   }
 
-  /// Listeners and servers that this node's gateways leave out, since others have their port or host.
-  func gatewayConflicts() async -> [Finding] {
-    (await snapshots.serving?.findings ?? []).filter { $0.code == Finding.Code.conflictingGateways && $0.severity == .error }
+  /// The failure of `explain` at a gateway's port, with the conflicts that may be its cause; those of that port come first.
+  func gatewayFailure(_ message: String, at port: UInt16, notes: [String] = []) async -> AdminFailure {
+    let conflicts: [String] = (await snapshots.serving?.gatewayConflicts ?? []).map { "\($0.object): \($0.reason)" }
+    let ordered: [String] = (conflicts.filter { $0.contains("port \(port) ") } + conflicts).removingRepeats()
+    return AdminFailure(code: .notFound, message: ([message] + ordered.prefix(3) + notes).joined(separator: "; "))
   }
 
   var certificateReports: CertificateReports { CertificateReports(cluster.view, at: clock.seconds) }

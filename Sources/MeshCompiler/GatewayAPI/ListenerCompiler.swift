@@ -81,11 +81,7 @@ extension GatewayAPI {
     }
 
     private func conflict(_ index: Int, _ reason: String, hosts: [String] = []) -> Finding {
-      let listener = topology.listeners[index]
-      return Finding(
-        severity: .error, code: Finding.Code.conflictingGateways, object: listener.owner.description, path: .spec / "listeners",
-        reason: "the listener \(listener.spec.name) is not served: \(reason)", hint: "use another port or host",
-        hosts: hosts)
+      topology.listeners[index].unserved(reason, hosts: hosts)
     }
 
     /// Gateways that share a workload share its ports: the oldest one's kind of listener has a port.
@@ -287,12 +283,5 @@ extension GatewayAPI {
       let compiler = HTTPRouteCompiler(topology: topology, settings: settings)
       return compiler.routes(chosen.map { ($0, "*", nil) }, port: port) { target, _ in destination(target) }
     }
-  }
-}
-
-extension Array where Element: Hashable {
-  func removingRepeats() -> [Element] {
-    var seen: Set<Element> = []
-    return filter { seen.insert($0).inserted }
   }
 }

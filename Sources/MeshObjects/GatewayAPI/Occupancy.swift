@@ -25,7 +25,7 @@ extension GatewayAPI {
     /// Listeners at the workloads where Istio's Gateways and Ingresses leave them their port.
     private(set) var spared: Set<Seat> = []
     /// The others, with the Gateway or Ingress that has the port.
-    private(set) var displaced: [(seat: Seat, taker: ObjectKey)] = []
+    private(set) var displaced: [Loss] = []
     private var takers: [Int: ObjectKey] = [:]
     private let scope: GatewayScope
     private let teams: Set<String>
@@ -36,6 +36,12 @@ extension GatewayAPI {
       let listener: Int
       let node: Int
       let site: Int
+    }
+
+    struct Loss {
+      let seat: Seat
+      let port: UInt16
+      let taker: ObjectKey
     }
 
     private struct Claim {
@@ -109,7 +115,7 @@ extension GatewayAPI {
           let port = placement.port(listener.spec.port, at: site)
           let seat = Seat(listener: index, node: node, site: position)
           if let taker = servers.holder(of: port, isUDP: listener.spec.isUDP) {
-            displaced.append((seat, taker))
+            displaced.append(Loss(seat: seat, port: port, taker: taker))
             takers[index] = taker
             obstacles[index] = "\(taker) has this port, and shares it with no listener of the Gateway API"
             continue

@@ -9,6 +9,11 @@ extension GatewayAPI {
     /// Since when each condition is what it is: pass it to the next status.
     public let times: ConditionTimes
 
+    /// Listeners that some gateway of the cluster leaves out, since a Gateway of Istio or an Ingress has their port.
+    public let displacements: [Finding]
+    /// Gateways and ListenerSets with such a listener that no gateway serves.
+    public let displaced: Set<ObjectKey>
+
     /// The API groups whose objects get a status.
     public static let groups: Set<String> = [GatewayAPI.group, ObjectKind.backendTrafficPolicy.group]
 
@@ -39,6 +44,11 @@ extension GatewayAPI {
       byKey = writer.all().merging(writer.status(of: ResponsePolicyAttachments(ordered))) { first, _ in first }
         .merging(writer.logins(LoginAttachments(ordered, teams: teams))) { $1 }
       self.times = writer.clock.times
+      let losses: [Occupancy.Loss] = writer.occupancy?.displaced ?? []
+      displacements = losses.map { topology.listeners[$0.seat.listener].unserved("port \($0.port) is a port of \($0.taker)") }
+        .removingRepeats()
+      displaced = Set(
+        losses.map(\.seat.listener).filter { writer.occupancy?.taker(from: $0) != nil }.map { topology.listeners[$0].owner })
     }
   }
 }

@@ -28,6 +28,12 @@ extension GatewayAPI {
         let reason = conflicted.isTrue ? conflicted.reason : "Invalid"
         return Condition("Programmed", false, reason, "the listener is not served")
       }
+
+      package func unserved(_ reason: String, hosts: [String] = []) -> Finding {
+        Finding(
+          severity: .error, code: Finding.Code.conflictingGateways, object: owner.description, path: .spec / "listeners",
+          reason: "the listener \(spec.name) is not served: \(reason)", hint: "use another port or host", hosts: hosts)
+      }
     }
 
     /// A route at a listener.

@@ -78,8 +78,8 @@ package enum GatewayDisplacement {
       let found = topology.listeners[seat.listener]
       return Listener(owner: found.owner, name: found.spec.name, node: seat.node, site: seat.site)
     }
-    let lost = occupancy.displaced.map { seat, taker in
-      Loss(listener: listener(seat), port: topology.listeners[seat.listener].spec.port, taker: taker)
+    let lost = occupancy.displaced.map {
+      Loss(listener: listener($0.seat), port: topology.listeners[$0.seat.listener].spec.port, taker: $0.taker)
     }
     return (Set(occupancy.spared.map(listener)), lost)
   }

@@ -18,7 +18,8 @@ extension NodeRuntime {
       let addresses: [String] = snapshots.movingAddresses.holdings(in: cluster.view).filter { holding in
         holding.problem != nil && (holding.holder ?? holding.standby.first ?? cluster.view.aliveNodes.min()?.string) == name
       }.map(\.text)
-      return addresses + (await snapshots.serving?.gatewayProblems ?? [])
+      guard let serving = await snapshots.serving else { return addresses }
+      return addresses + serving.gatewayProblems + serving.unservedListeners.map { "\($0.object): \($0.reason)" }
     })
   }
 }

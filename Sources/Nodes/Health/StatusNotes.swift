@@ -91,11 +91,3 @@ struct StatusNotes {
     }
   }
 }
-
-extension SnapshotPublisher.Serving {
-  /// What this host keeps its gateways from, although the node is ready: UDP ports, and codings.
-  var gatewayProblems: [String] {
-    unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
-      + ResponsePolicyReport.missingLibraries(of: ResponsePolicyReport(self).policies)
-  }
-}

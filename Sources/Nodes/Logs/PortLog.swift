@@ -21,11 +21,3 @@ final class PortLog: Sendable {
     for address in Set(before.map(\.address)).intersection(open).sorted() { log.info("\(address) is open now") }
   }
 }
-
-extension UnopenedPort {
-  /// The port, who wants it, and what keeps it from being opened.
-  var words: String {
-    let owner = gateways.isEmpty ? "" : " of Gateway \(gateways.joined(separator: ", "))"
-    return "cannot open \(address)\(owner): \(reason)"
-  }
-}
