@@ -9,7 +9,11 @@ final class Database {
   private let handle: OpaquePointer
   private var statements: [String: OpaquePointer] = [:]
 
+  /// Takes effect only before the first connection of the process.
+  private static let configuration: Int32 = csqlite_allocate_pages_singly()
+
   init(file: String) throws(StorageError) {
+    _ = Self.configuration
     self.file = file
     try Self.create(file)
     var opened: OpaquePointer?

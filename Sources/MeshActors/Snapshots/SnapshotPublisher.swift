@@ -240,7 +240,8 @@ public actor SnapshotPublisher {
       // Callers that arrive during this round wait for the next: this one may have begun before their change.
       let waiting = roundWaiters
       roundWaiters = []
-      await publish()
+      // A task keeps the stack that it has needed once, here 40 kB, and callers live as long as the node.
+      await Task { await publish() }.value
       for waiter in waiting { waiter.resume() }
     }
     isPublishing = false
@@ -253,9 +254,7 @@ public actor SnapshotPublisher {
     if isSettled, !feed(view) { markServed(view.registry) } else { await refresh() }
   }
 
-  private func nextRound() async {
-    await withCheckedContinuation { roundWaiters.append($0) }
-  }
+  private func nextRound() async { await withCheckedContinuation { roundWaiters.append($0) } }
 
   /// The access policies of a workload of any node.
   ///

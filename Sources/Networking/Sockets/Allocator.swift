@@ -27,9 +27,9 @@ public enum Allocator {
 
   /// Gives free pages back to the system when they are worth it; the bytes that were free before.
   @discardableResult
-  public static func returnFreePages() -> Int {
+  public static func returnFreePages(keeping bytes: Int = SocketLimits.freeHeapBytesKept) -> Int {
     let free = mallinfo2().fordblks
-    if free >= SocketLimits.freeHeapBytesKept { malloc_trim(0) }
+    if free >= bytes { malloc_trim(0) }
     return Int(clamping: free)
   }
 }

@@ -289,6 +289,7 @@ actor NodeRuntime {
   private static func returnMemory() async {
     try? await Task.sleep(for: .seconds(2))
     ProgramPages.unmap()
+    Allocator.returnFreePages(keeping: 0)
     var stall = Duration.zero
     while !Task.isCancelled {
       // The allocator is locked while it walks the heap: a large heap is walked less often.

@@ -18,7 +18,8 @@ enum DNSServers: Sendable {
 final class DNSClient {
   private let loop: EventLoop
   private let servers: DNSServers
-  private var channel: DNSChannel
+  /// For a file, made by the first lookup: it takes 74 kB, and many nodes look nothing up.
+  private var channel: DNSChannel?
   /// Former channels whose lookups are still under way.
   private var former: [DNSChannel] = []
   private var stamp: FileStamp?
@@ -30,13 +31,18 @@ final class DNSClient {
   init(loop: EventLoop, _ servers: DNSServers) throws(SystemError) {
     self.loop = loop
     self.servers = servers
-    if case .file(let path, _) = servers { stamp = FileStamp(path: path) }
-    channel = try DNSChannel(loop: loop, servers)
+    if case .file(let path, _) = servers {
+      stamp = FileStamp(path: path)
+    } else {
+      channel = try DNSChannel(loop: loop, servers)
+    }
   }
 
   /// Looks a name up; `answer` is called once, perhaps before this returns.
   func ask(_ name: String, _ answer: @escaping (DNSAnswer) -> Void) {
     followFile()
+    channel = channel ?? (try? DNSChannel(loop: loop, servers))
+    guard let channel else { return answer(DNSAnswer()) }
     channel.ask(name, answer)
   }
 
@@ -49,7 +55,7 @@ final class DNSClient {
     guard present != known else { return }
     stamp = present
     guard let next = try? DNSChannel(loop: loop, servers) else { return }
-    former.append(channel)
+    if let channel { former.append(channel) }
     channel = next
   }
 }
