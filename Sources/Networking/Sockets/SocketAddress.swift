@@ -14,12 +14,15 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
 
   /// Parses exactly the canonical forms: dotted decimal without leading zeros, or RFC 4291 text without a scope.
   public init?(_ text: some StringProtocol) {
-    guard text.utf8.count <= 45, text.utf8.allSatisfy(Self.isAddressByte) else { return nil }
+    guard text.utf8.count <= 45 else { return nil }
+    // The bytes of a generic string are many times slower to walk.
+    let text: String = String(text)
+    guard text.utf8.allSatisfy(Self.isAddressByte) else { return nil }
     var v4 = in_addr()
     var v6 = in6_addr()
-    if inet_pton(AF_INET, String(text), &v4) == 1 {
+    if inet_pton(AF_INET, text, &v4) == 1 {
       self = .v4(UInt32(bigEndian: v4.s_addr))
-    } else if inet_pton(AF_INET6, String(text), &v6) == 1 {
+    } else if inet_pton(AF_INET6, text, &v6) == 1 {
       self.init(v6)
     } else {
       return nil

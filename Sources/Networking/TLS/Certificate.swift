@@ -19,6 +19,10 @@ final class CertificateHandle: @unchecked Sendable {
   }
   private let derived: Mutex<Derived> = Mutex(Derived())
 
+  /// Without a key path, which takes longer than all else that a bundle does with a certificate.
+  var knownKeyDigest: [UInt8]?? { derived.withLock { $0.keyDigest } }
+  var knownSubjectHash: UInt? { derived.withLock { $0.subjectHash } }
+
   /// Computes outside of the lock, so that one value may need another.
   func remembered<Value: Sendable>(_ field: any WritableKeyPath<Derived, Value?> & Sendable, _ compute: () -> Value) -> Value {
     if let known = derived.withLock({ $0[keyPath: field] }) { return known }
@@ -163,10 +167,15 @@ public struct Certificate: Hashable, Sendable {
   }
 
   /// SHA-256 of `publicKey`.
-  var keyDigest: [UInt8]? { handle.remembered(\.keyDigest) { (try? publicKey).map { SHA256.hash($0.der) } } }
+  var keyDigest: [UInt8]? {
+    if let known = handle.knownKeyDigest { return known }
+    return handle.remembered(\.keyDigest) { (try? publicKey).map { SHA256.hash($0.der) } }
+  }
 
   /// Equal for names that OpenSSL takes for equal, and for a few others.
-  var subjectHash: UInt { handle.remembered(\.subjectHash) { X509_subject_name_hash(handle.pointer) } }
+  var subjectHash: UInt {
+    handle.knownSubjectHash ?? handle.remembered(\.subjectHash) { X509_subject_name_hash(handle.pointer) }
+  }
   var issuerHash: UInt { X509_issuer_name_hash(handle.pointer) }
 
   public static func == (a: Certificate, b: Certificate) -> Bool { a.der == b.der }

@@ -133,10 +133,12 @@ public struct TrustBundle: Sendable, Hashable {
     guard version >= old.version, trustDomain == old.trustDomain, aliases == old.aliases, bound == old.bound,
       old.nodes.map({ nodes?.extends($0) == true }) ?? (nodes == nil)
     else { return false }
-    // The two mostly share their parsed certificates, which spares comparing bytes.
-    let shared: Set<ObjectIdentifier> = Set(authorities.lazy.map { ObjectIdentifier($0.handle) })
-    let others: [Certificate] = old.authorities.filter { !shared.contains(ObjectIdentifier($0.handle)) }
-    return Set(others).subtracting(others.isEmpty ? [] : authorities).isEmpty
+    // The two mostly share their parsed certificates and their order, which spares hashing bytes.
+    var found: Int = 0
+    for index in authorities.indices where found < old.authorities.count {
+      if authorities[index].handle === old.authorities[found].handle { found += 1 }
+    }
+    return found == old.authorities.count || Set(old.authorities[found...]).isSubset(of: Set(authorities))
   }
 
   public static func == (a: TrustBundle, b: TrustBundle) -> Bool {
