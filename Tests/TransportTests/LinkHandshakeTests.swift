@@ -389,7 +389,10 @@ private func refusal(_ effects: [LinkHandshake.Effect]) -> LinkHandshake.Refusal
 
   @Test("clocks that differ are noticed") func clocks() throws {
     var sides = try Sides(caller: .init(name: "n1", wall: 1_700_000_100), host: .init(name: "n2", wall: 1_700_000_000))
-    #expect(Set(sides.meet().established.map(\.clockLead)) == [100, -100])
+    let peers = sides.meet().established
+    #expect(Set(peers.map(\.clockLead)) == [100, -100])
+    #expect(Set(peers.map { $0.clockLead(afterHandshakeOf: .seconds(30)) }) == [100, -70])
+    #expect(Set(peers.map { $0.clockLead(afterHandshakeOf: .seconds(101)) }) == [100, 0])
   }
 }
 

@@ -26,6 +26,14 @@ struct LinkKeepaliveTests {
     return (asked, nil)
   }
 
+  @Test func `under overload a silent peer is pinged and given up later`() {
+    var keepalive = LinkKeepalive(at: .zero)
+    keepalive.asked(at: .zero)
+    #expect(
+      [2, 3].map { keepalive.isDue(at: .zero + .seconds($0), isDialler: true, gracePeriod: .seconds(8)) } == [false, true])
+    #expect([10, 11].map { keepalive.complaint(at: .zero + .seconds($0), gracePeriod: .seconds(8)) != nil } == [false, true])
+  }
+
   @Test func `a link at rest is asked at its beginning, and then every ten seconds by the side that dialled`() {
     #expect(run(until: 35).asked == [1, 11, 21, 31])
   }

@@ -6,6 +6,7 @@ import Primitives
 /// The events of a link, for its network. All on the loop.
 protocol LinkOwner: AnyObject {
   var loop: EventLoop { get }
+  var gracePeriod: @Sendable () -> Duration { get }
   var readBuffer: UnsafeMutableRawBufferPointer { get }
   func admit(_ peer: LinkHandshake.Peer, on link: Link) -> LinkHandshake.Refusal?
   /// Gives the link its outbox.
@@ -45,6 +46,8 @@ final class Link: EventHandler, TurnHandler {
   private var handshake: LinkHandshake?
   private var decoder = FrameDecoder()
   private var end: End?
+  private var isShutDown: Bool = false
+  let beganAt: Instant = EventLoop.monotonicNow()
   private var isTurnDue = false
   /// Bytes wait for the socket to take them.
   private var isBlocked = false
@@ -110,8 +113,10 @@ final class Link: EventHandler, TurnHandler {
     timer = owner.loop.schedule(after: delay) { [weak self] in
       guard let self else { return }
       // This node is short of CPU itself: to begin again would throw away the work that is done, and make more.
-      guard repeats > 0, EventLoop.monotonicNow() - due > LinkLimits.lateTimer else { return finish(.failed(words)) }
-      setTimer(delay, words, repeats: repeats - 1)
+      let isOverloaded: Bool =
+        EventLoop.monotonicNow() - due > LinkLimits.lateTimer || owner.gracePeriod() >= LinkLimits.connectTimeout
+      guard repeats > 0, isOverloaded else { return finish(.failed(words)) }
+      setTimer(max(delay, owner.gracePeriod()), words, repeats: repeats - 1)
     }
   }
 
@@ -340,7 +345,10 @@ final class Link: EventHandler, TurnHandler {
     case .unfinished: return goOnNextTurn()
     case .failed(let failure): return finish(end ?? failure)
     }
-    if phase == .closing, channel.shutdown() { Glibc.shutdown(descriptor, Int32(SHUT_WR)) }
+    // Once only: each call wakes the loop, which would call again until the peer has closed.
+    guard phase == .closing, !isShutDown, channel.shutdown() else { return }
+    isShutDown = true
+    Glibc.shutdown(descriptor, Int32(SHUT_WR))
   }
 
   // MARK: The end

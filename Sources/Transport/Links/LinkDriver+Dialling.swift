@@ -83,7 +83,7 @@ extension LinkDriver {
     // A node replaces a certificate that is out of date within a second, and a clock may be corrected at any moment.
     let isLasting = refusal != nil && refusal != .untrustedCertificate
     let delay = isLasting ? LinkLimits.redialRefused : Self.redialDelay(failures: failures)
-    scheduleDial(node, after: random.jittered(delay))
+    scheduleDial(node, after: random.jittered(delay + gracePeriod() / 4))
   }
 
   /// The longest wait before the next attempt after that many failed ones, at least one; half of it is jitter.

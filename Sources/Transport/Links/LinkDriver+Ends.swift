@@ -49,7 +49,9 @@ extension LinkDriver {
     }
     if let outbox = link.outbox { drop(outbox, reason) }
     guard wasCurrent else { return }
-    events(.down(node, Self.cause(end), text: reason))
+    // Under overload a peer gives up a handshake that this side has just finished: its process is not gone.
+    let isAbandoned: Bool = Self.cause(end) == .reset && loop.now < link.beganAt + gracePeriod()
+    events(.down(node, isAbandoned ? .timedOut : Self.cause(end), text: reason))
     guard !isClosing, peers[node]?.isWanted == true, peers[node]?.dial == nil else { return }
     let low = local.name < node ? LinkLimits.redial.initial / 2 : LinkLimits.redial.initial * 2
     scheduleDial(node, after: random.duration(in: low...(low * 2)))

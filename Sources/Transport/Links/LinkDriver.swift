@@ -20,6 +20,7 @@ final class LinkDriver: LinkOwner {
   var isTokenRetired = false
   /// Nil where this node keeps all its links.
   var unusedTime: Duration?
+  var gracePeriod: @Sendable () -> Duration = { .zero }
 
   private var listeners: [Acceptor] = []
   var peers: [NodeName: PeerLinks] = [:]
@@ -160,7 +161,7 @@ final class LinkDriver: LinkOwner {
       }
     }
     announceJoin(of: peer, on: link)
-    compareClocks(node, lead: peer.clockLead)
+    compareClocks(node, lead: peer.clockLead(afterHandshakeOf: EventLoop.monotonicNow() - link.beganAt))
     guard let existing = peers[node]?.link, let known = existing.peer else {
       adopt(link, peer, isFirst: true)
       return
@@ -302,13 +303,14 @@ final class LinkDriver: LinkOwner {
     // A loop that was itself stalled has not listened: that is no evidence against its peers.
     let stalled = loop.now - nextTick > LinkLimits.keepaliveInterval
     let unixSeconds = Int64(time(nil))
+    let allowed: Duration = gracePeriod()
     noticeClockChange()
     for (node, peer) in peers where peer.link != nil || !peer.retired.isEmpty {
       if let link = peer.link, link.isEstablished { offerToClose(link, with: node) }
       for link in [peer.link].compactMap({ $0 }) + peer.retired where link.isEstablished {
-        if !stalled, let end = complaint(about: link, unixSeconds) {
+        if !stalled, let end = complaint(about: link, unixSeconds, allowed) {
           link.finish(end)
-        } else if link.channel?.keepalive.isDue(at: loop.now, isDialler: link.isOutbound) == true {
+        } else if link.channel?.keepalive.isDue(at: loop.now, isDialler: link.isOutbound, gracePeriod: allowed) == true {
           link.ask()
         }
       }
@@ -335,9 +337,9 @@ final class LinkDriver: LinkOwner {
     if differs || differed { events(.clockDiffers(node, seconds: differs ? lead ?? 0 : 0)) }
   }
 
-  private func complaint(about link: Link, _ unixSeconds: Int64) -> Link.End? {
+  private func complaint(about link: Link, _ unixSeconds: Int64, _ gracePeriod: Duration) -> Link.End? {
     if unixSeconds > link.peerExpiry { return .failed("its certificate expired and was not renewed on this link") }
-    return link.channel?.keepalive.complaint(at: loop.now)
+    return link.channel?.keepalive.complaint(at: loop.now, gracePeriod: gracePeriod)
   }
 
   // MARK: Credentials, end, numbers

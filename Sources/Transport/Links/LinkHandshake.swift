@@ -430,3 +430,10 @@ struct ProofLimiter {
 
   private func oldestSource() -> IPAddress? { sources.min { $0.value.windowStart < $1.value.windowStart }?.key }
 }
+
+extension LinkHandshake.Peer {
+  /// The part of `clockLead` that a hello which waited to be read does not explain.
+  func clockLead(afterHandshakeOf time: Duration) -> Int64? {
+    clockLead.map { $0 < 0 ? min(0, $0 + time.components.seconds) : $0 }
+  }
+}

@@ -35,18 +35,21 @@ struct LinkKeepalive: Sendable, Equatable {
   func silence(at now: Instant) -> Duration { unansweredSince.map { now - $0 } ?? .zero }
 
   /// Whether to ping now. When both sides are idle, the side that dialled pings, which also measures the round trip.
-  func isDue(at now: Instant, isDialler: Bool) -> Bool {
+  func isDue(at now: Instant, isDialler: Bool, gracePeriod: Duration = .zero) -> Bool {
     guard let askedAt else { return true }
-    if let since = unansweredSince { return now - since >= LinkLimits.responseTimeout }
-    return isDialler ? now - askedAt >= LinkLimits.restInterval : now - heardAt >= LinkLimits.restInterval * 5 / 4
+    if let since = unansweredSince {
+      return now - since >= LinkLimits.responseTimeout + gracePeriod / 4 && now - askedAt >= gracePeriod / 4
+    }
+    let rest: Duration = LinkLimits.restInterval + gracePeriod
+    return isDialler ? now - askedAt >= rest : now - heardAt >= rest + LinkLimits.restLead
   }
 
   /// Why the link has to end, or nil.
-  func complaint(at now: Instant) -> Link.End? {
-    if silence(at: now) >= LinkLimits.silenceTimeout {
+  func complaint(at now: Instant, gracePeriod: Duration = .zero) -> Link.End? {
+    if silence(at: now) >= LinkLimits.silenceTimeout + gracePeriod {
       return .failed("nothing was heard for \(LinkLimits.silenceTimeout)", .timedOut)
     }
-    if let openSince, now - openSince >= LinkLimits.frameTimeout {
+    if let openSince, now - openSince >= LinkLimits.frameTimeout + gracePeriod {
       return .failed("a frame took longer than \(LinkLimits.frameTimeout)")
     }
     return nil

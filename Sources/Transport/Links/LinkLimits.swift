@@ -76,6 +76,8 @@ public enum LinkLimits {
   public static let keepaliveInterval: Duration = .seconds(1)
   /// Between two pings of a link at rest: membership, not the link, finds out that a node has died.
   public static let restInterval: Duration = .seconds(10)
+  /// The side that did not dial waits so much longer, and so seldom pings.
+  static let restLead: Duration = .milliseconds(2_500)
   /// A peer that may owe an answer for this long is pinged at the next look.
   public static let responseTimeout: Duration = .milliseconds(500)
   /// Without any byte from a peer that may owe an answer, a ping's at least: it is dead.

@@ -43,6 +43,11 @@ public final class LinkNetwork: FrameCarrier {
   /// Asked, on the loop, about each join token that a stranger comes with. Set before `listen`.
   public func onToken(_ judge: @escaping LinkTokenJudge) { shared.handlers.withLock { $0.token = judge } }
 
+  /// Asked, on the loop, how much longer than usual a peer may take: a link that is given up under overload costs another handshake.
+  public func allow(gracePeriod: @escaping @Sendable () -> Duration) {
+    loop.post { [driver] in driver.value.gracePeriod = gracePeriod }
+  }
+
   /// Accepts links at the local address, and returns it with the port the kernel chose where 0 was asked for.
   @discardableResult
   public func listen() throws(SystemError) -> SocketAddress {
@@ -71,7 +76,8 @@ public final class LinkNetwork: FrameCarrier {
   public func hasAddress(of node: NodeName) -> Bool { shared.address(node) != nil || shared.current(node) != nil }
 
   /// Learns where a node accepts links, so that frames for it can be sent.
-  public func learn(_ node: NodeName, at address: SocketAddress) { shared.learn([node: address]) }
+  public func learn(_ node: NodeName, at address: SocketAddress) { learn([node: address]) }
+  public func learn(_ addresses: [NodeName: SocketAddress]) { shared.learn(addresses) }
 
   /// Takes other credentials for new connections. When this node's certificate changed, links are made anew, each old one
   /// ending when its calls are answered.
