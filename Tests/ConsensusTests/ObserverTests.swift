@@ -31,6 +31,21 @@ struct ObserverTests {
     }
   }
 
+  @Test func `a pull from a voter that has died does not delay the one from its successor`() throws {
+    var voter = Server()
+    try voter.commit(1)
+    var observer = Observer(local: name("f"), seed: 1)
+    var effects: [Observer.Effect] = []
+    let (voters, head) = ([name("v"), name("w")], CatchUpMessage.head(voter.state.head))
+    let inputs: [Observer.Input] = [
+      .peers(voters), .received(head, from: voters[0]), .peers([voters[1]]), .received(head, from: voters[1]),
+    ]
+    for input in inputs {
+      observer.handle(input, state: ControlState(), voters: voters, believesAnyone: false, at: .zero, into: &effects)
+    }
+    #expect(effects.compactMap { if case .send(.pull, let peer) = $0 { peer } else { nil } } == voters)
+  }
+
   struct Bench {
     var voter = Server()
     var helpers: [NodeName: Server] = [:]

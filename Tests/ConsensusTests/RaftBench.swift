@@ -15,6 +15,7 @@ struct RaftBench {
   private(set) var effects: [NodeName: [RaftEffect]] = [:]
   private var configuration = ClusterConfiguration()
   var settings = RaftSettings()
+  var gracePeriod = Duration.zero
   private var nextToken: UInt64 = 0
 
   static let tag = ClusterTag(clusterName: "bench")
@@ -57,6 +58,7 @@ struct RaftBench {
     let server = name(server)
     guard var raft = servers[server] else { return }
     var produced: [RaftEffect] = []
+    raft.gracePeriod = gracePeriod
     raft.handle(input, at: now, into: &produced)
     servers[server] = raft
     effects[server] = produced

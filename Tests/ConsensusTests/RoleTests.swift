@@ -82,6 +82,18 @@ struct RoleAssignmentTests {
     #expect(Role.allCases.allSatisfy { bench.holder($0) == "n1" })
   }
 
+  @Test(arguments: [true, false]) func `under overload only a live holder keeps its role beyond the lease`(lives: Bool) throws {
+    var bench = settled()
+    bench.assignment.gracePeriod = .seconds(4)
+    let holder = try #require(bench.holder(.discovery))
+    let others = ["n1", "n2", "n3"].filter { $0 != holder }
+    if !lives { bench.set(holder) { $0.liveness = .dead } }
+    bench.pass(.seconds(3), renewing: others)
+    #expect((bench.holder(.discovery) == holder) == lives && bench.assignment.nextDeadline > bench.now)
+    bench.pass(.seconds(3), renewing: others)
+    #expect(bench.holder(.discovery) != holder)
+  }
+
   @Test func `nothing moves while holders renew`() {
     var bench = settled()
     bench.pass(.seconds(60), renewing: ["n1", "n2", "n3"])

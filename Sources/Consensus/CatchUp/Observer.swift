@@ -45,6 +45,9 @@ public struct Observer: Sendable, Equatable {
   public let local: NodeName
   /// The peers that this node keeps links to; nil where that is all.
   public var linked: [NodeName]?
+  /// Added to its waits while processors are short: an answer that comes too late is work thrown away.
+  public var gracePeriod: Duration = .zero
+  private var timeout: Duration { Self.timeout + gracePeriod }
   private var generator: SeededGenerator
   private var peers: [NodeName] = []
   /// The furthest that a voter has said, and who did.
@@ -84,8 +87,14 @@ public struct Observer: Sendable, Equatable {
     var state: ControlState = state
     switch input {
     case .tick:
-      if now - heardAt > Self.silence { ask(believesAnyone ? nearPeers : voters, at: now, into: &effects) }
-    case .peers(let live): peers = live
+      if now - heardAt > Self.silence + gracePeriod { ask(believesAnyone ? nearPeers : voters, at: now, into: &effects) }
+    case .peers(let live):
+      let before: [NodeName] = exchange(&peers, with: live)
+      func isLost(_ peer: NodeName?) -> Bool { peer.map { before.contains($0) && !live.contains($0) } ?? false }
+      if isLost(pull?.peer) { pull = nil }
+      if isLost(transfer?.voter) { transfer = nil }
+      // Its successor says how far the log is.
+      if isLost(targetVoter), pull == nil { target = nil }
     case .received(.head(let head), let peer), .received(.reached(let head), let peer):
       if believesAnyone || voters.contains(peer) {
         heardAt = now
@@ -147,8 +156,9 @@ public struct Observer: Sendable, Equatable {
     guard let target, pull == nil, transfer == nil, !mutated(.neverPull) else { return }
     let gap = target.head.index.distance(from: state.applied.index)
     guard gap > 0, gap <= RaftLimits.recentEntriesMax else { return beginTransfer(at: now, into: &effects) }
-    let peer = source(target.voter)
-    pull = Pull(peer: peer, goal: target.head, until: now + Self.timeout, trial: state)
+    // A newcomer's neighbours may be newcomers, and without the log it can open no link to those.
+    let peer = state.applied.index == .zero ? target.voter : source(target.voter)
+    pull = Pull(peer: peer, goal: target.head, until: now + timeout, trial: state)
     effects.append(.send(.pull(after: state.head, through: target.head.index), to: peer))
   }
 
@@ -184,7 +194,7 @@ public struct Observer: Sendable, Equatable {
     }
     guard pull.trial.applied.index >= pull.goal.index else {
       guard pull.bytes <= RaftLimits.recentBytesMax else { return beginTransfer(at: now, into: &effects) }
-      pull.until = now + Self.timeout
+      pull.until = now + timeout
       effects.append(.send(.pull(after: pull.trial.head, through: pull.goal.index), to: peer))
       self.pull = pull
       return
@@ -208,7 +218,7 @@ public struct Observer: Sendable, Equatable {
 
   private mutating func beginTransfer(at now: Instant, into effects: inout [Effect]) {
     guard let voter = targetVoter, transfer == nil else { return }
-    transfer = Transfer(voter: voter, until: now + Self.timeout)
+    transfer = Transfer(voter: voter, until: now + timeout)
     effects.append(.send(.pullState(at: nil, offset: 0), to: voter))
   }
 
@@ -224,7 +234,7 @@ public struct Observer: Sendable, Equatable {
     guard piece.total == transfer.total, piece.offset == transfer.bytes.count, piece.total <= RaftLimits.snapshotBytesMax
     else { return }
     transfer.bytes += piece.bytes
-    transfer.until = now + Self.timeout
+    transfer.until = now + timeout
     guard transfer.bytes.count == transfer.total else {
       self.transfer = transfer
       if !piece.bytes.isEmpty {

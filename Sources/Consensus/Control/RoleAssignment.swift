@@ -59,6 +59,8 @@ public enum RoleAssignmentEffect: Sendable, Equatable {
 public struct RoleAssignment: Sendable, Equatable {
   public let local: NodeName
   public let settings: RoleSettings
+  /// Time that a live holder gets beyond its lease while processors are short: a role that moves makes work for all nodes.
+  public var gracePeriod: Duration = .zero
   private var members: [RoleCandidate] = []
   private var roles = RoleTable()
   private var leadership: Leadership?
@@ -113,7 +115,7 @@ public struct RoleAssignment: Sendable, Equatable {
   /// When to feed `tick` next.
   public var nextDeadline: Instant {
     guard let leadership else { return .distantFuture }
-    var deadlines = leadership.leases.map { $0.proposedUntil ?? $0.endsAt }
+    var deadlines = Role.allCases.map { leadership.leases[slot($0)].proposedUntil ?? lapse(of: $0, leadership) }
     if isUnbalanced(leadership) { deadlines.append(leadership.changed + settings.balanceDelay) }
     let awaitsFormation = Role.allCases.contains {
       roles[$0].epoch == .zero && leadership.leases[slot($0)].proposedUntil == nil
@@ -228,7 +230,7 @@ public struct RoleAssignment: Sendable, Equatable {
       if member(holder)?.liveness == .dead { return "\(holder) is dead" }
       if member(holder)?.liveness == .left { return "\(holder) left" }
     }
-    if now >= lease.endsAt {
+    if now >= lapse(of: role, leadership) {
       if lease.isRetiring, let preferred = roles[role].preferred { return "moved from \(holder) to \(preferred) on request" }
       if lease.isRetiring { return "moved from \(holder) for balance" }
       switch member(holder)?.liveness {
@@ -241,6 +243,15 @@ public struct RoleAssignment: Sendable, Equatable {
     if mutated(.assignEarly), member(holder)?.liveness != .alive { return "the holder seems dead" }
     // That others take the holder for dead proves nothing: it may be cut off, and act until its lease ends.
     return nil
+  }
+
+  /// When a role is taken from a holder that has not renewed it.
+  private func lapse(of role: Role, _ leadership: Leadership) -> Instant {
+    let lease: GrantedLease = leadership.leases[slot(role)]
+    guard gracePeriod > .zero, !lease.isRetiring, let holder = roles[role].holder.flatMap(member), !holder.isLeaving,
+      holder.liveness == .alive || holder.liveness == .suspect
+    else { return lease.endsAt }
+    return lease.endsAt + gracePeriod
   }
 
   private func eligible(for role: Role) -> [RoleCandidate] {

@@ -9,6 +9,8 @@ public struct Raft: Sendable, Equatable {
   public let local: NodeName
   public let cluster: ClusterTag
   public let settings: RaftSettings
+  /// Added to the waits for a leader and for a majority while processors are short. The lease does not grow with it.
+  public var gracePeriod: Duration = .zero
   public internal(set) var term: Term
   /// Whom this server voted for in `term`.
   public internal(set) var vote: NodeName?
@@ -137,7 +139,10 @@ public struct Raft: Sendable, Equatable {
   var otherVoters: [NodeName] { configuration.voters.filter { $0 != local } }
   var peers: [NodeName] { configuration.members.filter { $0 != local } }
 
-  mutating func electionDeadline(after now: Instant) -> Instant { now + generator.duration(in: settings.electionTimeout) }
+  mutating func electionDeadline(after now: Instant) -> Instant {
+    let usual: ClosedRange<Duration> = settings.electionTimeout
+    return now + generator.duration(in: (usual.lowerBound + gracePeriod / 2)...(usual.upperBound + gracePeriod))
+  }
 
   /// A stopped server answers requests and ignores everything else.
   private func refuse(_ input: RaftInput, into effects: inout [RaftEffect]) {

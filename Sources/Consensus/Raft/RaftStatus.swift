@@ -29,8 +29,8 @@ public struct RaftStatus: Sendable, Equatable {
 extension RaftStatus {
   /// Members that have not answered this leader for so long that they take no part, although they may be alive: their disk may be
   /// full. They are given no role, and are told like nodes outside of the consensus how far the log is. Sorted.
-  public func absentMembers(at now: Instant) -> [NodeName] {
-    followers.filter { now - $0.heardAt > RaftLimits.memberSilence }.map(\.name)
+  public func absentMembers(at now: Instant, gracePeriod: Duration = .zero) -> [NodeName] {
+    followers.filter { now - $0.heardAt > RaftLimits.memberSilence + gracePeriod }.map(\.name)
   }
 
   /// What a node outside of the consensus knows: the members from the log it follows, the leader from whom it hears.
