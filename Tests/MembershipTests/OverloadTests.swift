@@ -82,6 +82,49 @@ import Testing
     #expect(gracePeriod.time(members: 5, at: .zero) == .zero)
   }
 
+  @Test(arguments: [true, false]) func `only the nodes that keep a link verify a restart`(keepsLink: Bool) throws {
+    var records = try (0..<20).map {
+      MemberRecord(name: try NodeName("n\($0)"), address: NodeAddress(host: "10.0.0.\($0 + 1)", port: 1), incarnation: 1)
+    }
+    var swim = SWIM(local: records[0], knowing: records, configuration: SWIMConfiguration(), seed: 1, at: .zero)
+    swim.linked = keepsLink ? [records[1].name] : []
+    var effects: [SWIM.Effect] = []
+    swim.applyAlive(records[1], origin: .firstHand, at: .zero, into: &effects)
+    records[1].incarnation = 1_000_000
+    swim.applyAlive(records[1], origin: .hearsay, at: .zero, into: &effects)
+    #expect(effects.contains { if case .sendStream = $0 { true } else { false } } == keepsLink)
+    #expect(swim.member(records[1].name)?.incarnation == (keepsLink ? 1 : 1_000_000))
+  }
+
+  @Test func `timers that are a little late count in a large cluster only`() {
+    for (members, expected) in [(20, Duration.zero), (200, .seconds(3))] {
+      var gracePeriod = OverloadGracePeriod()
+      for _ in 0..<10 { gracePeriod.timerFired(late: .milliseconds(10), members: members, at: .zero) }
+      #expect(gracePeriod.time(members: members, at: .zero) == expected)
+    }
+  }
+
+  @Test func `a newcomer to a large cluster has time to catch up`() throws {
+    var cluster = try MembershipCluster(size: 60, seed: 1)
+    _ = try #require(cluster.run(within: .seconds(5)) { $0.finallyAllAgreeOnLife })
+    for isNew in [true, false] {
+      cluster.network.pause(59, for: .seconds(3))
+      cluster.run(for: .seconds(isNew ? 15 : 3))
+      #expect((convictions(cluster) == 0) == isNew)
+    }
+  }
+
+  @Test func `refutations count for more beside late timers, and for a minute at most`() {
+    var gracePeriod = OverloadGracePeriod()
+    for _ in 0..<1_000 { gracePeriod.timerFired(late: .milliseconds(50), members: 1_000, at: .zero) }
+    #expect(gracePeriod.time(members: 1_000, at: .zero) == .seconds(6))
+    gracePeriod.refuted(.suspect, members: 1_000, at: .zero)
+    #expect(gracePeriod.time(members: 1_000, at: .zero) == .seconds(9))
+    gracePeriod.timerFired(late: .seconds(3_600), members: 1_000, at: .zero)
+    #expect(gracePeriod.time(members: 1_000, at: .zero) == .seconds(30))
+    #expect(gracePeriod.time(members: 1_000, at: .zero + .seconds(60)) == .zero)
+  }
+
   @Test(arguments: [true, false]) func `a suspicion opens no link, unless no datagram arrives`(hearsDatagrams: Bool) throws {
     let records = try (0..<20).map {
       MemberRecord(name: try NodeName("n\($0)"), address: NodeAddress(host: "10.0.0.\($0 + 1)", port: 1), incarnation: 1)

@@ -23,6 +23,7 @@ extension Registry {
 
   /// Does what is due.
   public mutating func tick(at now: Instant, into effects: inout [Effect]) {
+    forwardWhatIsDue(at: now, into: &effects)
     for peer in pulls.keys.sorted() {
       if let pull = pulls[peer], now >= pull.until { pulls[peer] = nil }
     }
@@ -37,7 +38,7 @@ extension Registry {
   }
 
   /// When to call `tick` at the latest.
-  public var nextDeadline: Instant { pulls.values.reduce(nextCompareAt) { min($0, $1.until) } }
+  public var nextDeadline: Instant { pulls.values.reduce(min(nextCompareAt, unforwarded.dueAt)) { min($0, $1.until) } }
 
   private mutating func announceCompaction(at now: Instant, into effects: inout [Effect]) {
     guard !compactionAnnounced, let tombstones = owners[owner]?.tombstones, let oldest = tombstones.first else { return }
@@ -52,8 +53,8 @@ extension Registry {
 
   private mutating func compare(with peer: NodeName, at now: Instant, into effects: inout [Effect]) {
     let gap = configuration.compareGap * scale(above: 64) * (1 << min(idleComparisons, 6))
-    compareAllowedAt = now + min(gap, configuration.compareInterval)
-    pulls[peer] = Pull(until: now + configuration.pullTimeout)
+    compareAllowedAt = now + min(gap + gracePeriod.perRound * 2, configuration.compareInterval)
+    pulls[peer] = Pull(until: now + configuration.pullTimeout + gracePeriod)
     sendDigest(to: peer, wantsReply: true, into: &effects)
   }
 
@@ -137,6 +138,7 @@ extension Registry {
     switch message {
     case .digest(let theirs, let wantsReply):
       if wantsReply { sendDigest(to: peer, wantsReply: false, into: &effects) }
+      if wantsReply, pulls[peer]?.isCatchingUp == true { return }
       ask(peer, for: missing(comparedTo: theirs), isAnswer: !wantsReply, at: now, into: &effects)
     case .request(let requests):
       effects.append(.send(difference(requests), to: peer))
@@ -156,9 +158,16 @@ extension Registry {
       if isAnswer, pulls.removeValue(forKey: peer) != nil { hasSynchronised = true }
       return
     }
-    let size = RegistryLimits.requestOwnersMax
+    let isLong: Bool = requests.count > RegistryLimits.newsOwnersMax
+    if isLong, pulls.contains(where: { $0.key != peer && $0.value.isCatchingUp }) {
+      if isAnswer { pulls[peer] = nil }
+      return
+    }
+    let size = RegistryLimits.askedOwnersMax
     let rest = Array(requests.dropFirst(size).prefix(RegistryLimits.ownersMax))
-    pulls[peer] = Pull(until: now + configuration.pullTimeout, rest: rest)
+    pulls[peer] = Pull(
+      until: now + configuration.pullTimeout + gracePeriod, rest: rest,
+      isCatchingUp: isLong && classes?.controlNodes.contains(peer) != false)
     effects.append(.send(.request(Array(requests.prefix(size))), to: peer))
   }
 
@@ -170,8 +179,6 @@ extension Registry {
     guard !result.changed.isEmpty else { return }
     idleComparisons = 0
     effects.append(.changed(result.changed))
-    guard peers.count > configuration.pushFanout || neighbourhood != nil else { return }
-    let news = result.changed.compactMap { $0.new }.compactMap { signedRow($0.key) }
-    send(news, toAsManyAs: configuration.forwardFanout, except: peer, into: &effects)
+    forwardSoon(result.changed, from: peer, at: now)
   }
 }

@@ -4,6 +4,8 @@ import Primitives
 public struct RowChange: Hashable, Sendable {
   public let old: Row?
   public let new: Row?
+
+  public init(old: Row?, new: Row?) { (self.old, self.new) = (old, new) }
 }
 
 /// Why a row was not taken.
@@ -77,6 +79,8 @@ public struct Registry: Hashable, Sendable {
   struct Pull: Hashable, Sendable {
     var until: Instant
     var rest: [RegistryMessage.OwnerRequest] = []
+    /// Of many owners, from a control node: no other peer is asked for as many meanwhile.
+    var isCatchingUp: Bool = false
   }
 
   public let owner: NodeName
@@ -95,7 +99,12 @@ public struct Registry: Hashable, Sendable {
   public private(set) var classes: NodeClasses?
   /// Nil where this node keeps links to all peers. Otherwise rows and comparisons take the links that it keeps.
   public var neighbourhood: Neighbourhood?
+  /// `SWIM.gracePeriod`: comparisons and pulls slow down with it.
+  public var gracePeriod: Duration = .zero
   var recent = RecentChanges()
+  var unforwarded: Unforwarded = Unforwarded()
+  /// Until then no row waits because of `gracePeriod`.
+  var hurriesUntil: Instant = .zero
 
   var sequence: UInt64 = 0
   var generator: SeededGenerator

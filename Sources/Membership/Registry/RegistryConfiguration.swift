@@ -10,6 +10,10 @@ public struct RegistryConfiguration: Hashable, Sendable {
   public var pushFanout = 32
   /// Peers to which a node passes news on in larger clusters.
   public var forwardFanout = 4
+  /// Time for which a node keeps a row that is about to be replaced from its peers: each version costs every node a verification.
+  public var provisionalDelay: Duration = .milliseconds(100)
+  /// The longest that an overloaded node collects arrivals before it passes them on; a row takes about five such steps.
+  public var forwardDelayMax: Duration = .seconds(1)
   /// Age of a tombstone of this node's own from which it is compacted away. Nothing can rise again at any age: the floor voids
   /// what lies below it for ever, so this only bounds space.
   public var tombstoneLife: Duration = .seconds(3600)

@@ -44,4 +44,8 @@ public enum RegistryLimits {
   public static let digestOwnersMax = 512
   /// Owners asked for in one request.
   public static let requestOwnersMax = 64
+  /// Owners whose rows count as news when they come or are missing at once; with more, the node is catching up.
+  static let newsOwnersMax: Int = 16
+  /// Owners that a node asks for at once: it answers no probe while it verifies their rows, a millisecond or two for each.
+  static let askedOwnersMax: Int = 24
 }

@@ -38,8 +38,12 @@ public enum MembershipLimits {
   /// Between two refutations, or two exchanges of tables, that worker nodes cause: a worker that waits for one still has it before its
   /// shortest suspicion ends.
   static let hintGap: Duration = .milliseconds(500)
-  /// Without any datagram for this long, UDP counts as blocked: a node is probed about five times a second.
+  /// Without any datagram for this long, UDP counts as blocked: a node gets at least five a second.
   static let deafness: Duration = .seconds(2)
+  /// Members up to which all nodes can afford to probe often, and to verify a suspicion at once.
+  static let smallClusterMax: Int = 32
+  /// Time in which a member that has come or come back catches up with a large cluster.
+  static let settlingTime: Duration = .seconds(10)
   /// Accusers remembered for a suspicion: more change nothing.
   public static let accusersMax = 16
 }

@@ -39,5 +39,5 @@ extension NodeHosts {
 }
 
 extension MemberRecord {
-  public var hosts: NodeHosts { NodeHosts(address.host, metadata: metadata) }
+  public var hosts: NodeHosts { metadata.isEmpty ? NodeHosts(address.host) : NodeHosts(address.host, metadata: metadata) }
 }

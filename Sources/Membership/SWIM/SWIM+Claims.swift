@@ -45,7 +45,11 @@ extension SWIM {
     }
     var updated = entry
     updated.member.record = record
-    if origin == .firstHand { updated.ownIncarnation = record.incarnation }
+    if origin == .firstHand {
+      updated.ownIncarnation = record.incarnation
+    } else if isFar(record.incarnation, for: entry) {
+      updated.ownIncarnation = nil
+    }
     table.set(updated)
     changeState(of: record.name, to: .alive, previous: entry.member, at: now, into: &effects)
     rumors.enqueue(.alive(record))
@@ -65,7 +69,8 @@ extension SWIM {
       return record.incarnation > entry.incarnation
     case .hearsay:
       guard record.incarnation > entry.incarnation else { return false }
-      if isFar(record.incarnation, for: entry) {
+      // A restart is verified by the nodes that keep a link anyway. If all that ever had one dialled, it would drown in handshakes.
+      if isFar(record.incarnation, for: entry), linked?.contains(record.name) != false {
         effects.append(.claimRejected(.farIncarnation(record.name, claimed: record.incarnation)))
       } else if record.address != entry.member.address || record.hosts != entry.member.hosts, entry.ownIncarnation != nil {
         effects.append(.claimRejected(.addressMoved(record.name, to: record.address)))
@@ -225,12 +230,17 @@ extension SWIM {
     effects.append(.memberChanged(MemberChange(old: nil, new: member)))
     switch state {
     case .alive, .suspect:
-      // SWIM §4.3: newcomers enter the permutation at a random place.
-      probeOrder.insert(record.name, at: generator.index(below: probeOrder.count + 1))
+      arrived(record.name, at: now)
       rumors.enqueue(.alive(record))
     case .dead: scheduleKnock(at: now)
     case .left: break
     }
+  }
+
+  private mutating func arrived(_ name: NodeName, at now: Instant) {
+    // SWIM §4.3: newcomers enter the permutation at a random place.
+    probeOrder.insert(name, at: generator.index(below: probeOrder.count + 1))
+    arrivals[name] = now
   }
 
   /// Makes room for one more member by forgetting the oldest tombstone; false when there is none.
@@ -261,12 +271,12 @@ extension SWIM {
       entry.member.since = now
     }
     table.set(entry)
-    if !old.state.isLive, state.isLive { probeOrder.insert(name, at: generator.index(below: probeOrder.count + 1)) }
+    if !old.state.isLive, state.isLive { arrived(name, at: now) }
     // A restart raises the incarnation by far more than refutations do.
     if state == .alive, old.state == .suspect || old.state == .dead,
       entry.incarnation <= old.incarnation + MembershipLimits.refutationsInARow
     {
-      gracePeriod.refuted(old.state, members: liveCount, at: now)
+      gracePeriod.refuted(old.state, members: expectedCount, at: now)
     }
     if state == .dead { scheduleKnock(at: now) }
     if !state.isLive { probes.removeAll { $0.target == name } }

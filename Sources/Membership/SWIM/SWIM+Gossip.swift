@@ -129,7 +129,7 @@ extension SWIM {
 
   /// One round of gossip to random live members.
   mutating func gossip(at now: Instant, into effects: inout [Effect]) {
-    nextGossipAt = now + configuration.gossipInterval + gracePeriod(at: now) / 8
+    nextGossipAt = now + configuration.gossipInterval + gracePeriod(at: now).perRound
     for entry in table.pick(configuration.gossipFanout, using: &generator, where: { $0.state.isLive }) {
       guard !rumors.isEmpty else { return }
       sendDatagram(.gossip, to: entry.member, into: &effects)

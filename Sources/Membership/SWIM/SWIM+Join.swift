@@ -37,6 +37,7 @@ extension SWIM {
   }
 
   mutating func synchroniseWithSomebody(at now: Instant, into effects: inout [Effect]) {
+    arrivals = arrivals.filter { now - $0.value < MembershipLimits.settlingTime }
     let interval = synchroniseInterval
     nextSynchroniseAt = now + generator.duration(in: (interval * 3 / 4)...(interval * 5 / 4))
     let near: [MemberTable.Entry] = (linked ?? []).compactMap { table[$0] }.filter {
@@ -139,7 +140,7 @@ extension SWIM {
 
   mutating func scheduleKnock(at now: Instant) {
     let due = now + generator.duration(in: (configuration.knockInterval / 2)...configuration.knockInterval)
-    nextKnockAt = min(nextKnockAt, due)
+    nextKnockAt = min(nextKnockAt, due + gracePeriod(at: now).perRound * 2)
   }
 
   /// Tries one dead member and, while there is none alive or at every fourth knock, the absent seeds by link.
@@ -150,15 +151,22 @@ extension SWIM {
     let dead = table.pick(1, using: &generator) { $0.state == .dead }
     let absent = seeds.filter { table[$0.name].map { !$0.state.isLive } ?? true }
     if !dead.isEmpty || !absent.isEmpty { scheduleKnock(at: now) }
+    // As in Serf: the absent get as many knocks from a large cluster as from a small one.
+    let dials: Bool = knocks % 4 == 0 && (linked == nil || generator.index(below: liveCount) < TopologyLimits.keptLinksMax)
     if let member = dead.first?.member {
       sendDatagram(.gossip, to: member, into: &effects)
-      if knocks % 4 == 0 { sendStream(.gossip, to: member, into: &effects) }
+      if dials { sendStream(.gossip, to: member, into: &effects) }
     }
-    guard table.liveCount == 0 || knocks % 4 == 0 else { return }
+    guard table.liveCount == 0 || dials else { return }
     var candidates = absent
     generator.shuffle(&candidates)
     for seed in candidates.prefix(configuration.gossipFanout) {
-      sendTable(to: seed.name, at: seed.address, wantsReply: true, into: &effects)
+      if linked == nil || table.liveCount == 0 {
+        sendTable(to: seed.name, at: seed.address, wantsReply: true, into: &effects)
+      } else {
+        // Hardly any answers, and the table is long: it follows once the link is there.
+        askForIntroduction(seed.name, at: seed.address, now: now, into: &effects)
+      }
     }
   }
 

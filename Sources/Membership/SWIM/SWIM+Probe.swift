@@ -43,9 +43,11 @@ struct Relay: Hashable, Sendable {
 
 extension SWIM {
   /// Clusters of up to 32 nodes probe twice as often. In each interval a dead member is missed by all with probability 1/e, so the
-  /// time to its first failed probe has a long tail; ten small datagrams a second are a fair price for shortening it.
+  /// time to its first failed probe has a long tail; ten small datagrams a second are a fair price for shortening it. Above 64 they probe
+  /// half as often: probes are a third of the CPU at rest, and the suspicion is most of the time to a verdict there.
   private var regularInterval: Duration {
-    liveCount <= 32 ? configuration.probeInterval / 2 : configuration.probeInterval
+    if liveCount <= MembershipLimits.smallClusterMax { return configuration.probeInterval / 2 }
+    return liveCount <= 2 * MembershipLimits.smallClusterMax ? configuration.probeInterval : configuration.probeInterval * 2
   }
 
   private mutating func takeSequence() -> UInt32 {
@@ -56,7 +58,7 @@ extension SWIM {
   // MARK: Starting
 
   mutating func startRegularProbe(at now: Instant, into effects: inout [Effect]) {
-    nextProbeAt = now + awareness.scaled(regularInterval) + gracePeriod(at: now) / 8
+    nextProbeAt = now + awareness.scaled(regularInterval) + gracePeriod(at: now).perRound
     guard let target = nextInOrder() else { return }
     startProbe(of: target, kind: .regular, at: now, into: &effects)
   }
@@ -83,7 +85,7 @@ extension SWIM {
       if kind == .verification { sendDatagram(.gossip, to: entry.member, telling: extra, into: &effects) }
       return
     }
-    let timeout = awareness.scaled(configuration.probeTimeout) + gracePeriod(with: entry, at: now) / 8
+    let timeout = awareness.scaled(configuration.probeTimeout) + gracePeriod(with: entry, at: now).perRound * 2
     let probe = Probe(
       sequence: takeSequence(), target: name, kind: kind, startedAt: now, indirectAt: now + timeout,
       endAt: now + max(awareness.scaled(configuration.probeInterval), timeout * 2))
@@ -125,8 +127,10 @@ extension SWIM {
 
   /// All nodes verify a suspicion at once, so only those with a link use it. Without UDP there is no other way.
   private mutating func mayUseLink(for probe: Probe, at now: Instant) -> Bool {
-    guard let linked, !linked.contains(probe.target), now - lastDatagramAt < MembershipLimits.deafness else { return true }
-    guard probe.kind == .regular, now >= dialAllowedAt else { return false }
+    guard let linked, !linked.contains(probe.target),
+      now - lastDatagramAt < MembershipLimits.deafness + gracePeriod(at: now)
+    else { return true }
+    guard probe.kind == .regular, now >= dialAllowedAt, gracePeriod(at: now) < MembershipLimits.deafness else { return false }
     dialAllowedAt = now + gracePeriod(at: now)
     return true
   }

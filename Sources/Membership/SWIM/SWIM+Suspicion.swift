@@ -38,7 +38,9 @@ extension SWIM {
     if !ownProbeFailed {
       // In a small cluster all look at once; in a large one the looks are spread, so that they do not flood the accused.
       // Under overload most of them come after the refutation, and so are not needed.
-      let spread = liveCount <= 32 ? Duration.zero : (configuration.suspicionMin + gracePeriod(with: entry, at: now)) / 2
+      let spread =
+        liveCount <= MembershipLimits.smallClusterMax
+        ? Duration.zero : (configuration.suspicionMin + gracePeriod(with: entry, at: now)) / 2
       suspicion.verifyAt = now + generator.duration(in: .zero...spread)
     }
     for doubter in entry.doubters where doubter != accuser { _ = suspicion.confirm(by: doubter) }
@@ -60,7 +62,12 @@ extension SWIM {
   }
 
   func gracePeriod(with entry: MemberTable.Entry, at now: Instant) -> Duration {
-    entry.isLinkReset ? .zero : gracePeriod(at: now)
+    guard !entry.isLinkReset else { return .zero }
+    let isSettling: Bool = arrivals[entry.member.name].map { now - $0 < MembershipLimits.settlingTime } ?? false
+    // A node that has joined by token reads no datagram until it has the join secret, and has links to few.
+    let isDeaf: Bool = linked != nil && lastDatagramAt == .zero && now - localSince < MembershipLimits.settlingTime
+    return gracePeriod(at: now) + (isSettling ? OverloadGracePeriod.ofNewcomer(members: expectedCount) : .zero)
+      + (isSettling && isDeaf ? MembershipLimits.deafness * 2 : .zero)
   }
 
   /// Puts a conviction off, once.

@@ -110,6 +110,8 @@ public struct SWIM: Hashable, Sendable {
   var strangerHintAllowedAt: Instant = .zero
   var refutationAllowedAt: Instant = .zero
   var gracePeriod: OverloadGracePeriod = OverloadGracePeriod()
+  /// Of the members that may still be catching up.
+  var arrivals: [NodeName: Instant] = [:]
   var lastDatagramAt: Instant = .zero
   var dialAllowedAt: Instant = .zero
   /// Knocks so far: every fourth also tries the link, for networks that drop UDP.
@@ -158,11 +160,17 @@ public struct SWIM: Hashable, Sendable {
   /// Members alive or suspect, this node included.
   public var liveCount: Int { table.liveCount + 1 }
 
+  /// With the dead and this node.
+  public var memberCount: Int { table.count + 1 }
+
   /// How slow this node seems to itself: 0 healthy, up to `SWIMConfiguration.awarenessMax`.
   public var localHealthScore: Int { awareness.score }
 
   /// Time that this node adds to its suspicions because processors are short.
-  public func gracePeriod(at now: Instant) -> Duration { gracePeriod.time(members: liveCount, at: now) }
+  public func gracePeriod(at now: Instant) -> Duration { gracePeriod.time(members: expectedCount, at: now) }
+
+  /// A node that starts in a large cluster has its addresses, and has met nobody yet.
+  var expectedCount: Int { linked == nil ? liveCount : max(liveCount, seeds.count) }
 
   /// Takes one input, does everything that is due, and appends what the driver has to do. `now` never goes backwards.
   public mutating func handle(_ input: Input, at now: Instant, into effects: inout [Effect]) {
@@ -218,13 +226,15 @@ public struct SWIM: Hashable, Sendable {
   private mutating func noticeStall(at now: Instant, into effects: inout [Effect]) {
     guard let due = nextDeadline, now > due else { return }
     let late = now - due
-    gracePeriod.timerFired(late: late, members: liveCount, at: now)
+    let usual: Duration = gracePeriod(at: now) / 2
+    gracePeriod.timerFired(late: late, members: expectedCount, at: now)
     guard late > configuration.stallTolerance else { return }
     awareness.add(late > configuration.probeInterval * 2 ? 2 : 1)
     let allowance = late + configuration.probeTimeout
     for name in table.suspects { table.update(name) { $0.suspicion?.allow(allowance) } }
     for index in probes.indices { probes[index].postpone(by: allowance) }
-    guard late >= configuration.suspicionMin, !isLeaving else { return }
+    // Where all are slow, each such word would be more work for all.
+    guard late >= configuration.suspicionMin + usual, !isLeaving else { return }
     // Long enough to have been suspected: say so before anybody asks, and learn what happened meanwhile.
     raiseIncarnation(above: local.incarnation, at: now, into: &effects)
     nextSynchroniseAt = now

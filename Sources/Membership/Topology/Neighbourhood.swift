@@ -11,6 +11,9 @@ public struct Neighbourhood: Hashable, Sendable {
   /// Those, the voters, and while few members are live the nodes to look for them at; sorted.
   public let linked: [NodeName]
 
+  /// Rows get around by these, even if better ones have come since.
+  public var isSufficient: Bool { neighbours.count >= TopologyLimits.rings }
+
   /// Nil for a cluster so small that a node keeps links to all.
   ///
   /// - Parameters:

@@ -8,6 +8,7 @@ extension NodeCluster {
 
   mutating func feedRaft(_ index: Int, _ input: RaftInput) {
     guard isRunning(index), let process = nodes[index].process else { return }
+    process.raft.gracePeriod = process.swim.gracePeriod(at: clock(index)) / 2
     process.raft.handle(input, at: clock(index), into: &process.effects)
     checker.bounded(nodes[index].name, "Raft effects", process.effects.count, 5_000)
     drain(index)
@@ -236,6 +237,7 @@ extension NodeCluster {
     guard isRunning(index), let process = nodes[index].process else { return }
     var effects: [Observer.Effect] = []
     let voters = process.believedVoters
+    process.observer.gracePeriod = process.swim.gracePeriod(at: clock(index))
     process.observer.handle(
       input, state: process.control, voters: voters, believesAnyone: voters.isEmpty || believingSender, at: clock(index),
       into: &effects)
@@ -319,6 +321,7 @@ extension NodeCluster {
   mutating func feedAssignment(_ index: Int, _ input: RoleAssignmentInput) {
     guard isRunning(index), let process = nodes[index].process else { return }
     var effects: [RoleAssignmentEffect] = []
+    process.assignment.gracePeriod = process.swim.gracePeriod(at: clock(index))
     process.assignment.handle(input, at: clock(index), into: &effects)
     for effect in effects {
       switch effect {
