@@ -8,6 +8,10 @@ import Transport
 struct Newcomers {
   /// This node vouches for them, until the log has answered.
   var joins: [NodeName: TokenJoin] = [:]
+  /// Each request is an entry for all nodes, and the answer may wait for a batch.
+  var vouchAgainAt: [NodeName: Instant] = [:]
+  /// Since when the log has had this node.
+  var admittedAt: Instant?
   /// The version of the trust bundle in which each said it is a member.
   var laterMembers: [NodeName: UInt64] = [:]
   /// They have proved the join secret.
@@ -19,6 +23,7 @@ struct Newcomers {
 
   mutating func forget(_ node: NodeName) {
     joins[node] = nil
+    vouchAgainAt[node] = nil
     laterMembers[node] = nil
     introduced.remove(node)
   }
@@ -80,13 +85,16 @@ extension ClusterCore {
     let trust = raft.state.trust
     let known = trust.nodes
     settleJoins()
-    for join in newcomers.joins.values { vouch(join) }
+    for (node, join) in newcomers.joins where newcomers.vouchAgainAt[node] ?? .zero <= loop.now { vouch(join) }
     for (node, version) in newcomers.laterMembers where version <= trust.version.number {
       newcomers.laterMembers[node] = nil
       if !known.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
     }
     guard leader != nil, known.contains(local.name), posture != .gone else { return }
-    links.retireToken()
+    let admittedAt: Instant = newcomers.admittedAt ?? loop.now
+    newcomers.admittedAt = admittedAt
+    // Until their logs have this node, its neighbours admit it only by the token.
+    if loop.now - admittedAt >= batchTime { links.retireToken() }
     announceControlKey()
     // A leader that came with a token has no cluster file that lists them.
     newcomers.introduced = newcomers.introduced.filter { !known.contains($0) && raft.state.nodes[$0] == nil }
@@ -99,8 +107,12 @@ extension ClusterCore {
       .admitNode(AdmittedNode(name: local.name, address: local.address.host, locality: local.locality, canIssue: true)))
   }
 
+  /// In which all nodes hear of a join, even in a burst.
+  private var batchTime: Duration { newsGap > .zero ? (newsGap + newsDelay) * 3 : .zero }
+
   private func vouch(_ join: TokenJoin) {
     let (node, links) = (join.node.name, links)
+    newcomers.vouchAgainAt[node] = loop.now + batchTime
     let judge: @Sendable (Outcome) -> Void = { outcome in
       if case .invalid(let reason) = outcome { links.disconnect(node, reason: reason.words) }
       if case .limit = outcome { links.disconnect(node, reason: "the cluster has as many nodes as it may have") }

@@ -12,7 +12,7 @@ extension ClusterCore {
     // The clocks and rows of worker nodes do not decide who holds a role.
     let members = membership.members.filter { !rights.isWorker($0.name) }
     let issuers = IssuerRule.issuers(anchors: raft.state.trust.anchors, bundleVersions: bundleVersions(of: members))
-    let absent = raft.status.absentMembers(at: EventLoop.monotonicNow())
+    let absent = raft.status.absentMembers(at: EventLoop.monotonicNow(), gracePeriod: membership.gracePeriod)
     let skewed = ClockSkew.skewed(leads: clockLeads, among: members.filter(\.state.isLive).map(\.name))
     roles.feed(
       .members(
@@ -28,7 +28,14 @@ extension ClusterCore {
   /// Candidates are decided by looking at all members: not for each row.
   func rowsChanged(_ changes: [RowChange]) {
     if changes.contains(where: { IssuerRule.isConcerned(byChangeFrom: $0.old?.content, to: $0.new?.content) }) {
-      candidatesChanged()
+      candidatesChangedSoon()
+    }
+  }
+
+  func candidatesChangedSoon(after delay: Duration = .zero) {
+    guard raft.isLeader else { return }
+    candidateUpdates.run(gap: newsGap / 2, after: delay) { [weak self] in
+      if let self, !isStopped { candidatesChanged() }
     }
   }
 

@@ -14,7 +14,10 @@ extension ClusterCore {
       return denied(peerClass.denial(of: act, to: node))
     }
     switch frame.kind {
-    case .raft: raft.receive(frame.body, from: node)
+    case .raft:
+      raft.receive(frame.body, from: node)
+      // A slow leader tells silent voters how far it is, and may have been replaced when they read that.
+      if let heard = observer.leader, heard != node, raft.status.leader == node { leadershipChanged() }
     case .membership where !membership.admits(bytes: frame.body.count, from: node): break
     case .registry where !membership.admits(bytes: frame.body.count, from: node): break
     case .membership: membership.receive(frame.body, from: node)

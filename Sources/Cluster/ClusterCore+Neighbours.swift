@@ -7,7 +7,7 @@ extension ClusterCore {
   /// Whether the choice has changed.
   @discardableResult
   func chooseNeighbours(among live: [NodeName]) -> Bool {
-    hasOlderMembers = live.contains(where: isOlder)
+    hasOlderMembers = olderNodes.contains { membership.member($0)?.state.isLive == true }
     // Nobody can dial a node behind NAT when there is something to ask it.
     let keepsAll: Bool = hasOlderMembers || !nodeRow.unreachableFrom.isEmpty
     let chosen: Neighbourhood? =

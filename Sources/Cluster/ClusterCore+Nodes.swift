@@ -19,7 +19,7 @@ extension ClusterCore {
     if raft.isLeader { candidatesChanged() }
     identifyCluster()
     lookAfterAdmissions()
-    updatePeers()
+    if !peerUpdates.isWaiting { updatePeers() }
     reportProgress()
   }
 
@@ -30,15 +30,14 @@ extension ClusterCore {
 
   /// A newcomer may be the only member left at a known address after the next crash.
   func updatePeersSoon() {
-    guard !exchange(&peers.isUpdateDue, with: true) else { return }
-    loop.schedule(after: ClusterLimits.addressBookDelay) { [weak self] in
-      guard let self else { return }
-      peers.isUpdateDue = false
-      if !isStopped { updatePeers() }
+    peers.isStale = true
+    peerUpdates.run(gap: newsGap * 2 + newsDelay, after: ClusterLimits.addressBookDelay + newsGap) { [weak self] in
+      if let self, !isStopped { updatePeers() }
     }
   }
 
   func nodesChanged() {
+    updatePeersSoon()
     takePosture(raft.state.posture(of: local.name))
     membership.take(raft.state.gossipKeys)
     classesChanged()

@@ -65,15 +65,8 @@ extension ClusterCore {
     if case .report = message { progressChanged() }
   }
 
-  /// All nodes report at once, and the issuers are decided by looking at all of them.
-  private func progressChanged() {
-    guard raft.isLeader, !exchange(&areCandidatesDue, with: true) else { return }
-    loop.schedule(after: ClusterLimits.reportDelay) { [weak self] in
-      guard let self, !isStopped else { return }
-      areCandidatesDue = false
-      candidatesChanged()
-    }
-  }
+  /// All nodes report at once.
+  private func progressChanged() { candidatesChangedSoon(after: ClusterLimits.reportDelay) }
 
   /// The progress of every node with a row, as the first voter that answers knows it.
   nonisolated(nonsending) func fetchProgress() async -> [NodeName: NodeProgress] {

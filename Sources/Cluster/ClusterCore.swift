@@ -13,7 +13,7 @@ final class ClusterCore: TurnHandler {
   private let storage: NodeStorage
   let clock: WallClock
   let denied: DeniedAct.Report
-  private let publication: ClusterPublication
+  let publication: ClusterPublication
   let verifier: RowVerifier
   let signing: RowSigning
   let raft: RaftDriver
@@ -28,15 +28,19 @@ final class ClusterCore: TurnHandler {
   private(set) var forward: ClusterRuntime.Forward?
   let secrets: ClusterSecrets
   var nodeRow: NodeRow
-  private var registryVersion: UInt64 = 0
-  private var failure: String?
-  private lazy var awaitsHardening = local.beginsHardened
-  private var pending: ClusterChange = []
-  private var isPublishing = false
-  private let batching: NewsBatching = NewsBatching()
+  private(set) var registryVersion: UInt64 = 0
+  private(set) var failure: String?
+  lazy var awaitsHardening = local.beginsHardened
+  var pending: ClusterChange = []
+  var isPublishing = false
+  private(set) lazy var news: Throttle = Throttle(on: loop)
+  private lazy var announcements: Throttle = Throttle(on: loop)
+  private(set) lazy var candidateUpdates: Throttle = Throttle(on: loop)
+  private(set) lazy var peerUpdates: Throttle = Throttle(on: loop)
   var isReporting = false
   var isRowDue: Bool = false
-  var areCandidatesDue: Bool = false
+  /// By their rows.
+  private(set) lazy var olderNodes: Set<NodeName> = Set(registry.registry.ownersWithRows.filter(isOlder))
   /// Some live member is of an earlier version.
   var hasOlderMembers: Bool = false
   /// Looks of `keepHouse` since anything has changed.
@@ -110,7 +114,7 @@ final class ClusterCore: TurnHandler {
     var rows = Registry(owner: local.name, incarnation: local.incarnation, seed: seeds.next(), at: now)
     rows.keepsPreviousRows = local.isResuming
     _ = rows.classify(raft.state.nodeClasses)
-    rememberedRows?.restore(into: &rows, trust: trust, wallSeconds: clock.seconds, at: now)
+    rememberedRows?.restore(into: &rows, by: verifier, at: now)
     registry = RegistryDriver(
       loop: loop, registry: rows,
       sign: { signing.key.sign($0) }, verifier: verifier, outputs: outputs.registryOutputs)
@@ -137,6 +141,7 @@ final class ClusterCore: TurnHandler {
     links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress]) { peer, frame in
       bound.value.received(frame, from: peer)
     }
+    links.allow { bound.value.membership.gracePeriod * 2 }
     partFromTheRemoved()
     try membership.start()
     try registry.publish(node: nodeRow)
@@ -145,6 +150,7 @@ final class ClusterCore: TurnHandler {
     observer.start()
     voters.start()
     roles.start()
+    updatePeers()
     keepHouse()
     roles.rolesApplied(raft.state.roles)
     livePeersChanged()
@@ -220,17 +226,20 @@ final class ClusterCore: TurnHandler {
       if let new = change.new, new.state.isLive, change.old?.state.isLive != true { observer.greet(new.name) }
     }
     // A suspicion and its refutation change neither peers nor addresses.
-    if changes.contains(where: { $0.old?.state.isLive != $0.new?.state.isLive }) { livePeersChanged() }
-    if changes.contains(where: { $0.old?.state.isLive != $0.new?.state.isLive || $0.old?.hosts != $0.new?.hosts }) {
-      updatePeersSoon()
+    if changes.contains(where: { $0.old?.state.isLive != $0.new?.state.isLive }) {
+      // Each new neighbour costs a handshake, and while many nodes arrive it would soon be replaced.
+      let isSettled: Bool = peers.neighbourhood?.isSufficient == true && changes.allSatisfy { $0.new?.state.isLive == true }
+      livePeersChanged(keepingNeighbours: isSettled)
     }
-    candidatesChanged()
-    publish(.members, mayWait: changes.allSatisfy { NewsBatching.mayWait(memberFrom: $0.old, to: $0.new) })
+    if changes.contains(where: \.concernsDialling) { updatePeersSoon() }
+    candidatesChangedSoon()
+    guard changes.allSatisfy({ NewsBatching.mayWait(memberFrom: $0.old, to: $0.new) }) else { return publish(.members) }
+    publish(.members, gap: changes.allSatisfy { $0.old == nil } ? newsGap : .zero)
   }
 
-  private func livePeersChanged() {
+  private func livePeersChanged(keepingNeighbours: Bool = false) {
     let live: [NodeName] = livePeers
-    chooseNeighbours(among: live)
+    if !keepingNeighbours { chooseNeighbours(among: live) }
     registry.peersChanged(live)
     observer.peersChanged()
     reportSoon()
@@ -268,10 +277,13 @@ final class ClusterCore: TurnHandler {
 
   func registryChanged(_ changes: [RowChange]) {
     registryVersion &+= 1
+    for key in changes.compactMap({ ($0.new ?? $0.old)?.key }) where key.kind == .node {
+      if isOlder(key.owner) { olderNodes.insert(key.owner) } else { olderNodes.remove(key.owner) }
+    }
     rowsChanged(changes)
     auditUngranted(changes)
     let areArrivals: Bool = changes.allSatisfy { NewsBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }
-    publish(.registry, mayWait: areArrivals && !changes.isEmpty)
+    if areArrivals, !changes.isEmpty { publish(.registry, gap: newsGap) } else { publish(.registry) }
   }
 
   func publish(workload: WorkloadRow) throws {
@@ -307,10 +319,15 @@ final class ClusterCore: TurnHandler {
   // MARK: Consensus and roles
 
   func applied(_ entry: AppliedEntry) {
+    let isJoin: Bool = raft.state.trust.nodes.count > trustedPeers.nodes.count
     if !entry.touched.isDisjoint(with: [.nodes, .trust]) { nodesChanged() }
     if entry.touched.contains(.roles) { roles.rolesApplied(raft.state.roles) }
-    if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChanged() }
-    observer.announce()
+    if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChangedSoon() }
+    if raft.isLeader {
+      // Joins and new services come in bursts, and every node pulls, saves and compiles after each word.
+      let mayWait: Bool = isJoin || entry.outcome != nil && entry.touched.isSubset(of: .addresses)
+      announcements.run(gap: mayWait && newsGap > .zero ? newsGap + newsDelay : .zero) { [observer] in observer.announce() }
+    }
     if !entry.touched.isEmpty { publish(ClusterChange(entry.touched)) }
     // Raft's own entries say who votes: what waits for that looks at what was published.
     if entry.outcome == nil { publish(.raft) }
@@ -369,7 +386,7 @@ final class ClusterCore: TurnHandler {
     return status.following(leader: nil, configuration: raft.state.configuration)
   }
 
-  var livePeers: [NodeName] { membership.members.filter { $0.state.isLive && $0.name != local.name }.map(\.name) }
+  var livePeers: [NodeName] { membership.livePeers }
 
   func diverged() {
     failure = "what this node knew had parted from the voters' log, as after a recovery without quorum; it took theirs"
@@ -400,49 +417,4 @@ final class ClusterCore: TurnHandler {
 final class RowSigning {
   var key: PrivateKey
   init(_ key: PrivateKey) { self.key = key }
-}
-
-extension ClusterCore {
-  // MARK: Publishing
-
-  /// Publishes once for everything that happens in this turn of the loop.
-  func publish(_ change: ClusterChange) {
-    quietLooks = 0
-    pending.formUnion(change)
-    guard !isPublishing else { return }
-    isPublishing = true
-    loop.atEndOfTurn(self)
-  }
-
-  private func publish(_ change: ClusterChange, mayWait: Bool) {
-    let delay: Duration = mayWait ? NewsBatching.delay(gracePeriod: membership.gracePeriod) : .zero
-    guard delay > .zero else { return publish(change) }
-    pending.formUnion(change)
-    batching.end(after: delay, on: loop) { [weak self] in self?.publishPending() }
-  }
-
-  func turnEnded() {
-    isPublishing = false
-    publishPending()
-  }
-
-  /// Publishes at once what changed: somebody is about to be told that it did.
-  func publishPending() {
-    guard !pending.isEmpty else { return }
-    let change = pending
-    pending = []
-    publishNow(change)
-  }
-
-  private func publishNow(_ change: ClusterChange) {
-    if raft.state.rights.isHardened { awaitsHardening = false }
-    publication.publish(
-      ClusterView(
-        members: membership.members, raft: raftStatus, control: awaitsHardening ? raft.state.hardened : raft.state,
-        heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
-        registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
-        clockLeads: clockLeads.filter { membership.member($0.key)?.state.isLive == true },
-        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
-        dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: raft.isLeader ? nil : exclusion), change)
-  }
 }

@@ -138,6 +138,9 @@ public actor ClusterRuntime {
     return core.raft.state.storeRevision
   }
 
+  /// Time to add to the wait for another node, since processors are short.
+  public var gracePeriod: Duration { core.membership.gracePeriod }
+
   /// Gossip that arrived and was not used, since the start.
   public var gossipRefusals: GossipRefusals { core.membership.refusals }
 

@@ -44,6 +44,7 @@ public struct ClusterView: Sendable {
 
   /// The members that are new or in another state than in an earlier view, each with its earlier state.
   public func memberChanges(since old: ClusterView) -> [(member: Member, before: MemberState?)] {
+    guard members != old.members else { return [] }
     var changes: [(member: Member, before: MemberState?)] = []
     var index: Int = 0
     for member in members {

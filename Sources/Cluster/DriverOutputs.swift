@@ -7,6 +7,8 @@ import Transport
 final class DriverOutputs {
   weak var core: ClusterCore?
 
+  private func gracePeriod() -> Duration { core?.membership.gracePeriod ?? .zero }
+
   var raftOutputs: RaftDriver.Outputs {
     RaftDriver.Outputs(
       send: { [self] message, node, isBulk in core?.send(.raft, isBulk ? .bulk : .urgent, message, to: node) },
@@ -15,7 +17,7 @@ final class DriverOutputs {
       restored: { [self] in core?.restored() },
       leadershipChanged: { [self] in core?.leadershipChanged() },
       failed: { [self] text in core?.failed(text) },
-      recovered: { [self] in core?.recovered() })
+      recovered: { [self] in core?.recovered() }, gracePeriod: gracePeriod)
   }
 
   var observerOutputs: ObserverDriver.Outputs {
@@ -25,7 +27,7 @@ final class DriverOutputs {
       apply: { [self] entries in core?.raft.follow(entries) },
       install: { [self] state in core?.raft.follow(state) },
       diverged: { [self] in core?.diverged() },
-      leaderHeard: { [self] in core?.publish(.raft) })
+      leaderHeard: { [self] in core?.publish(.raft) }, gracePeriod: gracePeriod)
   }
 
   var roleOutputs: RoleDriver.Outputs {
@@ -35,7 +37,7 @@ final class DriverOutputs {
       leaderHoldsLease: { [self] in core?.leaderHoldsLease() ?? false },
       propose: { [self] command in core?.proposeQuietly(command) },
       proposeAsLeader: { [self] command in core?.proposeAsLeader(command) },
-      heldRolesChanged: { [self] in core?.publish(.roles) })
+      heldRolesChanged: { [self] in core?.publish(.roles) }, gracePeriod: gracePeriod)
   }
 
   var membershipOutputs: MembershipDriver.Outputs {
@@ -52,6 +54,6 @@ final class DriverOutputs {
       send: { [self] message, node in core?.send(.registry, .bulk, message, to: node) },
       changed: { [self] in core?.registryChanged($0) },
       digestChanged: { [self] digest in core?.registryDigest(digest) },
-      rejected: { _, _ in })
+      rejected: { _, _ in }, gracePeriod: gracePeriod)
   }
 }

@@ -46,8 +46,11 @@ public enum ClusterLimits {
   static let progressEntryBytes: Int = 32
   /// Looks for what no event shows that a follower leaves out in a row while nothing changes: each walks all members.
   static let quietLooksMax: Int = 4
-  /// The longest that an overloaded node keeps news of arrivals from its actors: less than they wait for a workload to be known.
-  static let newsDelayMax: Duration = .seconds(2)
+  /// The longest that an overloaded node keeps news of arrivals from its actors: less than a workload waits for its certificate.
+  static let newsDelayMax: Duration = .seconds(5)
+  /// Between two batches of arrivals in a large cluster: a batch takes some milliseconds, so under a hundredth of a core.
+  static let newsGapPerMember: Duration = .milliseconds(5)
+  static let newsGapMax: Duration = .seconds(1)
   /// Between two words of the leader to nodes that follow from outside; each change is told at once besides, and so is who comes back.
   static let headInterval: Duration = .seconds(3)
   /// Without a word for this long a follower knows no leader, should membership not have called that one dead before.

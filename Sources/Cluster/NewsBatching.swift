@@ -1,19 +1,12 @@
 import Membership
-import Networking
 import Primitives
 
-/// Decides which news of other nodes may wait for the next view while processors are short. Each view wakes all its followers, and
-/// most of them a compilation and every worker. News that takes traffic away from a node or a workload never waits.
-final class NewsBatching {
-  private var isOpen: Bool = false
-
-  /// A batch that is open already keeps its end.
-  func end(after delay: Duration, on loop: EventLoop, publish: @escaping () -> Void) {
-    guard !exchange(&isOpen, with: true) else { return }
-    loop.schedule(after: delay) {
-      self.isOpen = false
-      publish()
-    }
+/// Decides which news of other nodes may wait for the next view. Each view wakes all its followers, and most of them a compilation and
+/// every worker. News that takes traffic away from a node or a workload never waits for others of a burst.
+enum NewsBatching {
+  /// Between two batches. Arrivals and the cost of each grow with the cluster; a small one takes each by itself.
+  static func gap(members: Int) -> Duration {
+    members <= TopologyLimits.keptLinksMax + 1 ? .zero : min(ClusterLimits.newsGapPerMember * members, ClusterLimits.newsGapMax)
   }
 
   /// - Parameter gracePeriod: that gossip adds to its suspicions now; zero on a node with processor time to spare.
@@ -21,12 +14,7 @@ final class NewsBatching {
 
   /// Nodes and workloads that come.
   static func mayWait(rowFrom old: Row?, to new: Row?, at local: NodeName) -> Bool {
-    guard let new, new.key.owner != local else { return false }
-    switch (old?.content, new.content) {
-    case (nil, .node), (nil, .workload): return true
-    case (.workload(let before)?, .workload): return before.health == .starting
-    default: return false
-    }
+    new?.key.owner != local && RowChange(old: old, new: new).isArrival
   }
 
   /// Members that come, suspicions and their refutations.

@@ -1,4 +1,5 @@
 import MeshActors
+import Primitives
 
 /// Tracks whether this process has caught up with the log since its start. The state on its disk may lack the last changes
 /// (`LastKnownState` writes now and then, and a voter's log does not say how far it is committed), so responses before that
@@ -13,6 +14,8 @@ public actor StartupCatchUp {
 
   /// How long those who ask for the configuration wait after the start: several elections.
   private static let timeout: Duration = .seconds(2)
+  /// For each attempt: a leader that all nodes ask at once is slow, and no quicker for being asked again.
+  private static let attempts: Backoff = Backoff(from: timeout, upTo: .seconds(16))
   /// Between two attempts while nobody leads.
   private static let interval: Duration = .milliseconds(100)
 
@@ -27,9 +30,10 @@ public actor StartupCatchUp {
       try? await Task.sleep(for: Self.timeout)
       self.become(.late)
     }
+    var attempts: Backoff = Self.attempts
     while !Task.isCancelled {
       do {
-        try await configuration.reachDecided(deadline: .now + Self.timeout)
+        try await configuration.reachDecided(deadline: .now + attempts.next())
         timer.cancel()
         return become(.done)
       } catch {

@@ -13,6 +13,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     var install: (ControlState) -> Void
     var diverged: () -> Void
     var leaderHeard: () -> Void
+    var gracePeriod: () -> Duration = { .zero }
   }
 
   private let loop: EventLoop
@@ -48,7 +49,9 @@ final class ObserverDriver: TimerHandler, TurnHandler {
 
   /// The leader that this node follows from outside, while it is heard.
   var leader: NodeName? {
-    guard let heard, EventLoop.monotonicNow() - heard.at < ClusterLimits.leaderSilence else { return nil }
+    guard let heard, EventLoop.monotonicNow() - heard.at < ClusterLimits.leaderSilence + outputs.gracePeriod() else {
+      return nil
+    }
     return heard.leader
   }
 
@@ -145,6 +148,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
 
   private func feed(_ input: Observer.Input, believingSender: Bool = false) {
     var effects: [Observer.Effect] = []
+    observer.gracePeriod = outputs.gracePeriod()
     observer.handle(
       input, state: raft.state, voters: voters, believesAnyone: believesAnyone || believingSender, at: EventLoop.monotonicNow(),
       into: &effects)

@@ -19,6 +19,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     var failed: (String) -> Void
     /// Called when a reported failure is over.
     var recovered: () -> Void
+    var gracePeriod: () -> Duration = { .zero }
   }
 
   /// The state after the last applied entry: of this node's log, or pulled from others while it takes no part in the log.
@@ -190,6 +191,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   func feed(_ input: RaftInput) {
     guard !hasFailed || input == .storageFailed else { return refuse(input) }
+    raft.gracePeriod = outputs.gracePeriod() / 2
     raft.handle(input, at: EventLoop.monotonicNow(), into: &effects)
     perform()
     arm()

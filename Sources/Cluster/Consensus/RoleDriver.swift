@@ -15,6 +15,7 @@ final class RoleDriver: TimerHandler {
     /// Proposes only while this node leads in the term that the assignment knows of.
     var proposeAsLeader: (ControlCommand) -> Void
     var heldRolesChanged: () -> Void
+    var gracePeriod: () -> Duration = { .zero }
   }
 
   private let loop: EventLoop
@@ -46,6 +47,7 @@ final class RoleDriver: TimerHandler {
 
   func feed(_ input: RoleAssignmentInput) {
     var effects: [RoleAssignmentEffect] = []
+    assignment.gracePeriod = outputs.gracePeriod()
     assignment.handle(input, at: EventLoop.monotonicNow(), into: &effects)
     for effect in effects { perform(effect) }
     arm()

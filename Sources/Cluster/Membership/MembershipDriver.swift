@@ -41,6 +41,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
   private let seal: GossipSeal
   private let outputs: Outputs
   private var swim: SWIM
+  private var listed: [Member]?
   private var registrations: [Registration] = []
   private var timer: TimerToken?
   private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: ClusterLimits.datagramBytesMax, alignment: 8)
@@ -109,7 +110,17 @@ final class MembershipDriver: EventHandler, TimerHandler {
     feed(.forget(node))
   }
 
-  var members: [Member] { swim.members }
+  /// The same array until a member changes, so that views compare at once.
+  var members: [Member] {
+    let all: [Member] = listed ?? swim.members
+    listed = all
+    return all
+  }
+  var livePeers: [NodeName] {
+    let local: NodeName = swim.local.name
+    return members.compactMap { $0.state.isLive && $0.name != local ? $0.name : nil }
+  }
+  var memberCount: Int { swim.memberCount }
   var liveCount: Int { swim.liveCount }
   func member(_ name: NodeName) -> Member? { swim.member(name) }
   func use(linked: [NodeName]?) { swim.linked = linked }
@@ -130,6 +141,7 @@ final class MembershipDriver: EventHandler, TimerHandler {
     var changes: [MemberChange] = []
     for case .memberChanged(let change) in effects {
       changes.append(change)
+      listed = nil
       guard let name = change.name else { continue }
       peers.update(name, to: change.new?.hosts ?? seeds.first { $0.name == name }?.hosts)
       pings.forget(name)
@@ -157,7 +169,9 @@ final class MembershipDriver: EventHandler, TimerHandler {
     case .sendDatagram(let message, let address): send(message, to: address)
     case .sendStream(let message, let node, let address): outputs.sendStream(message.encoded(), node, address)
     case .memberChanged: break
-    case .incarnationRaised(let incarnation): outputs.incarnationRaised(incarnation)
+    case .incarnationRaised(let incarnation):
+      listed = nil
+      outputs.incarnationRaised(incarnation)
     case .registryDiffers(let node, let digest): outputs.registryDiffers(node, digest)
     case .claimRejected: refused.claims &+= 1
     case .leaveCompleted: outputs.leaveCompleted()

@@ -13,7 +13,9 @@ final class PeerDriver {
   private(set) var names: Set<NodeName> = []
   /// Nil while this node keeps links to all of them.
   private(set) var neighbourhood: Neighbourhood?
-  var isUpdateDue = false
+  /// Members or the log's nodes have changed since the last `update`.
+  var isStale: Bool = true
+  private var hadLeader: Bool = false
 
   private let local: ClusterLocal
   private let links: LinkNetwork
@@ -38,6 +40,8 @@ final class PeerDriver {
   /// Whether the nodes with an address have changed. `keep` dials them.
   @discardableResult
   func update(_ control: ControlState, hasLeader: Bool) -> Bool {
+    guard isStale || hasLeader != hadLeader || stored == nil else { return false }
+    (isStale, hadLeader) = (false, hasLeader)
     let known = knowledge(control, hasLeader: hasLeader)
     book.update(known)
     store()
@@ -52,7 +56,7 @@ final class PeerDriver {
     }
     names = Set(next.map(\.name))
     addresses = Dictionary(reached) { first, _ in first }
-    for (node, address) in addresses { links.learn(node, at: address) }
+    links.learn(addresses)
     isDiallingDue = true
     return true
   }
@@ -72,11 +76,11 @@ final class PeerDriver {
     var known = AddressBook.Knowledge(local: local.name)
     known.listed = local.listed
     known.contacts = contacts + (local.hasJoined ? local.seeds : [])
-    known.admitted = control.nodes.values.sorted { $0.name < $1.name }.map {
+    known.admitted = control.nodes.values.map {
       Seed(name: $0.name, address: NodeAddress(host: $0.address, port: local.address.port))
     }
     known.members = membership.members
-    known.trusted = Set(control.trust.anchors.map(\.node))
+    known.trusted = control.trust.nodes
     known.departed = Set(control.postures.filter { $0.value == .leaving || $0.value == .gone }.keys)
     known.hasLeader = hasLeader
     return known
@@ -89,5 +93,11 @@ final class PeerDriver {
     storage.set(StoredFact.addressBook, book.bytes) { error in
       if error != nil { driver.loop.post { driver.value.stored = nil } }
     }
+  }
+}
+
+extension MemberChange {
+  var concernsDialling: Bool {
+    old?.state.isLive != new?.state.isLive || old?.address != new?.address || old?.hosts != new?.hosts
   }
 }

@@ -3,13 +3,14 @@ import Networking
 import Primitives
 
 /// Runs the registry core over links: signs this node's rows, verifies everyone else's. Confined to the control loop.
-final class RegistryDriver: TimerHandler {
+final class RegistryDriver: TimerHandler, TurnHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName) -> Void
     var changed: ([RowChange]) -> Void
     /// The membership shows this to peers, so that they notice differences.
     var digestChanged: (UInt64) -> Void
     var rejected: (RowRejection, NodeName) -> Void
+    var gracePeriod: () -> Duration = { .zero }
   }
 
   private(set) var registry: Registry
@@ -19,6 +20,7 @@ final class RegistryDriver: TimerHandler {
   private let verifier: RowVerifier
   private var timer: TimerToken?
   private var dueAt: Instant = .distantFuture
+  private var isDueInThisTurn: Bool = false
   private var shownDigest: UInt64 = 0
 
   init(loop: EventLoop, registry: Registry, sign: @escaping Registry.Sign, verifier: RowVerifier, outputs: Outputs) {
@@ -103,6 +105,7 @@ final class RegistryDriver: TimerHandler {
 
   private func act(_ body: (inout Registry, Instant, inout [Registry.Effect]) -> Void) {
     var effects: [Registry.Effect] = []
+    registry.gracePeriod = outputs.gracePeriod()
     body(&registry, EventLoop.monotonicNow(), &effects)
     perform(effects)
   }
@@ -138,10 +141,21 @@ final class RegistryDriver: TimerHandler {
     if let timer { loop.cancel(timer) }
     dueAt = registry.nextDeadline
     timer = loop.schedule(at: dueAt, self)
+    if dueAt <= EventLoop.monotonicNow(), !exchange(&isDueInThisTurn, with: true) { loop.atEndOfTurn(self) }
+  }
+
+  /// Rows go on without the wait for a timer.
+  func turnEnded() {
+    isDueInThisTurn = false
+    if timer != nil { tick() }
   }
 
   func timerFired(_ token: TimerToken) {
     timer = nil
+    tick()
+  }
+
+  private func tick() {
     act { registry, now, effects in
       if now > dueAt + ClusterLimits.stall { registry.markStale(at: now) }
       registry.tick(at: now, into: &effects)
@@ -153,6 +167,7 @@ final class RegistryDriver: TimerHandler {
 final class RowVerifier {
   private var trust: TrustBundle
   private let wallSeconds: () -> Int64
+  private var latestSeconds: Int64 = .max
   /// Public keys of chains that verified for an owner, by the DER bytes of the leaf.
   private var known: [[UInt8]: Verified] = [:]
 
@@ -174,6 +189,13 @@ final class RowVerifier {
     self.trust = trust
   }
 
+  /// Judges certificates as at an earlier time. Those that have not expired since need no second verification.
+  func looking(backTo seconds: Int64, _ body: () -> Void) {
+    latestSeconds = seconds
+    body()
+    latestSeconds = .max
+  }
+
   func verify(_ signed: SignedRow, _ owner: NodeName, _ certificates: [[UInt8]]) -> Bool {
     guard let key = key(of: owner, certificates) else { return false }
     return key.isValid(signed.signature, for: signed.payload)
@@ -181,7 +203,7 @@ final class RowVerifier {
 
   private func key(of owner: NodeName, _ certificates: [[UInt8]]) -> PublicKey? {
     guard let leaf = certificates.first else { return nil }
-    let now = wallSeconds()
+    let now = min(wallSeconds(), latestSeconds)
     if let found = known[leaf], found.identity.node == owner, now < found.until,
       found.mark.flatMap({ trust.nodes?.admit($0, as: found.identity) }) != false
     {

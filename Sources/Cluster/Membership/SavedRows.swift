@@ -1,5 +1,4 @@
 import Membership
-import Networking
 import Primitives
 
 /// The registry rows of other nodes as they are kept on the disk, with the time when they were good.
@@ -29,9 +28,7 @@ public struct SavedRows: Sendable {
   }
 
   /// Puts the rows that their owners' certificates prove into a registry that has just been made.
-  func restore(into registry: inout Registry, trust: TrustBundle, wallSeconds: Int64, at now: Instant) {
-    let then = min(savedAt, wallSeconds)
-    let verifier = RowVerifier(trust: trust) { then }
-    registry.restore(rows, verify: verifier.verify, at: now)
+  func restore(into registry: inout Registry, by verifier: RowVerifier, at now: Instant) {
+    verifier.looking(backTo: savedAt) { registry.restore(rows, verify: verifier.verify, at: now) }
   }
 }

@@ -97,7 +97,7 @@ public actor CertificateManager {
       await removeReplacedAuthorities()
       await renewDue()
       if !pollsFast { pauses.reset() }
-      try? await Task.sleep(for: pollsFast ? pauses.next() : Self.retries.limit)
+      try? await Task.sleep(for: (pollsFast ? pauses.next() : Self.retries.limit) + cluster.gracePeriod / 8)
       if isAtRest { await news.wait(atMost: CertificateRest.renewalInterval) }
     }
     _ = await (following, watching, waking)
@@ -424,7 +424,7 @@ public actor CertificateManager {
     guard let holder = cluster.view.control.roles[.certificateAuthority].holder else {
       throw MeshError(.notHolder, "nobody holds the certificate-authority role")
     }
-    let answer = try await RemoteCall.with(timeout: .seconds(3)) {
+    let answer = try await RemoteCall.with(timeout: .seconds(3) + cluster.gracePeriod) {
       try await ask(CertificateAuthorityActor.on(holder, using: system))
     }
     let known = cluster.view.control.roles[.certificateAuthority].epoch

@@ -44,11 +44,17 @@ public struct ConfigurationClient: Sendable {
         last = error
       }
       if let error = await quorumLost(since: started) { throw error }
-      try await Task.sleep(for: .milliseconds(25))
+      try await pause(until: deadline)
     }
     if let error = await quorumLost(since: .now - .seconds(3600)) { throw error }
     let why = last.map { " (\($0.message))" } ?? ""
     throw MeshError(.timeout, "nobody could take the change in time\(why); see: mesh-node roles")
+  }
+
+  /// Between two looks for a leader. After a power cut all nodes wait here, and must leave the voters their processors.
+  private func pause(until deadline: ContinuousClock.Instant) async throws {
+    let time: Duration = await .milliseconds(25) + cluster.gracePeriod / 8
+    try await Task.sleep(until: min(deadline, .now + time))
   }
 
   /// Errors after which the role may be found elsewhere.
@@ -80,7 +86,7 @@ public struct ConfigurationClient: Sendable {
         // The leader moved or is gone; its successor is found below.
       }
       if let error = await quorumLost(since: started) { throw error }
-      try await Task.sleep(for: .milliseconds(25))
+      try await pause(until: deadline)
     }
     throw MeshError(.timeout, "no leader could say in time what is decided; see: mesh-node status")
   }
@@ -90,7 +96,11 @@ public struct ConfigurationClient: Sendable {
       guard ContinuousClock.now < deadline else {
         throw MeshError(.timeout, "this node has not received revision \(revision) in time; see: mesh-node status")
       }
-      try await Task.sleep(for: .milliseconds(2))
+      _ = await result(by: deadline) { [cluster] () -> Bool? in
+        for await _ in cluster.changes() where cluster.view.control.storeRevision >= revision { break }
+        return nil
+      }
+      try Task.checkCancellation()
     }
   }
 

@@ -9,6 +9,8 @@ import Transport
 public actor DiscoveryController {
   private let cluster: ClusterRuntime
   private var absentNames = AbsentNames()
+  /// Longer than the leader of an overloaded cluster collects such entries.
+  private static let applyTimeout: Duration = .seconds(10)
   private let started = ContinuousClock.now
 
   public init(cluster: ClusterRuntime) { self.cluster = cluster }
@@ -22,7 +24,7 @@ public actor DiscoveryController {
     let expired = Set(absentNames.expired(in: snapshot, at: .zero + started.duration(to: .now)) + abandoned).sorted()
       .filter { control.addresses[$0] != nil }.prefix(ControlLimits.allocationsMax)
     guard !allocations.isEmpty || !expired.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
-    if !allocations.isEmpty { _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) }
+    if !allocations.isEmpty { try await allocate(allocations, epoch) }
     if !expired.isEmpty { _ = try await cluster.propose(.freeAddresses(Array(expired), epoch: epoch)) }
   }
 
@@ -31,7 +33,19 @@ public actor DiscoveryController {
     let registered = Set(snapshot.services.filter { $0.origin == .registration }.map(\.host))
     let allocations = cluster.view.control.freeAddresses(for: snapshot.hostsAwaitingAddress.filter(registered.contains))
     guard !allocations.isEmpty, let epoch = await cluster.epoch(of: .discovery) else { return }
-    _ = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch))
+    try await allocate(allocations, epoch)
+  }
+
+  /// Returns when this node has applied it: until then each new row would have the same addresses proposed again.
+  private func allocate(_ allocations: [AddressAllocation], _ epoch: RoleEpoch) async throws {
+    guard case .applied = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) else { return }
+    _ = await result(by: .now + Self.applyTimeout) { [cluster] () -> Bool? in
+      for await _ in cluster.changes(of: .addresses) {
+        let addresses: AddressTable = cluster.view.control.addresses
+        if allocations.contains(where: { addresses[$0.host] != nil }) { break }
+      }
+      return nil
+    }
   }
 
   /// On the holder of the role: the nodes whose registry has differed from this one's for longer than `gracePeriod`.

@@ -21,7 +21,7 @@ public struct RelayRequest: Sendable, Codable {
   /// - Parameter timeout: of the call that carries it.
   public init(nodes: [NodeName], within timeout: Duration) {
     self.nodes = nodes
-    milliseconds = max(0, Int((timeout * 3 / 4).inMilliseconds))
+    milliseconds = max(0, Int(min(timeout * 3 / 4, RelayLimits.roundMax).inMilliseconds))
   }
 
   var time: Duration { .milliseconds(milliseconds) }

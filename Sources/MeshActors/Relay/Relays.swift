@@ -21,7 +21,7 @@ struct Relays: Sendable {
 
   /// Nil when the relay has failed, or speaks for a node that it was not asked about.
   func ask(_ relay: NodeName, about nodes: [NodeName], within limit: Duration, _ call: Call) async -> RelayReply? {
-    let timeout: Duration = min(limit, RelayLimits.roundMax)
+    let timeout: Duration = min(limit, await RelayLimits.roundMax + cluster.gracePeriod / 2)
     let reply: RelayReply? = try? await RemoteCall.with(timeout: timeout) {
       try await call(RelayActor.on(relay, using: system), RelayRequest(nodes: nodes, within: timeout))
     }

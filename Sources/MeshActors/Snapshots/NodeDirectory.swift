@@ -13,6 +13,8 @@ struct NodeDirectory {
   private let local: ClusterLocal
   private var members: [Member] = []
   private var dialled: [Seed] = []
+  /// Nodes that have not been seen in this life.
+  private var strangers: [Seed] = []
   private var unreachable: Set<NodeName> = []
   private var registryMark: UInt64?
 
@@ -21,20 +23,35 @@ struct NodeDirectory {
   mutating func update(_ view: ClusterView) {
     let hasOtherMembers: Bool = view.members != members
     if hasOtherMembers || view.dialled != dialled {
+      let before: (members: [Member], strangers: [Seed]) = (members, strangers)
       (members, dialled) = (view.members, view.dialled)
-      locate()
+      strangers = [dialled, local.seeds].joined().filter { view.member($0.name) == nil }
+      if strangers != before.strangers || !locateArrivals(since: before.members) { locateAll() }
     }
     if followRows(view) || hasOtherMembers { live = Set(view.aliveNodes).subtracting(unreachable) }
   }
 
-  private mutating func locate() {
-    var known: [NodeName: NodeHosts] = Dictionary(minimumCapacity: members.count)
-    for member in members { known[member.name] = member.hosts }
-    // For nodes that have not been seen in this life.
-    for seed in [dialled, local.seeds].joined() where known[seed.name] == nil { known[seed.name] = seed.hosts }
-    let own: NodeHosts = local.hosts
-    addresses = known.mapValues { $0.reached(from: own) ?? $0.first }
-    hosts = known.mapValues(\.all)
+  /// False where a member is gone.
+  private mutating func locateArrivals(since old: [Member]) -> Bool {
+    var index: Int = 0
+    for member in members {
+      let isKnown: Bool = index < old.count && old[index].name == member.name
+      if !isKnown || old[index].record != member.record { locate(member.name, at: member.hosts) }
+      if isKnown { index += 1 }
+    }
+    return index == old.count
+  }
+
+  private mutating func locateAll() {
+    (addresses, hosts) = ([:], [:])
+    for member in members { locate(member.name, at: member.hosts) }
+    for seed in strangers where hosts[seed.name] == nil { locate(seed.name, at: seed.hosts) }
+  }
+
+  private mutating func locate(_ node: NodeName, at known: NodeHosts) {
+    guard hosts[node] != known.all else { return }
+    addresses[node] = known.reached(from: local.hosts) ?? known.first
+    hosts[node] = known.all
   }
 
   /// Whether other nodes than before are unreachable.

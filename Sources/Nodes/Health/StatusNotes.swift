@@ -12,6 +12,8 @@ import Transport
 struct StatusNotes {
   let node: NodeRuntime
 
+  private static let noticeableGraceSeconds: Int64 = 3
+
   func all() async -> [String] {
     let view = node.cluster.view
     var notes: [String] = []
@@ -54,6 +56,10 @@ struct StatusNotes {
     if view.localHealthScore > 0 {
       notes.append(
         "this node is slow to answer (health score \(view.localHealthScore)); it waits longer before it suspects others")
+    }
+    if case let seconds = await node.cluster.gracePeriod.components.seconds, seconds >= Self.noticeableGraceSeconds {
+      notes.append(
+        "this node or its peers are short of CPU: failures are noticed, and new workloads known, about \(seconds) s later")
     }
     if let obstacle = SocketDirectory(of: node.node, in: node.file).obstacle { notes.append(obstacle) }
     if let warning = OpenFiles.warning { notes.append(warning) }

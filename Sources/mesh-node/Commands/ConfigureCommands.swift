@@ -191,7 +191,9 @@ func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] 
   lines.append("revision \(report.revision)")
   if waited {
     let milliseconds = oneDecimal(report.elapsedMilliseconds)
-    let serving = report.serving.isEmpty ? "no node" : report.serving.joined(separator: ", ")
+    // More names would hide those that lag; `-o json` has them all.
+    let names: String = report.serving.count > 32 ? "\(report.serving.count) nodes" : report.serving.joined(separator: ", ")
+    let serving = report.serving.isEmpty ? "no node" : names
     lines.append("served by \(serving) after \(milliseconds) ms")
     lines += report.shortfalls.map { Terminal.styled(Terminal.clean($0), .yellow) }
   }

@@ -79,6 +79,8 @@ public actor TrafficCollection {
   /// A page asks every two seconds.
   private static let pause: Duration = .seconds(1)
   private static let timeout: Duration = .milliseconds(900)
+  /// A relay may have to open links first. If it is given up, this node opens as many more.
+  private static let relayTimeout: Duration = .seconds(4)
   /// A node that is only slow is not called silent.
   private static let silence: Duration = .seconds(5)
 
@@ -137,7 +139,7 @@ public actor TrafficCollection {
   /// Each node counts once: in the relay's sum, or by its own answer.
   private func ask(_ group: RelayTree.Group) async -> GroupAnswer {
     let known: TrafficSum.Versions = groups[group]?.versions ?? TrafficSum.Versions()
-    let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.timeout) { relay, request in
+    let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.relayTimeout) { relay, request in
       var request: RelayRequest = request
       request.known = known
       return try await relay.collect(request)
@@ -276,7 +278,7 @@ public actor TrafficCollection {
     let tree: RelayTree = tree(asking: Array(questions.keys))
     async let own: [NodeName: TrafficReport] = reports(of: tree.direct, questions)
     let answers = await askAll(tree.groups) { [relays] group -> [NodeName: TrafficReport] in
-      let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.timeout) { relay, request in
+      let reply: RelayReply? = await relays.ask(group.relay, about: group.nodes, within: Self.relayTimeout) { relay, request in
         var request: RelayRequest = request
         request.questions = request.nodes.compactMap { questions[$0] }
         return try await relay.collect(request)

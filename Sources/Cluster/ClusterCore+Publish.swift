@@ -1,0 +1,49 @@
+import Consensus
+import Membership
+import Networking
+import Primitives
+
+/// Publishes the `ClusterView`.
+extension ClusterCore {
+  /// Publishes once for everything that happens in this turn of the loop.
+  func publish(_ change: ClusterChange) {
+    quietLooks = 0
+    pending.formUnion(change)
+    guard !isPublishing else { return }
+    isPublishing = true
+    loop.atEndOfTurn(self)
+  }
+
+  var newsGap: Duration { NewsBatching.gap(members: max(membership.memberCount, peers.names.count)) }
+  var newsDelay: Duration { NewsBatching.delay(gracePeriod: membership.gracePeriod) }
+
+  func publish(_ change: ClusterChange, gap: Duration) {
+    pending.formUnion(change)
+    news.run(gap: gap, after: newsDelay) { [weak self] in self?.publish([]) }
+  }
+
+  func turnEnded() {
+    isPublishing = false
+    publishPending()
+  }
+
+  /// Publishes at once what changed: somebody is about to be told that it did.
+  func publishPending() {
+    guard !pending.isEmpty else { return }
+    let change = pending
+    pending = []
+    publishNow(change)
+  }
+
+  func publishNow(_ change: ClusterChange) {
+    if raft.state.rights.isHardened { awaitsHardening = false }
+    publication.publish(
+      ClusterView(
+        members: membership.members, raft: raftStatus, control: awaitsHardening ? raft.state.hardened : raft.state,
+        heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
+        registryVersion: registryVersion, localHealthScore: membership.localHealthScore,
+        clockLeads: clockLeads.filter { membership.member($0.key)?.state.isLive == true },
+        foreignNodes: foreignNodes.intersection(local.seeds.map(\.name)).sorted(), failure: failure,
+        dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: raft.isLeader ? nil : exclusion), change)
+  }
+}
