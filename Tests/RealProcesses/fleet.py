@@ -15,7 +15,9 @@ import sqlite3
 import subprocess
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -210,9 +212,12 @@ class Fleet:
         self.wait_until_agreed()
 
     def populate(self, nodes: Iterable[Node]) -> None:
-        for node in nodes:
+        def register(node: Node) -> None:
             for place in range(WORKLOADS):
                 self.wait(f"workloads of {node.name}", lambda: node.register(node.service(place)) is None)
+
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            list(pool.map(register, nodes))
 
     def kill(self, nodes: list[Node]) -> None:
         for node in nodes:
@@ -255,6 +260,9 @@ class Fleet:
     def cpu(self) -> float:
         return sum(node.cpu() for node in self.nodes)
 
+    def deaths_by_name(self) -> Counter[str]:
+        """How often any node has called each other one dead."""
+        return Counter(name for node in self.nodes for name in re.findall(r"(n\d+) is dead\n", node.log.read_text(errors="replace")))
+
     def deaths(self) -> int:
-        """How often any node has called another dead."""
-        return sum(node.log.read_bytes().count(b" is dead\n") for node in self.nodes)
+        return self.deaths_by_name().total()

@@ -134,7 +134,7 @@ def apply(node: Node) -> None:
     file.write_text(json.dumps({
         "apiVersion": "networking.istio.io/v1", "kind": "VirtualService", "metadata": {"name": service},
         "spec": {"hosts": [service], "http": [route]}}))
-    node.command("apply", "--wait", "-f", str(file))
+    node.command("apply", "--wait", "--timeout", "60s", "-f", str(file))
 
 
 def change_cost(what: str, witness: Node, own_rows: int, change: Callable[[int], None]) -> Row:
@@ -206,11 +206,13 @@ def survival(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
         apply(fleet.running[-1])
 
     def row(event: str, action: Callable[[], Any]) -> Row:
-        before = fleet.cpu()
+        before, deaths = fleet.cpu(), fleet.deaths_by_name()
         seconds = seconds_of(action)
+        new = fleet.deaths_by_name() - deaths
+        false = sum(new[node.name] for node in fleet.running)
         return Row(
-            f"{sizes[0]} nodes with three workloads each: {event}", f"{seconds:.1f} s, {fleet.cpu() - before:.0f} CPU seconds",
-            "calls and `apply` work", True)
+            f"{sizes[0]} nodes with three workloads each: {event}",
+            f"{seconds:.1f} s, {fleet.cpu() - before:.0f} CPU seconds; running nodes called dead {false:,} times", "calls and `apply` work", True)
 
     yield row("start", lambda: (fleet.grow(sizes[0]), fleet.populate(fleet.running), recover([])))
     leader = [fleet.leader()]
@@ -259,7 +261,7 @@ class Scene(NamedTuple):
 
 SCENES: dict[str, Scene] = {
     "joins": Scene(joins, [50], 5), "death": Scene(death, [20], 4), "costs": Scene(costs, [100], 10),
-    "survival": Scene(survival, [200], 15), "known": Scene(known, [100, 1000], 30)}
+    "survival": Scene(survival, [200], 30), "known": Scene(known, [100, 1000], 30)}
 
 
 def play(name: str, options: argparse.Namespace) -> Iterator[Row]:

@@ -11,6 +11,9 @@ struct CostMeter {
     let description: String
   }
 
+  /// Written before each measurement, to empty the caches: a node does each thing seldom, and other processes run in between.
+  private static let ballastBytes: Int = 64 << 20
+
   private let now: Int64 = Int64(time(nil))
 
   func measure() throws -> [CostTable.Item: Duration] {
@@ -25,9 +28,15 @@ struct CostMeter {
       return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
     }
     try body()
-    let start: Duration = used()
-    for _ in 0..<count { try body() }
-    return (used() - start) / count
+    var ballast: [UInt8] = [UInt8](repeating: 0, count: Self.ballastBytes)
+    var sum: Duration = .zero
+    for _ in 0..<count {
+      for index in stride(from: 0, to: ballast.count, by: 64) { ballast[index] &+= 1 }
+      let start: Duration = used()
+      try body()
+      sum += used() - start
+    }
+    return withExtendedLifetime(ballast) { sum / count }
   }
 
   private func wait(for semaphore: DispatchSemaphore) throws {
@@ -90,7 +99,7 @@ struct CostMeter {
       near.disconnect(far.localNode, reason: "measured")
       for _ in networks { try wait(for: ended) }
     }
-    let small: Duration = try cpu(ofEach: 500) { try exchange(bytes: 50) }
+    let small: Duration = try cpu(ofEach: 100) { try exchange(bytes: 50) }
     let large: Duration = try cpu(ofEach: 200) { try exchange(bytes: 64 << 10) }
     return [.handshake: handshake / 2, .frame: small / 4, .kilobyte: max(.zero, large - small) / (4 * 64)]
   }
