@@ -96,6 +96,24 @@ import Testing
     #expect(swim.member(records[1].name)?.incarnation == (keepsLink ? 1 : 1_000_000))
   }
 
+  @Test func `a node whose UDP fails accuses nobody before it has tried the link`() throws {
+    let records = try (0..<20).map {
+      MemberRecord(name: try NodeName("n\($0)"), address: NodeAddress(host: "10.0.0.\($0 + 1)", port: 1), incarnation: 1)
+    }
+    let start = Instant.zero + .seconds(100)
+    var swim = SWIM(local: records[0], knowing: records, configuration: SWIMConfiguration(), seed: 1, at: start)
+    (swim.linked, swim.lastDatagramAt) = ([], start)
+    for _ in 0..<3 { swim.gracePeriod.refuted(.dead, members: 20, at: start) }
+    var effects: [SWIM.Effect] = []
+    while let due = swim.nextDeadline, due < start + .seconds(30), swim.table.suspects.count < 4 {
+      swim.nextGossipAt = .distantFuture
+      swim.handle(.tick, at: due, into: &effects)
+    }
+    let dialled = effects.compactMap { if case .sendStream(_, let node, _) = $0 { node } else { nil } }
+    let accused = swim.members.filter { $0.state != .alive }.map(\.name)
+    #expect(!accused.isEmpty && accused.allSatisfy(dialled.contains))
+  }
+
   @Test func `timers that are a little late count in a large cluster only`() {
     for (members, expected) in [(20, Duration.zero), (200, .seconds(3))] {
       var gracePeriod = OverloadGracePeriod()

@@ -19,6 +19,8 @@ struct Probe: Hashable, Sendable {
   /// Members asked to probe for us, which answer with an acknowledgement or a nack.
   var askedMembers: [NodeName] = []
   var nackedMembers: [NodeName] = []
+  /// The ping went by UDP alone.
+  var sparedLink: Bool = false
 
   var nextDeadline: Instant { indirectAt.map { min($0, endAt) } ?? endAt }
 
@@ -106,20 +108,22 @@ extension SWIM {
       }
       if let due = probe.indirectAt, now >= due {
         probes[index].indirectAt = nil
-        probes[index].askedMembers = askOthers(to: probe, at: now, into: &effects)
+        let usesLink: Bool = mayUseLink(for: probe, at: now)
+        probes[index].sparedLink = !usesLink
+        probes[index].askedMembers = askOthers(to: probe, andByLink: usesLink, into: &effects)
       }
       index += 1
     }
   }
 
   /// SWIM §3.1 and memberlist's fallback: k others by datagram, and the member itself on its link.
-  private mutating func askOthers(to probe: Probe, at now: Instant, into effects: inout [Effect]) -> [NodeName] {
+  private mutating func askOthers(to probe: Probe, andByLink usesLink: Bool, into effects: inout [Effect]) -> [NodeName] {
     guard let target = table[probe.target]?.member else { return [] }
     let helpers = pickWitnesses(configuration.indirectProbes, except: probe.target)
     for helper in helpers {
       sendDatagram(.pingRequest(sequence: probe.sequence, target: probe.target), to: helper.member, into: &effects)
     }
-    if mayUseLink(for: probe, at: now) {
+    if usesLink {
       sendStream(.ping(sequence: probe.sequence, target: probe.target), to: target, into: &effects)
     }
     return helpers.map(\.member.name)
@@ -138,6 +142,8 @@ extension SWIM {
   private mutating func probeFailed(_ probe: Probe, at now: Instant, into effects: inout [Effect]) {
     guard let entry = table[probe.target], entry.state.isLive else { return }
     if let heardAt = entry.heardAt, heardAt > probe.startedAt { return }
+    // Not even a nack has come, so UDP may just have been blocked: a later probe takes the link.
+    if probe.sparedLink, lastDatagramAt <= probe.startedAt { return }
     // Healthy helpers nack: each one missing says that it is rather we who are not heard (Lifeguard §IV.A).
     let missing = probe.askedMembers.count - probe.nackedMembers.count
     if probe.askedMembers.isEmpty { awareness.add(1) } else if missing > 0 { awareness.add(missing) }

@@ -47,7 +47,7 @@ struct LinkKeepalive: Sendable, Equatable {
   /// Why the link has to end, or nil.
   func complaint(at now: Instant, gracePeriod: Duration = .zero) -> Link.End? {
     if silence(at: now) >= LinkLimits.silenceTimeout + gracePeriod {
-      return .failed("nothing was heard for \(LinkLimits.silenceTimeout)", .timedOut)
+      return .failed("nothing was heard for \(LinkLimits.silenceTimeout + .seconds(gracePeriod.components.seconds))", .timedOut)
     }
     if let openSince, now - openSince >= LinkLimits.frameTimeout + gracePeriod {
       return .failed("a frame took longer than \(LinkLimits.frameTimeout)")
