@@ -174,7 +174,7 @@ def test_expose_displaces_nothing_and_follows_a_change_of_api(door):
     secure = ingress.replace("later", "secure").replace("spec: {", "spec: {tls: [{hosts: [other.test], secretName: missing}], ")
     door.command("apply", "--wait", "-f", door.write("secure.yaml", secure))
     for question in (["analyze"], ["status"], ["top"], ["explain", "--gateway", "443", f"https://{one}/"],
-                     ["explain", "--gateway", "80", f"tcp://{one}:80"]):
+                     ["explain", "--gateway", "80", f"tcp://{one}:80"], ["explain", "--gateway", "80", "http://other.test/"]):
         output = " ".join(door.attempt(*question)[1].split())
         assert "is not served: port 80 is a port of Ingress default/later" in output, output
     assert door.command("get", "gtw", "one-door-test").split()[-1] == "no"

@@ -52,7 +52,8 @@ struct ConnectionExplainer {
       if case .tcp(let routes) = gateway.role { return (gateway, routes) }
     }
     throw await node.gatewayFailure(
-      "node \(node.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); see: mesh-node config listeners",
+      "node \(node.name) opens no gateway port \(port) of protocol \(isUDP ? "UDP" : "TCP"); "
+        + "try --node, or see: mesh-node config listeners",
       at: port)
   }
 }

@@ -67,6 +67,9 @@ struct RequestExplainer {
       answer.movingAddress =
         node.snapshots.movingAddresses.holdings(in: node.cluster.view).first { $0.address == listener.bind }?.text
     }
+    for conflict in await node.gatewayConflicts(at: listener.port) where !answer.notes.contains(conflict) {
+      answer.notes.append(conflict)
+    }
     for status in await node.snapshots.serving?.listeners ?? [] where status.listener.gatewayPlace == listener.place {
       if let error = status.error { answer.notes.append("\(status.listener.name) is not open on \(node.name): \(error)") }
     }

@@ -21,10 +21,15 @@ extension NodeServices {
     }
   }
 
+  /// The listeners and servers that this node leaves out at a port, or at any.
+  func gatewayConflicts(at port: UInt16? = nil) async -> [String] {
+    let all: [String] = (await snapshots.serving?.gatewayConflicts ?? []).map { "\($0.object) \($0.path): \($0.reason)" }
+    return port.map { port in all.filter { $0.contains("port \(port) ") } } ?? all
+  }
+
   /// The failure of `explain` at a gateway's port, with the conflicts that may be its cause; those of that port come first.
   func gatewayFailure(_ message: String, at port: UInt16, notes: [String] = []) async -> AdminFailure {
-    let conflicts: [String] = (await snapshots.serving?.gatewayConflicts ?? []).map { "\($0.object): \($0.reason)" }
-    let ordered: [String] = (conflicts.filter { $0.contains("port \(port) ") } + conflicts).removingRepeats()
+    let ordered: [String] = await (gatewayConflicts(at: port) + gatewayConflicts()).removingRepeats()
     return AdminFailure(code: .notFound, message: ([message] + ordered.prefix(3) + notes).joined(separator: "; "))
   }
 
