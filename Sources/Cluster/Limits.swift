@@ -30,6 +30,8 @@ public enum ClusterLimits {
   static let leaderPoll: Duration = .milliseconds(15)
   /// How long a live member may be without a row before nobody waits for its trust: many times what a first exchange takes.
   static let rowTimeout: Duration = .seconds(10)
+  /// From a node's start until it shows a member that it has not heard of as dead: hosts that boot together come within it.
+  static let unheardTime: Duration = .seconds(30)
   /// A timer this late means that the process was stopped: its registry may be far behind.
   static let stall: Duration = .seconds(5)
   /// How long a new gossip key is known before it is used for sending: many times what the log takes to reach everybody.

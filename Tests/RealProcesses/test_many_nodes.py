@@ -170,3 +170,12 @@ def test_without_voters_deaths_and_revisions_are_still_known(mesh: ManyNodes) ->
     for node in left:
         eventually(lambda node=node: mesh.ask(node, "/v1/status")["members"]["alive"] == len(left), f"{node} knows", PATIENCE)
     eventually(lambda: mesh.served(left[-1]) == {revision}, "members shows the revision of all", PATIENCE)
+
+
+def test_nodes_that_stay_down_after_a_power_cut_are_shown_as_dead(mesh: ManyNodes) -> None:
+    *_, back = running = mesh.running()
+    for node in running:
+        mesh.kill(node)
+    mesh.start_node(back)
+    eventually(lambda: mesh.ask(back, "/v1/status").get("members", {}).get("dead") == NODES - 1, "status counts them", PATIENCE)
+    assert {member["name"] for member in mesh.ask(back, "/v1/members") if member["state"] == "dead"} == set(mesh.addresses) - {back}

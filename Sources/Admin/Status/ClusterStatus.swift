@@ -23,7 +23,7 @@ struct ClusterStatus {
     let now = EventLoop.monotonicNow()
     let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
     // A node that left for good is no longer a member; one that only stopped is shown as left.
-    let staying = view.members.filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
+    let staying = view.shownMembers(at: now).filter { $0.state != .left || view.control.posture(of: $0.name) != .leaving }
     return page.select(from: staying).map { member in
       MemberInfo(
         name: member.name.string, address: member.address.host, secondAddress: member.hosts.second, state: "\(member.state)",
@@ -68,7 +68,8 @@ struct ClusterStatus {
     let serving = await node.snapshots.serving
     let statistics = await node.proxy.statistics()
     let reasons = await node.control.reasonsNotReady
-    let counts = MemberState.allCases.map { state in view.members.filter { $0.state == state }.count }
+    let members: [Member] = view.shownMembers(at: EventLoop.monotonicNow())
+    let counts = MemberState.allCases.map { state in members.filter { $0.state == state }.count }
     return NodeStatus(
       cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
       address: node.settings.address,

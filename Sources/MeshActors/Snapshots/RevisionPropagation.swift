@@ -1,5 +1,6 @@
 import Cluster
 import Membership
+import Networking
 import Primitives
 import Transport
 
@@ -37,7 +38,7 @@ public struct RevisionPropagation: Sendable {
 
   /// Waits until every live node serves the revision, at most until the deadline.
   public func wait(for revision: UInt64, deadline: ContinuousClock.Instant) async -> Outcome {
-    let members = cluster.view.members
+    let members = cluster.view.shownMembers(at: EventLoop.monotonicNow())
     var outcome = Outcome()
     outcome.unreached = members.filter { $0.state == .dead }.map { Unreached(node: $0.name, state: .dead) }
     let replies = await Relays(cluster: cluster, system: system).wait(

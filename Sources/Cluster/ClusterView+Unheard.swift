@@ -1,0 +1,21 @@
+import Consensus
+import Membership
+import Primitives
+
+extension ClusterView {
+  /// The members as people are told of them. Gossip forgets a node that stays down while all others restart; here it is dead.
+  public func shownMembers(at now: Instant) -> [Member] {
+    guard let own = member(raft.local), now - own.since >= ClusterLimits.unheardTime else { return members }
+    let unheard: [Member] = control.nodes.values.compactMap { node in
+      // Incarnations are start times: a later one is of a newcomer whose row has overtaken the gossip.
+      guard member(node.name) == nil, isTrusted(node.name), control.posture(of: node.name) != .leaving,
+        let incarnation = registry.row(.node(node.name))?.version.incarnation, incarnation < own.incarnation
+      else { return nil }
+      let address: NodeAddress = NodeAddress(host: node.address, port: own.address.port)
+      let record: MemberRecord = MemberRecord(
+        name: node.name, address: address, incarnation: incarnation, locality: node.locality)
+      return Member(record: record, state: .dead, since: own.since)
+    }
+    return unheard.isEmpty ? members : (members + unheard).sorted { $0.name < $1.name }
+  }
+}
