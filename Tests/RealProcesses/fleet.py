@@ -51,7 +51,7 @@ class Node:
         self.token: Path = fleet.token
         self.process: subprocess.Popen[bytes] | None = None
         self.ended_cpu: float = 0
-        self.registrations: list[tuple[AdminConnection, http.client.HTTPResponse]] = []
+        self.registrations: list[AdminConnection | http.client.HTTPResponse] = []
         self.outbound_port: int = 0
 
     def arguments(self, *words: str) -> list[str]:
@@ -92,15 +92,19 @@ class Node:
         """Five nodes have the same services."""
         return f"s{self.number // 5}-{place}"
 
-    def register(self, service: str) -> None:
+    def begin_registration(self, service: str) -> AdminConnection:
         """The workload lasts as long as the connection."""
         request = {
             "service": service, "serviceAccount": service, "namespace": "default", "version": "v1", "labels": {}, "weight": 1,
             "address": "127.0.0.1", "port": APPLICATION_PORT, "protocol": "http", "healthPeriodSeconds": 30}
         connection = AdminConnection(self.data / "admin.sock")
         connection.request("POST", "/v1/workloads", json.dumps(request))
-        response = connection.getresponse()
-        self.registrations.append((connection, response))
+        self.registrations.append(connection)
+        return connection
+
+    def register(self, service: str) -> None:
+        response = self.begin_registration(service).getresponse()
+        self.registrations.append(response)
         line = response.readline()
         if not (port := re.search(rb'"outboundPort": ?(\d+)', line)):
             raise RuntimeError(f"{self.name} refused a workload: {line[:200]!r}")
@@ -226,9 +230,8 @@ class Fleet:
         for node in nodes:
             node.process.wait()
             node.process = None
-            for connection, response in node.registrations:
-                response.close()
-                connection.close()
+            for registration in node.registrations:
+                registration.close()
             node.registrations = []
 
     def sample(self) -> list[Node]:

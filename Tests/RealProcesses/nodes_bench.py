@@ -5,7 +5,7 @@ usage: nodes_bench.py MESH_NODE [--only SCENE] [--nodes N] [--minutes M] [--writ
 
   joins     50 nodes join, eight at a time: CPU in all, and false deaths
   death     20 nodes: time until all call a killed one dead
-  costs     100 nodes with three workloads each: rest, one apply, one new workload, and questions to all nodes
+  costs     100 nodes with three workloads each: rest, one apply, one new workload, questions to all nodes, and a join
   survival  200 nodes with three workloads each: the leader dies, a third dies, all start again at once
   known     a follower's CPU for one join among 100 and 1,000 known nodes, most of them stopped
 
@@ -170,6 +170,14 @@ def dashboard(node: Node) -> Callable[[], Any]:
     return lambda: fetch("/api/numbers", None, {"cookie": cookie, "x-mesh-session": session["key"]})
 
 
+def join_cost(fleet: Fleet, nodes: list[Node]) -> list[float]:
+    """Milliseconds of CPU beyond those at rest, of each."""
+    rests = cpu_at_rest(nodes, seconds=5)
+    before = [node.cpu() for node in nodes]
+    seconds = seconds_of(lambda: (fleet.join(1), time.sleep(AFTERMATH_SECONDS)))
+    return [(node.cpu() - earlier - rest * seconds) * 1000 for node, earlier, rest in zip(nodes, before, rests)]
+
+
 def costs(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
     size = sizes[0]
     fleet.grow(size)
@@ -195,6 +203,11 @@ def costs(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
             time.sleep(2)
             times.append(seconds_of(question))
         yield Row(f"{name} among {size}: median, most", f"{statistics.median(times):.2f} s, {max(times):.2f} s", "under a second", max(times) < 1)
+    # Until the links of the questions have closed.
+    time.sleep(REST_SECONDS / 3)
+    spent = [statistics.median(join_cost(fleet, followers)) for _ in range(REPEATS)]
+    cpu = statistics.median(spent)
+    yield Row(f"the median follower's CPU for one join among {size} running", f"{cpu:.1f} ms", "at most 10 ms", cpu <= 10)
 
 
 def survival(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
@@ -207,9 +220,11 @@ def survival(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
 
     def row(event: str, action: Callable[[], Any]) -> Row:
         before, deaths = fleet.cpu(), fleet.deaths_by_name()
+        # Nodes that come back together first learn of each other's real death.
+        stopped = set(fleet.nodes) - set(fleet.running)
         seconds = seconds_of(action)
         new = fleet.deaths_by_name() - deaths
-        false = sum(new[node.name] for node in fleet.running)
+        false = sum(new[node.name] for node in fleet.running if node not in stopped)
         return Row(
             f"{sizes[0]} nodes with three workloads each: {event}",
             f"{seconds:.1f} s, {fleet.cpu() - before:.0f} CPU seconds; running nodes called dead {false:,} times", "calls and `apply` work", True)
@@ -232,8 +247,10 @@ def known(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
     fleet.populate(fleet.running)
     for size in sizes:
         while len(fleet.nodes) < size:
-            new = fleet.join(min(AT_ONCE, size - len(fleet.nodes)))
-            fleet.populate(new)
+            new = fleet.join(min(2 * AT_ONCE, size - len(fleet.nodes)))
+            # Without the wait for the answers, before which each would verify all rows.
+            for node, place in itertools.product(new, range(WORKLOADS)):
+                node.begin_registration(node.service(place))
             names = {node.name for node in new}
             fleet.wait("their workloads", lambda: names <= {one["name"] for one in fleet.nodes[0].members() if one["workloads"] == WORKLOADS})
             fleet.kill(new)
@@ -241,16 +258,10 @@ def known(fleet: Fleet, sizes: list[int]) -> Iterator[Row]:
         for _ in range(REPEATS):
             fleet.wait_until_agreed()
             time.sleep(AFTERMATH_SECONDS)
-            follower = fleet.followers()[0]
-            rest, = cpu_at_rest([follower], seconds=5)
-            before = follower.cpu()
-            seconds = seconds_of(lambda: (fleet.join(1), time.sleep(AFTERMATH_SECONDS)))
-            spent.append((follower.cpu() - before - rest * seconds) * 1000)
+            spent += join_cost(fleet, fleet.followers()[:1])
             fleet.kill(fleet.nodes[-1:])
         cpu, goal = statistics.median(spent), 10 if size <= 100 else 20
-        yield Row(
-            f"a follower's CPU for one join among {size:,} known", f"{cpu:.0f} ms, beside {rest * 1000:.1f} ms a second at rest",
-            f"at most {goal} ms", cpu <= goal)
+        yield Row(f"the CPU of a newcomer's neighbour for its join among {size:,} known", f"{cpu:.0f} ms", f"at most {goal} ms", cpu <= goal)
 
 
 class Scene(NamedTuple):
