@@ -171,13 +171,19 @@ trials: $(BUILT) ## trials of the configuration on ten nodes, without a majority
 	$(call rings,trials trials_long -s $(if $(BESIDE),--beside=$(BESIDE)))
 
 upgrade: $(BUILT) ## upgrade three nodes one by one under load: FROM=COMMIT or FROM=PROGRAM (default: the last release)
-	$(call rings,upgrade healing -s $(if $(FROM),--from="$(FROM)"))
+	$(call rings,upgrade healing upgrade_many -s $(if $(FROM),--from="$(FROM)"))
 
 package-test: $(BUILT) ## install, join, upgrade, kill, remove and purge on hosts with systemd; Debian 12 and 13 (root)
 	$(call rings,package systems hosts host_limits replacement)
 
 chaos: $(BUILT) ## break a cluster of real processes under traffic: MINUTES=n SEED=x (root)
 	$(call rings,history chaos -s --minutes=$(or $(MINUTES),5) $(if $(SEED),--seed=$(SEED)))
+
+sites: $(BUILT) ## measure sites and a guest over a line with delay, loss and NAT (root)
+	$(call rings,sites_long -s -k "not chaos")
+
+chaos-sites: $(BUILT) ## break two sites and their line under traffic: MINUTES=n (30) SEED=x (root)
+	$(call rings,sites_long -s -k chaos --minutes=$(or $(MINUTES),30) $(if $(SEED),--seed=$(SEED)))
 
 chaos-bootstrap: $(BUILT) ## an operator's life on hosts with systemd, bootstrap and tokens: MINUTES=n SEED=x (root)
 	$(call rings,chaos_bootstrap -s --minutes=$(or $(MINUTES),10) $(if $(SEED),--seed=$(SEED)))

@@ -95,6 +95,7 @@ let package = Package(
       name: "Inspection", dependencies: ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
       swiftSettings: pure + small),
     .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
+    .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + small),
 
     .target(name: "HTTP2", dependencies: ["Primitives", "HTTPCodec", "CNGHTTP2"], swiftSettings: strict),
 
@@ -104,6 +105,9 @@ let package = Package(
     .target(name: "Transport", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict),
     .target(
       name: "HTTPServer", dependencies: ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
+      swiftSettings: strict + small),
+    .target(
+      name: "Border", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking"],
       swiftSettings: strict + small),
     .target(name: "Capture", dependencies: ["Primitives", "Networking", "CLinux"], swiftSettings: strict + small),
     .target(
@@ -125,7 +129,7 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
-        "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME",
+        "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME", "Sites", "Border",
       ], swiftSettings: strict + small),
     .target(
       name: "EnvoyAPI",
@@ -146,14 +150,14 @@ let package = Package(
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites",
       ], swiftSettings: strict + small),
     .target(
       name: "Nodes",
       dependencies: [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "Proxy", "MeshActors", "CLinux",
-        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection",
+        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection", "Sites",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -162,7 +166,7 @@ let package = Package(
       name: "mesh-node",
       dependencies: [
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
-        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI",
+        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites",
       ],
       swiftSettings: strict + small, linkerSettings: compact),
     .executableTarget(
@@ -186,7 +190,8 @@ let package = Package(
       name: "mesh-load", dependencies: ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux"],
       path: "Tests/Load",
       exclude: [
-        "bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "pairs.py", "peers.py", "soak.py", "turns.py",
+        "bench.py", "counts.py", "counts.json", "go_peers.py", "overhead.py", "pairs.py", "peers.py", "soak.py", "tables.py",
+        "turns.py",
       ],
       swiftSettings: strict),
     .executableTarget(
@@ -217,6 +222,10 @@ let package = Package(
       swiftSettings: strict),
     .testTarget(
       name: "TrialsTests", dependencies: ["Trials", "Consensus", "Inspection", "Primitives", "Telemetry", "Simulation"],
+      swiftSettings: strict),
+    .testTarget(
+      name: "SitesTests",
+      dependencies: ["Sites", "Border", "Networking", "MeshCompiler", "MeshObjects", "SnapshotModel", "Primitives"],
       swiftSettings: strict),
     .testTarget(name: "CaptureTests", dependencies: ["Capture", "CLinux", "Primitives", "Networking"], swiftSettings: strict),
     .testTarget(name: "SnapshotModelTests", dependencies: ["SnapshotModel", "Primitives"], swiftSettings: strict),
@@ -284,7 +293,7 @@ let package = Package(
 let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
-  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME",
+  "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME", "Sites",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

@@ -221,6 +221,13 @@ groups:
         annotations:
           summary: "An error page or a target of the BackendTrafficPolicy {{ $labels.policy }} is missing or taken"
           action: mesh-node status
+      - alert: MeshSiteSilent
+        expr: min by (cluster, site) (mesh_site_news_age_seconds) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The site {{ $labels.site }} is silent, and its news is {{ $value | humanizeDuration }} old"
+          action: mesh-node sites
       - alert: MeshServiceUnreachable
         expr: >-
           sum by (destination_service, response_flags)

@@ -101,7 +101,7 @@ final class ClusterCore: TurnHandler {
       loop: loop, local: local.name, wallMilliseconds: clock.milliseconds, outputs: outputs.roleOutputs)
     membership = try MembershipDriver(
       loop: loop,
-      bind: try local.hosts.all.map { try ClusterCore.socketAddress(NodeAddress(host: $0, port: local.address.port)) },
+      bind: try local.listenHosts.all.map { try ClusterCore.socketAddress(NodeAddress(host: $0, port: local.address.port)) },
       local: MemberRecord(
         name: local.name, address: local.address, incarnation: local.incarnation, locality: local.locality,
         metadata: local.hosts.metadata),

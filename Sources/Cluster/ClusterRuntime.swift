@@ -93,6 +93,8 @@ public actor ClusterRuntime {
     TokenJudge(local: local.name, listed: local.listed.map(\.name), control: view.control, seal: secrets)
   }
 
+  public nonisolated var workloadDomains: WorkloadDomains { WorkloadDomains(in: view.control, nodeDomain: local.trustDomain) }
+
   /// Whether the log says that this node is a worker node.
   public nonisolated var isWorker: Bool { view.control.rights.isWorker(local.name) }
 
@@ -157,6 +159,8 @@ public actor ClusterRuntime {
 
   public func publish(addresses: [AddressStance]) throws { try core.registry.publish(addresses: addresses) }
 
+  public func publish(border rows: [(key: RowKey, body: [UInt8]?)]) throws { try core.registry.publish(border: rows) }
+
   public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }
 
   /// Voids the rows of this node's previous process that have not been written again.
@@ -213,8 +217,13 @@ public actor ClusterRuntime {
 public struct ClusterLocal: Sendable {
   public var name: NodeName
   public var cluster: DNSLabel
+  /// Of the nodes' own certificates; see `WorkloadDomains`.
   public var trustDomain: String
+  /// Other nodes dial it.
   public var address: NodeAddress
+  /// The host's own address, which is another one behind a translation.
+  public var listenHost: String
+  public var listenHosts: NodeHosts { NodeHosts(listenHost, second: secondHost) }
   /// The address of the other family, on a dual-stack host.
   public var secondHost: String?
   public var hosts: NodeHosts { NodeHosts(address.host, second: secondHost) }
@@ -244,6 +253,7 @@ public struct ClusterLocal: Sendable {
     self.cluster = cluster
     self.trustDomain = trustDomain
     self.address = address
+    listenHost = address.host
     self.locality = locality
     self.incarnation = incarnation
     self.meshPort = meshPort

@@ -25,6 +25,8 @@ public enum StoredFact {
   public static let workloads = "workloads"
   /// The gateways that were added by command, as JSON.
   public static let gateways = "gateways"
+  /// On a border: its rows about other sites, for a start while those are silent.
+  public static let borderRows: String = "border-rows"
 
   public static func bytes(_ number: UInt64) -> [UInt8] {
     var writer = ByteWriter(reserving: 8)

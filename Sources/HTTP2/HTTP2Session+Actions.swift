@@ -55,7 +55,7 @@ extension HTTP2Session {
   public var availableStreams: Int {
     guard failure == nil, !isDraining, nghttp2_session_check_request_allowed(session) != 0 else { return 0 }
     let allowed = nghttp2_session_get_remote_settings(session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS)
-    return max(0, Int(min(allowed, Self.streamsBeforeSettings)) - live.count)
+    return max(0, Int(min(allowed, max(limits.concurrentStreams, Self.streamsBeforeSettings))) - live.count)
   }
 
   /// What a client takes for the peer's limit when it names none: more would not be answered sooner.

@@ -29,6 +29,16 @@ final class ClusterCompiler: Sendable {
     let endpoints = EndpointCompiler(
       members: input.members, addresses: input.addresses, trustDomain: settings.trustDomain)
     var members = endpoints.endpoints(of: entry, port: port)
+    var clientLabels: [String: String] = input.client.labels
+    let spansSites: Bool = members.contains { $0.site != nil }
+    if spansSites || subset?.labels[RemoteSite.label] != nil {
+      let own: [String: String] = [RemoteSite.label: settings.snapshot.cluster]
+      clientLabels.merge(own) { written, _ in written }
+      for index in members.indices { members[index].labels.merge(own) { written, _ in written } }
+      if entry.span?.isOfGuests != true, subset?.labels[RemoteSite.label] == nil {
+        members.removeAll { $0.site?.relation == .guest }
+      }
+    }
     if let subset { members = members.filter { Labels.match(subset.labels, $0.labels) } }
     if let release = entry.release { members = release.endpoints(among: members, isSubset: subset != nil) }
     if blocks.tls?.mode == .istioMutual, let name = blocks.tls?.sni {
@@ -36,14 +46,16 @@ final class ClusterCompiler: Sendable {
     }
     let outlier = policies.outlierDetection(blocks.outlierDetection)
     let locality = LocalityPriority(
-      client: settings.localLocality, clientLabels: input.client.labels,
+      client: settings.localLocality, clientLabels: clientLabels,
       setting: blocks.loadBalancer?.locality ?? (entry.distribution == nil ? settings.locality : nil),
       prefersSameNode: entry.distribution == .sameNode)
+    let failsOver: Bool = outlier != nil || entry.distribution != nil && blocks.loadBalancer?.locality == nil
     var cluster = Cluster(
       name: input.name, service: input.service, host: entry.service.host, port: servicePort.number, subset: subset?.name,
       protocol: entry.service.declaration(of: servicePort), discovery: EndpointCompiler.discovery(of: entry),
-      endpoints: locality.apply(
-        to: members, failsOver: outlier != nil || entry.distribution != nil && blocks.loadBalancer?.locality == nil),
+      endpoints: spansSites
+        ? SitePriority(locality: locality).apply(to: members, failsOver: failsOver)
+        : locality.apply(to: members, failsOver: failsOver),
       loadBalancer: policies.loadBalancer(blocks.loadBalancer, isSticky: entry.isSticky),
       connectionPool: policies.connectionPool(
         blocks.connectionPool, budget: subset?.trafficPolicy?.retryBudget ?? input.rule?.trafficPolicy?.retryBudget),

@@ -143,7 +143,7 @@ struct ClusterPool {
     if let known = members[entry.id], known.entry === entry {
       (_, behind, addresses) = known
     } else {
-      behind = workloads.membersWithCanary(of: entry)
+      behind = workloads.membersWithCanary(of: entry) + workloads.importedMembers(of: entry)
       addresses = endpointAddresses(of: entry)
       members[entry.id] = (entry, behind, addresses)
     }

@@ -100,7 +100,7 @@ struct ConfiguredEndpoints {
 
   /// The same entry when nothing stands behind it, else one of its own.
   func adding(to entry: ServiceCatalog.Entry) -> ServiceCatalog.Entry {
-    if sources.isEmpty { return entry }
+    if sources.isEmpty || entry.span != nil { return entry }
     let service = entry.service
     // A team chooses no address for the callers of other namespaces.
     if teams.contains(service.namespace), !entry.exportTo.isSubset(of: [service.namespace]) { return entry }
@@ -119,6 +119,7 @@ struct ConfiguredEndpoints {
 extension EndpointCompiler {
   /// Endpoints that objects of the configuration put behind a service's port.
   func configuredEndpoints(_ entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
+    guard index < entry.span?.localPorts ?? .max else { return [] }
     let port = entry.service.ports[index]
     let target = Self.targetPort(of: entry, port: index)
     return entry.written.flatMap { item -> [Labelled] in

@@ -23,6 +23,7 @@ struct EndpointCompiler {
   struct Labelled {
     var endpoint: Endpoint
     var labels: [String: String]
+    var site: RemoteSite?
   }
 
   func endpoints(of entry: ServiceCatalog.Entry, port index: Int) -> [Labelled] {
@@ -62,14 +63,14 @@ struct EndpointCompiler {
       let target = record.isNodeGateway ? nil : Self.target(of: entry, port: port, in: record)
       guard let place = target.map({ workload.places[$0] }) ?? workload.gatewayPlace(for: entry, port: port) else { return nil }
       var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health)
-      if entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
-      return Labelled(endpoint: endpoint, labels: record.labels)
+      if record.site == nil, entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
+      return Labelled(endpoint: endpoint, labels: record.labels, site: record.site)
     }
   }
 
   /// Whether a workload stands behind a service.
   static func selects(_ entry: ServiceCatalog.Entry, _ record: WorkloadRecord) -> Bool {
-    guard entry.service.namespace == record.namespace else { return false }
+    guard entry.service.namespace == record.namespace, record.site == nil else { return false }
     let isNamed = entry.service.origin != .serviceEntry && record.service == entry.service.name
     switch entry.source {
     case .workloads(let selector):
@@ -84,13 +85,16 @@ struct EndpointCompiler {
   /// Service's target, or the only one of each.
   static func target(of entry: ServiceCatalog.Entry, port index: Int, in record: WorkloadRecord) -> Int? {
     let port = entry.service.ports[index]
+    let localPorts: Int = entry.span?.localPorts ?? entry.service.ports.count
+    guard index < localPorts || record.site != nil else { return nil }
     if let declared = record.ports.firstIndex(where: { $0.servicePort == port.number }) { return declared }
+    guard record.site == nil else { return nil }
     if !port.name.isEmpty, let named = record.ports.firstIndex(where: { $0.name == port.name }) { return named }
     switch entry.targets[index] ?? .int(Int(port.number)) {
     case .int(let number): if let target = record.ports.firstIndex(where: { Int($0.port) == number }) { return target }
     case .string(let name): if let target = record.ports.firstIndex(where: { $0.name == name }) { return target }
     }
-    return entry.service.ports.count == 1 && record.ports.count == 1 ? 0 : nil
+    return localPorts == 1 && record.ports.count == 1 ? 0 : nil
   }
 
   // MARK: Endpoints that are written

@@ -9,6 +9,7 @@ struct LocalWorkloadCompiler {
   let sidecars: SidecarIndex
   let inbound: InboundCompiler
   let routes: CompiledRoutes
+  let exported: Set<WorkloadStore.ServiceName>
   @Shared var settings: MeshSettings
 
   func compile(_ local: [LocalClient]) -> ([LocalWorkload], inbound: [Cluster], findings: [Finding]) {
@@ -19,7 +20,9 @@ struct LocalWorkloadCompiler {
       let entry = workloads.entries[index]
       var record = entry.record
       if record.isNodeGateway { record.ports = [] }
-      let candidates = catalog.services(of: record)
+      var candidates = catalog.services(of: record)
+      // The first service of a port stands for it, which is not for a name that spans sites.
+      candidates = candidates.filter { catalog.entries[$0].span == nil } + candidates.filter { catalog.entries[$0].span != nil }
       let fronts = servicesBeforePorts(record, among: candidates)
       let behind = fronts.map(\.first)
       for (port, service) in behind.enumerated() {
@@ -45,6 +48,7 @@ struct LocalWorkloadCompiler {
       for front in written where front.isUDP && workload.udpServices[front.port]?.contains(front.service) == false {
         workload.udpServices[front.port]?.append(front.service)
       }
+      workload.exportedPorts = zip(record.ports, fronts).filter { $1.contains { isExported($0.service) } }.map(\.0.port)
       workload.servicePorts = behind.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }
@@ -62,6 +66,10 @@ struct LocalWorkloadCompiler {
       return workload
     }
     return (own, clusters, listeners.findings)
+  }
+
+  private func isExported(_ service: Int) -> Bool {
+    catalog.entries[service].isExportable && catalog.entries[service].registeredName.map(exported.contains) == true
   }
 
   /// The services, each with its port, that each port of a workload stands behind.

@@ -35,6 +35,7 @@ public struct MeshSettings: Sendable, Hashable {
   public var callsLocalhost = false
   /// Selects the namespaces that the mesh sees, by their labels; empty: all.
   public var discoverySelectors: [GatewayAPI.Selector] = []
+  var clusterLocalHosts: ClusterLocalHosts = ClusterLocalHosts()
   var authorizers: [String: ExternalAuthorizer] = [:]
   var telemetry = TelemetryDefaults()
   /// `accessLogFile` is written.
@@ -76,6 +77,7 @@ extension MeshSettings {
       destinationRules: written.destinationRuleExportTo)
     settings.callsLocalhost = written.callsLocalhost
     settings.discoverySelectors = written.discoverySelectors
+    settings.clusterLocalHosts = written.clusterLocalHosts
     settings.authorizers = written.authorizers
     settings.telemetry = written.telemetry
     settings.hasAccessLogFile = written.hasAccessLogFile
@@ -90,16 +92,18 @@ extension MeshSettings {
         severity: .warning, code: Finding.Code.notEnforced, object: MeshConfiguration.key.description,
         path: .root / "data" / "mesh",
         reason: "trustDomain \(domain) is ignored: identities are issued under \(trustDomain)",
-        hint: "set trustDomain in cluster.json")
+        hint: "set trustDomain in cluster.json before the first start, or: mesh-node site domain NAME")
     ]
   }
 
   /// Nil for a namespace that is no team's.
   func reach(of namespace: String) -> TeamReach? { TeamReach(namespace, among: teams, domain: domain) }
 
+  func isLocal(_ record: WorkloadRecord) -> Bool { record.node == snapshot.localNode && record.site == nil }
+
   /// Where an application of this node is called.
   func applicationAddress(of record: WorkloadRecord) -> String {
-    guard callsLocalhost, record.node == snapshot.localNode, !record.isGateway else { return record.address }
+    guard callsLocalhost, isLocal(record), !record.isGateway else { return record.address }
     return record.address.contains(":") ? "::1" : "127.0.0.1"
   }
 
@@ -115,7 +119,7 @@ extension SnapshotSettings {
     settings.defaultRetry = RetryPolicy(written.httpRetry, over: defaultRetry)
     settings.inboundRetry = RetryPolicy(written.inboundRetry, over: inboundRetry)
     settings.tlsDefaults = written.tlsDefaults
-    settings.workloadTLS.aliases = Set(written.trustDomainAliases)
+    settings.workloadTLS.aliases.formUnion(written.trustDomainAliases)
     settings.workloadTLS.authorities = written.caCertificates
     settings.workloadTLS.curves = written.meshCurves
     settings.protocolDetectionTimeout = written.protocolDetectionTimeout

@@ -26,16 +26,17 @@ struct NameCompiler {
       }
       changedHosts.insert(id.host)
     }
-    let zone = ".svc.\(domain)"
+    let zones: [String] = [".svc.\(domain)", ".svc.\(ExportedService.domain)"]
     for host in changedHosts {
-      let address = catalog.byHost[host] == nil && host.hasSuffix(zone) ? allocated[host] : nil
+      let address = catalog.byHost[host] == nil && zones.contains(where: host.hasSuffix) ? allocated[host] : nil
       if names.unclaimed[host] != address { names.unclaimed[host] = address }
     }
     (changedServices, changedHosts) = ([], [])
   }
 
-  func names(for local: [LocalClient], _ sidecars: SidecarIndex) -> MeshNames {
+  func names(for local: [LocalClient], _ sidecars: SidecarIndex, hasClusterSet: Bool) -> MeshNames {
     var names = names
+    names.hasClusterSet = hasClusterSet
     for client in local where names.clients[client.table] == nil {
       let namespace = client.scope.namespace
       if let scope = sidecars.scope(of: client.scope) {

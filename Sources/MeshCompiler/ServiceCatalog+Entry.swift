@@ -28,13 +28,15 @@ extension ServiceCatalog {
     let parts: [Entry]
     /// Of a Service with a Canary. `source` has the primary's selector.
     let release: ServiceRelease?
+    /// Of a service that exports and imports imply.
+    let span: SharedServices.Span?
 
     init(
       service: Service, targets: [IntOrString?], source: Source, exportTo: Set<String>, definition: ObjectKey?,
       created: UInt64, subjectAltNames: [String], distribution: TrafficDistribution? = nil, isSticky: Bool = false,
-      translatesGatewayPorts: Bool = true, release: ServiceRelease? = nil
+      translatesGatewayPorts: Bool = true, release: ServiceRelease? = nil, span: SharedServices.Span? = nil
     ) {
-      self.release = release
+      (self.release, self.span) = (release, span)
       self.translatesGatewayPorts = translatesGatewayPorts
       self.service = service
       self.targets = targets
@@ -59,7 +61,7 @@ extension ServiceCatalog {
       self.subjectAltNames = subjectAltNames ?? other.subjectAltNames
       self.written = written ?? other.written
       self.parts = parts ?? other.parts
-      release = other.release
+      (release, span) = (other.release, other.span)
       (source, exportTo, definition, created) = (other.source, other.exportTo, other.definition, other.created)
       (distribution, isSticky, translatesGatewayPorts) = (other.distribution, other.isSticky, other.translatesGatewayPorts)
     }

@@ -184,6 +184,7 @@ extension Service.Origin {
     case .kubernetesService: 0
     case .serviceEntry: 1
     case .registration: 2
+    case .serviceImport: 3
     }
   }
 }

@@ -42,6 +42,13 @@ struct ServiceDefinitions {
     replace(old.map { [$0.id] } ?? [], of: nil, with: entry.map { [$0] } ?? [])
   }
 
+  /// Takes what exports and imports imply for a host.
+  mutating func derive(_ id: ServiceID, as entry: Entry?) {
+    guard entry != nil || byID[id]?.contains(where: { $0.span != nil }) == true else { return }
+    byID[id] = (byID[id] ?? []).filter { $0.span == nil } + [entry].compactMap(\.self)
+    stale.insert(id)
+  }
+
   /// Takes changed objects.
   mutating func update(_ keys: Set<ObjectKey>, _ objects: ConfigStore, _ catalog: ServiceCatalog, _ settings: MeshSettings) {
     written.teams = settings.teams
@@ -71,7 +78,7 @@ struct ServiceDefinitions {
 
   /// - Parameter definition: nil for what registrations imply.
   private mutating func replace(_ old: [ServiceID], of definition: ObjectKey?, with new: [Entry]) {
-    for id in old { byID[id]?.removeAll { $0.definition == definition } }
+    for id in old { byID[id]?.removeAll { $0.definition == definition && $0.span == nil } }
     for entry in new { byID[entry.id, default: []].append(entry) }
     stale.formUnion(old + new.map(\.id))
   }

@@ -30,6 +30,13 @@ extension SnapshotCompiler {
     adoptConfiguration()
   }
 
+  /// - Parameter aliases: the cluster's other names.
+  public mutating func use(trustDomain: String, aliases: Set<String>) {
+    guard base.trustDomain != trustDomain || base.snapshot.workloadTLS.aliases != aliases else { return }
+    (base.trustDomain, base.snapshot.workloadTLS.aliases) = (trustDomain, aliases)
+    adoptConfiguration()
+  }
+
   public mutating func use(teams: Set<String>) {
     guard base.teams != teams else { return }
     base.teams = teams
@@ -101,6 +108,8 @@ extension SnapshotCompiler {
     fresh.pool.workloads = pool.workloads
     fresh.pool.workloads.use(fresh.settings)
     fresh.pool.names = pool.names
+    fresh.sharedServices = sharedServices
+    fresh.sharedServices.invalidateAll()
     fresh.definitions.releases = definitions.releases
     fresh.use(allocated: definitions.allocated)
     for entry in pool.workloads.entries { fresh.markServices(of: entry.record) }
@@ -146,6 +155,8 @@ extension SnapshotCompiler {
     case .virtualService: changedVirtualServices.insert(key)
     case .destinationRule: changedDestinationRules.insert(key)
     case .service, .serviceEntry, .workloadEntry, .endpoints, .endpointSlice: changedDefinitions.insert(key)
+    case .serviceExport:
+      sharedServices.set(SharedServices.Name(namespace: key.namespace, name: key.name), isExported: objects[key] != nil)
     case .sidecar: changed.insert(.sidecars)
     case .gateway: changed.insert(.gateways)
     case .secret: changed.insert(.secrets)

@@ -35,7 +35,8 @@ extension SnapshotCompiler {
     defer { (changed, changedDestinationRules) = ([], []) }
     var invalidation = Invalidation.nothing
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
-    let services = definitions.hasChanges || !changedDefinitions.isEmpty ? updateCatalog(&invalidation) : []
+    let services =
+      definitions.hasChanges || sharedServices.hasChanges || !changedDefinitions.isEmpty ? updateCatalog(&invalidation) : []
     // Rules may be for services that come with them.
     if !patterns.isEmpty { invalidation.add(hosts: pool.catalog.hosts(coveredBy: patterns)) }
     if changed.contains(.sidecars) { updateSidecars(&invalidation) }
@@ -142,7 +143,9 @@ extension SnapshotCompiler {
     changedDefinitions = []
     changed.insert(.catalog)
     let isFirst = pool.catalog.entries.isEmpty
-    let changes = pool.use(services: definitions.takeUpdates())
+    let updates: [ServiceCatalog.Update] = sharedServices.extend(
+      definitions.takeUpdates(), &definitions, pool.catalog, settings)
+    let changes = pool.use(services: updates)
     fronts.invalidate(changes, isFirst: isFirst, pool.catalog, pool.workloads)
     dns.changedServices.formUnion(changes.entries.map(\.id))
     invalidation.add(hosts: changes.hosts)

@@ -38,12 +38,13 @@ extension SnapshotCompiler {
     for record in earlier { markServices(of: record) }
   }
 
-  /// Makes these all the workloads there are.
+  /// Makes these all the workloads of this site.
   public mutating func replace(workloads new: [WorkloadRecord]) {
     // Each key is written once: it is what takes the time.
     let keys = new.map(\.key)
     let known =
-      pool.workloads.entries.map(\.record.key) + pool.workloads.refused.keys.sorted() + discovery.workloads.keys.sorted()
+      pool.workloads.entries.filter { $0.record.site == nil }.map(\.record.key) + pool.workloads.refused.keys.sorted()
+      + discovery.workloads.filter { $0.value.site == nil }.keys.sorted()
     if !known.isEmpty {
       let stay = Set(keys)
       for key in known where !stay.contains(key) { removeWorkload(key) }
@@ -70,9 +71,13 @@ extension SnapshotCompiler {
   public mutating func use(allocated: [String: String], freed: [String] = []) {
     definitions.use(allocated: allocated, freed: freed, pool.catalog)
     dns.changedHosts.formUnion(Array(allocated.keys) + freed)
+    for host in Array(allocated.keys) + freed { sharedServices.invalidate(host: host, domain: settings.domain) }
   }
 
   mutating func markServices(of record: WorkloadRecord) {
+    if let name = record.importedName {
+      return changedServices.formUnion([name.id(in: ExportedService.domain), name.id(in: settings.domain)])
+    }
     if let name = record.service {
       changedServiceNames.insert(WorkloadStore.ServiceName(namespace: record.namespace, name: name))
     }

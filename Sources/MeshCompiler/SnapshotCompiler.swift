@@ -49,6 +49,7 @@ public struct SnapshotCompiler: Sendable {
   var gatewayServiceNames: Set<WorkloadStore.ServiceName> = []
 
   var definitions = ServiceDefinitions()
+  var sharedServices: SharedServices = SharedServices()
   private(set) var virtualServices: VirtualServiceIndex
   var sidecars: SidecarIndex
   var access: AccessCompiler
@@ -159,7 +160,7 @@ public struct SnapshotCompiler: Sendable {
       &pool)
     let snapshot = MeshSnapshot(
       revision: revision, registryVersion: registryVersion, settings: shared, services: pool.catalog.services,
-      addressless: pool.catalog.addressless, names: dns.names(for: local, sidecars),
+      addressless: pool.catalog.addressless, names: dns.names(for: local, sidecars, hasClusterSet: !sharedServices.isEmpty),
       clusters: pool.clusters, workloads: workloads.table, outbound: routes.tables, localWorkloads: own,
       gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: fronts.sharing, leaving: leaving,
       changes: SnapshotChanges(compiler: id, number: number, clusters: pool.takeChangedClusters()))
@@ -168,7 +169,7 @@ public struct SnapshotCompiler: Sendable {
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
       + pool.destinationRules.findings + routes.findings + conflicts + access.findings
-    return (snapshot, Self.unique(found + routePatches.findings + responses.findings + logins.findings + unshared))
+    return (snapshot, (found + routePatches.findings + responses.findings + logins.findings + unshared).removingRepeats())
   }
 
   private mutating func updateRoutes(_ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation) {
@@ -207,7 +208,7 @@ public struct SnapshotCompiler: Sendable {
       sidecars: sidecars, rules: pool.destinationRules, services: pool.catalog.services, settings: settings)
     let compiler = LocalWorkloadCompiler(
       workloads: pool.workloads, catalog: pool.catalog, sidecars: sidecars, inbound: inbound,
-      routes: routes, settings: settings)
+      routes: routes, exported: sharedServices.exported, settings: settings)
     return compiler.compile(local)
   }
 
@@ -225,10 +226,5 @@ public struct SnapshotCompiler: Sendable {
   /// The patches of the workload `<namespace>/<name>@<node>`, whatever node that is.
   public func patches(ofWorkload key: String) -> WorkloadPatches? {
     pool.workloads.record(key).flatMap { routePatches.patches(of: $0, [], objects, pool.catalog) }
-  }
-
-  private static func unique(_ findings: [Finding]) -> [Finding] {
-    var seen: Set<Finding> = []
-    return findings.filter { seen.insert($0).inserted }
   }
 }

@@ -60,7 +60,7 @@ struct WorkloadFronts {
 
   /// Empty where it has only one. A gateway of a node is called at its own ports, where no service is named.
   private static func sharedServices(of record: WorkloadRecord, _ catalog: ServiceCatalog) -> Set<ServiceID> {
-    if record.isNodeGateway { return [] }
+    if record.isNodeGateway || record.site != nil { return [] }
     let selecting = catalog.services(of: record)
     let all = Set(selecting + catalog.writtenFronts(of: record, selectedBy: selecting).map(\.service))
     return all.count > 1 ? Set(all.map { catalog.entries[$0].id }) : []

@@ -17,15 +17,17 @@ struct WorkloadStore {
       self.identity = identity
       gateway = record.isGateway ? record.gatewayAddress(isLocal: isLocal).map { ($0, index) } : nil
       places = (record.isNodeGateway ? [] : record.ports).map { port in
-        let own = record.ownMeshListener(for: port)
+        let own = record.site == nil ? record.ownMeshListener(for: port) : nil
         var mesh = Endpoint.MeshRoute(
           address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
-          serverName: "\(port.port).\(record.name).\(record.namespace).workload.mesh", identity: identity)
-        mesh.isOfNode = own == nil
+          serverName: Endpoint.MeshRoute.serverName(port: port.port, workload: record.name, namespace: record.namespace),
+          identity: identity)
+        mesh.site = record.site.map { SiteRoute(site: $0.name, node: record.node, serverName: mesh.serverName) }
+        mesh.isOfNode = own == nil && record.site == nil
         mesh.nodeTakesUDP = record.nodeTakesUDP
         mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
-          key: EndpointCompiler.key("\(record.node)/\(record.namespace)/\(record.name):\(port.port)"), address: address,
+          key: EndpointCompiler.key("\(record.keyPlace)/\(record.namespace)/\(record.name):\(port.port)"), address: address,
           port: port.port, workload: index, isLocal: isLocal && own == nil, mesh: mesh, locality: record.locality)
       }
     }
@@ -49,6 +51,8 @@ struct WorkloadStore {
   /// Workloads that are left out and why, by key.
   private(set) var refused: [String: (record: WorkloadRecord, why: Finding)] = [:]
   private var byService: [ServiceName: [WorkloadIndex]] = [:]
+  /// The workloads of other sites are in this index alone: no selector of this site finds them.
+  private var byImport: [ServiceName: [WorkloadIndex]] = [:]
   private var byLabel: [LabelValue: [WorkloadIndex]] = [:]
   private var byAddress: [String: [WorkloadIndex]] = [:]
   /// Equal values are kept once: replicas have the same labels and account.
@@ -98,10 +102,24 @@ struct WorkloadStore {
     return found.map { entries[$0] }
   }
 
+  /// The workloads of other sites behind a service.
+  func importedMembers(of entry: ServiceCatalog.Entry) -> [Entry] {
+    guard !byImport.isEmpty, entry.selectsWorkloads, let found = entry.registeredName.flatMap({ byImport[$0] }),
+      entry.span != nil || settings.clusterLocalHosts.spansSites(entry.service.host)
+    else { return [] }
+    return found.map { entries[$0] }
+  }
+
   // MARK: Changing
 
-  /// Takes the mesh's settings as they are now: they say where applications of this node are called.
+  /// Takes the mesh's settings as they are now: they say where applications of this node are called, and under which
+  /// trust domain.
   mutating func use(_ settings: MeshSettings) {
+    if settings.trustDomain != self.settings.trustDomain {
+      let records: [WorkloadRecord] = entries.map(\.record) + refused.values.map(\.record)
+      self = WorkloadStore(settings: settings)
+      for record in records { _ = put(record, key: record.key) }
+    }
     self.settings = settings
     for index in local.values {
       let entry = entries[index]
@@ -122,7 +140,7 @@ struct WorkloadStore {
     if !refused.isEmpty { refused[key] = nil }
     var record = record
     record.labels = shared(record.labels)
-    let isLocal = record.node == settings.snapshot.localNode
+    let isLocal = settings.isLocal(record)
     let index = known ?? entries.count
     let entry = Entry(
       record, identity, at: settings.applicationAddress(of: record), index: index, isLocal: isLocal)
@@ -158,7 +176,7 @@ struct WorkloadStore {
     let moved = entries.removeLast()
     removeFromIndexes(moved.record, last)
     addToIndexes(moved.record, index)
-    let isLocal = moved.record.node == settings.snapshot.localNode
+    let isLocal = settings.isLocal(moved.record)
     if isLocal { local[moved.record.key] = index }
     entries[index] = Entry(
       moved.record, moved.identity, at: settings.applicationAddress(of: moved.record), index: index, isLocal: isLocal)
@@ -166,6 +184,7 @@ struct WorkloadStore {
   }
 
   private mutating func addToIndexes(_ record: WorkloadRecord, _ index: WorkloadIndex) {
+    if let name = record.importedName { return byImport[name, default: []].append(index) }
     if let service = record.service {
       byService[ServiceName(namespace: record.namespace, name: service), default: []].append(index)
     }
@@ -180,6 +199,7 @@ struct WorkloadStore {
       list?.removeAll { $0 == index }
       if list?.isEmpty == true { list = nil }
     }
+    if let name = record.importedName { return take(&byImport[name]) }
     if let service = record.service { take(&byService[ServiceName(namespace: record.namespace, name: service)]) }
     for (key, value) in record.labels { take(&byLabel[LabelValue(namespace: record.namespace, key: key, value: value)]) }
     take(&byAddress[record.address])
@@ -196,11 +216,12 @@ struct WorkloadStore {
 
   /// The identity of a workload; nil, and a finding, when it can have none.
   private mutating func identity(of record: WorkloadRecord, _ key: String) -> SPIFFEID? {
-    let account = "\(record.namespace)/\(record.serviceAccount)"
+    let account = "\(record.site?.trustDomain ?? "")/\(record.namespace)/\(record.serviceAccount)"
     if let known = identities[account] { return known }
     do throws(NameError) {
       let identity = try SPIFFEID.workload(
-        trustDomain: settings.trustDomain, namespace: record.namespace, serviceAccount: record.serviceAccount)
+        trustDomain: record.site?.trustDomain ?? settings.trustDomain, namespace: record.namespace,
+        serviceAccount: record.serviceAccount)
       if identities.count >= Self.sharedValues { identities = [:] }
       identities[account] = identity
       return identity
@@ -223,7 +244,14 @@ struct WorkloadStore {
 
 extension WorkloadRecord {
   /// `<namespace>/<workload name>@<node>`
-  public var key: String { "\(namespace)/\(name)@\(node)" }
+  public var key: String { "\(namespace)/\(name)@\(keyPlace)" }
+
+  fileprivate var keyPlace: String { WorkloadFacts.keyPlace(node, site: site?.name, service: service) }
+
+  /// The service of a workload of another site.
+  var importedName: WorkloadStore.ServiceName? {
+    site == nil ? nil : service.map { WorkloadStore.ServiceName(namespace: namespace, name: $0) }
+  }
 }
 
 extension WorkloadFacts {
@@ -238,7 +266,7 @@ extension WorkloadFacts {
       canonicalService: labels["service.istio.io/canonical-name"] ?? (app.isEmpty ? record.name : app),
       canonicalRevision: labels["service.istio.io/canonical-revision"] ?? (version.isEmpty ? "latest" : version), labels: labels
     )
-    service = record.service
+    (service, site) = (record.service, record.site?.name)
     nodeAddresses = record.nodeAddresses
     // With any other address, a node could attract the whole mesh's calls to a host that is not its own.
     if nodeAddresses.contains(record.address), !record.isNodeGateway { hostPorts = record.ports }

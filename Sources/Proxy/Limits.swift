@@ -61,6 +61,10 @@ public enum ProxyLimits {
   /// The same for another node, also while requests wait for it.
   static let silenceOfNode: Duration = .seconds(2)
   static let pingTimeOfNode: Duration = .seconds(3)
+  /// The borders notice a silent line or node first, and a ping may wait behind a window's worth of an upload.
+  static let pingTimeOfSite: Duration = .seconds(30)
+  /// 200 Mbit/s for one stream at a round trip of 80 ms.
+  static let streamWindowOfSite: Int32 = 2 << 20
   /// How long connecting to another node may take where no value is written: a lost packet and a handshake over any distance, but
   /// not the ten seconds that Istio gives to any server. To one that is out of the cluster's sight, less: it is a last hope.
   static let connectToNode: Duration = .seconds(3)

@@ -97,9 +97,14 @@ public struct Endpoint: Sendable, Hashable {
     public var identity: SPIFFEID
     /// The workload has the label of `LegacyHTTP`.
     public var isLegacyHTTP = false
-    /// False where the workload's own Envoy or gRPC listens there.
+    /// False where the workload's own Envoy or gRPC listens there, or nobody does, as the way leads through borders.
     public var isOfNode = true
     public var nodeTakesUDP = true
+    public var site: SiteRoute?
+
+    public static func serverName(port: UInt16, workload: String, namespace: String) -> String {
+      "\(port).\(workload).\(namespace).workload.mesh"
+    }
     public init(address: String, port: UInt16, serverName: String, identity: SPIFFEID) {
       self.address = address
       self.port = port

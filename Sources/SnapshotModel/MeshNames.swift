@@ -10,6 +10,8 @@ public struct MeshNames: Sendable {
   public var gatewayHosts: Set<String> = []
   /// By index into `MeshSnapshot.tcp`.
   public var clients: [Int: Client] = [:]
+  /// Something is exported or imported. Until then, `clusterset.local` is left to the name servers.
+  public var hasClusterSet: Bool = false
 
   public struct Client: Sendable {
     public let namespace: String

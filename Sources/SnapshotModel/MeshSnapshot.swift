@@ -144,6 +144,8 @@ public struct LocalWorkload: Sendable, Hashable {
   public var sharedPorts: [UInt16: [Int]] = [:]
   /// The services in front of each port that takes datagrams, too.
   public var udpServices: [UInt16: [Int]] = [:]
+  /// The ports that other trust domains may call: those behind an exported service.
+  public var exportedPorts: [UInt16] = []
   /// The port of each of `services`, in the same order.
   public var servicePorts: [UInt16?] = []
   /// How each port is called, in the same order: an index into `MeshSnapshot.inbound`; nil, or nothing here: as it was registered.

@@ -27,6 +27,8 @@ public struct Service: Sendable, Hashable {
     case kubernetesService, serviceEntry
     /// Implied by `run --service` without a Service object.
     case registration
+    /// Implied by a ServiceExport of this site or of another.
+    case serviceImport
   }
   public struct Port: Sendable, Hashable {
     public var number: UInt16

@@ -25,6 +25,8 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var isGateway: Bool
   /// Local workloads in explicit capture: the port of their outbound listener.
   public var outboundPort: UInt16?
+  /// Nil in this site. A workload of another site has a record for each of its services.
+  public var site: RemoteSite?
 
   public struct Port: Sendable, Hashable {
     /// Name of the port, as a Service's port name; may be empty.
@@ -106,8 +108,18 @@ public struct WorkloadFacts: Sendable, Hashable {
   /// The service named at registration.
   public var service: String?
 
+  /// Nil in this site.
+  public var site: DNSLabel?
   /// `<namespace>/<workload name>@<node>`, unique in the mesh.
-  public var key: String { "\(namespace)/\(name)@\(node)" }
+  public var key: String { "\(namespace)/\(name)@\(keyPlace)" }
+  var keyPlace: String { Self.keyPlace(node, site: site, service: service) }
+  /// The node as it is shown: `n1`, or `n1.west` in another site.
+  public var shownNode: String { site.map { "\(node).\($0)" } ?? node.string }
+
+  /// The part of a key after the `@`.
+  package static func keyPlace(_ node: NodeName, site: DNSLabel?, service: String?) -> String {
+    site.map { "\(node).\($0)/\(service ?? "")" } ?? node.string
+  }
 
   public init(
     name: String, namespace: String, node: NodeName, serviceAccount: String, principal: String, app: String, version: String,

@@ -35,6 +35,8 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
 
   public func index(ofKey key: [UInt8]) -> WorkloadIndex? { index(ofKey: key.span) }
 
+  public var ofThisSite: [WorkloadFacts] { filter { $0.site == nil } }
+
   // MARK: Changing
 
   package mutating func append(_ workload: WorkloadFacts) {
@@ -83,12 +85,12 @@ public struct WorkloadTable: RandomAccessCollection, Sendable {
     hash.add(0x2F)
     hash.add(workload.name.utf8)
     hash.add(0x40)
-    hash.add(workload.node.string.utf8)
+    hash.add(workload.keyPlace.utf8)
     return folded(hash.value)
   }
 
   private static func has(_ workload: WorkloadFacts, _ key: Span<UInt8>) -> Bool {
-    let parts = (workload.namespace.utf8, workload.name.utf8, workload.node.string.utf8)
+    let parts = (workload.namespace.utf8, workload.name.utf8, workload.keyPlace.utf8)
     let slash = parts.0.count
     let at = slash + 1 + parts.1.count
     guard key.count == at + 1 + parts.2.count, key[slash] == 0x2F, key[at] == 0x40 else { return false }

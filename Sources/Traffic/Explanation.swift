@@ -82,6 +82,8 @@ public struct Explanation: Hashable, Sendable, Codable {
     public var isLegacyHTTP: Bool?
     /// True where a flow cannot go to it, as its node runs a version without UDP; else nil.
     public var lacksUDP: Bool?
+    /// Nil in this site.
+    public var site: String?
   }
 }
 
@@ -285,10 +287,11 @@ extension Explanation.ClusterView {
         let lacksUDP = cluster.isUDP && endpoint.mesh?.nodeTakesUDP == false
         return Explanation.EndpointView(
           address: AddressForm.hostPort(endpoint.address, endpoint.port), workload: facts.map { "\($0.namespace)/\($0.name)" },
-          node: facts?.node.string, locality: endpoint.locality.description, priority: endpoint.priority,
+          node: facts?.shownNode, locality: endpoint.locality.description, priority: endpoint.priority,
           weight: endpoint.weight, health: endpoint.health,
           isEligible: !lacksUDP && (endpoint.health == .healthy || !anyHealthy && endpoint.health == .unreachable),
-          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, lacksUDP: lacksUDP ? true : nil)
+          isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, lacksUDP: lacksUDP ? true : nil,
+          site: facts?.site?.string)
       }, endpointsNotShown: all.count - shown.count, canaryWeight: cluster.release?.weight,
       canary: cluster.release?.canaryName)
   }

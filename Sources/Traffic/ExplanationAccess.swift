@@ -13,6 +13,7 @@ extension Explanation {
     var policies: AccessPolicies
     var call: InboundCall<RequestHead>
     var token: TokenReport
+    public var foreignRefusal: ForeignRefusal?
 
     /// - Parameters:
     ///   - call: before the place has verified its token.
@@ -107,6 +108,10 @@ extension GatewayListener {
 extension Explanation.Place {
   /// Nil where nobody has written anything about it.
   fileprivate var answer: Explanation.Access? {
+    if let foreignRefusal {
+      return Explanation.Access(
+        place: name, isAllowed: false, reason: foreignRefusal.words, status: call.request.map { _ in 403 })
+    }
     if call.request == nil { return answerToConnection }
     if policies.requests.isEmpty && policies.tokens.isEmpty { return nil }
     var answer = Explanation.Access(place: name, isAllowed: true, reason: "no policy denies it", token: token.token)

@@ -102,6 +102,8 @@ public final class InboundPolicies: Sendable {
     return service.flatMap { variants[$0] } ?? variants[AccessPolicies.otherServices] ?? nil
   }
 
+  public func name(guest: PeerIdentity) -> Bool { access.name(guest: guest) }
+
   /// Whether they are the same for all calls.
   public var areForAll: Bool { variants.isEmpty }
 

@@ -11,11 +11,11 @@ struct MeshNode {
   static let commands: [Command] = [
     .bootstrap, .join,
     .initialize, .start, .demo, .run, .exec, .adopt, .attach, .detach, .withdraw, .grantUser,
-    .dashboard, .members, .roles, .services, .workloads, .status, .top, .edges, .config, .certificates, .explain, .tap,
+    .dashboard, .members, .sites, .roles, .services, .workloads, .status, .top, .edges, .config, .certificates, .explain, .tap,
     .apply, .get, .edit, .delete, .export, .history, .rollback, .rollout, .trial,
     .analyze, .describe, .policy, .allow, .expose,
     .kubeconfig,
-    .gateway, .token, .grant, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority, .harden,
+    .gateway, .site, .token, .grant, .drain, .undrain, .forget, .rotateGossipKey, .rotateJoinSecret, .authority, .harden,
     .backup, .restore, .recoverQuorum, .reload, .check,
     .leave, .diagnose, .version, .completion,
   ]

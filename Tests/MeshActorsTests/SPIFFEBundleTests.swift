@@ -130,7 +130,11 @@ import Testing
       #expect(try accepts(item.0, here, of: other) == item.here, "\(index)")
       #expect(try accepts(item.0, old, of: other) == item.old, "\(index)")
       #expect(try accepts(item.0, here, of: own), "\(index)")
-      #expect(try !accepts(item.0, "spiffe://x.example/ns/a/sa/b", of: other), "\(index)")
+      // A named domain that is no alias is trusted and distinct.
+      #expect(Array(item.0.foreign.keys) == (index == 4 ? ["x.example"] : []))
+      #expect(try accepts(item.0, "spiffe://x.example/ns/a/sa/b", of: other) == (index == 4), "\(index)")
+      #expect(try !accepts(item.0, "spiffe://x.example/ns/a/sa/b", of: own), "\(index)")
+      #expect(try !accepts(item.0, "spiffe://y.example/ns/a/sa/b", of: other), "\(index)")
     }
     #expect(trust.adding(settings([]), known) != trust.adding(settings([]), [:]), "contexts are made anew")
   }

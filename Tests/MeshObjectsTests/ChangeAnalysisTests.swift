@@ -42,6 +42,11 @@ import Testing
     #expect(found.map(\.path.description) == ["spec.http[0].route[0].destination.port"])
   }
 
+  @Test func `an imported service is known under its shared name`() {
+    let host = "api.default.svc.clusterset.local"
+    #expect(Self.findings(Self.route("host: \(host), port: {number: 80}"), over: Self.service, ports: [host: []]).isEmpty)
+  }
+
   @Test(arguments: ["HTTPRoute", "Ingress"])
   func `a backend's port that its Service does not have is a warning`(kind: String) {
     let route =

@@ -109,3 +109,13 @@ def test_restore_as_root_writes_files_that_the_node_reads(hosts):
     hosts[0].run("systemctl stop mesh-node")
     hosts[1].run("systemctl stop mesh-node; rm -r /var/lib/mesh/n2; mesh-node restore /root/backup; systemctl start mesh-node")
     eventually(lambda: ask(hosts[1], "status")["ready"], "n2 is ready", 60)
+
+
+def test_a_host_behind_nat_becomes_a_guest_by_one_command(hosts):
+    main, laptop = hosts[1], hosts[2]
+    address = ask(main, "status")["address"]
+    main.run(f"""sed -i 's/"address": "{address}"/&, "border": "{address}:15443"/' /etc/mesh/cluster.json
+        mesh-node reload; mesh-node site domain east.example""")
+    assert "is a guest of" in laptop.run(f"mesh-node join {ask(main, 'site invite anna --guest')['token']}").stdout
+    laptop.run("systemctl restart mesh-node")
+    eventually(lambda: [site["state"] for site in ask(laptop, "sites")["sites"]] == ["connected"], "the guest is back", 60)

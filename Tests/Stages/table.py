@@ -18,7 +18,7 @@ POOLS = {
 PROGRAM = ".build/release/mesh-node"
 # Pure suites, as patterns for Swift Testing. `sockets` takes every target that is not named here.
 CONFIGURATION = r"^(MeshObjects|MeshCompiler|SnapshotModel|KubernetesAPI|EnvoyAPI|Tidy)Tests\."
-PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|ACME|Filter|Traffic|Membership|Consensus|Trials)Tests\."
+PROTOCOLS = r"^(Primitives|Protobuf|Telemetry|HTTPCodec|HTTP2|JOSE|ACME|Filter|Traffic|Membership|Consensus|Trials|Sites)Tests\."
 SIMULATIONS = (r"^(MeshCompiler|Membership|Consensus|Trials)Tests\."
                r"(FieldEffect|ChangeCost|CompileWork|Budget|IncrementalCompile|Scale|Detection|NodeCluster|RaftSimulation|ReleaseSimulation|TrialFigure)Tests/")
 PROCESSES = r"^(Nodes|Conformance)Tests\."
@@ -65,6 +65,7 @@ STAGES = [
     ring("login"),
     ring("acme"),
     ring("trials", lanes=2),
+    ring("sites", "sites", "sites_routing", "sites_istio"),
     ring("many-nodes", "many_nodes"),
     ring("releases"),
     ring("task-pages", "task_pages", "gateways"),

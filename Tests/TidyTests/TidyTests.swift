@@ -16,7 +16,7 @@ import Testing
 
   static let pureTargets: Set<String> = [
     "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-    "Traffic", "Inspection", "Trials", "Simulation", "ACME",
+    "Traffic", "Inspection", "Trials", "Simulation", "ACME", "Sites",
   ]
 
   static let bans: [Ban] = [
@@ -117,10 +117,12 @@ import Testing
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
     ("Inspection", ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
     ("Trials", ["Primitives", "Telemetry", "Consensus", "Inspection"]),
+    ("Sites", ["Primitives", "SnapshotModel"]),
     ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
     ("Networking", ["Primitives", "CLinux", "COpenSSL", "Glibc", "Synchronization"]),
     ("Transport", ["Primitives", "Networking", "CLinux", "Glibc", "Synchronization", "Distributed"]),
     ("HTTPServer", ["Primitives", "Protobuf", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc", "Synchronization"]),
+    ("Border", ["Primitives", "HTTPCodec", "HTTP2", "SnapshotModel", "Sites", "Networking", "Glibc"]),
     ("Capture", ["Primitives", "Networking", "CLinux", "Glibc"]),
     ("HTTPClient", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "Synchronization"]),
     (
@@ -140,6 +142,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
         "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials", "ACME",
+        "Sites", "Border",
       ]
     ),
     (
@@ -162,7 +165,7 @@ import Testing
       [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials", "Sites",
       ]
     ),
     (
@@ -171,13 +174,14 @@ import Testing
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
         "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
+        "Sites",
       ]
     ),
     (
       "mesh-node",
       [
         "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
-        "SnapshotModel", "EnvoyAPI", "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials",
+        "SnapshotModel", "EnvoyAPI", "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials", "Sites",
       ]
     ),
     (
@@ -192,7 +196,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
-        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME",
+        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),

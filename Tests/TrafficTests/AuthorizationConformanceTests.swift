@@ -146,7 +146,7 @@ enum AuthorizationCases {
     func address(_ name: String) -> [UInt8] { AddressBlock(item.text(name))?.address ?? [] }
     let peer = item["sourcePrincipal"]?.string.flatMap { try? SPIFFEID(parsing: "spiffe://\($0)") }
     return PolicyAttributes(
-      peer: peer.map(PeerIdentity.init), sourceAddress: address("directIP"), remoteAddress: address("remoteIP"),
+      peer: peer.map { PeerIdentity($0) }, sourceAddress: address("directIP"), remoteAddress: address("remoteIP"),
       destinationAddress: address("destinationIP"), destinationPort: UInt16(item["port"]?.unsigned ?? 0),
       serverName: item["sni"]?.string.map { Array($0.utf8) }, claims: item["claims"].map { VerifiedClaims($0) })
   }

@@ -219,7 +219,7 @@ extension NaivePolicies.Call {
     func address(_ text: String) -> [UInt8] { AddressBlock(text)?.address ?? [] }
     let peer = principal.flatMap { try? SPIFFEID(parsing: "spiffe://\($0)") }
     return PolicyAttributes(
-      peer: peer.map(PeerIdentity.init), sourceAddress: address(source), remoteAddress: address(remote),
+      peer: peer.map { PeerIdentity($0) }, sourceAddress: address(source), remoteAddress: address(remote),
       destinationAddress: address(destination), destinationPort: port, serverName: serverName.map { Array($0.utf8) },
       claims: request?.claims.map { VerifiedClaims(.object($0)) })
   }

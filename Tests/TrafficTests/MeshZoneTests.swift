@@ -165,6 +165,16 @@ private func istio(_ kind: String, _ name: String, _ spec: String) -> String {
     #expect(mesh.ask(digits.joined(separator: ".") + ".ip6.arpa", .ptr) == ["log.\(Self.zone)."])
   }
 
+  @Test func `the first export makes the cluster set a zone of the mesh`() throws {
+    let web = service("web", "ports: [{name: http, port: 80}]")
+    let export = "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: web}\n---\n"
+    let (alone, sharing) = (try NamedMesh(web), try NamedMesh(export + web))
+    #expect(alone.ask("no.default.svc.clusterset.local") == alone.ask("example.org"))
+    #expect(sharing.ask("no.default.svc.clusterset.local") == alone.ask("no.default.svc.cluster.local"))
+    let records = alone.ask("_http._tcp.web", .srv).map { $0.replacing("cluster.", with: "clusterset.") }
+    #expect(sharing.ask("_http._tcp.web.default.svc.clusterset.local", .srv) == records)
+  }
+
   @Test func `a headless Service lists its ready endpoints`() throws {
     let workloads = try [NamedMesh.workload("db-0", of: "db"), NamedMesh.workload("db-1", of: "db", on: 2, health: .starting)]
     let mesh = try NamedMesh(

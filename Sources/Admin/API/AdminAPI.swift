@@ -69,6 +69,12 @@ public enum AdminAPI {
 
   // MARK: Membership
 
+  public static let sites = Route<NoBody, SitesInfo>("GET", "/v1/sites", .read)
+  public static let inviteSite = Route<SiteInvitation, TokenReply>("POST", "/v1/site/invite", .administer)
+  public static let joinSite = Route<SiteJoinRequest, Reply>("POST", "/v1/site/join", .administer)
+  public static let dialSite = Route<SiteDialRequest, Reply>("POST", "/v1/site/dial", .administer)
+  public static let removeSite = Route<NameRequest, Reply>("POST", "/v1/site/remove", .administer)
+  public static let renameDomain = Route<NameRequest, Reply>("POST", "/v1/site/domain", .administer)
   public static let tokens = Route<NoBody, [TokenInfo]>("GET", "/v1/tokens", .read)
   public static let createToken = Route<TokenRequest, TokenReply>("POST", "/v1/token/create", .administer)
   public static let createWorkerToken = Route<TokenRequest, TokenReply>("POST", "/v1/token/create-worker", .administer)

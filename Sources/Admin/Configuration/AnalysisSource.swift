@@ -31,8 +31,10 @@ struct AnalysisSource {
   /// Workloads as Pods, and the Services that they imply, as YAML.
   func registeredObjects() async -> String {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return "" }
-    let services = snapshot.services.filter { $0.origin == .registration }.sorted { $0.precedes($1) }.map(Self.service)
-    return (snapshot.workloads.map(Self.pod) + services).joined(separator: "---\n")
+    let services = snapshot.services.filter { $0.origin == .registration || $0.origin == .serviceImport }.sorted {
+      $0.precedes($1)
+    }.map(Self.service)
+    return (snapshot.workloads.ofThisSite.map(Self.pod) + services).joined(separator: "---\n")
   }
 
   func credentialProblems() -> [String: String] {
@@ -64,9 +66,10 @@ struct AnalysisSource {
       let name = port.name.isEmpty ? "\(port.protocol)-\(port.number)" : port.name
       return "{port: \(port.number), name: \(quoted(name))}"
     }
+    let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.domain)
     return """
-      apiVersion: v1
-      kind: Service
+      apiVersion: \(isImport ? "multicluster.x-k8s.io/v1beta1" : "v1")
+      kind: \(isImport ? "ServiceImport" : "Service")
       metadata: {name: \(quoted(service.name)), namespace: \(quoted(service.namespace))}
       spec: {ports: [\(ports.joined(separator: ", "))]}
 

@@ -15,6 +15,8 @@ struct ServiceEndpoints {
     var version: String
     var health: EndpointHealth
     var via: String
+    /// Nil in this site.
+    var site: String?
   }
 
   private(set) var services: [MeshGraph.Service] = []
@@ -37,11 +39,14 @@ struct ServiceEndpoints {
     for index in snapshot.servicesInOrder {
       let service = snapshot.services[index]
       let party = CallParty(service.isExternal ? .outside : .service, namespace: service.namespace, name: service.name)
-      add(
-        party,
-        (found[index] ?? []).sorted {
-          ($0.version, $0.node?.string ?? "", $0.address) < ($1.version, $1.node?.string ?? "", $1.address)
-        })
+      let all: [Place] = (found[index] ?? []).sorted {
+        ($0.version, $0.node?.string ?? "", $0.address) < ($1.version, $1.node?.string ?? "", $1.address)
+      }
+      // Each site's part of a service is a party of its own, under whichever name it is called.
+      if service.origin != .serviceImport { add(party, all.filter { $0.site == nil }) }
+      for site in Set(all.compactMap(\.site)).sorted() where places[party.at(site: site).id] == nil {
+        add(party.at(site: site), all.filter { $0.site == site })
+      }
     }
     addGateways(view)
   }
@@ -93,8 +98,9 @@ extension ServiceEndpoints.Place {
   fileprivate init(_ endpoint: Endpoint, _ snapshot: MeshSnapshot) {
     let facts = endpoint.workload.map { snapshot.workloads[$0] }
     self.init(
-      address: AddressForm.hostPort(endpoint.address, endpoint.port), node: facts?.node, workload: facts?.key ?? "",
+      address: AddressForm.hostPort(endpoint.address, endpoint.port), node: facts?.site == nil ? facts?.node : nil,
+      workload: facts?.key ?? "",
       version: facts?.version ?? "", health: endpoint.health,
-      via: endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mutual TLS")
+      via: endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mutual TLS", site: facts?.site?.string)
   }
 }

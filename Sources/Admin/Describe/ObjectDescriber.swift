@@ -1,4 +1,5 @@
 import MeshActors
+import MeshObjects
 import Primitives
 import SnapshotModel
 
@@ -30,7 +31,7 @@ struct ObjectDescriber {
       description.note(reachable, of: behind)
       return description
     case "workload", "workloads", "pod", "po":
-      let found = snapshot.workloads.filter { $0.namespace == namespace && ($0.name == name || $0.app == name) }
+      let found = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && ($0.name == name || $0.app == name) }
       guard !found.isEmpty else {
         throw AdminFailure(code: .notFound, message: "there is no workload '\(name)' in namespace \(namespace)")
       }
@@ -53,6 +54,7 @@ struct ObjectDescriber {
       case .kubernetesService: "a Service object"
       case .serviceEntry: "a ServiceEntry"
       case .registration: "registrations of workloads"
+      case .serviceImport: "a ServiceExport of this site or another"
       }
     var sections = [
       DescriptionInfo.Section(
@@ -95,7 +97,7 @@ struct ObjectDescriber {
       let way = endpoint.isLocal ? "in process" : endpoint.mesh == nil ? "direct" : "mTLS"
       return "\(AddressForm.hostPort(endpoint.address, endpoint.port)) \(name), \(endpoint.health.rawValue), \(way)"
     }
-    let shown = unique(lines.sorted())
+    let shown = lines.sorted().removingRepeats()
     return Array(shown.prefix(AdminLimits.endpointsShownMax))
       + (shown.count > AdminLimits.endpointsShownMax ? ["\(shown.count - AdminLimits.endpointsShownMax) more"] : [])
   }
@@ -103,16 +105,15 @@ struct ObjectDescriber {
   /// Rules of this node's tables whose virtual host is the service's, each once.
   private func routes(to host: String, _ snapshot: MeshSnapshot) -> [String] {
     let lines = snapshot.outbound.flatMap { Self.lines(of: $0) { $0.domains.contains(host) } }
-    return Self.unique(lines)
+    return lines.removingRepeats()
   }
 
   private func gateways(to host: String, _ snapshot: MeshSnapshot) -> [String] {
-    Self.unique(
-      snapshot.gateways.flatMap { gateway in
-        Self.lines(of: gateway.table) { virtualHost in
-          virtualHost.routes.contains { Self.leads($0, to: host) }
-        }.map { "\(gateway.gateways.joined(separator: ", ")): \($0)" }
-      })
+    snapshot.gateways.flatMap { gateway in
+      Self.lines(of: gateway.table) { virtualHost in
+        virtualHost.routes.contains { Self.leads($0, to: host) }
+      }.map { "\(gateway.gateways.joined(separator: ", ")): \($0)" }
+    }.removingRepeats()
   }
 
   private static func lines(of table: RouteTable, where isWanted: (VirtualHost) -> Bool) -> [String] {
@@ -138,11 +139,6 @@ struct ObjectDescriber {
   private static func destinations(of route: Route) -> [String] {
     guard case .forward(let destinations) = route.action else { return [] }
     return destinations.map { destinations.count > 1 ? "\($0.weight) \($0.clusterName)" : $0.clusterName }
-  }
-
-  private static func unique(_ lines: [String]) -> [String] {
-    var seen: Set<String> = []
-    return lines.filter { seen.insert($0).inserted }
   }
 
   // MARK: Workloads
@@ -174,7 +170,7 @@ struct ObjectDescriber {
         DescriptionInfo.Section(
           "Calls",
           ["\(hosts) virtual hosts on the ports \(table.ports.map { "\($0.port)" }.joined(separator: ", "))"]
-            + Self.unique(Self.lines(of: table) { _ in true })))
+            + Self.lines(of: table) { _ in true }.removingRepeats()))
     }
     return sections
   }

@@ -74,7 +74,9 @@ struct ProxyConfigDump {
       cluster.endpoints.map { endpoint in
         let via =
           endpoint.isLocal
-          ? "in process" : endpoint.mesh.map { "mTLS \(AddressForm.hostPort($0.address, $0.port))" } ?? "direct"
+          ? "in process"
+          : endpoint.mesh.map { "mTLS \($0.site.map { "to site \($0.site)" } ?? AddressForm.hostPort($0.address, $0.port))" }
+            ?? "direct"
         return EndpointConfigInfo(
           endpoint: AddressForm.hostPort(endpoint.address, endpoint.port), via: via, status: endpoint.health.rawValue,
           workload: endpoint.workload.map { snapshot.workloads[$0].key } ?? "", cluster: cluster.name, weight: endpoint.weight,

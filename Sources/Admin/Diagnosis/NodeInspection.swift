@@ -8,7 +8,7 @@ import Transport
 /// Questions that only one node can answer, as it alone has a workload's routes and its host's sockets. They travel as the JSON of
 /// the admin socket, which every version reads.
 public struct NodeInspection: Sendable {
-  private enum Subject: String { case explain, reachablePorts, keySets, hardening, isHardened }
+  private enum Subject: String { case explain, reachablePorts, keySets, hardening, isHardened, trustDomain }
 
   private struct Reply<Answer: Codable>: Codable {
     var answer: Answer?
@@ -38,6 +38,12 @@ public struct NodeInspection: Sendable {
 
   func servesHardened(on other: NodeName) async throws -> Bool {
     other == node.name ? await servesHardened : try await ask(other, .isHardened, [])
+  }
+
+  func servesDomain(_ question: DomainRenaming.Question, on other: NodeName) async throws -> Bool {
+    other == node.name
+      ? await node.snapshots.serves(trustDomain: question.name, isShown: question.isShown)
+      : try await ask(other, .trustDomain, Array(JSONEncoder().encode(question)))
   }
 
   /// With the live nodes that did not answer.
@@ -89,6 +95,9 @@ public struct NodeInspection: Sendable {
         return try Self.encoded(Reply(answer: await BorrowedKeySets(names, of: node.snapshots)))
       case .hardening: return try Self.encoded(Reply(answer: await NodeFindings(node: node).all()))
       case .isHardened: return try Self.encoded(Reply(answer: await servesHardened))
+      case .trustDomain:
+        let asked: DomainRenaming.Question = try JSONDecoder().decode(DomainRenaming.Question.self, from: Data(question))
+        return try Self.encoded(Reply(answer: await servesDomain(asked, on: node.name)))
       case nil: throw AdminFailure(code: .notFound, message: "node \(node.name) is of an earlier version; ask on its host")
       }
     } catch {

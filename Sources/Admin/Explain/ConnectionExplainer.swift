@@ -33,7 +33,7 @@ struct ConnectionExplainer {
       let call = target.call(from: nil, to: "", port: port)
       explanation.add([Explanation.Place("the gateway", gateway.access, TokenKeys(), call, at: 0)], isBeforeRoutes: true)
     } else {
-      caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
+      caller = try await ExplainCaller(request, snapshot, on: node)
       let table = caller.sender.outbound
       explanation = Explanation(connection, in: snapshot.tcp[table], fallback: snapshot.outbound[table].fallback, snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }

@@ -1,5 +1,6 @@
 import Primitives
 import SnapshotModel
+import Traffic
 
 /// The sender of the request that `explain` is asked about.
 struct ExplainCaller {
@@ -7,6 +8,9 @@ struct ExplainCaller {
   let sender: LocalWorkload
   /// The identity that policies see.
   let identity: SPIFFEID
+  /// Of another site, or of a trust domain that `caCertificates` keeps apart.
+  var isForeign: Bool = false
+  var peer: PeerIdentity { PeerIdentity(identity, isForeign: isForeign) }
 
   init(_ sender: LocalWorkload, as identity: SPIFFEID? = nil) {
     self.sender = sender
@@ -14,12 +18,13 @@ struct ExplainCaller {
   }
 
   /// The workload that is asked for, or with only an identity, one that has it, or one that is near to it.
-  init(_ request: ExplainRequest, _ snapshot: MeshSnapshot, on node: NodeName, trustDomain: String) throws {
+  init(_ request: ExplainRequest, _ snapshot: MeshSnapshot, on node: NodeServices) async throws {
     guard let text = request.caller else {
       self.init(try Self.sender(request, snapshot))
       return
     }
-    let identity = try Self.identity(text, in: request.namespace, snapshot, trustDomain)
+    let identity = try await Self.identity(
+      node.principal(of: text, in: request.namespace), in: request.namespace, snapshot, node.settings.trustDomain)
     if request.from != nil {
       self.init(try Self.sender(request, snapshot), as: identity)
       return
@@ -31,7 +36,7 @@ struct ExplainCaller {
     guard let near else {
       throw AdminFailure(
         code: .notFound,
-        message: "no workload runs on node \(node), whose routes the request could take: ask another with --node")
+        message: "no workload runs on node \(node.name), whose routes the request could take: ask another with --node")
     }
     self.init(near, as: identity)
   }
@@ -54,7 +59,7 @@ struct ExplainCaller {
       return facts.namespace == request.namespace && (facts.name == name || facts.app == name)
     }
     if let match { return match }
-    let names = snapshot.workloads.filter { $0.namespace == request.namespace }.flatMap { [$0.app, $0.name] }
+    let names = snapshot.workloads.ofThisSite.filter { $0.namespace == request.namespace }.flatMap { [$0.app, $0.name] }
     throw AdminFailure(
       code: .notFound,
       message: "there is no workload or service '\(name)' in namespace \(request.namespace); "
@@ -67,7 +72,7 @@ struct ExplainCaller {
     _ text: String, in namespace: String, _ snapshot: MeshSnapshot, _ trustDomain: String
   ) throws -> SPIFFEID {
     if text.contains("/") { return try identity(written: text, trustDomain) }
-    let named = snapshot.workloads.first { $0.namespace == namespace && ($0.name == text || $0.app == text) }
+    let named = snapshot.workloads.ofThisSite.first { $0.namespace == namespace && ($0.name == text || $0.app == text) }
     guard let id = named.flatMap({ try? SPIFFEID(parsing: $0.principal) }) else {
       throw AdminFailure(
         code: .notFound,

@@ -53,6 +53,8 @@ public struct ExplainAnswer: Codable, Sendable {
   public var caller: String?
   /// Who holds the gateway's address, where that moves.
   public var movingAddress: String?
+  /// The way to each other site that has endpoints, or why there is none.
+  public var sites: [String]?
 }
 
 /// The request that `explain` is asked about, as the parser of real requests reads it.
@@ -110,7 +112,7 @@ struct ExplainTarget {
     return InboundCall(
       isOpaque ? nil : head,
       PolicyAttributes(
-        peer: caller.map { PeerIdentity($0.identity) }, sourceAddress: source, remoteAddress: source,
+        peer: caller?.peer, sourceAddress: source, remoteAddress: source,
         destinationAddress: AddressBlock(address)?.address ?? [], destinationPort: port))
   }
 }

@@ -16,7 +16,7 @@ struct RequestExplainer {
 
   /// Only the sender's node has its routes.
   func explain(_ request: ExplainRequest) async throws -> ExplainAnswer {
-    let senders = try await node.snapshot().workloads.filter { facts in
+    let senders = try await node.snapshot().workloads.ofThisSite.filter { facts in
       facts.namespace == request.namespace && (facts.name == request.from || facts.app == request.from)
     }.map(\.node).sorted()
     guard !senders.contains(node.name), let first = senders.first else { return try await explainHere(request) }
@@ -49,7 +49,7 @@ struct RequestExplainer {
       explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
-      caller = try ExplainCaller(request, snapshot, on: node.name, trustDomain: node.settings.trustDomain)
+      caller = try await ExplainCaller(request, snapshot, on: node)
       explanation = Explanation(target.head, to: target.connection, byTables: caller.sender.outbound, snapshot)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
@@ -80,17 +80,20 @@ struct RequestExplainer {
     _ request: ExplainRequest, _ target: ExplainTarget, _ routed: Explanation, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
   ) async -> ExplainAnswer {
-    var explanation = routed
+    var (explanation, caller) = (routed, caller)
+    caller.isForeign = await node.snapshots.trustedDomains?.isForeign(caller.identity.trustDomain) == true
     let places = await receivers(of: target, by: explanation, from: caller, snapshot)
     explanation.add(places.map(\.place))
     if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
     let trial = await TrialDesk(node: node).note()
+    let sites: [String] = SiteExplainer(node: node).ways(of: explanation, from: caller.identity)
     return ExplainAnswer(
-      text: explanation.text + (trial.map { "trial         \($0)\n" } ?? ""), explanation: explanation,
+      text: explanation.text + sites.map { "other site    \($0)\n" }.joined() + (trial.map { "trial         \($0)\n" } ?? ""),
+      explanation: explanation,
       notes: await node.notes(about: host)
         + (request.gatewayPort == nil ? [] : node.certificateReports.notes(about: target.host)),
-      caller: request.caller == nil ? nil : "\(caller.identity)")
+      caller: request.caller == nil ? nil : "\(caller.identity)", sites: sites.isEmpty ? nil : sites)
   }
 
   private func place(
@@ -109,7 +112,7 @@ struct RequestExplainer {
     var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
     let endpoints = explanation.clusters.flatMap { cluster in cluster.endpoints.map { (cluster.name, $0) } }
     var (borrowed, lenders) = (BorrowedKeySets(), Set<String>())
-    for (cluster, endpoint) in endpoints where endpoint.isEligible {
+    for (cluster, endpoint) in endpoints where endpoint.isEligible && endpoint.site == nil {
       guard let colon = endpoint.address.lastIndex(of: ":"),
         let port = UInt16(endpoint.address[endpoint.address.index(after: colon)...])
       else { continue }
@@ -124,8 +127,10 @@ struct RequestExplainer {
         {
           borrowed.add(keys)
         }
-        places.append(
-          (await place(workload, access, call, borrowed), await limits.rateLimits(of: workload, on: node, call, snapshot)))
+        var found: Explanation.Place = await place(workload, access, call, borrowed)
+        found.foreignRefusal = await SiteExplainer(node: self.node).refusal(
+          of: caller, at: "\(workload)@\(node)", port: port, access)
+        places.append((found, await limits.rateLimits(of: workload, on: node, call, snapshot)))
       } else if let service, let access = snapshot.leaving[service] ?? snapshot.leaving[AccessPolicies.otherServices] {
         places.append((await place(host, access, call), []))
       }

@@ -157,6 +157,11 @@ struct NodeMembership {
       lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node rotate-join-secret")
     }
     if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
+    if case let sites = SiteLedger(cluster.view.control).records.keys.sorted().map(\.string), !sites.isEmpty {
+      lines.append(
+        "warning: \(name) knew the keys for the sites \(sites.joined(separator: ", ")); on both sides: mesh-node site remove NAME, then join again"
+      )
+    }
     let guests = Set(tokens.filter { $0.author == name.string }.flatMap(\.joined)).filter(cluster.view.isTrusted).sorted()
     if !guests.isEmpty {
       lines.append("tokens made at \(name) have let in \(guests.map(\.string).joined(separator: ", ")), which stay members")

@@ -28,7 +28,7 @@ struct AllowTarget {
       throw AdminFailure(
         code: .invalid, message: "the workloads of '\(name)' share no label 'app' to select them by: name each application")
     }
-    let selected = snapshot.workloads.filter { $0.namespace == namespace && $0.labels[key] == value }
+    let selected = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && $0.labels[key] == value }
     (self.namespace, label, workloads) = (namespace, (key, value), selected)
     ports = Set(
       snapshot.endpoints { $0.namespace == namespace && [name, value].contains($0.name) }.map(\.port))
@@ -52,7 +52,7 @@ struct AllowedCallers {
       let seen = await others().filter { $0.hasSuffix("/ns/\(namespace)/sa/\(text)") }
       if !seen.isEmpty { return seen }
       // A gateway has a namespace of its own, which people do not think of.
-      running = snapshot.workloads.filter { $0.namespace == "istio-system" && $0.isNamed(text) }
+      running = snapshot.workloads.ofThisSite.filter { $0.namespace == "istio-system" && $0.isNamed(text) }
     }
     if !running.isEmpty { return Set(running.map(\.principal)) }
     guard parts.count == 1 else { return ["\(try ExplainCaller.identity(written: text, trustDomain))"] }
@@ -70,9 +70,11 @@ extension WorkloadFacts {
 extension MeshSnapshot {
   /// By their own name or their application's, or else by the service that they stand behind.
   fileprivate func workloads(named name: String, in namespace: String) -> [WorkloadFacts] {
-    let named = workloads.filter { $0.namespace == namespace && !name.isEmpty && $0.isNamed(name) }
+    let named = workloads.ofThisSite.filter { $0.namespace == namespace && !name.isEmpty && $0.isNamed(name) }
     guard named.isEmpty else { return named }
-    return endpoints { $0.namespace == namespace && $0.name == name }.compactMap(\.workload).map { workloads[$0] }
+    return endpoints { $0.namespace == namespace && $0.name == name }.compactMap(\.workload).map { workloads[$0] }.filter {
+      $0.site == nil
+    }
   }
 
   fileprivate func endpoints(of isWanted: (Service) -> Bool) -> [Endpoint] {

@@ -82,7 +82,7 @@ struct CallerAdmission {
     let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: node.settings.trustDomain)
     var identities: Set<String> = []
     for text in request.callers {
-      let found = try await callers.identities(of: text) {
+      let found = try await callers.identities(of: node.principal(of: text, in: request.namespace)) {
         let seen = await PolicyAdvisor(node: node).recordedCalls().0.calls.map(\.caller)
         return Set(seen + admitted.map { "spiffe://\($0)" })
       }

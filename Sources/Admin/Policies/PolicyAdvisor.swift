@@ -29,7 +29,8 @@ struct PolicyAdvisor {
         calls.append(call)
       }
     }
-    let labels = Dictionary(snapshot.workloads.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first }
+    let labels = Dictionary(snapshot.workloads.ofThisSite.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first
+    }
     let suggestion = PolicySuggestion(calls.map(detail.reduced)) { call in
       guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
       return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }

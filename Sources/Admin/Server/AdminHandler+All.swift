@@ -73,6 +73,12 @@ extension AdminHandler {
   ]
 
   private static let membership: [AdminHandler] = [
+    AdminHandler(AdminAPI.sites) { await SiteDirectory(node: $0.node).sites() },
+    AdminHandler(AdminAPI.inviteSite) { try await SitePairing(node: $0.node).invite($1) }.audited(as: "invite-site"),
+    AdminHandler(AdminAPI.joinSite) { try await SitePairing(node: $0.node).join($1) }.audited(as: "join-site"),
+    AdminHandler(AdminAPI.dialSite) { try await SitePairing(node: $0.node).dial($1) }.audited(as: "dial-site"),
+    AdminHandler(AdminAPI.removeSite) { try await SitePairing(node: $0.node).remove($1) }.audited(as: "remove-site"),
+    AdminHandler(AdminAPI.renameDomain) { try await DomainRenaming(node: $0.node).rename($1) }.audited(as: "rename-domain"),
     AdminHandler(AdminAPI.tokens) { JoinTokens(node: $0.node).tokens() },
     AdminHandler(AdminAPI.createToken) { try await JoinTokens(node: $0.node).createToken($1) }.audited(as: "create-token"),
     AdminHandler(AdminAPI.createWorkerToken) { try await JoinTokens(node: $0.node).createWorkerToken($1) }

@@ -36,6 +36,6 @@ extension NodeServices {
   var certificateReports: CertificateReports { CertificateReports(cluster.view, at: clock.seconds) }
 
   func sharedAccounts() async -> [SharedAccount] {
-    await snapshots.serving.map { SharedAccount.all(among: $0.snapshot.workloads) } ?? []
+    await snapshots.serving.map { SharedAccount.all(among: $0.snapshot.workloads.ofThisSite) } ?? []
   }
 }

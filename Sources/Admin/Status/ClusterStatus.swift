@@ -72,7 +72,7 @@ struct ClusterStatus {
     let counts = MemberState.allCases.map { state in members.filter { $0.state == state }.count }
     return NodeStatus(
       cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
-      address: node.settings.address,
+      address: node.cluster.local.address.host,
       secondAddress: node.settings.secondAddress, uptimeSeconds: node.settings.startedAt.duration(to: .now).inSeconds,
       ready: reasons.isEmpty,
       notes: reasons + (await node.control.statusNotes) + Self.notes(of: serving),

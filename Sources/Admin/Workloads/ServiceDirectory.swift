@@ -48,7 +48,7 @@ struct ServiceDirectory {
         guard seen.insert(place).inserted else { continue }
         list.append(
           EndpointInfo(
-            workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.node.string ?? "-",
+            workload: facts?.name ?? "-", version: facts?.version ?? "-", node: facts?.shownNode ?? "-",
             address: AddressForm.hostPort(endpoint.address, endpoint.port), health: endpoint.health.rawValue,
             locality: endpoint.locality.description))
       }

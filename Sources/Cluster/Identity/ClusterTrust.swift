@@ -24,7 +24,8 @@ extension ControlState {
     }
     let version = trust.version.number
     return try TrustBundle(
-      trustDomain: trustDomain, authorities: authorities + operatorRoots, version: version,
+      trustDomain: trustDomain, aliases: WorkloadDomains(in: self, nodeDomain: trustDomain).all.subtracting([trustDomain]),
+      authorities: authorities + operatorRoots, version: version,
       nodes: KnownNodes(authorities: authorities, workers: workers, version: version))
   }
 

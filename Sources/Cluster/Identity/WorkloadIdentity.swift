@@ -3,7 +3,8 @@ import Primitives
 
 /// The key and certificate of one service account on this node.
 public struct WorkloadIdentity: Sendable {
-  public let id: SPIFFEID
+  /// Its trust domain follows the certificate: the cluster may be renamed.
+  public private(set) var id: SPIFFEID
   public let key: PrivateKey
   /// Leaf first; empty until the first certificate is issued.
   public private(set) var chain: [Certificate]
@@ -11,19 +12,27 @@ public struct WorkloadIdentity: Sendable {
 
   /// Loads what the data directory has of this identity, so that running workloads keep their mTLS when no authority is
   /// reachable; makes a key when there is none.
-  public init(directory: String, trustDomain: String, namespace: String, serviceAccount: String, now: Int64) throws {
+  public init(
+    directory: String, trustDomain: String, aliases: Set<String> = [], namespace: String, serviceAccount: String, now: Int64
+  ) throws {
     id = try SPIFFEID.workload(trustDomain: trustDomain, namespace: namespace, serviceAccount: serviceAccount)
     let base = "\(directory)/workload.\(namespace).\(serviceAccount)"
     key = try StoredKey.loadOrMake("\(base)-key.pem")
     chainPath = "\(base)-cert.pem"
     chain = try StoredChain.load(chainPath, key: key, id: id, validAt: now) ?? []
+    for alias in aliases where chain.isEmpty {
+      let other: SPIFFEID = try .workload(trustDomain: alias, namespace: namespace, serviceAccount: serviceAccount)
+      if let stored = try StoredChain.load(chainPath, key: key, id: other, validAt: now) { (id, chain) = (other, stored) }
+    }
   }
 
   public var leaf: Certificate? { chain.first }
 
+  /// - Parameter chain: verified by the node's trust bundle.
   public mutating func renew(_ chain: [Certificate]) throws {
-    try StoredChain.replace(chainPath, with: chain, key: key, id: id)
-    self.chain = chain
+    let issued: SPIFFEID = (try? chain.first?.spiffeID()).flatMap { $0.path == id.path ? $0 : nil } ?? id
+    try StoredChain.replace(chainPath, with: chain, key: key, id: issued)
+    (id, self.chain) = (issued, chain)
   }
 }
 

@@ -75,6 +75,12 @@ final class RegistryDriver: TimerHandler, TurnHandler {
     }
   }
 
+  func publish(border rows: [(key: RowKey, body: [UInt8]?)]) throws(PublishError) {
+    try attempt { (registry, now, effects) throws(PublishError) in
+      try registry.publish(border: rows, sign: sign, at: now, into: &effects)
+    }
+  }
+
   func withdraw(namespace: DNSLabel, name: DNSLabel, deletedAtMilliseconds: UInt64) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
       _ = try registry.withdraw(

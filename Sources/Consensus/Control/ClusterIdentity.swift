@@ -48,8 +48,9 @@ public struct SecretChange: Hashable, Sendable {
 
 extension ControlState {
   /// The newest commands and snapshots that this version understands: 2 since clusters have an identity, 3 since auxiliary
-  /// records, 4 since settings, 5 since rights, 6 since `MeshRecords`. Nobody proposes what one of the nodes could not apply.
-  public static let commandVersion: UInt16 = 6
+  /// records, 4 since settings, 5 since rights, 6 since `MeshRecords`, 7 since sites.
+  /// Nobody proposes what one of the nodes could not apply.
+  public static let commandVersion: UInt16 = 7
   public static let identityCommandVersion: UInt16 = 2
 
   /// Once and for ever: a cluster that has an identity keeps it.

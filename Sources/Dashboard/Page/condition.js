@@ -3,11 +3,12 @@ import { h } from './dom.js'
 import { count, percent, time } from './format.js'
 import { to } from './place.js'
 
-export const whereOutside = s => s.host ? `host of node ${s.host}` : 'outside the mesh'
+const siteOf = s => s.name.split('@')[1]
+export const whereOutside = s => s.host ? `host of node ${s.host}` : siteOf(s) ? `caller in site ${siteOf(s)}` : 'outside the mesh'
 
 // Addresses outside the mesh and gateways are no services.
 export function census(list) {
-  const of = test => list.filter(test).length, hosts = of(s => s.host), outside = of(s => s.kind === 'outside') - hosts
+  const of = test => list.filter(test).length, hosts = of(s => s.host), outside = of(s => s.kind === 'outside' && !siteOf(s)) - hosts
   return [count(of(s => s.kind === 'service'), 'service'), hosts && count(hosts, 'host of a node', 'hosts of nodes'), outside && `${outside} outside the mesh`].filter(Boolean).join(', ')
 }
 

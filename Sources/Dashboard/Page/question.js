@@ -69,6 +69,7 @@ function explained(found, a) {
         `${subsetOf(c.name) || 'This service'} has no endpoint`),
       c.endpoints.map(end => h('li', { key: end.address, class: end.isEligible ? '' : 'risk' }, icon(end.isEligible ? 'fine' : 'risk'), h('code', null, end.address),
         h('span', null, end.node ? `${end.workload} on ${end.node}` : 'outside the mesh'), end.isEligible ? null : h('span', null, end.health)))))) : null),
+    found.sites ? step('Other sites', found.sites.map((way, i) => h('p', { key: i }, way))) : null,
     found.notes.map((note, i) => h('p', { class: 'risk ignored', key: `note ${i}` }, icon('risk'), note)),
     h('p', { class: 'sub command' }, 'The same in a terminal: ',
       h('code', null, ['mesh-node explain', a.from && `--from ${a.from}`, ...headersOf(a.headers).map(([n, v]) => `--header ${quoted(`${n}=${v}`)}`), a.method || 'GET',

@@ -17,7 +17,7 @@ struct EnvoyCluster {
   private static let meshMark = V3.Struct(["tlsMode": "istio"])
 
   init(_ cluster: Cluster, as form: ClusterReference.Form, _ snapshot: MeshSnapshot) {
-    let cluster = cluster.weighingRelease
+    let cluster = cluster.withinSite.weighingRelease
     (self.cluster, self.form, self.snapshot) = (cluster, form, snapshot)
     let mayLeave = !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
     endpoints = cluster.endpoints.filter { $0.mesh == nil ? mayLeave : !cluster.tls.isOrigination }

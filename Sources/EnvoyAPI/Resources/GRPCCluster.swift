@@ -42,7 +42,7 @@ struct GRPCCluster {
   private let layers: EndpointLayers
 
   init(_ cluster: Cluster, _ snapshot: MeshSnapshot) {
-    let cluster = cluster.weighingRelease
+    let cluster = cluster.withinSite.weighingRelease
     (self.cluster, self.snapshot) = (cluster, snapshot)
     // gRPC has one TLS configuration for a cluster, and only the certificates of its bootstrap file.
     let inMesh = cluster.endpoints.filter { $0.mesh != nil }

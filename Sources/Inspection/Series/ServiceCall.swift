@@ -25,6 +25,11 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   /// All callers that have shown no identity. Only the nodes of the called workloads see their calls.
   public static let unknown = CallParty(.outside, namespace: "outside", name: "unknown")
 
+  /// The same party in another site, `reviews@west`; nil: in this one.
+  public func at(site: String?) -> CallParty {
+    site.map { CallParty(kind, namespace: namespace, name: "\(name)@\($0)") } ?? self
+  }
+
   /// `default/reviews`
   public var id: String { "\(namespace)/\(name)" }
 

@@ -10,7 +10,9 @@ struct ServiceViews {
   let stored: [ObjectName: StoredObject]
 
   private var compiled: [Service] {
-    mesh.snapshot?.services.filter { $0.origin != .serviceEntry && !$0.isExternal }.sorted { $0.precedes($1) } ?? []
+    mesh.snapshot?.services.filter { $0.origin != .serviceEntry && $0.origin != .serviceImport && !$0.isExternal }.sorted {
+      $0.precedes($1)
+    } ?? []
   }
 
   func services(_ resource: Resource) -> ComputedObjects {

@@ -49,6 +49,8 @@ extension Registry {
     (owners[name]?.rows.keys.filter { $0.kind == .workload } ?? []).sorted()
   }
 
+  public var borderKeys: [RowKey] { ownerNames.flatMap { owners[$0]?.rows.keys.filter { $0.kind == .border } ?? [] } }
+
   /// Port of mutual TLS of an owner.
   public func meshPort(of name: NodeName) -> UInt16 {
     guard case .node(let row)? = owners[name]?.rows[.node(name)]?.row.content else { return 15008 }

@@ -30,6 +30,8 @@ public struct RowKind: RawRepresentable, Hashable, Comparable, Sendable {
   public static let workload = RowKind(rawValue: 2)
   /// The owner's stances on moving addresses. At most one row.
   public static let addresses = RowKind(rawValue: 3)
+  /// What a border knows of other sites. The registry carries these rows as `opaque`.
+  public static let border: RowKind = RowKind(rawValue: 4)
 
   public static func < (a: RowKind, b: RowKind) -> Bool { a.rawValue < b.rawValue }
 }

@@ -48,7 +48,8 @@ public distributed actor CertificateAuthorityActor: MeshActor {
       throw MeshError(.unauthorized, "the workload \(workload.namespace)/\(workload.name) of \(node) is leaving")
     }
     let identity = try SPIFFEID.workload(
-      trustDomain: authority.trustDomain, namespace: workload.namespace.string, serviceAccount: workload.serviceAccount.string)
+      trustDomain: cluster.workloadDomains.current, namespace: workload.namespace.string,
+      serviceAccount: workload.serviceAccount.string)
     let lifetime = cluster.view.control.settings.lifetime(.workloadSeconds) ?? lifetimes.workload
     return try await issue(request, for: identity, of: node, lifetime: lifetime)
   }

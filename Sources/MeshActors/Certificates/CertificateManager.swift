@@ -8,19 +8,6 @@ import Transport
 /// Keeps this node's certificates and trust bundle: asks the holder of the certificate-authority role for what is missing,
 /// renews at half life, and hands changes on. Existing connections keep what they began with.
 public actor CertificateManager {
-  /// Everything the node proves itself with at one moment.
-  public struct Holdings: Sendable {
-    /// Holdings overtake each other on their way to those who use them: earlier ones must not replace later ones.
-    public let takenAt = ContinuousClock.now
-    public var node: NodeIdentity
-    public var workloads: [AccountKey: WorkloadIdentity]
-    public var trust: TrustBundle
-    /// The control nodes' own authorities, which sign the tokens of workloads.
-    public var signers: [Certificate]
-    /// Accounts of this node's workloads that have no valid certificate.
-    public var uncertified: Set<AccountKey>
-  }
-
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
   private let authority: NodeAuthority
@@ -112,8 +99,9 @@ public actor CertificateManager {
   }
 
   private func followTrustChanges() async {
-    for await _ in cluster.changes(of: [.trust, .objects]) {
+    for await _ in cluster.changes(of: [.trust, .objects, .auxiliary]) {
       await followTrust()
+      if workloads.values.contains(where: isOfFormerDomain) { news.signal() }
       await followOperator()
     }
   }
@@ -164,7 +152,7 @@ public actor CertificateManager {
   private func load(_ key: AccountKey) {
     do {
       workloads[key] = try WorkloadIdentity(
-        directory: directory, trustDomain: authority.trustDomain, namespace: key.namespace.string,
+        directory: directory, trustDomain: authority.trustDomain, aliases: trust.aliases, namespace: key.namespace.string,
         serviceAccount: key.serviceAccount.string, now: clock.seconds)
     } catch {
       complain("\(key)", "the key of \(key): \(error)")
@@ -209,7 +197,8 @@ public actor CertificateManager {
     if hasNewAuthority, asWorker == nil {
       let own = authority.certificate
       trust = try TrustBundle(
-        trustDomain: trust.trustDomain, authorities: trust.authorities.filter { !$0.isRenewal(of: own) } + [own],
+        trustDomain: trust.trustDomain, aliases: trust.aliases,
+        authorities: trust.authorities.filter { !$0.isRenewal(of: own) } + [own],
         version: trust.version, nodes: trust.nodes)
     }
     let hasNewLeaf = try node.selfIssueIfInvalid(by: authority, at: now)
@@ -225,7 +214,14 @@ public actor CertificateManager {
 
   private func followTrust() async {
     // The trust bundle of an earlier run stays until the log has caught up with it.
-    if cluster.view.control.trust.version.number > trust.version { await renewTrust() }
+    let version: UInt64 = cluster.view.control.trust.version.number
+    let hasNewName: Bool = cluster.workloadDomains.all.count > trust.aliases.count + 1
+    if version > trust.version || version == trust.version && hasNewName { await renewTrust() }
+  }
+
+  private func isOfFormerDomain(_ identity: WorkloadIdentity) -> Bool {
+    guard !trust.aliases.isEmpty, case let domains = cluster.workloadDomains else { return false }
+    return domains.others.contains(identity.id.trustDomain)
   }
 
   private func renewTrust() async {
@@ -363,7 +359,10 @@ public actor CertificateManager {
     schedule.leavingAuthorities = cluster.view.leavingAuthorities
     // The certificate of the first start was this node's own word; the holder of the role gives it its own.
     if isSelfIssued { await once(Self.nodeName) { await self.renewNode() } }
-    for key in wanted.keys.sorted() where denial(of: key) == nil && isDue("\(key)", workloads[key]?.chain ?? [], at: now) {
+    for key in wanted.keys.sorted() where denial(of: key) == nil {
+      guard isDue("\(key)", workloads[key]?.chain ?? [], at: now) || workloads[key].map(isOfFormerDomain) == true else {
+        continue
+      }
       await once("\(key)") { await self.renewWorkload(key) }
     }
     // Last: nodes of earlier versions see it in the node's row, and take it for a sign that all are renewed.
@@ -404,7 +403,7 @@ public actor CertificateManager {
     guard var identity = workloads[key], let workload = wanted[key] else { return }
     do {
       guard let row = await cluster.signedRow(namespace: workload.namespace, name: workload.name) else { return }
-      let request = try CertificateSigningRequest.make(key: identity.key, identity: identity.id).der
+      let request = try CertificateSigningRequest.make(key: identity.key).der
       try identity.renew(
         try await issued { authority in try await authority.issueWorkloadCertificate(request: request, row: row) })
       // The account may have been withdrawn meanwhile.

@@ -5,6 +5,7 @@ import Membership
 import MeshObjects
 import Networking
 import Primitives
+import Sites
 import SnapshotModel
 import Transport
 
@@ -219,7 +220,8 @@ public distributed actor ConfigActor: MeshActor {
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
     if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
     // Every node writes its own row after each revision.
-    if let known = registered, view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
+    if let known = registered,
+      view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload || $0.kind == .border }) == false
     {
       registered?.mark = view.registry.changeMark
       return known.settings
@@ -245,6 +247,11 @@ public distributed actor ConfigActor: MeshActor {
       {
         settings.registeredHosts.insert(host)
         settings.registeredPorts[host, default: []].insert(port)
+      }
+    }
+    for site in snapshots?.sites.picture.sorted ?? [] {
+      for domain in [ExportedService.domain] + (site.record.relation == .host ? [settings.domain] : []) {
+        settings.registeredHosts.formUnion(site.services.map { "\($0.name).\($0.namespace).svc.\(domain)" })
       }
     }
     settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }

@@ -96,10 +96,7 @@ public struct ConfigurationClient: Sendable {
       guard ContinuousClock.now < deadline else {
         throw MeshError(.timeout, "this node has not received revision \(revision) in time; see: mesh-node status")
       }
-      _ = await result(by: deadline) { [cluster] () -> Bool? in
-        for await _ in cluster.changes() where cluster.view.control.storeRevision >= revision { break }
-        return nil
-      }
+      await awaitView(of: cluster, by: deadline) { $0.control.storeRevision >= revision }
       try Task.checkCancellation()
     }
   }

@@ -34,7 +34,9 @@ struct AbsentNames {
     for host in new { deadlines[host] = now + Self.lifetime }
     if !new.isEmpty {
       for service in lastServices where service.origin != .registration && new.contains(service.host) {
-        deadlines[service.host] = now
+        // The name of an export stays as long as that of its absent service.
+        let own: String = "\(service.name).\(service.namespace).svc.\(snapshot.settings.domain)"
+        if service.origin != .serviceImport || own == service.host || !absent.contains(own) { deadlines[service.host] = now }
       }
     }
     // A mark has no time of its own: it goes with the gateway's name, or when something else takes that.

@@ -39,12 +39,8 @@ public actor DiscoveryController {
   /// Returns when this node has applied it: until then each new row would have the same addresses proposed again.
   private func allocate(_ allocations: [AddressAllocation], _ epoch: RoleEpoch) async throws {
     guard case .applied = try await cluster.propose(.allocateAddresses(allocations, epoch: epoch)) else { return }
-    _ = await result(by: .now + Self.applyTimeout) { [cluster] () -> Bool? in
-      for await _ in cluster.changes(of: .addresses) {
-        let addresses: AddressTable = cluster.view.control.addresses
-        if allocations.contains(where: { addresses[$0.host] != nil }) { break }
-      }
-      return nil
+    await awaitView(of: cluster, after: .addresses, by: .now + Self.applyTimeout) { view in
+      allocations.contains { view.control.addresses[$0.host] != nil }
     }
   }
 

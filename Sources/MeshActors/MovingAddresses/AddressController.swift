@@ -250,7 +250,7 @@ public actor AddressController {
       return .unable("it is the address of node \(member.name)")
     }
     do throws(InterfaceChoice.Obstacle) {
-      let own = surroundings?.hook == nil ? nil : IPAddress(local.address.host)
+      let own = surroundings?.hook == nil ? nil : IPAddress(local.listenHost)
       post.interface = try InterfaceChoice.interface(for: entry.address, named: names, among: interfaces, orThatOf: own)
     } catch { return .unable(error.reason) }
     if let obstacle = openPort(for: post) { return .unable(obstacle) }

@@ -48,7 +48,8 @@ struct NodeDirectory {
     for seed in strangers where hosts[seed.name] == nil { locate(seed.name, at: seed.hosts) }
   }
 
-  private mutating func locate(_ node: NodeName, at known: NodeHosts) {
+  private mutating func locate(_ node: NodeName, at announced: NodeHosts) {
+    let known: NodeHosts = node == local.name ? local.listenHosts : announced
     guard hosts[node] != known.all else { return }
     addresses[node] = known.reached(from: local.hosts) ?? known.first
     hosts[node] = known.all

@@ -9,6 +9,7 @@ extension SnapshotPublisher {
     public var meshPort: UInt16
     public var options: ProxyOptions
     public var hostGrants = HostGrants()
+    public var isBorder: Bool = false
     /// Options for a mesh whose own configuration says where requests are logged, and how.
     public var logging: @Sendable (AccessLog, ProxyOptions) -> ProxyOptions
 

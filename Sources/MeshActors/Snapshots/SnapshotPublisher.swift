@@ -48,21 +48,16 @@ public actor SnapshotPublisher {
   private var nodes: NodeDirectory
   /// Keeps what it compiled last, so that a change costs what it touches.
   private var compiler: SnapshotCompiler
-  /// TLS contexts by identity, made anew when a certificate changes or the trust bundle loses something.
-  private var material: [SPIFFEID: ProxyIdentities.Workload] = [:]
-  private var materialTrust: GrowingTrust?
-  private var holdings: CertificateManager.Holdings?
-  /// The mesh's TLS settings at the time those were made.
-  private var workloadTLS = SnapshotSettings.WorkloadTLS()
-  /// The content of the SPIFFE bundles that those settings name.
-  private var bundles = SPIFFEBundleCache.Holdings()
+  private var contexts: WorkloadContexts = WorkloadContexts()
+  private var siteFeed: SiteFeed
+  public nonisolated let sites: LocalSites = LocalSites()
   private var keySets = JWKSCache.Holdings()
   public nonisolated let keyServers = KeyServers()
   public nonisolated let movingAddresses = MovingAddresses()
   nonisolated let logins: ServedLogins = ServedLogins()
   public nonisolated let releases: LocalReleases = LocalReleases()
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
-  public private(set) var trustedDomains: TrustedDomains?
+  public var trustedDomains: TrustedDomains? { contexts.trustedDomains }
   private var outboundPorts: [WorkloadKey: UInt16] = [:]
   private var outboundPortsVersion: UInt64 = 0
   private var forwards: [WorkloadKey: [PortForward]] = [:]
@@ -107,7 +102,7 @@ public actor SnapshotPublisher {
 
   public init(
     cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?, hostCapture: HostCapture,
-    crashWatch: CrashWatch? = nil, report: @escaping Report = { _, _ in }
+    clock: WallClock, crashWatch: CrashWatch? = nil, report: @escaping Report = { _, _ in }
   ) {
     self.crashWatch = crashWatch
     safeFeed = SafeFeed(crashWatch?.safeStart)
@@ -119,8 +114,9 @@ public actor SnapshotPublisher {
     self.runtime = runtime
     self.layout = layout
     compiler = SnapshotCompiler(settings: layout.settings, id: 1)
-    workloadFeed = WorkloadFeed(local: cluster.local.name)
+    workloadFeed = WorkloadFeed(local: cluster.local.name, translation: (cluster.local.address.host, cluster.local.listenHost))
     nodes = NodeDirectory(cluster.local)
+    siteFeed = SiteFeed(local: cluster.local.name, clock: clock)
     self.remembered = remembered
   }
 
@@ -173,18 +169,14 @@ public actor SnapshotPublisher {
 
   /// Takes the certificates, unless newer came first.
   public func use(_ holdings: CertificateManager.Holdings) async {
-    if self.holdings.map({ $0.takenAt <= holdings.takenAt }) ?? true {
-      self.holdings = holdings
-      makeMaterial()
-    }
+    if contexts.holdings.map({ $0.takenAt <= holdings.takenAt }) ?? true { contexts.holdings = holdings }
     await refresh()
   }
 
   /// Takes what is known of SPIFFE bundles, unless newer came first: it holds for the handshakes to come.
   public func use(_ bundles: SPIFFEBundleCache.Holdings) async {
-    guard bundles.version > self.bundles.version else { return }
-    self.bundles = bundles
-    makeMaterial()
+    guard bundles.version > contexts.bundles.version else { return }
+    contexts.bundles = bundles
     await refresh()
   }
 
@@ -193,23 +185,6 @@ public actor SnapshotPublisher {
     guard keySets.version > self.keySets.version else { return }
     self.keySets = keySets
     await refresh()
-  }
-
-  private func makeMaterial() {
-    guard let holdings else { return }
-    let before = material
-    let trust = holdings.trust.adding(workloadTLS, bundles.authorities)
-    trustedDomains = TrustedDomains(trust, signers: holdings.signers, workloadTLS, bundles, after: trustedDomains)
-    let shared = materialTrust.flatMap { $0.grow(to: trust) ? $0 : nil } ?? GrowingTrust(trust)
-    (material, materialTrust) = ([:], shared)
-    for identity in holdings.workloads.values where !identity.chain.isEmpty {
-      if let known = before[identity.id], known.isMade(of: identity.chain, trust: shared, curves: workloadTLS.curves) {
-        material[identity.id] = known
-        continue
-      }
-      guard let shown = try? TLSIdentity(chain: identity.chain, key: identity.key) else { continue }
-      material[identity.id] = try? ProxyIdentities.Workload(identity: shown, trust: shared, curves: workloadTLS.curves)
-    }
   }
 
   /// Takes the ports of local workloads, unless newer ones came first.
@@ -265,6 +240,19 @@ public actor SnapshotPublisher {
 
   /// The limits of the whole mesh for requests to a workload of any node.
   public func patches(ofWorkload key: String) -> WorkloadPatches? { compiler.patches(ofWorkload: key) }
+
+  public var exports: [ExportedService] { compiler.exports }
+
+  /// The trust domains that a new site, or a new name of this one, cannot have.
+  public var takenDomains: Set<String> { contexts.takenDomains }
+
+  /// Whether the workers accept a trust domain as the cluster's own; with `isShown`, whether all their certificates are of it.
+  public func serves(trustDomain name: String, isShown: Bool) async -> Bool {
+    let own: CertificateManager.Holdings? = contexts.holdings
+    await refresh()
+    guard let own, own.trust.aliases.union([own.trust.trustDomain]).contains(name) else { return false }
+    return !isShown || own.workloads.values.allSatisfy { $0.chain.isEmpty || $0.id.trustDomain == name }
+  }
 
   /// The modules of all plug-ins in the configuration that is served.
   public var modules: Set<ModuleSource> { compiler.modules }
@@ -329,6 +317,9 @@ public actor SnapshotPublisher {
     let control = controlToServe(view)
     trialFeed.follow(control, at: EventLoop.monotonicNow())
     crashWatch?.roundBegan(with: control, isTrial: trialFeed.served != nil)
+    let domains: WorkloadDomains = WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain)
+    compiler.use(trustDomain: domains.current, aliases: domains.others)
+    if siteFeed.follow(control) { contexts.sites = siteFeed.bundles }
     feed(control, view.control.rights)
     HostRoots.inForce = confinedFeed.rules.roots
     feed(view)
@@ -338,17 +329,16 @@ public actor SnapshotPublisher {
     let displaced = compiler.displacedPorts.map { UnopenedPort($0) }
     let snapshot = safeFeed.withholdingFilters(of: compiled)
     logins.use(compiler.allLogins, snapshot, control)
-    if snapshot.settings.workloadTLS != workloadTLS {
-      workloadTLS = snapshot.settings.workloadTLS
-      makeMaterial()
-    }
+    contexts.use(snapshot.settings.workloadTLS, ownDomain: domains.current)
+    let picture: SitePicture = sitePicture(domains)
+    let identities: ProxyIdentities = contexts.identities(snapshot, foreign: sites.foreignDomains(contexts.foreign, picture))
     let plan = ListenerPlan(
       snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
       forwards: forwards, captures: captures, hostCaptures: hostCaptures)
     movingAddresses.expect(compiler.movingAddresses)
     let result = await runtime.publish(
       ProxyState(
-        snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities(snapshot),
+        snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities,
         keySets: allKeySets, options: layout.options(for: snapshot.settings),
         challenges: CertificateLedger.gatewayChallenges(in: control),
         transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
@@ -373,6 +363,7 @@ public actor SnapshotPublisher {
       trial: trialFeed.served)
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     keyServers.use(compiler.keyServers)
+    sites.use(picture)
     publications.continuation.yield()
     await cluster.report(revisionServed: snapshot.revision)
     markServed(view.registry)
@@ -428,22 +419,23 @@ public actor SnapshotPublisher {
     nodes.update(view)
     let surroundings = WorkloadFeed.Surroundings(
       live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts,
-      outboundPorts: outboundPorts, uncertified: holdings?.uncertified ?? [])
+      outboundPorts: outboundPorts, uncertified: contexts.holdings?.uncertified ?? [])
+    let hasOtherSites: Bool = siteFeed.follow(view, controlToServe(view))
+    if hasOtherSites { compiler.use(imports: siteFeed.imports) }
     switch workloadFeed.change(to: view.registry, in: surroundings) {
     case .everything(let records): compiler.replace(workloads: records)
     case .some(let gone, let put):
-      if gone.isEmpty, put.isEmpty { return false }
+      if gone.isEmpty, put.isEmpty { return hasOtherSites }
       for key in gone { compiler.removeWorkload(key) }
       for record in put { compiler.put(record) }
     }
     return true
   }
 
-  private func identities(_ snapshot: MeshSnapshot) -> ProxyIdentities {
-    var workloads: [String: ProxyIdentities.Workload] = [:]
-    for local in snapshot.localWorkloads {
-      if let material = material[local.identity] { workloads[snapshot.workloads[local.workload].key] = material }
-    }
-    return ProxyIdentities(workloads, nodes: holdings?.trust.nodes)
+  private func sitePicture(_ domains: WorkloadDomains) -> SitePicture {
+    var picture: SitePicture = siteFeed.picture
+    picture.trustDomain = domains.current
+    if layout.isBorder { (picture.exports, picture.takenDomains) = (compiler.exports, contexts.takenDomains) }
+    return picture
   }
 }

@@ -36,11 +36,14 @@ struct WorkloadFeed {
   }
 
   private let local: NodeName
+  private let translation: (dialled: String, own: String)?
   private var mark: UInt64?
   private var surroundings = Surroundings()
   private var meshPorts: [NodeName: MeshPort] = [:]
 
-  init(local: NodeName) { self.local = local }
+  init(local: NodeName, translation: (dialled: String, own: String)? = nil) {
+    (self.local, self.translation) = (local, translation)
+  }
 
   /// What is other than at the last call.
   mutating func change(to registry: Registry, in new: Surroundings) -> Change {
@@ -92,6 +95,11 @@ struct WorkloadFeed {
       placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
     record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
+    // Behind a translation, the rows of this node's gateways have the address that others dial.
+    if placed.owner == local, let (dialled, own) = translation {
+      record.nodeAddresses = record.nodeAddresses.map { $0 == dialled ? own : $0 }
+      if record.address == dialled { record.address = own }
+    }
     record.nodeTakesUDP = placed.owner == local || meshPorts[placed.owner]?.takesUDP == true
     // Calls within a node need no certificate: they still try a workload that has lost its own, when nothing better is left.
     let account = AccountKey(namespace: placed.row.namespace, serviceAccount: placed.row.serviceAccount)

@@ -38,7 +38,7 @@ public distributed actor CredentialActor: MeshActor {
     }
     let workload = try await cluster.grantedWorkload(row, of: caller())
     let identity = try SPIFFEID.workload(
-      trustDomain: cluster.local.trustDomain, namespace: workload.namespace.string,
+      trustDomain: cluster.workloadDomains.current, namespace: workload.namespace.string,
       serviceAccount: workload.serviceAccount.string)
     guard let token = tokens.token(of: identity, for: audiences) else {
       throw MeshError(.unavailable, "\(cluster.local.name) cannot sign tokens with the key of its authority")

@@ -154,9 +154,9 @@ public actor LocalWorkloads {
       throw MeshError(.tooLarge, "this node fronts \(WorkloadLimits.workloadsMax) workloads already")
     }
     if registration.access.isGranted { try checkShare(of: registration.access.registrar) }
-    for forward in registration.forwards where !Self.isFree(forward.port, on: cluster.local.address.host) {
+    for forward in registration.forwards where !Self.isFree(forward.port, on: cluster.local.listenHost) {
       throw MeshError(
-        .conflict, "port \(forward.port) of \(cluster.local.address.host) is in use; choose another for --forward")
+        .conflict, "port \(forward.port) of \(cluster.local.listenHost) is in use; choose another for --forward")
     }
     if let capture = registration.hostCapture { try refuseOverlap(with: capture) }
     nextToken &+= 1
@@ -350,11 +350,11 @@ public actor LocalWorkloads {
     let port = ports.claim(for: owner, told: registration.outboundPort, held: Set(entries.values.map(\.outboundPort))) { port in
       addresses.allSatisfy { Self.isFree(port, on: $0) }
     }
-    guard let port else { throw MeshError(.unavailable, "no outbound port is free on \(cluster.local.address.host)") }
+    guard let port else { throw MeshError(.unavailable, "no outbound port is free on \(cluster.local.listenHost)") }
     return port
   }
 
-  private var outboundAddresses: [String] { OutboundPorts.addresses(ofNodeAt: cluster.local.address.host) }
+  private var outboundAddresses: [String] { OutboundPorts.addresses(ofNodeAt: cluster.local.listenHost) }
 
   private static func isFree(_ port: UInt16, on host: String) -> Bool {
     guard let address = try? SocketAddress(parsing: AddressForm.hostPort(host, port)) else { return false }

@@ -56,7 +56,7 @@ struct TargetedServices: Sendable {
   /// The waypoint that a service is enrolled in, by itself or with its namespace (Istio, `istio.io/use-waypoint`).
   private static func waypoint(of entry: ServiceCatalog.Entry, _ objects: ConfigStore) -> ObjectKey? {
     let namespace = entry.service.namespace
-    let places = [entry.definition, ObjectKey(kind: .namespace, namespace: "", name: namespace)]
+    let places = [entry.definition ?? names(of: entry).first, ObjectKey(kind: .namespace, namespace: "", name: namespace)]
     for labels in places.compactMap({ $0.flatMap { objects[$0]?.stored.object.meta.labels } }) {
       guard let name = labels["istio.io/use-waypoint"] else { continue }
       let place = labels["istio.io/use-waypoint-namespace"] ?? namespace

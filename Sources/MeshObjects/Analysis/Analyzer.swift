@@ -137,6 +137,8 @@ enum AnalysisMessage: String {
   case countedWithQuery = "MESH0005"
   case sharedGatewayPort = "MESH0012"
   case foreignAlias = "MESH0013"
+  case openToOtherSites = "MESH0070"
+  case exportWithoutService = "MESH0071"
   case authorizerCycle = "MESH0020"
 
   var severity: Finding.Severity {

@@ -6,6 +6,8 @@ enum ExposureAnalysis {
   static let analyzers = [
     Analyzer("k8sgateway.SharedPortAnalyzer", "Gateways whose routes are reachable at each other's address", sharedPorts),
     Analyzer("authz.TrustDomainAliasAnalyzer", "authorities of others whose accounts count as the mesh's own", aliases),
+    Analyzer(
+      "multicluster.ServiceExportAnalyzer", "rules that admit callers of other sites to exported services", ExportAnalysis.run),
   ]
 
   // MARK: Gateways
@@ -103,8 +105,8 @@ enum ExposureAnalysis {
       report.add(
         .foreignAlias, mesh, at: path[index],
         "\(alias.prefix(80)) is an alias with an authority of its own, so a rule for an account or namespace of this mesh also "
-          + "admits the one of that name in \(alias.prefix(80)), and no rule tells them apart; let a partner in by tokens, or at "
-          + "a gateway with mode MUTUAL and subjectAltNames")
+          + "admits the one of that name in \(alias.prefix(80)), and no rule tells them apart; for a partner, remove the alias, "
+          + "name its domain in caCertificates[].trustDomains and write a ServiceExport for each service that it may call")
     }
   }
 }

@@ -1,3 +1,5 @@
+import SnapshotModel
+
 /// Hosts that rules may lead to, with the namespaces that see them.
 struct VisibleHosts {
   /// What analyzers ask of a host.
@@ -32,6 +34,13 @@ struct VisibleHosts {
         String(item.drop { $0 == " " }.prefix { $0 != " " })
       }
       for scope in Self.scopes(exported ?? [], service.namespace) { add(service.name, host, service.namespace, scope) }
+    }
+    for shared in input.all("ServiceExport") + input.all("ServiceImport") {
+      let own: Host? = host(shared.name, from: shared.namespace, exportTo: [])
+      let ports: [Int] = (own?.ports ?? []) + shared.spec["ports"].items.compactMap { $0["port"].number }
+      add(
+        "\(shared.name).\(shared.namespace).svc.\(ExportedService.domain)", Host(ports: ports.removingRepeats(), selector: [:]),
+        shared.namespace, "*")
     }
   }
 

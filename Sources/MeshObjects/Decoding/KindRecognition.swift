@@ -24,6 +24,7 @@ enum KindRecognition: Hashable {
     ],
     "networking.k8s.io": ["IPAddress", "NetworkPolicy", "ServiceCIDR"], "discovery.k8s.io": [],
     "apps": ["ControllerRevision", "DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"], "batch": ["CronJob", "Job"],
+    ServiceExport.group: ["ClusterProfile", "ServiceImport"],
   ]
 
   init(apiVersion: String, kind: String) {

@@ -104,7 +104,7 @@ extension ObjectKind {
     case .virtualService, .destinationRule, .gateway, .serviceEntry, .workloadEntry, .sidecar, .gatewayClass,
       .kubernetesGateway,
       .listenerSet, .httpRoute, .grpcRoute, .tlsRoute, .tcpRoute, .referenceGrant, .backendTLSPolicy, .service,
-      .serviceAccount, .namespace, .secret, .configMap, .endpoints, .endpointSlice, .ingressClass, .canary:
+      .serviceAccount, .namespace, .secret, .configMap, .endpoints, .endpointSlice, .ingressClass, .canary, .serviceExport:
       true
     case .ipAddressPool, .l2Advertisement: false
     case .issuer, .clusterIssuer, .certificate: false

@@ -184,6 +184,7 @@ struct DocumentDecoder {
     case .l2Advertisement: return decode(MeshObject.Spec.l2Advertisement)
     case .backendTrafficPolicy: return decode(MeshObject.Spec.backendTrafficPolicy)
     case .service: return decode(MeshObject.Spec.service)
+    case .serviceExport: return decode(MeshObject.Spec.serviceExport)
     case .serviceAccount: return .serviceAccount
     case .namespace: return .namespace
     case .secret: return decodeWhole(MeshObject.Spec.secret)

@@ -70,6 +70,7 @@ public struct MeshObject: Hashable, Sendable {
     case backendTLSPolicy(GatewayAPI.BackendTLSPolicy)
     case ipAddressPool(IPAddressPool)
     case l2Advertisement(L2Advertisement)
+    case serviceExport(ServiceExport)
     case backendTrafficPolicy(BackendTrafficPolicy)
     case service(KubernetesService)
     case serviceAccount

@@ -42,6 +42,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
   case certificate = "Certificate"
 
   case service = "Service"
+  case serviceExport = "ServiceExport"
   case serviceAccount = "ServiceAccount"
   case namespace = "Namespace"
   case secret = "Secret"
@@ -83,6 +84,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
       "gateway.networking.k8s.io"
     case .ipAddressPool, .l2Advertisement: "metallb.io"
     case .backendTrafficPolicy: "gateway.envoyproxy.io"
+    case .serviceExport: ServiceExport.group
     case .endpointSlice: "discovery.k8s.io"
     case .ingress, .ingressClass: "networking.k8s.io"
     case .issuer, .clusterIssuer, .certificate: CertManager.group
@@ -107,6 +109,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .listenerSet: ["v1", "v1alpha1"]
     case .tcpRoute, .udpRoute: ["v1", "v1alpha2"]
     case .ipAddressPool, .l2Advertisement: ["v1beta1"]
+    case .serviceExport: ["v1beta1", "v1alpha1"]
     case .endpointSlice: ["v1", "v1beta1"]
     case .ingress, .ingressClass: ["v1"]
     case .issuer, .clusterIssuer, .certificate: ["v1"]
@@ -170,6 +173,7 @@ public enum ObjectKind: String, Hashable, Sendable, Codable, CaseIterable, Compa
     case .listenerSet: ["lset"]
     case .ipAddressPool, .l2Advertisement: []
     case .service: ["svc"]
+    case .serviceExport: ["svcex", "svcexport"]
     case .serviceAccount: ["sa"]
     case .namespace: ["ns"]
     case .configMap: ["cm"]

@@ -1,4 +1,5 @@
 import Primitives
+import SnapshotModel
 
 /// What `analyze` knows of the objects of a change: its own analyzers, over these objects and those that they have to do with.
 struct ChangeAnalysis {
@@ -106,8 +107,9 @@ struct ChangeAnalysis {
     let labels = host.split(separator: ".", maxSplits: 2)
     let (name, namespace) = (labels.first ?? "", labels.dropFirst().first ?? "")
     let items = ports.sorted().map { "{port: \($0)}" }.joined(separator: ", ")
-    let text =
-      "{apiVersion: v1, kind: Service, metadata: {name: '\(name)', namespace: '\(namespace)'}, spec: {ports: [\(items)]}}"
+    let type: String =
+      host.hasSuffix(ExportedService.domain) ? "\(ServiceExport.group)/v1beta1, kind: ServiceImport" : "v1, kind: Service"
+    let text = "{apiVersion: \(type), metadata: {name: '\(name)', namespace: '\(namespace)'}, spec: {ports: [\(items)]}}"
     return ConfigSource(name: "", bytes: Array(text.utf8))
   }
 }

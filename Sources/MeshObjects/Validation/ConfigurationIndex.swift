@@ -160,6 +160,7 @@ public struct ConfigurationIndex: Sendable {
     func named(_ hosts: [String]) -> [Name] { hosts.flatMap { [.host($0), .domain($0.drop { $0 != "." })] } }
     switch object.spec {
     case .service: return named(["\(key.name).\(key.namespace).svc.\(domain)"]) + [.serviceName(key.name)]
+    case .serviceExport: return named(["\(key.name).\(key.namespace).svc.\(ExportedService.domain)"])
     case .serviceEntry(let entry): return named(entry.hosts.map { $0.lowercased() })
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .virtualService(let service):
@@ -246,6 +247,8 @@ public struct ConfigurationIndex: Sendable {
   func host(of reference: GatewayAPI.ObjectReference, from namespace: String) -> String? {
     switch (reference.group, reference.kind) {
     case ("", "Service"): "\(reference.name).\(reference.namespace ?? namespace).svc.\(domain)"
+    case (ServiceExport.group, "ServiceImport"):
+      "\(reference.name).\(reference.namespace ?? namespace).svc.\(ExportedService.domain)"
     case ("networking.istio.io", "Hostname"): reference.name.lowercased()
     default: nil
     }

@@ -182,7 +182,9 @@ struct References {
 
   func isKnown(_ host: String, _ index: ConfigurationIndex) -> Bool {
     if settings.registeredHosts.contains(host) { return true }
-    if index.definitions(ofHost: host).contains(where: { $0.kind == .service || $0.kind == .serviceEntry }) { return true }
+    if index.definitions(ofHost: host).contains(where: { [.service, .serviceEntry, .serviceExport].contains($0.kind) }) {
+      return true
+    }
     return host.utf8.first == 0x2A && settings.registeredHosts.contains { HostName.covers(host, $0) }
   }
 

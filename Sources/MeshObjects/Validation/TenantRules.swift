@@ -1,3 +1,5 @@
+import SnapshotModel
+
 /// Whose a host is, where namespaces belong to tenants that do not trust each other: who writes an object in one of them must not
 /// direct what others send to another's hosts (ISTIO-SECURITY-2026-002). The root namespace is the mesh's own and may.
 struct TenantRules {
@@ -57,7 +59,7 @@ struct TenantRules {
   /// The namespace, other than this one, that a host, or one that a wildcard covers, belongs to.
   private func owner(of host: String, besides namespace: String, _ index: ConfigurationIndex) -> String? {
     if let found = service(in: host) { return found == namespace ? nil : found }
-    if host.hasPrefix("*"), HostName.covers(host, "a.a.svc.\(domain)") { return "every namespace" }
+    if host.hasPrefix("*"), zones.contains(where: { HostName.covers(host, "a.a\($0)") }) { return "every namespace" }
     let keys = host.hasPrefix("*") ? index.definitions(ofHost: host) : index.definitions(of: .host(host))
     let owners = keys.filter { key in
       guard case .serviceEntry(let entry)? = index[key]?.object.spec else { return false }
@@ -67,10 +69,11 @@ struct TenantRules {
     return all.contains(namespace) && !host.hasPrefix("*") ? nil : all.subtracting([namespace]).min()
   }
 
+  private var zones: [String] { [".svc.\(domain)", ".svc.\(ExportedService.domain)"] }
+
   /// The namespace in `name.namespace.svc.domain`, and in a wildcard for names of one namespace.
   private func service(in host: String) -> String? {
-    let suffix = ".svc.\(domain)"
-    guard host.hasSuffix(suffix) else { return nil }
+    guard let suffix = zones.first(where: host.hasSuffix) else { return nil }
     return host.dropLast(suffix.count).split(separator: ".").last.map(String.init).flatMap { $0 == "*" ? nil : $0 }
   }
 }

@@ -7,7 +7,7 @@ public struct KnownNodes: Hashable, Sendable {
     public let name: NodeName
     public let authorities: [Certificate]
     /// Each is `NAMESPACE` or `NAMESPACE/ACCOUNT`.
-    let grant: Set<String>
+    public let grant: Set<String>
 
     public init(name: NodeName, authorities: [Certificate], grant: Set<String>) {
       self.name = name
@@ -42,7 +42,7 @@ public struct KnownNodes: Hashable, Sendable {
   }
 
   /// Whether it is the own authority of one of the control nodes.
-  func contains(authority: Certificate) -> Bool { authority.keyDigest.map(keys.contains) ?? false }
+  public func contains(authority: Certificate) -> Bool { authority.keyDigest.map(keys.contains) ?? false }
 
   /// Whether a certificate's node belongs to the cluster, and may have that identity. A node or grant that came after this version
   /// is not known yet.

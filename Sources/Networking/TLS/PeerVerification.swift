@@ -63,7 +63,12 @@ extension PeerVerification {
     switch session.context.trust {
     case .nobody: return .anonymous
     case .members(let trust, _), .reported(let trust):
-      let identity = try trust.bundle.verify(chain: chain, at: Int64(time(nil)), as: peer)
+      let bundle: TrustBundle = trust.bundle
+      let identity = try bundle.verify(chain: chain, at: Int64(time(nil)), as: peer)
+      // A server of another trust domain has to be asked for by name.
+      if peer == .server, case .any = session.expected, bundle.foreign[identity.trustDomain] != nil {
+        throw .unexpectedIdentity(identity.description)
+      }
       if case .members(let expected) = session.expected, !expected.contains(identity) {
         throw .unexpectedIdentity(identity.description)
       }
@@ -88,6 +93,14 @@ extension PeerVerification {
       try rules.check(leaf)
       return .trusted
     }
+  }
+}
+
+extension TLSSession {
+  /// Whether the peer was verified under one of `TrustBundle.foreign`.
+  public var isPeerForeign: Bool {
+    guard case .member(let identity) = verification, case .members(let trust, _) = context.trust else { return false }
+    return trust.bundle.foreign[identity.trustDomain] != nil
   }
 }
 

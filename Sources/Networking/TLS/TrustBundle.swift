@@ -18,6 +18,8 @@ public struct TrustBundle: Sendable, Hashable {
   public let version: UInt64
   /// Nil where certificates do not depend on nodes.
   public let nodes: KnownNodes?
+  /// Trust domains that are trusted and distinct, such as other sites'. Each is judged by its own bundle alone.
+  public private(set) var foreign: [String: TrustBundle] = [:]
   private let store: TrustStore
   /// For each trust domain that an authority is bound to: that one and those that are not.
   private let stores: [String: TrustStore]
@@ -54,6 +56,12 @@ public struct TrustBundle: Sendable, Hashable {
       if !own.isEmpty { stores[domain] = try TrustStore(authorities + own) }
     }
     self.stores = stores
+  }
+
+  public func adding(foreign more: [String: TrustBundle]) -> TrustBundle {
+    var wider: TrustBundle = self
+    wider.foreign.merge(more.filter { $0.key != trustDomain }) { $1 }
+    return wider
   }
 
   /// Checks a peer's chain, leaf first, and returns the identity in it.
@@ -100,6 +108,9 @@ public struct TrustBundle: Sendable, Hashable {
   private func identity(of chain: [Certificate], at unixSeconds: Int64?, as role: PeerRole) throws(CertificateError) -> SPIFFEID
   {
     guard let leaf = chain.first else { throw .noCertificate }
+    if !foreign.isEmpty, let other = foreign[try leaf.spiffeID().trustDomain] {
+      return try other.identity(of: chain, at: unixSeconds, as: role)
+    }
     guard !authorities.isEmpty || !stores.isEmpty else { throw .noTrustedAuthorities }
     guard chain.count <= TLSLimits.chainCertificatesMax else { throw .chainTooLong }
     try store(for: leaf).verify(chain: chain, at: unixSeconds)
@@ -131,7 +142,8 @@ public struct TrustBundle: Sendable, Hashable {
   public func extends(_ old: TrustBundle) -> Bool {
     if self == old { return true }
     guard version >= old.version, trustDomain == old.trustDomain, aliases == old.aliases, bound == old.bound,
-      old.nodes.map({ nodes?.extends($0) == true }) ?? (nodes == nil)
+      old.nodes.map({ nodes?.extends($0) == true }) ?? (nodes == nil),
+      old.foreign.allSatisfy({ foreign[$0.key]?.extends($0.value) == true })
     else { return false }
     // The two mostly share their parsed certificates and their order, which spares hashing bytes.
     var found: Int = 0
@@ -143,7 +155,7 @@ public struct TrustBundle: Sendable, Hashable {
 
   public static func == (a: TrustBundle, b: TrustBundle) -> Bool {
     a.version == b.version && a.trustDomain == b.trustDomain && a.aliases == b.aliases && a.authorities == b.authorities
-      && a.bound == b.bound && a.nodes == b.nodes
+      && a.bound == b.bound && a.nodes == b.nodes && a.foreign == b.foreign
   }
   public func hash(into hasher: inout Hasher) {
     hasher.combine(trustDomain)

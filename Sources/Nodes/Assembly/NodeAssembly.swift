@@ -45,13 +45,13 @@ extension NodeParts {
     let voters = file.hasJoined ? [] : file.initialVoters
     var local = ClusterLocal(
       name: node.name, cluster: file.cluster, trustDomain: file.trustDomain,
-      address: NodeAddress(host: node.address, port: file.ports.link), locality: node.locality, incarnation: incarnation,
+      address: NodeAddress(host: node.dialledAddress, port: file.ports.link), locality: node.locality, incarnation: incarnation,
       meshPort: file.ports.mesh,
       seeds: file.nodes.filter { $0.name != node.name }.map {
-        Seed(name: $0.name, address: NodeAddress(host: $0.address, port: file.ports.link), secondHost: $0.secondAddress)
+        Seed(name: $0.name, address: NodeAddress(host: $0.dialledAddress, port: file.ports.link), secondHost: $0.secondAddress)
       },
       configuration: ClusterConfiguration(voters: voters, learners: []))
-    local.secondHost = node.secondAddress
+    (local.listenHost, local.secondHost) = (node.address, node.secondAddress)
     local.votersWanted = file.voters
     local.isResuming = isResuming
     local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
@@ -88,7 +88,7 @@ extension NodeParts {
     var layout = SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
       logs.options(for: wanted, over: options)
     }
-    layout.hostGrants = file.hostGrants
+    (layout.hostGrants, layout.isBorder) = (file.hostGrants, node.border != nil)
     return layout
   }
 
@@ -105,7 +105,7 @@ extension NodeParts {
     let ports = PortLog(log)
     let capture = HostCapture(node: node.name, incarnation: incarnation, directory: directory) { [log] in log.warning($0) }
     return SnapshotPublisher(
-      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture,
+      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture, clock: clock,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
       report: { ports.note($0, open: $1) })
   }
@@ -264,7 +264,9 @@ extension StartFailure {
     let hint =
       switch (error as? SystemError)?.code {
       case EADDRINUSE: "\nIs node \(node.name) running already? See: mesh-node status --node \(node.name)"
-      case EADDRNOTAVAIL: "\nThis host does not have that address, or it is still tentative. See: ip address"
+      case EADDRNOTAVAIL:
+        "\nThis host does not have that address, or it is still tentative. See: ip address"
+          + "\nIf a router translates it, add the host's own address to the node as \"listen\"."
       default: ""
       }
     self.init("\(error)\(hint)")

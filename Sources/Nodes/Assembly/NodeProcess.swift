@@ -15,6 +15,8 @@ public struct StartOptions: Sendable {
   public var logFile: String?
   /// The join token of a node that no cluster file of the others names.
   public var token: JoinTokenText?
+  /// The token of the site whose guest this node becomes.
+  public var siteToken: String?
   /// The node left for good, and is wanted back.
   public var rejoins: Bool
   /// The program and arguments that a reload starts.
@@ -141,7 +143,7 @@ public enum NodeProcess {
     var open: Int
     repeat {
       try? await Task.sleep(for: pollInterval)
-      open = await runtime.proxy.openConnections()
+      open = await runtime.proxy.openConnections() + runtime.sites.streamCount
     } while open > 0 && ContinuousClock.now < deadline && !pending().contains(where: isEnd)
     runtime.log.info("the replaced process \(getpid()) ends with \(open) open connections")
     await runtime.stopProxy()

@@ -11,7 +11,7 @@ extension NodeRuntime: NodeControl {
     let settings = NodeSettings(
       name: node.name, cluster: file.cluster, hosts: node.hosts, address: node.address, secondAddress: node.secondAddress,
       ports: NodeSettings.Ports(link: ports.link, mesh: ports.mesh, metrics: ports.metrics, health: ports.health),
-      domain: file.domain, trustDomain: file.trustDomain, isolatesTenants: file.configuration.isolatesTenants,
+      domain: file.domain, trustDomain: cluster.workloadDomains.current, isolatesTenants: file.configuration.isolatesTenants,
       clusterFilePath: file.path, joinSecretPath: file.joinSecretPath, users: parts.users, version: .current,
       startedAt: startedAt)
     return NodeServices(

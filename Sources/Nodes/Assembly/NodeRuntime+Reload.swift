@@ -105,6 +105,7 @@ extension NodeRuntime {
   private func freeze() async -> [String: Int32] {
     await addressController.beginReload()
     isStopping = true
+    await sites.leave(isReplaced: true)
     await workloads.freeze()
     await snapshots.close()
     let descriptors = DescriptorStore.shared.freeze()
@@ -132,6 +133,7 @@ extension NodeRuntime {
     await awaitModules()
     await snapshots.openListeners()
     isResuming = false
+    tasks.append(Task { await self.sites.takeOverCalls() })
   }
 
   /// A thousand workloads take longer than a few, so the wait goes on while they keep coming.
@@ -161,7 +163,7 @@ extension NodeRuntime {
     if parts.isResuming { await cluster.dropPreviousRows() }
   }
 
-  private func wait(atMost limit: Duration, until condition: () async -> Bool) async {
+  func wait(atMost limit: Duration, until condition: () async -> Bool) async {
     let deadline = ContinuousClock.now + limit
     while ContinuousClock.now < deadline, await !condition() { try? await Task.sleep(for: .milliseconds(10)) }
   }

@@ -32,6 +32,7 @@ actor NodeRuntime {
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
   nonisolated let addressController: AddressController
+  nonisolated let sites: SiteController
   nonisolated let identities: CertificateManager
   nonisolated let borrowedSecrets: SecretBorrower
   nonisolated let configuration: ConfigurationClient
@@ -113,6 +114,10 @@ actor NodeRuntime {
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
+    sites = SiteController(
+      as: node.border, cluster: cluster, snapshots: snapshots, identities: identities, configuration: configuration,
+      proxy: proxy,
+      storage: parts.storage, clock: clock, tell: { log.note($0) })
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
@@ -179,9 +184,12 @@ actor NodeRuntime {
     tasks.append(Task { await self.parts.certificateOrders(of: self).run() })
     tasks.append(Task { await self.watchTLSFiles() })
     tasks.append(Task { await MetricsPush(node: self).run() })
+    await sites.start()
+    tasks.append(Task { await self.sites.run() })
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
     await startAddressController()
     tasks.append(Task { await self.followGrant() })
+    if let token = options.siteToken { tasks.append(Task { await self.joinSite(by: token) }) }
     tasks.append(Task { await self.lastKnown.run() })
     tasks.append(Task { await self.dropLeftovers() })
     if let warning = OpenFiles.warning { log.warning(warning) }
@@ -205,6 +213,12 @@ actor NodeRuntime {
 
   func startGateways() async {
     do { try await gateways.start() } catch { log.error("the gateways of this node: \(error)") }
+  }
+
+  private func joinSite(by token: String) async {
+    do { _ = try await SitePairing(node: services).join(SiteJoinRequest(token: token)) } catch {
+      log.error("this node runs, but is no guest yet: \(error)")
+    }
   }
 
   private func followGrant() async {
@@ -341,11 +355,13 @@ actor NodeRuntime {
     let written = await snapshots.serving?.snapshot.settings.proxy.terminationDrain
     let drain = wanted ?? written ?? .seconds(5)
     let plan = DrainPlan(drain, from: .now)
+    await sites.leave(isReplaced: false)
     await gateways.leave()
     await workloads.leave(within: plan.workloads)
     await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
+    await wait(atMost: plan.clients(at: .now)) { await sites.streamCount == 0 }
     await addressController.close()
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
     await snapshots.close()

@@ -5,7 +5,18 @@ import Primitives
 extension ClusterFile.Node {
   public var hosts: NodeHosts { NodeHosts(address, second: secondAddress) }
 
+  /// The address that other nodes dial.
+  public var dialledAddress: String { publicAddress ?? address }
   public var ipAddresses: [IPAddress] { hosts.all.compactMap { IPAddress($0) } }
+
+  mutating func readListen(of object: inout ClusterFileObject) throws(ClusterFileError) {
+    guard let text = try object.optionalString("listen") else { return }
+    let own: String = try object.nodeAddress(text, key: "listen")
+    guard AddressForm.isIPv6(own) == AddressForm.isIPv6(address) else {
+      throw object.problem("listen", "has to be of the same family as the address \(address) that leads to it")
+    }
+    if own != address { (publicAddress, address) = (address, own) }
+  }
 
   /// The one of a peer's addresses that this node connects to.
   public func peerAddress(_ first: String, second: String?) -> String {
@@ -28,7 +39,7 @@ extension ClusterFile {
   func checkAddresses() throws(ClusterFileError) {
     var owners: [String: Node] = [:]
     for node in nodes {
-      for address in node.hosts.all {
+      for address in NodeHosts(node.dialledAddress, second: node.secondAddress).all {
         guard let earlier = owners.updateValue(node, forKey: address) else { continue }
         throw ClusterFileError(
           "\(path):\(node.line): address \(address) of \(node.name) is already used by \(earlier.name) in line \(earlier.line)")

@@ -4,6 +4,7 @@ import Consensus
 import FoundationEssentials
 import Glibc
 import Membership
+import MeshActors
 import MeshObjects
 import Primitives
 import SnapshotModel
@@ -18,7 +19,11 @@ public struct ClusterFileError: Error, CustomStringConvertible {
 public struct ClusterFile: Sendable {
   public struct Node: Sendable, Hashable {
     public var name: NodeName
+    /// The host's own: `listen`, or else `address`.
     public var address: String
+    /// `address`, where `listen` is another one.
+    public var publicAddress: String?
+    var border: BorderSettings?
     /// An address of the other family, on a dual-stack host.
     public var secondAddress: String?
     public var locality: String
@@ -159,6 +164,7 @@ public struct ClusterFile: Sendable {
       }
     }
     try checkAddresses()
+    try checkBorders()
   }
 
   /// A path of the file, relative paths starting at the file's directory.
@@ -191,6 +197,7 @@ extension ClusterFile.Node {
           "secondAddress", "a node has at most one IPv4 and one IPv6 address; '\(address)' is of the same family")
       }
     }
+    border = try BorderSettings(of: &object)
     locality = try object.optionalString("locality") ?? ""
     guard locality.utf8.count <= MembershipLimits.localityBytesMax else {
       throw object.problem(
@@ -199,6 +206,7 @@ extension ClusterFile.Node {
     gateway = try object.optionalBool("gateway") ?? false
     gateways = try Self.gateways(of: &object, path: path)
     line = node.position.line
+    try readListen(of: &object)
     try object.finish()
   }
 }

@@ -7,12 +7,13 @@ extension ClusterFile {
   /// The cluster file of a node that joins with a token: the node itself, its first contacts, and the cluster settings of the token.
   public static func text(
     joining token: JoinTokenText, as name: NodeName, address: String, secondAddress: String? = nil, locality: String,
-    isGateway: Bool = false, isInstalled: Bool = false
+    listen: String? = nil, isGateway: Bool = false, isInstalled: Bool = false
   ) -> String {
     let contacts = token.contacts.filter { $0.name != name }.map { contact in
       entry(contact.name, address: contact.address.host, secondAddress: contact.hosts.second, locality: "", isGateway: false)
     }
-    let own = entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway)
+    let own = entry(
+      name, address: address, listen: listen, secondAddress: secondAddress, locality: locality, isGateway: isGateway)
     let ports = zip(["link", "mesh", "metrics", "health", "outboundFirst"], token.ports).map { #""\#($0)": \#($1)"# }
     let standard = JoinTokenText.Common()
     let domain = token.common.domain == standard.domain ? "" : "  \"domain\": \(JSONText.quoted(token.common.domain)),\n"
@@ -38,7 +39,7 @@ extension ClusterFile {
   /// The cluster file of an installed node that begins a cluster alone.
   public static func text(
     bootstrapping cluster: DNSLabel, as name: NodeName, address: String, secondAddress: String?, locality: String,
-    isGateway: Bool, domains: RestoredDomains? = nil, isHardened: Bool = false
+    listen: String? = nil, isGateway: Bool, domains: RestoredDomains? = nil, isHardened: Bool = false
   ) -> String {
     let names = [("trustDomain", domains?.trustDomain), ("domain", domains?.domain)].compactMap { key, value in
       value.map { "  \"\(key)\": \(JSONText.quoted($0)),\n" }
@@ -48,20 +49,23 @@ extension ClusterFile {
         "cluster": "\(cluster)",
       \(names.joined() + (isHardened ? "  \"hardened\": true,\n" : "") + InstalledNode.settings)\
         "nodes": [
-      \(entry(name, address: address, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
+      \(entry(name, address: address, listen: listen, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
         ]
       }
 
       """
   }
 
-  private static func entry(_ name: NodeName, address: String, secondAddress: String?, locality: String, isGateway: Bool)
+  private static func entry(
+    _ name: NodeName, address: String, listen: String? = nil, secondAddress: String?, locality: String, isGateway: Bool
+  )
     -> String
   {
+    let own: String = listen.map { #", "listen": \#(JSONText.quoted($0))"# } ?? ""
     let second = secondAddress.map { #", "secondAddress": \#(JSONText.quoted($0))"# } ?? ""
     let place = locality.isEmpty ? "" : #", "locality": \#(JSONText.quoted(locality))"#
     let gateway = isGateway ? #", "gateway": true"# : ""
-    return #"    { "name": "\#(name)", "address": \#(JSONText.quoted(address))\#(second)\#(place)\#(gateway) }"#
+    return #"    { "name": "\#(name)", "address": \#(JSONText.quoted(address))\#(own)\#(second)\#(place)\#(gateway) }"#
   }
 
   /// A new token for this cluster; `contacts` are the nodes to ask.

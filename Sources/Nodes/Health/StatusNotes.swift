@@ -31,7 +31,7 @@ struct StatusNotes {
       notes += serving.gatewayProblems
       notes += Self.nodesWithoutUDP(in: serving.snapshot)
     }
-    notes += node.proxy.logins.problems
+    notes += await node.proxy.logins.problems + node.sites.notes
     notes += NodeReleases(node: node).notes
     let lagging = await node.outOfStep
     if !lagging.isEmpty { notes.append("registries out of step: \(lagging.map(\.string).joined(separator: ", "))") }

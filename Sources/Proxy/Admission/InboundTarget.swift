@@ -92,7 +92,7 @@ struct InboundTargets: Sendable {
   }
 
   static func serverName(_ port: UInt16, _ facts: WorkloadFacts) -> [UInt8] {
-    Array("\(port).\(facts.name).\(facts.namespace).workload.mesh".utf8)
+    Array(Endpoint.MeshRoute.serverName(port: port, workload: facts.name, namespace: facts.namespace).utf8)
   }
 
   subscript(serverName: [UInt8]) -> InboundTarget? { byName[serverName] }

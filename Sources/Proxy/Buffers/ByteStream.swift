@@ -63,7 +63,8 @@ struct ByteStream: ~Copyable {
     // Nodes have certificates of the same authorities: they are no workloads, and speak for none.
     guard let session, let identity = try? session.peerIdentity(), identity.node == nil else { return nil }
     return MeshPeer(
-      identity: identity, serverName: serverName, certificateHash: hexString(session.peerChain.first?.fingerprint ?? []))
+      identity: identity, serverName: serverName, certificateHash: hexString(session.peerChain.first?.fingerprint ?? []),
+      isForeign: session.isPeerForeign)
   }
 
   /// Whether the handshake continued an earlier session; nil without TLS.

@@ -34,6 +34,7 @@ extension Exchange {
   private func identify() -> Bool {
     if callsGRPC { grpc = GRPCCall() }
     if caller.port.isMeshInbound {
+      if caller.peer?.isForeign == true { return identifyForeign() }
       if head.method == .connect, let peer = caller.peer, peer.serverName.isEmpty {
         peers.source = meshSource(of: peer)
         return true
@@ -61,6 +62,20 @@ extension Exchange {
       if caller.port.isOwn { return identifyOwn(local) }
     }
     return true
+  }
+
+  /// A caller of another trust domain is not believed which service it calls, nor which certificates came before its own.
+  private func identifyForeign() -> Bool {
+    head.headers.remove(.meshService)
+    head.headers.remove(.forwardedClientCert)
+    peers.inbound = caller.peer?.target(in: state)
+    peers.destination = peers.inbound.map { snapshot.localWorkloads[$0.localWorkload].workload }
+    if let refusal = ForeignAdmission.refusal(of: caller, in: state) {
+      reply(ProxyReply(refusal.reply))
+      return false
+    }
+    if peers.inbound == nil { reply(.notProcessed) }
+    return peers.inbound != nil
   }
 
   /// False when the workload has gone since the connection was accepted.
@@ -95,12 +110,18 @@ extension Exchange {
       return known.index
     }
     guard let index = snapshot.workloads.index(ofKey: head.headers.copy(value)),
-      snapshot.workloads[index].principal == peer.identity.description
+      snapshot.workloads[index].principal == peer.identity.description || isRenamed(snapshot.workloads[index], peer)
     else {
       return nil
     }
     caller.cache.lastSource = (state.generation, head.headers.copy(value), index)
     return index
+  }
+
+  /// A connection keeps the certificate that it began with, also after the cluster has taken another trust domain.
+  private func isRenamed(_ workload: WorkloadFacts, _ peer: MeshPeer) -> Bool {
+    workload.site == nil && peer.identity.path == ["ns", workload.namespace, "sa", workload.serviceAccount]
+      && caller.tls?.peerChain.first.flatMap(NodeMark.init(of:)) != nil
   }
 
   var callsGRPC: Bool {

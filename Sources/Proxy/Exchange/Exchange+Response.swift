@@ -213,7 +213,8 @@ extension Exchange: UpstreamObserver {
   private func mayReconnect(_ failure: UpstreamFailure) -> Bool {
     // Where the route itself tries resets again, they count against its attempts.
     if failure.isSent, routeRetry?.conditions.contains(.reset) ?? false { return false }
-    return failure.isStale && body.isReplayable && (!failure.isSent || head.method.isIdempotent)
+    return (failure.isStale || failure.isBetweenSites && !retries.mustOpenNew) && body.isReplayable
+      && (!failure.isSent || head.method.isIdempotent)
   }
 
   private func reconnect() {

@@ -25,8 +25,9 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     caller.isHTTP2 = true
     manager = worker.state.manager(of: caller)
     let options = worker.state.requestOptions(at: caller.port, by: manager)
-    session = HTTP2Session(
-      .server, limits: manager.http2Limits(isMesh: caller.port.isMeshInbound), options: options, pool: worker.http2Memory)
+    var limits: HTTP2Limits = manager.http2Limits(isMesh: caller.port.isMeshInbound)
+    if caller.peer?.isForeign == true { limits.streamWindow = ProxyLimits.streamWindowOfSite }
+    session = HTTP2Session(.server, limits: limits, options: options, pool: worker.http2Memory)
     idleSince = worker.loop.now
   }
 

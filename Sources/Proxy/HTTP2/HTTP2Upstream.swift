@@ -231,6 +231,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
         if !end.isNotProcessed, end.refusal == nil { failure.reason = connectionEnd.reason }
         failure.isStale = connectionEnd.lastReceived < openedAt
         failure.isSilent = connectionEnd.isSilent
+        failure.isBetweenSites = connection.route != nil
       }
     }
     fail(failure)

@@ -60,18 +60,28 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
+  /// Set towards another site, with `ForeignDomains.paths` at the time of connecting.
+  let route: SiteRoute?
+  let paths: UInt64?
   let addressText: String
   private(set) lazy var localAddressText: String = carrier?.localAddress?.description ?? ""
   var tls: TLSSession? { carrier?.tls }
 
-  init(_ stream: consuming ByteStream, to address: SocketAddress, key: UpstreamKey, terms: UpstreamTerms, worker: Worker) {
+  init(
+    _ stream: consuming ByteStream, to address: SocketAddress, by route: SiteRoute?, key: UpstreamKey, terms: UpstreamTerms,
+    worker: Worker
+  ) {
     self.stream = stream
     self.key = key
     self.terms = terms
     self.worker = worker
-    addressText = address.description
+    self.route = route
+    paths = route.flatMap { worker.state.foreign?.paths[$0.site] }
+    addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
-    session = HTTP2Session(.client, limits: isMesh ? .mesh : HTTP2Limits(), pool: worker.http2Memory)
+    var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
+    if route != nil { limits.streamWindow = ProxyLimits.streamWindowOfSite }
+    session = HTTP2Session(.client, limits: limits, pool: worker.http2Memory)
     openedAt = worker.loop.now
     lastReceived = openedAt
     idleSince = openedAt
@@ -145,7 +155,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// Applications may take frequent pings for an attack (gRPC, `too_many_pings`); nodes do not.
   private var silenceMax: Duration { isMesh ? ProxyLimits.silenceOfNode : ProxyLimits.silenceBeforePing }
-  private var pingTime: Duration { isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime }
+  private var pingTime: Duration {
+    route != nil ? ProxyLimits.pingTimeOfSite : isMesh ? ProxyLimits.pingTimeOfNode : ProxyLimits.pingTime
+  }
 
   func streamReleased(_ request: HTTP2Upstream) {
     active -= 1
@@ -210,6 +222,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func continueHandshake() {
     switch stream.handshake() {
     case .wouldBlock: return
+    // Without a way through the borders, the socket ends before the server has shown a certificate.
+    case .failed where route != nil && stream.tls?.peerChain.isEmpty == true: failed(.connect(.unreachable))
     case .failed(let reason): failed(.connect(.tls(reason)))
     case .done:
       guard !stream.isTLS || stream.applicationProtocol == "h2" else {

@@ -10,7 +10,7 @@ import Traffic
 /// A connection that is accepted and whose protocol is not known yet: reads a PROXY header where one has to stand, looks
 /// at the ClientHello where TLS may not end here, shakes hands, and gives the connection to the code of its protocol.
 final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
-  private enum Phase { case proxyHeader, hello, handshake, done }
+  private enum Phase { case proxyHeader, hello, handshake, reflecting, done }
 
   private(set) var caller: DownstreamConnectionInfo
   private let worker: Worker
@@ -22,8 +22,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private var stream: ByteStream?
   private var registration: Registration?
   private var timer = TimerToken.none
-  /// At the mesh port: the server name of the endpoint that a gateway has chosen (`AutoPassthrough`).
+  /// At the mesh port: the server name of the endpoint that a gateway (`AutoPassthrough`) or a border has chosen.
   private var chosenEndpoint: [UInt8]?
+  /// The trust domain of the site from which a border has brought the connection.
+  private var siteDomain: [UInt8]?
 
   init(
     _ socket: consuming Socket, from peer: SocketAddress, connectedTo local: SocketAddress, on port: ListeningPort,
@@ -49,7 +51,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     } catch {
       return close()
     }
-    if servers?.expectsProxyProtocol == true || port.isMeshInbound && state.tls.inbound != nil {
+    if servers?.expectsProxyProtocol == true || port.isMeshInbound {
       phase = .proxyHeader
       process()
     } else {
@@ -62,6 +64,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
+    if phase == .reflecting { return close() }
     fail("no handshake within \(state.options.handshakeTimeout)")
   }
 
@@ -70,7 +73,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     case .proxyHeader: readProxyHeader()
     case .hello: readHello()
     case .handshake: shakeHands()
-    case .done: break
+    case .reflecting, .done: break
     }
   }
 
@@ -96,14 +99,38 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
       guard take(count, from: descriptor) else { return fail("the PROXY header cannot be read") }
       if port.isMeshInbound {
         // Anybody can write the header, so it may choose no more than a server name can, and its addresses do not count.
-        chosenEndpoint = ProxyProtocol.authority(namedBy: bytes[..<count])
-        return beginTLS(chosenEndpoint.flatMap(state.tls.inbound(named:)), missing: "the PROXY header names no workload here")
+        return serve(MeshPortPurpose(authority: ProxyProtocol.authority(namedBy: bytes[..<count]) ?? []))
       }
       if let (source, destination) = header.ends, let from = SocketAddress(source), let to = SocketAddress(destination) {
         caller = DownstreamConnectionInfo(from, connectedTo: to, isTLS: false, on: port)
       }
       afterProxyHeader()
     }
+  }
+
+  private func serve(_ purpose: MeshPortPurpose) {
+    switch purpose {
+    case .workload(let name): chosenEndpoint = name
+    case .workloadForSite(let name, let domain): (chosenEndpoint, siteDomain) = (name, domain)
+    case .reflection: return reflect()
+    case .border:
+      guard let crossing = state.foreign?.crossing else { return close() }
+      end()
+      if let socket = socket.take() { crossing.serveNode(socket.release()) }
+      return
+    }
+    beginTLS(chosenEndpoint.flatMap(state.tls.inbound(named:)), missing: "the PROXY header names no workload here")
+  }
+
+  /// Tells the client its address, and knocks at the mesh port there, so that it learns whether the address leads back to it.
+  private func reflect() {
+    guard let descriptor = socket?.descriptor, let ip = caller.address.ip?.unmapped, let number = caller.localAddress.port
+    else {
+      return close()
+    }
+    phase = .reflecting
+    _ = Array("\(ip)\n".utf8).withUnsafeBytes { Socket.write(descriptor, $0) }
+    stream = try? ByteStream(Socket.connect(to: .ip(ip, port: number)))
   }
 
   /// Takes exactly the bytes that were looked at.
@@ -228,6 +255,9 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   // MARK: Destination
 
   private func serveTLS() {
+    guard port.isMeshInbound || stream?.tls?.isPeerForeign != true else {
+      return fail("other trust domains may call exported services only")
+    }
     if port.isOwn {
       let secured = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
       secured.tls = stream?.tls
@@ -259,13 +289,18 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   private func serveMesh() {
     guard var peer = stream?.meshPeer else { return fail("the peer showed no workload's identity") }
-    if let chosenEndpoint {
-      peer = MeshPeer(identity: peer.identity, serverName: chosenEndpoint, certificateHash: peer.certificateHash)
+    if let siteDomain, !peer.isForeign || !peer.identity.trustDomain.utf8.elementsEqual(siteDomain) {
+      return fail("the peer is not of the site that it has come from")
     }
+    if peer.isForeign, stream?.tls.flatMap({ worker.state.foreign?.admit($0) }) != true { return fail("its site was removed") }
+    if let chosenEndpoint { peer = peer.asking(for: chosenEndpoint) }
     caller = DownstreamConnectionInfo(caller.address, connectedTo: caller.localAddress, isTLS: true, on: port)
     caller.peer = peer
     caller.tls = stream?.tls
-    guard chosenEndpoint != nil || stream?.applicationProtocol == MeshProtocol.tcp else { return serveHTTP() }
+    guard chosenEndpoint != nil && siteDomain == nil || stream?.applicationProtocol == MeshProtocol.tcp else {
+      return serveHTTP()
+    }
+    if peer.isForeign, let refusal = ForeignAdmission.refusal(of: caller, in: worker.state) { return fail(refusal.words) }
     guard let target = state.inboundTarget(serverName: peer.serverName) else { return close() }
     forward(
       TCPRouteInput(way: .inbound(target), request: TCPRequest(host: [], port: target.port), source: nil, sourceLocal: nil))

@@ -84,7 +84,7 @@ final class DownstreamConnectionInfo {
   var addressText: String { cache.addressText }
   var localAddressText: String { cache.localAddressText }
   /// The verified identity, in the forms that policies match.
-  private(set) lazy var identity = peer.map { PeerIdentity($0.identity) }
+  private(set) lazy var identity = peer.map { PeerIdentity($0.identity, isForeign: $0.isForeign) }
 
   init(
     _ address: SocketAddress, connectedTo local: SocketAddress, isTLS: Bool, on port: ListeningPort, server: String = ""

@@ -9,12 +9,20 @@ final class MeshPeer {
   let serverName: [UInt8]
   /// SHA-256 of the certificate, in hexadecimal.
   let certificateHash: String
+  /// Of another site or trust domain.
+  let isForeign: Bool
   private var lastTarget: (generation: UInt64, target: InboundTarget?)?
 
-  init(identity: SPIFFEID, serverName: [UInt8], certificateHash: String) {
+  init(identity: SPIFFEID, serverName: [UInt8], certificateHash: String, isForeign: Bool) {
+    self.isForeign = isForeign
     self.identity = identity
     self.serverName = serverName
     self.certificateHash = certificateHash
+  }
+
+  /// The same peer at another port.
+  func asking(for serverName: [UInt8]) -> MeshPeer {
+    MeshPeer(identity: identity, serverName: serverName, certificateHash: certificateHash, isForeign: isForeign)
   }
 
   /// The port that its server name stands for, looked up once for each state.

@@ -37,7 +37,9 @@ struct RefusalRecorder {
 
   private func parties(_ ends: CallEnds, _ state: ServingState) -> (caller: RefusedCall.Party, service: RefusedCall.Party) {
     let snapshot = state.snapshot
-    let caller = ends.source.map(snapshot.party(ofWorkload:)) ?? ends.downstream.map(Self.party) ?? .unknown
+    let caller =
+      ends.source.map(snapshot.party(ofWorkload:)) ?? ends.downstream.map { state.foreign?.party(of: $0) ?? Self.party($0) }
+      ?? .unknown
     if let target = ends.target {
       let own = target.isNew ? worker.state.snapshot : snapshot
       return (caller, own.party(ofLocal: target.localWorkload, service: target.service))

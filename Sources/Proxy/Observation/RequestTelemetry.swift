@@ -22,9 +22,19 @@ struct RequestTelemetry {
     }
   }
 
+  /// A caller with an identity and no workload here, such as one of another site.
+  private struct IdentityKey: Hashable {
+    let key: Key
+    let identity: SPIFFEID
+  }
+
+  /// Another site chooses its identities. Beyond this, flows are resolved for each call.
+  private static let flowsByIdentityMax: Int = 4096
+
   private(set) var metrics = RequestMetrics()
   var calls: CallRecord
   private var flows: [Key: FlowID] = [:]
+  private var flowsByIdentity: [IdentityKey: FlowID] = [:]
   /// The flows that were counted last, each in its key's place: most requests find theirs without hashing by the table.
   private var recent = [(key: Key, flow: FlowID)?](repeating: nil, count: 256)
   private var generation: UInt64 = 0
@@ -45,6 +55,7 @@ struct RequestTelemetry {
   mutating func install(_ state: ServingState) {
     generation = state.generation
     flows.removeAll(keepingCapacity: true)
+    flowsByIdentity = [:]
     overrides = [:]
     tags = [:]
     recent = Array(repeating: nil, count: recent.count)
@@ -112,11 +123,21 @@ struct RequestTelemetry {
     let key = Key(
       reporter: hop.reporter.rawValue, isSecure: hop.isSecure, source: Int32(truncatingIfNeeded: hop.source ?? -1),
       destination: Int32(truncatingIfNeeded: hop.destination ?? -1), service: Int32(truncatingIfNeeded: hop.service ?? -1))
+    if hop.source == nil, let identity = hop.sourcePrincipal {
+      return flow(IdentityKey(key: key, identity: identity), hop, state)
+    }
     let place = key.place
     if let last = recent[place], last.key == key { return last.flow }
     let flow = flows[key] ?? resolve(hop, state)
     flows[key] = flow
     recent[place] = (key, flow)
+    return flow
+  }
+
+  @inline(never) private mutating func flow(_ key: IdentityKey, _ hop: Hop, _ state: ServingState) -> FlowID {
+    if let known = flowsByIdentity[key] { return known }
+    let flow: FlowID = resolve(hop, state)
+    if flowsByIdentity.count < Self.flowsByIdentityMax { flowsByIdentity[key] = flow }
     return flow
   }
 
@@ -151,8 +172,10 @@ struct RequestTelemetry {
     } else if let host = hop.unregisteredHost {
       service = ServiceLabels(host: host, name: hop.unregisteredName, namespace: "", isRegistered: false)
     }
+    var source: WorkloadLabels = workload(hop.source, hop, snapshot, fallback: hop.sourcePrincipal)
+    if let identity = hop.sourcePrincipal, let site = state.foreign?.site(of: identity) { source.cluster = site }
     return FlowLabels(
-      reporter: hop.reporter, source: workload(hop.source, hop, snapshot, fallback: hop.sourcePrincipal),
+      reporter: hop.reporter, source: source,
       destination: workload(hop.destination, hop, snapshot, fallback: nil), service: service)
   }
 
@@ -168,7 +191,7 @@ struct RequestTelemetry {
     return WorkloadLabels(
       workload: facts.name, namespace: facts.namespace, principal: hop.isSecure ? facts.principal : "", app: facts.app,
       version: facts.version, canonicalService: facts.canonicalService, canonicalRevision: facts.canonicalRevision,
-      cluster: snapshot.settings.cluster)
+      cluster: facts.site?.string ?? snapshot.settings.cluster)
   }
 }
 

@@ -42,8 +42,11 @@ public struct ProxyIdentities: Sendable {
   public var workloads: [String: Workload]
   /// Connections with workloads of other nodes end; nil: all stay.
   public var nodes: KnownNodes?
+  /// Nil where no other site or trust domain is known.
+  public var foreign: ForeignDomains?
 
-  public init(_ workloads: [String: Workload] = [:], nodes: KnownNodes? = nil) {
+  public init(_ workloads: [String: Workload] = [:], nodes: KnownNodes? = nil, foreign: ForeignDomains? = nil) {
+    self.foreign = foreign
     self.workloads = workloads
     self.nodes = nodes
   }

@@ -35,12 +35,15 @@ extension ServingState {
     to place: (address: [UInt8], port: UInt16), _ claims: VerifiedClaims? = nil, by manager: ConnectionManager? = nil
   ) -> InboundCall<InboundRequest> {
     let near = source.map { localPeers[$0] }
-    let address = near.map(\.address) ?? caller?.ipBytes ?? []
+    // The address of a foreign caller is a border's, and those that it forwards mean other hosts here.
+    let isForeign: Bool = caller?.peer?.isForeign == true
+    let address = isForeign ? [] : near.map(\.address) ?? caller?.ipBytes ?? []
     return InboundCall(
       request,
       PolicyAttributes(
         peer: caller?.identity ?? near?.identity, sourceAddress: address,
-        remoteAddress: forwardedClient(request, by: manager ?? caller.map(self.manager(of:)) ?? usualManager) ?? address,
+        remoteAddress: isForeign
+          ? [] : forwardedClient(request, by: manager ?? caller.map(self.manager(of:)) ?? usualManager) ?? address,
         destinationAddress: place.address,
         destinationPort: place.port,
         // That of a node's own call names a workload, and not what a client has asked for.

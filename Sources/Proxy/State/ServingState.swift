@@ -18,6 +18,7 @@ final class ServingState: Sendable {
   /// Logs, or labels of metrics, need values that have to be kept until a request's end.
   let asksForPast: Bool
   let knownNodes: KnownNodes?
+  let foreign: ForeignDomains?
   let challenges: ChallengeAnswers?
   /// The parts of each cluster that the workers share.
   let loads: LoadTable
@@ -103,7 +104,7 @@ final class ServingState: Sendable {
     asksForPast =
       state.options.logsAskForPast || scopedLogs?.asksForPast ?? false
       || state.snapshot.localWorkloads.contains { $0.telemetry?.labelsAskForPast ?? false }
-    knownNodes = state.identities.nodes
+    (knownNodes, foreign) = (state.identities.nodes, state.identities.foreign)
     challenges = ChallengeAnswers(state.challenges, for: state.snapshot, after: old?.challenges)
     self.generation = generation
     policyNumber = old.flatMap { state.snapshot.hasSamePolicies(as: $0.snapshot) ? $0.policyNumber : nil } ?? generation

@@ -49,7 +49,11 @@ struct ConnectRequest {
     let authority = Array(exchange.head.headers.bytes[exchange.head.authority])
     if exchange.caller.port.isMeshInbound {
       // Without a server name, the authority chooses the workload (HBONE as ztunnel speaks it).
-      let named = exchange.peers.inbound.map { exchange.state.tunnelTarget($0, host: bare, port: port) }
+      let named = exchange.peers.inbound.map { asked -> InboundTarget? in
+        // Another site knows no address here, and was admitted for this one port.
+        if exchange.caller.peer?.isForeign == true { return asked.port == port ? asked : nil }
+        return exchange.state.tunnelTarget(asked, host: bare, port: port)
+      }
       // A connection that was opened for one port, perhaps the only one that a gateway exposes, leads to no other.
       guard let target = named ?? exchange.state.tunnelTarget(host: bare, port: port),
         !exchange.caller.isInner || target.port == exchange.peers.inbound?.port

@@ -203,9 +203,7 @@ extension TCPForwarding {
     inner.peer = caller.peer
     inner.tls = caller.tls
     if case .inbound(let target) = routeInput.way {
-      inner.peer = caller.peer.map {
-        MeshPeer(identity: $0.identity, serverName: state.inboundName(of: target), certificateHash: $0.certificateHash)
-      }
+      inner.peer = caller.peer?.asking(for: state.inboundName(of: target))
     } else {
       inner.destination = DownstreamConnectionInfo.Destination(host: routeInput.request.host, port: routeInput.request.port)
     }

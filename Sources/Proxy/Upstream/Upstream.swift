@@ -80,6 +80,8 @@ struct UpstreamFailure: Equatable {
   var isStale = false
   /// The peer gave no sign of life any more: nothing else should be sent there for now.
   var isSilent = false
+  /// The whole connection to another site has ended, which is more often a border's doing than the endpoint's.
+  var isBetweenSites: Bool = false
 
   init(_ reason: Reason, isSent: Bool = true, isStale: Bool = false) {
     self.reason = reason

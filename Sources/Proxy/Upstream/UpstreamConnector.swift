@@ -77,7 +77,8 @@ struct UpstreamConnector {
     worker.upstreams.opened(key)
     do throws(ProxyError.ConnectFailure) {
       let stream = try upstreamStream(to: address, security, state, for: .http2, keepAlive: (policy ?? limits?.pool)?.keepAlive)
-      let connection = HTTP2UpstreamConnection(stream, to: address, key: key, terms: terms, worker: worker)
+      let connection = HTTP2UpstreamConnection(
+        stream, to: address, by: security.siteRoute, key: key, terms: terms, worker: worker)
       connection.preface = preface
       try connection.open(within: timeout)
       worker.http2Upstreams.add(connection)

@@ -48,6 +48,8 @@ struct UpstreamKey: Hashable {
   func connectTimeout(_ written: Duration, _ endpoint: Endpoint?) -> Duration {
     guard security == .mesh else { return written }
     if endpoint?.health == .unreachable { return min(written, ProxyLimits.connectOutOfSight) }
+    // The borders need `connectToNode` and more to notice a silent link, and then try another.
+    if endpoint?.mesh?.site != nil { return written }
     return written == ConnectionPoolPolicy().connectTimeout ? ProxyLimits.connectToNode : written
   }
 

@@ -22,6 +22,8 @@ enum UpstreamSecurity: Equatable {
   /// ISTIO_MUTUAL to a server that is no registered workload. `number` stands for the source in the keys of pools.
   case identified(UpstreamTLS, source: Int?, number: Int32)
 
+  var siteRoute: SiteRoute? { if case .mesh(let route, _) = self { route.site } else { nil } }
+
   var isPlain: Bool { if case .plain = self { true } else { false } }
 
   /// TLS of a DestinationRule towards an endpoint outside the mesh.
@@ -83,6 +85,10 @@ extension UpstreamConnector {
   private func connect(to address: SocketAddress, _ security: UpstreamSecurity, _ state: ServingState) throws(ProxyError
     .ConnectFailure) -> Socket
   {
+    if let route = security.siteRoute {
+      guard let foreign = state.foreign else { throw .unreachable }
+      return try foreign.connect(to: route)
+    }
     do throws(SystemError) {
       // A Sidecar's `defaultEndpoint` may lead to loopback or a Unix socket, which no other host's address can call.
       if case .transparent(let client) = security, address.ip?.isLoopback == false || address.isInPrivateNetwork {
@@ -154,7 +160,9 @@ extension ServingState {
   /// An identity, and the same workload in the trust domains that are taken for the mesh's own (Istio, `trustDomainAliases`).
   fileprivate func names(of identity: SPIFFEID) -> Set<SPIFFEID> {
     let aliases = snapshot.settings.workloadTLS.aliases
-    guard !aliases.isEmpty, let workload = identity.workload else { return [identity] }
+    guard !aliases.isEmpty, foreign?.trust[identity.trustDomain] == nil, let workload = identity.workload else {
+      return [identity]
+    }
     let others = aliases.compactMap { domain in
       try? SPIFFEID.workload(trustDomain: domain, namespace: workload.namespace, serviceAccount: workload.serviceAccount)
     }

@@ -149,6 +149,7 @@ final class Worker: TurnHandler {
       }
     }
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
+    if old.foreign != nil { ForeignAdmission.recheck(on: self, after: old) }
   }
 
   /// A call that has waited for a check or for its client's first bytes may have an earlier state, whose clusters have other numbers.

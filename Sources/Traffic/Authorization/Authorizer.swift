@@ -60,7 +60,7 @@ public final class Authorizer: Sendable {
 
   /// True where the indices alone show that `decide` would allow the request. False says nothing.
   @inline(__always) func allowsByIndex(_ request: some RequestView, from peer: PeerIdentity?) -> Bool {
-    isIndexed
+    isIndexed && peer?.isGuest != true
       && request.withBytes { bytes in
         let (path, method) = (bytes.extracting(request.path), bytes.extracting(request.methodName))
         if let denyIndex, denyIndex.hasMatch(peer, path: path, method: method) != false { return false }
@@ -76,6 +76,9 @@ public final class Authorizer: Sendable {
         return Decision(isAllowed: false, rule: rule)
       }
       evaluation.allows = true
+      if let peer = facts.peer, peer.isGuest, !evaluation.matches(anyOf: policies.rules(naming: peer), bytes) {
+        return Decision(isAllowed: false)
+      }
       var decision = Decision(isAllowed: true)
       for allow in policies.allowAtServices where decision.isAllowed { decision = evaluation.decision(by: allow, bytes) }
       guard decision.isAllowed, let allow = policies.allow else { return decision }

@@ -1,4 +1,5 @@
 import Primitives
+import SnapshotModel
 
 /// The peer of a connection, as its certificate proves, in the forms that policies match.
 public final class PeerIdentity: Sendable {
@@ -10,7 +11,12 @@ public final class PeerIdentity: Sendable {
   /// `namespace/account`
   public let serviceAccount: [UInt8]
 
-  public init(_ id: SPIFFEID) {
+  /// A guest is admitted only by a rule that names its trust domain.
+  public let isGuest: Bool
+
+  /// - Parameter isForeign: of a trust domain that is not the cluster's own.
+  public init(_ id: SPIFFEID, isForeign: Bool = false) {
+    isGuest = isForeign && RemoteSite.isGuest(domain: id.trustDomain)
     principal = Array("\(id.trustDomain)/\(id.path.joined(separator: "/"))".utf8)
     trustDomain = Array(id.trustDomain.utf8)
     let workload = id.workload

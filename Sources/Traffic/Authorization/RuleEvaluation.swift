@@ -27,6 +27,11 @@ struct RuleEvaluation<Request: RequestView> {
     return index.first(of: selection) { matches(rules.rules, $0, bytes) }.map { rules.origins[$0] }
   }
 
+  func matches(anyOf rules: [AuthorizationRule], _ bytes: Span<UInt8>) -> Bool {
+    for number in rules.indices where matches(rules, number, bytes) { return true }
+    return false
+  }
+
   /// Parts of rules and tests are read one by one throughout: a copy of the whole counts references to all of them.
   private func matches(_ rules: [AuthorizationRule], _ number: Int, _ bytes: Span<UInt8>) -> Bool {
     matches(anyOf: rules[number].sources, bytes) && matches(anyOf: rules[number].operations, bytes)

@@ -78,7 +78,10 @@ public struct MeshZone: Sendable {
     }
   }
 
-  private func isInZone(_ name: String) -> Bool { name == domain || name.without(domain: domain) != nil }
+  private func isInZone(_ name: String) -> Bool {
+    name == domain || name.without(domain: domain) != nil
+      || names.hasClusterSet && name.without(domain: ExportedService.domain) != nil
+  }
 
   // MARK: Names
 

@@ -73,7 +73,7 @@ extension PastRequest.Routing {
     }
     guard let endpoint else { return }
     self.endpoint = AddressForm.hostPort(endpoint.address, endpoint.port)
-    node = endpoint.workload.flatMap { snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0].node.string : nil }
+    node = endpoint.workload.flatMap { snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0].shownNode : nil }
     let fit = states.count { $0 == nil }
     var words: [String] = []
     if cluster.endpoints.count == 1 {
@@ -90,6 +90,6 @@ extension PastRequest.Routing {
 
   private static func place(of endpoint: Endpoint, _ snapshot: MeshSnapshot) -> String {
     guard let index = endpoint.workload, snapshot.workloads.indices.contains(index) else { return "" }
-    return " (\(snapshot.workloads[index].name) on \(snapshot.workloads[index].node))"
+    return " (\(snapshot.workloads[index].name) on \(snapshot.workloads[index].shownNode))"
   }
 }

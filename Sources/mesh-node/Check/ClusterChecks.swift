@@ -13,6 +13,12 @@ enum ClusterChecks {
     } else if let nodes = found?.reachedFrom, !nodes.isEmpty {
       results.append(.ok(.peers, "this node is reached from \(nodes.joined(separator: ", "))"))
     }
+    // A site that is not connected is among the node's notes.
+    for site in (try? client.call(AdminAPI.sites))?.sites ?? [] where site.relation != "guest" {
+      if let time = site.roundTripMilliseconds {
+        results.append(.ok(.peers, "site \(site.name) is connected, round trip \(time) ms"))
+      }
+    }
     if let path = status.joinSecretFile {
       results.append(.ok(.node, "this host has the join secret; \(whatToKeep(secretAt: path))"))
     }

@@ -20,7 +20,7 @@ extension Command {
 
   /// Inlined into the command's async closure, this crashes the optimiser of Swift 6.3.
   @inline(never) private static func runChecks(_ arguments: Arguments) throws -> ExitStatus {
-    let token = try arguments.value("token").map { try TokenStart(argument: $0).token }
+    let token = try arguments.value("token").map { try TokenStart(TokenArgument.text($0)).token }
     let path = ClusterFile.path(arguments)
     let hasFile = path != ClusterFile.standardPath || fileExists(path) || arguments.value("config") != nil
     var results = try hasFile && token == nil ? checkNode(arguments) : checkNewHost(token)
@@ -61,7 +61,7 @@ extension Command {
     results += [HostChecks.openFiles] + node.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     // The nodes of a new cluster have not been started either.
     let peers = file.nodes.filter { $0 != node }.map {
-      NetworkChecks.Peer(name: $0.name.string, address: node.peerAddress($0.address, second: $0.secondAddress))
+      NetworkChecks.Peer(name: $0.name.string, address: node.peerAddress($0.dialledAddress, second: $0.secondAddress))
     }
     return results + NetworkChecks.reachability(of: peers, file.ports, severity: .warning)
   }

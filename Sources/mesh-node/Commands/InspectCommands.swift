@@ -1,5 +1,6 @@
 import Admin
 import Primitives
+import SnapshotModel
 
 extension Command {
   static let members = Command(
@@ -155,12 +156,13 @@ func serviceLines(_ services: [ServiceInfo]) -> [String] {
     "SERVICE", "NAMESPACE", "PORTS", "ADDRESS", "WORKLOAD", "VERSION", "NODE", "ENDPOINT", "HEALTH", states: [8])
   for service in services {
     let ports = service.ports.joined(separator: ",")
+    let name: String = service.host.hasSuffix(".svc.\(ExportedService.domain)") ? service.host : service.name
     if service.endpoints.isEmpty {
-      table.row(service.name, service.namespace, ports, service.address ?? "-", "-", "-", "-", "-", "no endpoints")
+      table.row(name, service.namespace, ports, service.address ?? "-", "-", "-", "-", "-", "no endpoints")
     }
     for (index, endpoint) in service.endpoints.enumerated() {
       table.row(
-        index == 0 ? service.name : " ", index == 0 ? service.namespace : " ", index == 0 ? ports : " ",
+        index == 0 ? name : " ", index == 0 ? service.namespace : " ", index == 0 ? ports : " ",
         index == 0 ? service.address ?? "-" : " ", endpoint.workload, endpoint.version, endpoint.node, endpoint.address,
         endpoint.health)
     }

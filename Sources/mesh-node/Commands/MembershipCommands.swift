@@ -186,45 +186,28 @@ struct TokenStart {
   let token: JoinTokenText
 
   /// Reads `--token`, or the token that `mesh-node join` has left for the service.
-  init?(_ arguments: Arguments) throws {
+  static func text(_ arguments: Arguments) throws -> String? {
     let isOffered = ClusterFile.path(arguments) == InstalledNode.clusterFile && fileExists(InstalledNode.tokenFile)
     guard let text = arguments.value("token") ?? (isOffered ? "@\(InstalledNode.tokenFile)" : nil) else {
       if arguments.value("join") != nil { throw UsageError("--join needs a token: --token @FILE") }
       return nil
     }
-    try self.init(argument: text)
+    return try TokenArgument.text(text)
   }
 
-  /// - Parameter text: `@FILE` that holds the token, `-` for standard input, or the token itself.
-  init(argument text: String) throws {
-    do {
-      switch text {
-      case "-": token = try JoinTokenText(parsing: Self.text(at: "/dev/stdin"))
-      case _ where text.hasPrefix("@"): token = try JoinTokenText(parsing: Self.text(at: String(text.dropFirst())))
-      default:
-        // Every user of the host may read the command lines of all processes.
-        cl_hide_argument(text)
-        token = try JoinTokenText(parsing: text)
-      }
-    } catch { throw CommandFailure("\(error)") }
-  }
-
-  private static func text(at path: String) throws(FileError) -> String {
-    do {
-      return String(decoding: try SavedText.utf8(readFile(path, bytesMax: CommandLineLimits.tokenFileBytesMax)), as: UTF8.self)
-    } catch {
-      throw FileError("the join token cannot be read from \(path): \(error)")
-    }
+  init(_ text: String) throws {
+    do { token = try JoinTokenText(parsing: text) } catch { throw CommandFailure("\(error)") }
   }
 
   /// Writes the cluster file of the new node, unless there is one, as where a node was forgotten and joins anew.
   func writeClusterFile(_ arguments: Arguments) throws {
     let path = ClusterFile.path(arguments)
     guard !fileExists(path) else { return try check(ClusterFile(readingFile: path), name: arguments.value("node")) }
-    guard let text = arguments.value("node"), let name = try? NodeName(text), let address = arguments.value("address") else {
-      throw UsageError("a node that joins says who and where it is: --node NAME --address ADDRESS")
-    }
-    try checkIsFree(name, for: address)
+    guard let text = arguments.value("node"), let name = try? NodeName(text),
+      case let own = try OwnAddress(joining: token, arguments),
+      arguments.value("address") != nil || !AddressForm.isLoopback(own.address)
+    else { throw UsageError("a node that joins says who and where it is: --node NAME --address ADDRESS") }
+    try checkIsFree(name, for: own.address)
     var token = token
     if let first = arguments.value("join") {
       guard token.prefer(contactAt: first) else {
@@ -232,9 +215,8 @@ struct TokenStart {
       }
     }
     let file = ClusterFile.text(
-      joining: token, as: name, address: address, secondAddress: arguments.value("second-address"),
-      locality: arguments.value("locality") ?? "",
-      isGateway: arguments.flag("gateway"))
+      joining: token, as: name, address: own.address, secondAddress: arguments.value("second-address"),
+      locality: arguments.value("locality") ?? "", listen: own.listen, isGateway: arguments.flag("gateway"))
     do {
       // A mistake in the arguments is told before anything is written.
       _ = try ClusterFile(parsing: Array(file.utf8), path: path)

@@ -39,7 +39,8 @@ extension Command {
       .value("log", "FILE", "write the node's log to FILE instead of standard error"),
       .value("token", "@FILE", "join with the token in FILE; - reads it from standard input: mesh-node token create"),
       .value("join", "ADDRESS", "which of the nodes that the token names to ask first"),
-      .value("address", "ADDRESS", "the address of a node that joins with a token"),
+      .value("address", "ADDRESS", "the address of a node that joins with a token (default: the one that members see)"),
+      .value("listen", "ADDRESS", "the host's own address, where a router translates --address"),
       .value("second-address", "ADDRESS", "its address of the other family, on a host with IPv4 and IPv6"),
       .value("locality", "REGION/ZONE", "where a node that joins with a token stands"),
       .flag("gateway", "a node that joins with a token runs a gateway"),
@@ -54,7 +55,10 @@ extension Command {
   }
 
   private static func runNode(_ arguments: Arguments, replacing predecessor: Predecessor?) async throws -> ExitStatus {
-    let joining = try TokenStart(arguments)
+    let token: String? = try TokenStart.text(arguments)
+    let guest: GuestStart? = try token.flatMap { try GuestStart($0) }
+    let joining: TokenStart? = guest == nil ? try token.map { try TokenStart($0) } : nil
+    try guest?.prepare(arguments)
     try joining?.writeClusterFile(arguments)
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
@@ -64,6 +68,7 @@ extension Command {
       workers: Int(try arguments.number("workers", default: cores, in: 1...256)),
       drain: drain, logFile: arguments.value("log"),
       token: joining?.token, rejoins: arguments.flag("rejoin"))
+    if guest != nil { options.siteToken = token }
     // The options for joining hold for one start only.
     let lasting = ["workers", "drain", "log"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
     options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting

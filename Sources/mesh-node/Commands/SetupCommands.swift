@@ -8,6 +8,7 @@ import Primitives
 /// Making a host with the Debian package a node.
 extension Command {
   private static let nodeOptions: [CommandOption] = [
+    .value("listen", "ADDRESS", "this host's own address, where a router translates --address"),
     .value("second-address", "ADDRESS", "its address of the other family, on a host with IPv4 and IPv6"),
     .value("locality", "REGION/ZONE", "where this host stands"),
     .flag("gateway", "this node runs a gateway"),
@@ -71,7 +72,8 @@ extension Command {
     return ClusterFile.text(
       bootstrapping: try DNSLabel(cluster), as: try nodeName(arguments), address: address,
       secondAddress: arguments.value("second-address"), locality: arguments.value("locality") ?? "",
-      isGateway: arguments.flag("gateway"), domains: source?.domains, isHardened: arguments.flag("hardened"))
+      listen: arguments.value("listen"), isGateway: arguments.flag("gateway"), domains: source?.domains,
+      isHardened: arguments.flag("hardened"))
   }
 
   static let join = Command(
@@ -80,22 +82,27 @@ extension Command {
       Writes /etc/mesh/cluster.json, starts mesh-node.service and waits until the node is a member. It needs the package, and root.
       TOKEN is what mesh-node token create has printed on a member; @FILE reads it from a file, - from standard input.
       The node has the name of the host, unless --node gives another.
+      With the token of mesh-node site invite --guest, the host becomes a guest of that site instead.
       """,
-    options: [.value("address", "ADDRESS", "this host's address (default: the one that leads to the cluster)")] + nodeOptions
+    options: [.value("address", "ADDRESS", "this host's address (default: the one that the members see and reach)")]
+      + nodeOptions
   ) { arguments in
     guard arguments.operands.count == 1 else { throw UsageError("give one token; a member makes it: mesh-node token create") }
-    let joining = try TokenStart(argument: arguments.operands[0])
+    let token: String = try TokenArgument.text(arguments.operands[0])
+    if let guest = try GuestStart(token) { return try await guest.install(arguments) }
+    let joining = try TokenStart(token)
     let service = try SystemService(arguments)
     var text: String?
     if fileExists(InstalledNode.clusterFile) {
       try joining.check(ClusterFile(readingFile: InstalledNode.clusterFile), name: arguments.value("node"))
     } else {
       let (name, second) = (try nodeName(arguments), arguments.value("second-address"))
-      let address = try arguments.value("address") ?? joining.token.sourceAddress(besides: second)
-      try joining.checkIsFree(name, for: address)
+      let own: OwnAddress = try OwnAddress(joining: joining.token, arguments)
+      try joining.checkIsFree(name, for: own.address)
       text = ClusterFile.text(
-        joining: joining.token, as: name, address: address, secondAddress: second, locality: arguments.value("locality") ?? "",
-        isGateway: arguments.flag("gateway"), isInstalled: true)
+        joining: joining.token, as: name, address: own.address, secondAddress: second,
+        locality: arguments.value("locality") ?? "",
+        listen: own.listen, isGateway: arguments.flag("gateway"), isInstalled: true)
     }
     try service.offer(joining.token)
     defer { unlink(InstalledNode.tokenFile) }

@@ -13,6 +13,7 @@ extension Command {
       """,
     options: [
       .flag("tour", "check routing, fault injection and failover step by step, then end"),
+      .flag("sites", "run Bookinfo over two sites instead, with their files in sites/"),
       .value("rate", "N", "page views a second (default: 5)"),
       .value("restart-after", "TIME", "start killed processes again after this time (default: 10s)"),
       .flag("capture", "give the applications networks of their own instead of http_proxy: run --capture private"),
@@ -20,6 +21,7 @@ extension Command {
     ]
   ) { arguments in
     let programs = try DemoPrograms()
+    if arguments.flag("sites") { return try SitesDemo(arguments, programs).run() }
     let plan = try DemoPlan(file: try DemoFiles.load(arguments))
     if arguments.flag("fresh") || arguments.flag("tour") { try DemoData.remove(plan) }
     let demo = try DemoCluster(plan: plan, programs: programs, capturesCalls: arguments.flag("capture"))

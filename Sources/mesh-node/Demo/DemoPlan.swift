@@ -21,8 +21,17 @@ struct DemoPlan: Sendable {
   /// Port that the demo's Gateway opens.
   static let gatewayPort: UInt16 = 8080
 
-  init(file: ClusterFile) throws {
-    guard file.nodes.count >= 3 else {
+  /// - Parameter on: positions of nodes in the file.
+  typealias Placement = (service: String, version: String, port: UInt16, on: [Int])
+
+  /// Every service has instances on two nodes, so that any one node may die.
+  private static let threeNodes: [Placement] = [
+    ("productpage", "v1", 9080, [0, 2]), ("details", "v1", 9081, [0, 1]), ("ratings", "v1", 9082, [1, 2]),
+    ("reviews", "v1", 9083, [0, 2]), ("reviews", "v2", 9084, [0, 1]), ("reviews", "v3", 9085, [1, 2]),
+  ]
+
+  init(file: ClusterFile, placement: [Placement] = threeNodes) throws {
+    guard placement.flatMap(\.on).allSatisfy(file.nodes.indices.contains) else {
       throw CommandFailure("\(file.path): the demo needs three nodes, and the file names \(file.nodes.count)")
     }
     self.file = file
@@ -31,11 +40,6 @@ struct DemoPlan: Sendable {
       throw CommandFailure(
         "\(file.path): the demo runs on this machine only, so its nodes need addresses such as 127.0.0.1, 127.0.0.2, 127.0.0.3")
     }
-    // Every service has instances on two nodes, so that any one node may die. Position in the list = node.
-    let placement: [(service: String, version: String, port: UInt16, on: [Int])] = [
-      ("productpage", "v1", 9080, [0, 2]), ("details", "v1", 9081, [0, 1]), ("ratings", "v1", 9082, [1, 2]),
-      ("reviews", "v1", 9083, [0, 2]), ("reviews", "v2", 9084, [0, 1]), ("reviews", "v3", 9085, [1, 2]),
-    ]
     var workloads: [Workload] = []
     for place in placement {
       for index in place.on {

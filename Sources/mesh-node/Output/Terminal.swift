@@ -61,9 +61,9 @@ enum Terminal {
   static func state(_ word: String, shownAs shown: String? = nil) -> String {
     let text = shown ?? word
     return switch word {
-    case "alive", "healthy", "valid", "ready", "leader": styled(text, .green)
-    case "suspect", "starting", "expiring", "draining", "leaving", "warning": styled(text, .yellow)
-    case "dead", "unhealthy", "unreachable", "expired", "error", "missing": styled(text, .red)
+    case "alive", "healthy", "valid", "ready", "leader", "connected": styled(text, .green)
+    case "suspect", "starting", "expiring", "draining", "leaving", "warning", "invited", "joining": styled(text, .yellow)
+    case "dead", "unhealthy", "unreachable", "expired", "error", "missing", "silent", "refused": styled(text, .red)
     case "left", "unknown", "-": styled(text, .dim)
     default: text
     }

@@ -46,6 +46,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case borrowedSecrets = "borrowed-secrets"
   case rightsText = "rights-text"
   case trial
+  case siteNews = "site-news"
+  case siteRecords = "site-records"
   case xdsRequests = "xds-requests"
   case xdsAccessLogs = "xds-access-logs"
   case workloadAPI = "workload-api"
@@ -110,6 +112,8 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .addressStances: fuzzAddressStances(bytes)
     case .neighbourPacket: fuzzNeighbourPacket(bytes)
     case .interfaceList: fuzzInterfaceList(bytes)
+    case .siteNews: fuzzSiteNews(bytes)
+    case .siteRecords: fuzzSiteRecords(bytes)
     case .progress: fuzzProgress(bytes)
     case .raft: fuzzRaft(bytes)
     case .catchUp: fuzzCatchUp(bytes)

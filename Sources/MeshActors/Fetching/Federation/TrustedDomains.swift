@@ -21,20 +21,22 @@ public struct TrustedDomains: Sendable {
 
   /// - Parameters:
   ///   - trust: the bundle that workloads verify certificates with.
+  ///   - own, otherNames: of a cluster that was renamed.
   ///   - signers: authorities of the nodes, which sign the mesh's tokens.
   ///   - written: the CAs that the mesh's configuration adds.
   ///   - old: the previous value, whose keys are not read again.
   init(
-    _ trust: TrustBundle, signers: [Certificate], _ written: SnapshotSettings.WorkloadTLS,
+    _ trust: TrustBundle, own: String? = nil, otherNames: Set<String> = [], signers: [Certificate],
+    _ written: SnapshotSettings.WorkloadTLS,
     _ bundles: SPIFFEBundleCache.Holdings,
     after old: TrustedDomains?
   ) {
-    (own, self.trust, self.written, self.bundles) = (trust.trustDomain, trust, written, bundles.version)
+    (self.own, self.trust, self.written, self.bundles) = (own ?? trust.trustDomain, trust, written, bundles.version)
     if let old, isSame(as: old) {
       domains = old.domains
       return
     }
-    let members = trust.aliases.union([own])
+    let members = trust.aliases.union([trust.trustDomain])
     let names = trust.bound.reduce(members) { $0.union($1.trustDomains) }
       .union(written.authorities.flatMap(\.trustDomains))
     for name in names {
@@ -45,13 +47,25 @@ public struct TrustedDomains: Sendable {
         let isOf = authority.trustDomains.isEmpty ? members.contains(name) : authority.trustDomains.contains(name)
         return isOf ? bundles.tokenKeys[url] ?? [] : []
       }
-      let keys = LazyKeySet(signers: name == own ? signers : [], foreign: foreign, after: old?.domains[name]?.keys)
+      let keys = LazyKeySet(
+        signers: name == trust.trustDomain || otherNames.contains(name) ? signers : [], foreign: foreign,
+        after: old?.domains[name]?.keys)
       domains[name] = Domain(authorities: all + bound, keys: keys)
+    }
+    // Only sites have nodes, whose CAs sign their tokens.
+    for (name, site) in trust.foreign where site.nodes != nil {
+      let signers: [Certificate] = site.authorities.filter { site.nodes?.contains(authority: $0) == true }
+      domains[name] = Domain(
+        authorities: site.authorities, keys: LazyKeySet(signers: signers, foreign: [], after: old?.domains[name]?.keys))
     }
   }
 
+  public func isForeign(_ domain: String) -> Bool { trust.foreign[domain] != nil }
+
   /// Whether both were made of the same.
-  func isSame(as other: TrustedDomains) -> Bool { trust == other.trust && written == other.written && bundles == other.bundles }
+  func isSame(as other: TrustedDomains) -> Bool {
+    own == other.own && trust == other.trust && written == other.written && bundles == other.bundles
+  }
 
   /// Those that are wanted, by the issuers that RequestAuthentications name: `spiffe://` and the trust domain.
   func keySets(for wanted: [TokenRule.KeySource]) -> [TokenRule.KeySource: JSONWebKeySet] {
@@ -70,7 +84,7 @@ extension TrustBundle {
   /// These domains and those that the mesh's configuration adds. An addition that fails is left out: trust is never wider than
   /// it was written.
   func adding(_ written: SnapshotSettings.WorkloadTLS, _ bundles: SPIFFEBundleCache.Authorities) -> TrustBundle {
-    if written.authorities.isEmpty, written.aliases == aliases, self.bound.isEmpty { return self }
+    if written.authorities.isEmpty, written.aliases.isSubset(of: aliases), self.bound.isEmpty { return self }
     var all = authorities
     var bound: [BoundAuthority] = []
     for authority in written.authorities {
@@ -83,8 +97,15 @@ extension TrustBundle {
       }
     }
     let wider = try? TrustBundle(
-      trustDomain: trustDomain, aliases: written.aliases, authorities: all, bound: bound, version: version, nodes: nodes)
-    return wider ?? self
+      trustDomain: trustDomain, aliases: aliases.union(written.aliases), authorities: all, bound: bound, version: version,
+      nodes: nodes)
+    // A domain with CAs of its own that is no alias is trusted and distinct, like a site.
+    var distinct: [String: TrustBundle] = [:]
+    for name in Set(bound.flatMap(\.trustDomains)).subtracting(aliases).subtracting(written.aliases) {
+      let own: [Certificate] = bound.filter { $0.trustDomains.contains(name) }.map(\.certificate)
+      distinct[name] = try? TrustBundle(trustDomain: name, authorities: own, version: 0)
+    }
+    return wider?.adding(foreign: distinct) ?? self
   }
 
   private static func authorities(

@@ -20,13 +20,25 @@ struct TrafficNames {
       if target.workload.isEmpty { return .unknown }
       let isAnonymous = labels.source.principal.isEmpty && labels.source.workload.isEmpty
       let service = labels.service.host.isEmpty ? party(target) : called(labels.service)
+      if let site = otherSite(of: labels.source) {
+        let account: String = labels.source.principal.split(separator: "/").last.map(String.init) ?? ""
+        let caller: CallParty = CallParty(.outside, namespace: labels.source.namespace, name: account).at(site: site)
+        return .received(
+          "\(target.namespace)/\(target.workload)", anonymous: ServiceCall(caller, to: service, version: target.version))
+      }
       let call = ServiceCall(.unknown, to: service, version: target.version, protection: .none)
       return .received("\(target.namespace)/\(target.workload)", anonymous: isAnonymous ? call : nil)
     }
     let protection: ServiceCall.Protection =
       target.workload.isEmpty ? .unknown : target.principal.isEmpty ? .none : .mutualTLS
     return .sent(
-      ServiceCall(party(labels.source), to: called(labels.service), version: target.version, protection: protection))
+      ServiceCall(
+        party(labels.source), to: called(labels.service).at(site: otherSite(of: target)), version: target.version,
+        protection: protection))
+  }
+
+  private func otherSite(of labels: WorkloadLabels) -> String? {
+    labels.cluster.isEmpty || labels.cluster == snapshot?.settings.cluster ?? labels.cluster ? nil : labels.cluster
   }
 
   /// The service that a workload of this node stands behind, or a gateway.

@@ -29,7 +29,7 @@ public actor TrafficRecorder {
   private var certificateNotes: [CertificateNote] = []
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
   private var crashWatch: CrashWatch?
-  private var gatewayProblems: @Sendable () async -> [String] = { [] }
+  private var nodeProblems: @Sendable () async -> [String] = { [] }
   private var storageTrouble: @Sendable () -> String? = { nil }
 
   public init(proxy: ProxyRuntime, capture: HostCapture, clock: WallClock) {
@@ -58,7 +58,7 @@ public actor TrafficRecorder {
   public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
   public func use(_ crashWatch: CrashWatch?) { self.crashWatch = crashWatch }
-  public func use(gatewayProblems: @escaping @Sendable () async -> [String]) { self.gatewayProblems = gatewayProblems }
+  public func use(nodeProblems: @escaping @Sendable () async -> [String]) { self.nodeProblems = nodeProblems }
   public func use(trialAnswers: @escaping @Sendable (TrialQuestion) async -> TrialAnswer) { self.trialAnswers = trialAnswers }
   public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
 
@@ -159,7 +159,7 @@ public actor TrafficRecorder {
     if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent {
       let problems =
-        await (crashWatch?.reasonsNotReady ?? []) + gatewayProblems() + proxy.filterProblems() + proxy.logins.problems
+        await (crashWatch?.reasonsNotReady ?? []) + nodeProblems() + proxy.filterProblems() + proxy.logins.problems
       report.problems = Array(problems.prefix(Self.problemsMax))
       addRecent(to: &report, question)
     }

@@ -23,6 +23,7 @@ extension MeshConfiguration: FieldDecodable {
     serviceExportTo = fields.strings("defaultServiceExportTo")
     virtualServiceExportTo = fields.strings("defaultVirtualServiceExportTo")
     destinationRuleExportTo = fields.strings("defaultDestinationRuleExportTo")
+    clusterLocalHosts = ClusterLocalHosts(of: &fields)
     discoverySelectors = fields.list("discoverySelectors")
     _ = fields.object("serviceEntryVisibility") as EntryVisibility?
     mergesApplicationMetrics = fields.bool("enablePrometheusMerge") ?? true
@@ -102,9 +103,9 @@ extension MeshConfiguration: FieldDecodable {
       guard let node = fields.value(name), !usual.contains(DocumentTree(node).text ?? "") else { continue }
       fields.report.notEnforced(fields.path / name, consequence)
     }
-    // Without effect where there is one cluster, no injection and no discovery server.
+    // Without effect where there is no ambient mode, no injection and no discovery server.
     fields.ignore(
-      "proxyListenPort", "proxyInboundListenPort", "proxyHttpPort", "serviceSettings", "serviceScopeConfigs", "configSources",
+      "proxyListenPort", "proxyInboundListenPort", "proxyHttpPort", "serviceScopeConfigs", "configSources",
       "enableEnvoyAccessLogService",
       "disableEnvoyListenerLog",
       "verifyCertificateAtClient", "thriftConfig", "hboneIdleTimeout")

@@ -27,6 +27,7 @@ public struct MeshConfiguration: Hashable, Sendable {
   public var trafficPolicy: DestinationRule.Blocks?
   public var locality: DestinationRule.LocalitySetting?
   public var serviceExportTo: [String]
+  public var clusterLocalHosts: ClusterLocalHosts
   public var virtualServiceExportTo: [String]
   public var destinationRuleExportTo: [String]
   /// Whether a node's page of metrics has those of its applications, too.

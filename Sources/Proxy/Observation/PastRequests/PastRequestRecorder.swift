@@ -53,13 +53,15 @@ struct PastRequestRecorder {
     worker.kept.keep(request, workers: workers)
   }
 
+  private var sourceName: String {
+    exchange.state.foreign?.party(of: caller)?.id ?? snapshot.name(ofWorkload: exchange.peers.source)
+  }
+
   private func tellTaps(_ took: UInt64, isFailed: Bool) {
-    // The calling node tells of calls within the mesh.
-    guard exchange.peers.inbound == nil || caller.peer == nil else { return }
+    // The calling node tells of calls within the site.
+    guard exchange.peers.inbound == nil || caller.peer?.isForeign != false else { return }
     let bytes = exchange.head.headers.bytes
-    let names = (
-      source: snapshot.name(ofWorkload: exchange.peers.source), service: serviceName, workload: workloadName
-    )
+    let names = (source: sourceName, service: serviceName, workload: workloadName)
     worker.kept.pass(at: now, workers: worker.workerCount) { filter in
       filter.admits(
         method: bytes.span.extracting(exchange.head.methodName),
@@ -104,7 +106,7 @@ struct PastRequestRecorder {
       id: text(headers.value(.requestID)),
       side: exchange.isGateway ? .gateway : exchange.peers.sourceLocal != nil ? .caller : .workload,
       protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockMicroseconds() &- took / 1000, duration: took / 1000,
-      source: snapshot.name(ofWorkload: exchange.peers.source), revision: snapshot.revision)
+      source: sourceName, revision: snapshot.revision)
     let told = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
     request.trace = (exchange.tracing.traceID ?? told?.traceID)?.text
     (request.workload, request.service) = (workloadName, serviceName)
@@ -227,8 +229,10 @@ struct ConnectionTap {
 
   /// Tells of an opaque connection when it is open, and when it ends.
   func tell(isEnd: Bool) {
-    // One that ends before it was open is told of once, and the calling node tells of those within the mesh.
-    guard isEnd || forwarding.phase != .closed, forwarding.routeInput.sourceLocal != nil || forwarding.caller.peer == nil else {
+    // One that ends before it was open is told of once, and the calling node tells of those within the site.
+    guard isEnd || forwarding.phase != .closed,
+      forwarding.routeInput.sourceLocal != nil || forwarding.caller.peer?.isForeign != false
+    else {
       return
     }
     let took = forwarding.now.nanoseconds &- forwarding.began.nanoseconds
@@ -237,7 +241,8 @@ struct ConnectionTap {
     let workload = forwarding.endpoint?.workload ?? target.map { forwarding.snapshot.localWorkloads[$0.localWorkload].workload }
     let service = (forwarding.cluster?.service ?? target?.service).map(forwarding.snapshot.name(ofService:)) ?? ""
     let names = (
-      source: forwarding.snapshot.name(ofWorkload: forwarding.routeInput.source),
+      source: forwarding.state.foreign?.party(of: forwarding.caller)?.id
+        ?? forwarding.snapshot.name(ofWorkload: forwarding.routeInput.source),
       workload: forwarding.snapshot.name(ofWorkload: workload)
     )
     let (method, path) = (Array("TCP".utf8), [UInt8]())

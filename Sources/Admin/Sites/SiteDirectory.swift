@@ -1,0 +1,36 @@
+import Cluster
+import Consensus
+import MeshActors
+import Primitives
+import Sites
+import SnapshotModel
+
+/// Answers `sites`, from what this node serves.
+struct SiteDirectory {
+  let node: NodeServices
+
+  func sites() async -> SitesInfo {
+    let exports: [ExportedService] = await node.snapshots.exports
+    let (picture, now): (SitePicture, UInt64) = (node.snapshots.sites.picture, node.clock.milliseconds())
+    return SitesInfo(
+      site: node.settings.cluster.string, trustDomain: node.cluster.workloadDomains.current,
+      borders: picture.borders.sorted { $0.key < $1.key }.map {
+        SitesInfo.Border(node: $0.string, address: $1.status.address?.description, isLive: $1.isLive)
+      }, exports: exports.map { Self.info($0, isReachable: true) }, sites: picture.sorted.map { Self.info($0, at: now) },
+      problems: picture.problems(atMilliseconds: now))
+  }
+
+  private static func info(_ site: SiteView, at now: UInt64) -> SitesInfo.Site {
+    SitesInfo.Site(
+      name: site.record.name.string, relation: "\(site.record.relation)", trustDomain: site.record.trustDomain,
+      state: site.state(atMilliseconds: now).rawValue,
+      roundTripMilliseconds: site.status.isConnected ? site.status.roundTrip : nil,
+      newsAgeSeconds: site.newsAge(atMilliseconds: now)?.inSeconds, via: site.ways.map(\.string).sorted(),
+      addresses: site.record.addresses.map(\.description),
+      imports: site.services.map { info($0, isReachable: site.status.isConnected) })
+  }
+
+  private static func info(_ service: ExportedService, isReachable: Bool) -> SitesInfo.Service {
+    SitesInfo.Service(name: service.id, healthy: isReachable ? service.healthyCount : 0, workloads: service.workloads.count)
+  }
+}

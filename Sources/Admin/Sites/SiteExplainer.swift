@@ -1,0 +1,34 @@
+import Cluster
+import MeshActors
+import Primitives
+import Sites
+import SnapshotModel
+import Traffic
+
+/// What `explain` says about calls to and from other sites.
+struct SiteExplainer {
+  let node: NodeServices
+
+  func ways(of explanation: Explanation, from caller: SPIFFEID) -> [String] {
+    let names: Set<String> = Set(explanation.clusters.flatMap(\.endpoints).compactMap(\.site))
+    return node.snapshots.sites.picture.sorted.filter { names.contains($0.record.name.string) }.flatMap { site in
+      let name: DNSLabel = site.record.name
+      guard site.status.isConnected else { return site.problems(atMilliseconds: node.clock.milliseconds()) }
+      return [
+        "site \(name) is reached through \(site.ways.map(\.string).sorted().joined(separator: ", ")) in \(site.status.roundTrip) ms, "
+          + "and its own policies decide; there: mesh-node explain --as \(caller) …"
+      ]
+    }
+  }
+
+  /// Why a port of a workload of this site would refuse a caller of another before any policy.
+  ///
+  /// - Parameter key: `namespace/name@node`
+  func refusal(of caller: ExplainCaller, at key: String, port: UInt16, _ access: AccessPolicies) async -> ForeignRefusal? {
+    guard caller.isForeign else { return nil }
+    let isExported: Bool = await node.snapshots.exports.contains { service in
+      service.workloads.contains { $0.ports.contains(port) && key == "\(service.namespace)/\($0.name)@\($0.node)" }
+    }
+    return !isExported ? .notExported : caller.peer.isGuest && !access.name(guest: caller.peer) ? .guestNotNamed : nil
+  }
+}

@@ -1,0 +1,37 @@
+import Cluster
+import Consensus
+import MeshActors
+import Primitives
+import Sites
+
+/// Writes an operator's decisions about sites into the log.
+struct SiteLog {
+  let node: NodeServices
+
+  /// An older node would neither refuse callers of other sites as it should, nor accept a new trust domain.
+  func requireCurrentNodes() throws {
+    let behind: [String] = node.cluster.view.nodes(belowCommandVersion: SiteLimits.commandVersion).map(\.string)
+    guard behind.isEmpty else {
+      throw AdminFailure(
+        code: .conflict,
+        message:
+          "\(behind.joined(separator: ", ")) may run a version without sites; upgrade and start them, or: mesh-node forget NODE"
+      )
+    }
+  }
+
+  /// Decides anew when a border has written in between. Returns when this node serves the change.
+  ///
+  /// - Parameter decide: nil where nothing has to change.
+  func write(_ decide: (ControlState) throws -> AuxiliaryChange?) async throws {
+    let deadline: ContinuousClock.Instant = .now + ControlLog.timeout
+    try await node.configuration.reachDecided(deadline: deadline, includingAuxiliary: true)
+    while let change = try decide(node.cluster.view.control) {
+      if try await node.configuration.write(change, author: "\(node.name): site", deadline: deadline) { break }
+      guard !node.cluster.view.control.meetsPreconditions(of: change) else {
+        throw AdminFailure(code: .tooLarge, message: "the log does not take the record; see: mesh-node status")
+      }
+    }
+    await node.snapshots.refresh()
+  }
+}

@@ -1,0 +1,220 @@
+import Cluster
+import Consensus
+import MeshActors
+import MeshObjects
+import Networking
+import Primitives
+import Sites
+import SnapshotModel
+
+/// Invites, joins and removes other sites.
+public struct SitePairing: Sendable {
+  let node: NodeServices
+  private var log: SiteLog { SiteLog(node: node) }
+  private var picture: SitePicture { node.snapshots.sites.picture }
+  private var domain: String { node.cluster.workloadDomains.current }
+
+  private static let lifetimeSeconds: ClosedRange<UInt64> = 1...(30 * 24 * 3600)
+  /// Until the borders' rows are about a new record, and not about one that it has replaced.
+  private static let rowTime: Duration = .seconds(2)
+
+  public init(node: NodeServices) { self.node = node }
+
+  func invite(_ request: SiteInvitation) async throws -> TokenReply {
+    let name: DNSLabel = try Self.name(request.name)
+    try Self.check(request)
+    try await prepare(for: name)
+    guard !picture.addresses.isEmpty else { throw lackOfBorder("that listens", "\"HOST:15443\"") }
+    let token: SiteToken = SiteToken(
+      host: node.settings.cluster, hostDomain: domain, addresses: picture.addresses, invited: name,
+      guestExports: request.guestExports,
+      secret: secureRandom(count: SiteLimits.keyBytes))
+    var record: SiteRecord = SiteRecord(
+      name: name, relation: request.guestExports == nil ? .peer : .guest,
+      trustDomain: request.guestExports.map { _ in token.guestDomain })
+    (record.guestExports, record.sealedSecret) = (request.guestExports ?? [], node.cluster.secrets.seal(token.secret))
+    record.expiresAt = node.clock.milliseconds() + request.ttlSeconds * 1000
+    try await log.write { control in
+      let ledger: SiteLedger = SiteLedger(control)
+      guard ledger.records[name]?.isInvited != false else { throw Self.known(name) }
+      try Self.checkRoom(for: record, in: ledger)
+      return ledger.writing(record)
+    }
+    return TokenReply(id: name.string, token: token.text, expires: AdminTime.text(milliseconds: record.expiresAt), revoked: nil)
+  }
+
+  public func join(_ request: SiteJoinRequest) async throws -> AdminAPI.Reply {
+    let token: SiteToken
+    do { token = try SiteToken(parsing: request.token) } catch {
+      throw AdminFailure(code: .invalid, message: error.description)
+    }
+    try checkIsInvited(by: token)
+    try await prepare(for: token.host)
+    guard picture.borders.values.contains(where: \.isLive) else { throw lackOfBorder("that could dial", "true") }
+    if picture.sites[token.host]?.status.isRefused == true { try await log.write { SiteLedger($0).removing(token.host) } }
+    let (seal, taken): (SecretSeal, Set<String>) = (node.cluster.secrets, await node.snapshots.takenDomains)
+    var record: SiteRecord = SiteRecord(
+      name: token.host, relation: token.guestExports == nil ? .peer : .host, trustDomain: token.hostDomain)
+    (record.addresses, record.guestExports) = (token.addresses, token.guestExports ?? [])
+    (record.sealedKey, record.sealedSecret) = (seal.seal(secureRandom(count: SiteLimits.keyBytes)), seal.seal(token.secret))
+    try await log.write { control in
+      let ledger: SiteLedger = SiteLedger(control)
+      if let old = ledger.records[token.host] {
+        // The other site may have the key of the first attempt already.
+        if old.hasJoined && old.trustDomain == token.hostDomain || seal.open(old.sealedSecret) == token.secret { return nil }
+        if old.hasJoined { throw Self.known(token.host) }
+      }
+      let others: [String] = ledger.records.values.filter { $0.name != token.host }.compactMap(\.trustDomain)
+      guard DomainRule.allows(token.hostDomain, besides: taken.union(others)) else {
+        throw AdminFailure(
+          code: .conflict,
+          message:
+            "the trust domain \(token.hostDomain) of \(token.host) is taken here; give that site another: mesh-node site domain NAME"
+        )
+      }
+      try Self.checkRoom(for: record, in: ledger)
+      return ledger.writing(record)
+    }
+    try await awaitConnection(with: token.host)
+    return ["id": token.host.string, "message": "site \(token.host) (\(token.hostDomain)) is connected; see: mesh-node sites"]
+  }
+
+  /// A site whose borders have all moved cannot tell its new addresses.
+  func dial(_ request: SiteDialRequest) async throws -> AdminAPI.Reply {
+    let name: DNSLabel = try Self.name(request.name)
+    guard let address = BorderAddress(request.address) else {
+      throw AdminFailure(
+        code: .invalid, message: "a border's address is written HOST:PORT, as its \"border\" in the cluster file")
+    }
+    try await log.write { control in
+      let ledger: SiteLedger = SiteLedger(control)
+      guard var record = ledger.records[name] else { throw Self.unknown(name) }
+      guard !record.addresses.isEmpty else {
+        throw AdminFailure(
+          code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(node.settings.cluster) HOST:PORT"
+        )
+      }
+      record.addresses = Array(([address] + record.addresses).removingRepeats().prefix(SiteLimits.addressesMax))
+      return ledger.writing(record)
+    }
+    try await awaitConnection(with: name)
+    return ["id": name.string, "message": "site \(name) is connected; see: mesh-node sites"]
+  }
+
+  func remove(_ request: NameRequest) async throws -> AdminAPI.Reply {
+    let name: DNSLabel = try Self.name(request.name)
+    try await log.write { control in
+      let ledger: SiteLedger = SiteLedger(control)
+      guard ledger.records[name] != nil else { throw Self.unknown(name) }
+      return ledger.removing(name)
+    }
+    return ["message": "site \(name) is removed: its calls, its services and its token end here"]
+  }
+
+  private func awaitConnection(with name: DNSLabel) async throws {
+    let began: ContinuousClock.Instant = .now
+    try? await ControlLog(node: node).eventually("site \(name)") { _ in
+      let status: LinkStatus? = picture.sites[name]?.status
+      return status?.isConnected == true || status?.isRefused == true && began.duration(to: .now) > Self.rowTime
+    }
+    guard let site = picture.sites[name] else {
+      throw AdminFailure(code: .conflict, message: "site \(name) was removed meanwhile")
+    }
+    if site.status.isConnected { return }
+    guard site.status.isRefused else {
+      throw AdminFailure(
+        code: .timeout,
+        message:
+          "site \(name) is not reached: \(site.status.problem)\nthe borders keep trying; to give it up: mesh-node site remove \(name)"
+      )
+    }
+    if !site.record.hasJoined { try await log.write { SiteLedger($0).removing(name) } }
+    throw AdminFailure(code: .conflict, message: "site \(name) refuses: \(site.status.problem)")
+  }
+
+  // MARK: Checks
+
+  private func prepare(for other: DNSLabel) async throws {
+    guard other != node.settings.cluster else {
+      throw AdminFailure(
+        code: .invalid, message: "\(other) is this site; two sites need different names, which are their \"cluster\"")
+    }
+    try await ControlLog(node: node).eventually("the key of the Secrets") {
+      $0.isTrusted(node.name) && node.cluster.secrets.isShared
+    }
+    try log.requireCurrentNodes()
+    await node.snapshots.refresh()
+    guard domain != DomainRule.standard else {
+      throw AdminFailure(
+        code: .conflict,
+        message:
+          "a site needs a trust domain of its own, and this one has \(DomainRule.standard); calls and policies go on working after: "
+          + "mesh-node site domain \(node.settings.cluster).example")
+    }
+  }
+
+  private func checkIsInvited(by token: SiteToken) throws {
+    guard token.guestExports == nil || domain == token.guestDomain else {
+      throw AdminFailure(
+        code: .invalid, message: "the token is for the guest \(token.invited); on a host without a node: mesh-node join TOKEN")
+    }
+    guard token.invited == node.settings.cluster, !token.addresses.isEmpty else {
+      throw AdminFailure(
+        code: .invalid,
+        message:
+          "the token is for site \(token.invited), and this is \(node.settings.cluster); at \(token.host): mesh-node site invite \(node.settings.cluster)"
+      )
+    }
+  }
+
+  private func lackOfBorder(_ kind: String, _ value: String) -> AdminFailure {
+    AdminFailure(
+      code: .conflict,
+      message:
+        "this site has no border \(kind); add \"border\": \(value) to a control node in \(node.settings.clusterFilePath), then on its host: mesh-node reload"
+    )
+  }
+
+  private static func name(_ text: String) throws -> DNSLabel {
+    do { return try DNSLabel(text) } catch { throw AdminFailure(code: .invalid, message: "the site's name: \(error)") }
+  }
+
+  static func unknown(_ name: some CustomStringConvertible) -> AdminFailure {
+    AdminFailure(code: .notFound, message: "there is no site \(name); see: mesh-node sites")
+  }
+
+  private static func known(_ name: DNSLabel) -> AdminFailure {
+    AdminFailure(code: .conflict, message: "there is a site \(name) already; to begin anew: mesh-node site remove \(name)")
+  }
+
+  private static func check(_ request: SiteInvitation) throws {
+    guard lifetimeSeconds.contains(request.ttlSeconds) else {
+      throw AdminFailure(code: .invalid, message: "a token lives 1 second to 30 days")
+    }
+    let exports: [[Substring]] = (request.guestExports ?? []).map { $0.split(separator: "/", omittingEmptySubsequences: false) }
+    guard exports.count <= NewsLimits.guest.services,
+      exports.allSatisfy({ $0.count == 2 && $0.allSatisfy { (try? DNSLabel(String($0))) != nil } })
+    else {
+      throw AdminFailure(
+        code: .invalid,
+        message: "a guest may export at most \(NewsLimits.guest.services) services, each written NAMESPACE/SERVICE")
+    }
+  }
+
+  private static func checkRoom(for record: SiteRecord, in ledger: SiteLedger) throws {
+    let others: [SiteRecord] = ledger.records.values.filter { $0.name != record.name }
+    guard others.isEmpty || !(others + [record]).contains(where: { $0.relation == .host }) else {
+      throw AdminFailure(code: .conflict, message: "a guest knows no site but its host")
+    }
+    let (word, limit): (String, Int) =
+      record.relation == .guest ? ("guests", SiteLimits.guestsMax) : ("other sites", SiteLimits.sitesMax)
+    guard others.count(where: { $0.relation == record.relation }) < limit else {
+      throw AdminFailure(
+        code: .tooLarge,
+        message: "a site has at most \(limit) \(word), invitations included; make room: mesh-node site remove NAME")
+    }
+    guard (try? SiteRecord(decoding: record.bytes)) == record else {
+      throw AdminFailure(code: .invalid, message: "the trust domain \(record.trustDomain ?? "") would have more than 255 bytes")
+    }
+  }
+}

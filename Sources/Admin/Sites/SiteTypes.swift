@@ -1,0 +1,65 @@
+/// This site and the others that it knows.
+public struct SitesInfo: Codable, Sendable {
+  public struct Border: Codable, Sendable {
+    public var node: String
+    /// Nil for one that only dials.
+    public var address: String?
+    public var isLive: Bool
+  }
+
+  public struct Service: Codable, Sendable {
+    /// `namespace/name`
+    public var name: String
+    public var healthy: Int
+    public var workloads: Int
+  }
+
+  public struct Site: Codable, Sendable {
+    public var name: String
+    /// `peer`, `guest`, or `host` where this site is the guest.
+    public var relation: String
+    public var trustDomain: String?
+    /// `invited`, `expired`, `joining`, `connected`, `silent` or `refused`.
+    public var state: String
+    public var roundTripMilliseconds: Int?
+    /// Nil for a site that was never heard.
+    public var newsAgeSeconds: Double?
+    /// The borders of this site that reach it.
+    public var via: [String]
+    /// Those that this site dials.
+    public var addresses: [String]
+    public var imports: [Service]
+  }
+
+  public var site: String
+  public var trustDomain: String
+  public var borders: [Border]
+  public var exports: [Service]
+  public var sites: [Site]
+  public var problems: [String]
+}
+
+public struct SiteInvitation: Codable, Sendable {
+  public var name: String
+  public var ttlSeconds: UInt64
+  /// Set for a guest: the services that it may export, as `namespace/name`.
+  public var guestExports: [String]?
+
+  public init(name: String, ttlSeconds: UInt64, guestExports: [String]?) {
+    (self.name, self.ttlSeconds, self.guestExports) = (name, ttlSeconds, guestExports)
+  }
+}
+
+public struct SiteJoinRequest: Codable, Sendable {
+  public var token: String
+
+  public init(token: String) { self.token = token }
+}
+
+public struct SiteDialRequest: Codable, Sendable {
+  public var name: String
+  /// `HOST:PORT` of a border of that site.
+  public var address: String
+
+  public init(name: String, address: String) { (self.name, self.address) = (name, address) }
+}

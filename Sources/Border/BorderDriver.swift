@@ -1,0 +1,119 @@
+import Networking
+import Primitives
+import Sites
+import SnapshotModel
+
+/// Makes the connections what the plan says, and reports what it sees. Confined to the border's loop, for the life of the process.
+final class BorderDriver: TurnHandler {
+  struct Contexts {
+    let toSite: TLSContext
+    let forSites: TLSContext
+    /// `NodeConnections` verifies these peers, by the trust of that moment.
+    let toNode: TLSContext
+    let forNodes: TLSContext
+
+    init(_ plan: BorderPlan) throws(TLSError) {
+      toSite = try .client(identity: nil, trust: .nobody, protocols: [BorderLimits.protocolName])
+      forSites = try .server(identity: plan.identity, trust: .nobody, protocols: [BorderLimits.protocolName])
+      toNode = try .client(identity: plan.identity, trust: .reported(plan.trust), protocols: ["h2"])
+      forNodes = try .server(identity: plan.identity, trust: .reported(plan.trust), protocols: ["h2"])
+    }
+  }
+
+  let loop: EventLoop
+  let surroundings: BorderRuntime.Surroundings
+  let nodes: NodeConnections = NodeConnections()
+  private(set) var plan: BorderPlan
+  private(set) var tls: Contexts
+  private(set) var sites: [DNSLabel: PeerSite] = [:]
+  private(set) var exported: Set<SiteRoute>
+  private(set) var isLeaving: Bool = false
+  private let port: BorderPort = BorderPort()
+  private let settledAt: Instant = EventLoop.monotonicNow() + BorderLimits.settlingTime
+  private var observed: BorderObservation = BorderObservation()
+  private var isObserving: Bool = false
+
+  init(_ plan: BorderPlan, on loop: EventLoop, in surroundings: BorderRuntime.Surroundings) throws(TLSError) {
+    (self.plan, self.loop, self.surroundings) = (plan, loop, surroundings)
+    tls = try Contexts(plan)
+    exported = plan.news.routes(into: plan.site)
+  }
+
+  var streamCount: Int { sites.values.flatMap(\.links).reduce(0) { $0 + $1.streamCount } }
+
+  func start() {
+    use(plan)
+    tick()
+  }
+
+  func use(_ new: BorderPlan) {
+    let old: BorderPlan = plan
+    plan = new
+    if new.identity.chain != old.identity.chain { tls = (try? Contexts(new)) ?? tls }
+    if new.nodes != old.nodes { nodes.close(of: Set(old.nodes.keys).subtracting(new.nodes.keys)) }
+    // Another key is another pairing, also under the same name.
+    for (name, site) in sites where new.peers[name] == nil || new.peers[name]?.key != site.peer.key {
+      sites.removeValue(forKey: name)?.remove()
+    }
+    for (name, peer) in new.peers {
+      if let site = sites[name] { site.peer = peer } else { sites[name] = PeerSite(peer, of: self) }
+    }
+    if new.news != old.news {
+      exported = new.news.routes(into: new.site)
+      for link in sites.values.flatMap(\.links) { link.tell(new.news) }
+    }
+    observeSoon()
+  }
+
+  func leave() {
+    isLeaving = true
+    port.stopAccepting()
+    nodes.drain()
+    for link in sites.values.flatMap(\.links) { link.leave(removingPeer: false) }
+    observeSoon()
+  }
+
+  private func tick() {
+    port.tick(for: self)
+    nodes.tick(at: loop.now)
+    for site in sites.values { site.tick() }
+    observeSoon()
+    loop.schedule(after: plan.isBorder ? BorderLimits.tick : BorderLimits.slowTick) { [self] in tick() }
+  }
+
+  // MARK: Calls of this site
+
+  func carry(_ socket: consuming Socket, to route: SiteRoute) {
+    guard let wire = try? Wire(socket, tls: nil, preface: nil, stall: nil, on: loop) else { return }
+    cross(SocketEnd(wire), to: route, byOtherBorders: true)
+  }
+
+  /// - Parameter byOtherBorders: false for another node's stream, which would otherwise go round in circles.
+  func cross(_ client: any RelayEnd, to route: SiteRoute, byOtherBorders: Bool) {
+    let own: [Relay.Way] = sites[route.site]?.ways(to: route) ?? []
+    let borders: [NodeName] = byOtherBorders ? plan.ways[route.site]?.filter { $0 != plan.node } ?? [] : []
+    let others: [Relay.Way] = borders.map { border in { [self] in nodes.open(route, atBorder: border, by: self) } }
+    if own.isEmpty, others.isEmpty, loop.now < settledAt, !client.isGone {
+      loop.schedule(after: BorderLimits.tick / 4) { [self] in cross(client, to: route, byOtherBorders: byOtherBorders) }
+      return
+    }
+    Relay.connect(client, by: (isLeaving ? others + own : own + others)[...])
+  }
+
+  // MARK: Observations
+
+  func observeSoon() {
+    guard !isObserving else { return }
+    isObserving = true
+    loop.atEndOfTurn(self)
+  }
+
+  func turnEnded() {
+    isObserving = false
+    var seen: BorderObservation = BorderObservation()
+    (seen.sites, seen.problem) = (sites.mapValues(\.observation), port.problem)
+    guard seen != observed else { return }
+    observed = seen
+    surroundings.observed(seen)
+  }
+}

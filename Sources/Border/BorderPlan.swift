@@ -1,0 +1,64 @@
+import Networking
+import Primitives
+import Sites
+
+/// All that a node's part in the calls between sites shall be. A node that is no border has no `peers`, and only calls borders.
+public struct BorderPlan: Sendable {
+  public struct Peer: Sendable, Equatable {
+    public let record: SiteRecord
+    /// Opened; nil where the record has none.
+    public let key: [UInt8]?
+    public let secret: [UInt8]?
+
+    public init(_ record: SiteRecord, key: [UInt8]?, secret: [UInt8]?) {
+      (self.record, self.key, self.secret) = (record, key, secret)
+    }
+  }
+
+  public let site: DNSLabel
+  public let trustDomain: String
+  public let node: NodeName
+  public let identity: TLSIdentity
+  /// Of this site's nodes.
+  public let trust: TrustBundle
+  /// The mesh ports of the members that are not known to be dead.
+  public var nodes: [NodeName: SocketAddress] = [:]
+  /// For each site, the borders of this one to try, in order.
+  public var ways: [DNSLabel: [NodeName]] = [:]
+
+  public var isBorder: Bool = false
+  public var listenAddresses: [SocketAddress] = []
+  public var peers: [DNSLabel: Peer] = [:]
+  public var news: SiteNews = SiteNews()
+  /// See `DomainRule`.
+  public var takenDomains: Set<String> = []
+
+  public init(site: DNSLabel, trustDomain: String, node: NodeName, identity: TLSIdentity, trust: TrustBundle) {
+    (self.site, self.trustDomain, self.node, self.identity, self.trust) = (site, trustDomain, node, identity, trust)
+  }
+}
+
+/// What a border has seen.
+public struct BorderObservation: Sendable, Equatable {
+  public struct Site: Sendable, Equatable {
+    public var status: LinkStatus = LinkStatus()
+    /// Nil without a link.
+    public var news: SiteNews?
+    public var enrolment: Enrolment?
+
+    public init() {}
+  }
+
+  /// An invited site has proved its token, and waits until the log has this.
+  public struct Enrolment: Sendable, Equatable {
+    public let secret: [UInt8]
+    public let trustDomain: String
+    public let key: [UInt8]
+  }
+
+  public var sites: [DNSLabel: Site] = [:]
+  /// Why the border's port is not open.
+  public var problem: String?
+
+  public init() {}
+}

@@ -1,0 +1,46 @@
+import Networking
+import Primitives
+import SnapshotModel
+
+/// The thread that carries calls between sites. Only a node that knows another site, or is a border, has one.
+public final class BorderRuntime: Sendable {
+  public struct Surroundings: Sendable {
+    let lookUp: @Sendable (String, @escaping @Sendable ([IPAddress]) -> Void) -> Void
+    let wallMilliseconds: @Sendable () -> UInt64
+    let observed: @Sendable (BorderObservation) -> Void
+
+    public init(
+      lookUp: @escaping @Sendable (String, @escaping @Sendable ([IPAddress]) -> Void) -> Void,
+      wallMilliseconds: @escaping @Sendable () -> UInt64, observed: @escaping @Sendable (BorderObservation) -> Void
+    ) {
+      (self.lookUp, self.wallMilliseconds, self.observed) = (lookUp, wallMilliseconds, observed)
+    }
+  }
+
+  private let driver: LoopBound<BorderDriver>
+
+  public init(_ plan: BorderPlan, in surroundings: Surroundings) throws {
+    let loop: EventLoop = try EventLoop(name: "border")
+    driver = LoopBound(try BorderDriver(plan, on: loop, in: surroundings), on: loop)
+    try loop.start()
+    post { $0.start() }
+  }
+
+  private func post(_ job: @escaping @Sendable (BorderDriver) -> Void) { driver.loop.post { [driver] in job(driver.value) } }
+
+  public func use(_ plan: BorderPlan) { post { $0.use(plan) } }
+
+  /// Joins a socket to a workload of another site.
+  public func carry(_ descriptor: Int32, to route: SiteRoute) { post { $0.carry(Socket(adopting: descriptor), to: route) } }
+
+  /// Takes a connection from the mesh port.
+  public func serveNode(_ descriptor: Int32) { post { $0.nodes.serve(Socket(adopting: descriptor), for: $0) } }
+
+  /// Accepts and dials no more, and asks all peers to take other ways. Open streams go on.
+  public func leave() { post { $0.leave() } }
+
+  /// Those that cross to other sites here.
+  public var streamCount: Int {
+    get async { await withCheckedContinuation { answer in post { answer.resume(returning: $0.streamCount) } } }
+  }
+}

@@ -1,0 +1,168 @@
+import Glibc
+import Networking
+import Primitives
+
+protocol WireOwner: AnyObject {
+  /// The TLS handshake is done.
+  func wireOpened()
+  func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>)
+  /// Asked after `Wire.flush`, once all earlier bytes are written.
+  func wireHasRoom(in output: inout [UInt8])
+  /// Told once, at the end of a turn.
+  func wireClosed(_ reason: String)
+}
+
+/// One connection of the border's loop, with or without TLS.
+final class Wire: EventHandler, TurnHandler {
+  private enum Phase { case connecting, handshake, open, closed }
+
+  /// Held until the end.
+  var owner: (any WireOwner)?
+  let session: TLSSession?
+  /// While set, bytes stay in the socket.
+  var isPaused: Bool = false { didSet { if !isPaused { flush() } } }
+
+  private let loop: EventLoop
+  private let descriptor: Int32
+  private let preface: [UInt8]
+  private var phase: Phase
+  private var registration: Registration?
+  private var output: [UInt8] = []
+  private var written: Int = 0
+  private var mayRead: Bool = true
+  private var hasPeerClosed: Bool = false
+  private var isScheduled: Bool = false
+  private var isFinishing: Bool = false
+  private var reason: String = ""
+
+  /// - Parameters:
+  ///   - preface: nil for a socket that is connected; else the bytes that go before TLS once it is.
+  ///   - stall: ends the connection when sent bytes stay unacknowledged for so long.
+  init(_ socket: consuming Socket, tls: TLSContext?, preface: [UInt8]?, stall: Duration?, on loop: EventLoop) throws {
+    let number: Int32 = socket.descriptor
+    session = try tls.map { try TLSSession($0, descriptor: number) }
+    descriptor = socket.release()
+    (self.loop, self.preface, phase) = (loop, preface ?? [], preface == nil ? .handshake : .connecting)
+    if var milliseconds = stall.map({ Int32($0.inMilliseconds) }) {
+      _ = setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, &milliseconds, socklen_t(MemoryLayout<Int32>.size))
+    }
+    registration = try loop.register(descriptor, self)
+  }
+
+  deinit { if phase != .closed { Glibc.close(descriptor) } }
+
+  var isClosed: Bool { phase == .closed }
+  var unwritten: Int { output.count - written }
+
+  func send(_ bytes: some Sequence<UInt8>) {
+    if written > output.count / 2 {
+      output.removeFirst(written)
+      written = 0
+    }
+    output += bytes
+    flush()
+  }
+
+  func flush() {
+    guard !isScheduled else { return }
+    isScheduled = true
+    loop.atEndOfTurn(self)
+  }
+
+  /// Closes once all is written.
+  func finish() {
+    isFinishing = true
+    flush()
+  }
+
+  func close(_ reason: String) {
+    guard phase != .closed else { return }
+    (phase, self.reason) = (.closed, reason)
+    if let registration { loop.deregister(registration) }
+    Glibc.close(descriptor)
+    flush()
+  }
+
+  func ready(_ readiness: Readiness) {
+    if readiness.contains(.readable) { mayRead = true }
+    if !readiness.isDisjoint(with: [.peerClosed, .hangup, .error]) { hasPeerClosed = true }
+    if phase == .connecting, readiness.contains(.writable) { endConnecting() }
+    if phase == .handshake { shakeHands() }
+    read()
+    if unwritten > 0 { flush() }
+  }
+
+  func turnEnded() {
+    isScheduled = false
+    read()
+    write()
+    if phase == .closed { owner.take()?.wireClosed(reason) }
+  }
+
+  /// Whether the peer has gone, which a paused wire does not find by reading.
+  var isAbandoned: Bool { hasPeerClosed || isClosed }
+
+  private func endConnecting() {
+    let socket: Socket = Socket(adopting: descriptor)
+    let code: Int32 = socket.pendingError
+    _ = socket.release()
+    guard code == 0 else { return close(SystemError.text(code)) }
+    guard preface.isEmpty || preface.withUnsafeBytes({ Socket.write(descriptor, $0) }) == .bytes(preface.count) else {
+      return close("the connection has ended")
+    }
+    phase = .handshake
+  }
+
+  private func shakeHands() {
+    switch session?.handshake() ?? .done {
+    case .wantRead, .wantWrite: break
+    case .failed(let error): close("no border answers there (\(error))")
+    case .done:
+      (phase, mayRead) = (.open, true)
+      owner?.wireOpened()
+      flush()
+    }
+  }
+
+  private func read() {
+    guard phase == .open, mayRead, !isPaused else { return }
+    withUnsafeTemporaryAllocation(of: UInt8.self, capacity: BorderLimits.readBytes) { buffer in
+      let raw: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(buffer)
+      for _ in 0..<BorderLimits.readsPerTurn where phase == .open && mayRead && !isPaused {
+        switch session?.read(into: raw) ?? Socket.read(descriptor, into: raw) {
+        case .bytes(let count):
+          mayRead = hasPeerClosed || !(session?.hasDrainedSocket ?? (count < raw.count))
+          owner?.wireReceived(UnsafeBufferPointer(rebasing: buffer[..<count]))
+        case .wouldBlock: mayRead = false
+        case .endOfStream: close("the connection has ended")
+        case .failed(let code): close(SystemError.text(code))
+        }
+      }
+    }
+    if mayRead, !isPaused { flush() }
+  }
+
+  private func write() {
+    while phase == .open {
+      if unwritten == 0 {
+        // The owner may call `send` meanwhile.
+        var more: [UInt8] = []
+        swap(&more, &output)
+        more.removeAll(keepingCapacity: more.capacity <= BorderLimits.readBytes)
+        written = 0
+        owner?.wireHasRoom(in: &more)
+        output = output.isEmpty ? more : output + more
+        guard phase == .open, !output.isEmpty else { return isFinishing ? close("the connection has ended") : () }
+      }
+      let result: IOResult = output[written...].withUnsafeBytes { session?.write($0) ?? Socket.write(descriptor, $0) }
+      switch result {
+      case .bytes(let count): written += count
+      case .wouldBlock: return
+      // The peer's last bytes may still be unread; reading finds the end after them.
+      case .endOfStream, .failed:
+        (output, written, mayRead, hasPeerClosed) = ([], 0, true, true)
+        return isPaused ? () : flush()
+      }
+    }
+  }
+}

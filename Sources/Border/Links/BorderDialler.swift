@@ -1,0 +1,106 @@
+import HTTP2
+import Networking
+import Primitives
+import Sites
+
+/// Keeps one link to one address of another site.
+final class BorderDialler {
+  private let address: BorderAddress
+  private let site: PeerSite
+  private var link: (link: SiteLink, address: SocketAddress)?
+  private var underWay: [BorderHello.Lane: Int] = [:]
+  private var backoff: Backoff = BorderLimits.redialling
+  private var nextAttempt: Instant = .zero
+  /// Chooses among the addresses of a name; an address that has worked stays.
+  private var failures: Int = 0
+  private var loop: EventLoop { site.driver.loop }
+
+  init(to address: BorderAddress, of site: PeerSite) { (self.address, self.site) = (address, site) }
+
+  /// - Parameter isWanted: false for an address that a connected site does not name any more.
+  func tick(isWanted: Bool) {
+    guard loop.now >= nextAttempt else { return }
+    if let (link, resolved) = link, !link.isClosed, !link.channel.isPeerLeaving {
+      if link.isWhole { backoff.reset() }
+      for (lane, role) in [(BorderHello.Lane.callsOfDialler, HTTP2Role.client), (.callsOfListener, .server)] {
+        for _ in 0..<max(0, BorderLimits.lanes - link.count(role) - underWay[lane, default: 0]) {
+          dial(lane, of: link.id, at: resolved) {
+            link.isClosed ? $0.close("its link has ended") : link.addLane(role, over: $0)
+          }
+        }
+      }
+    } else if isWanted, underWay[.news, default: 0] == 0 {
+      link = nil
+      resolve()
+    }
+  }
+
+  private func resolve() {
+    if let ip = IPAddress(address.host) { return dialLink(among: [ip]) }
+    underWay[.news] = 1
+    let bound: LoopBound<BorderDialler> = LoopBound(self, on: loop)
+    site.driver.surroundings.lookUp(address.host) { found in
+      bound.loop.post {
+        bound.value.underWay[.news] = 0
+        bound.value.dialLink(among: found)
+      }
+    }
+  }
+
+  private func dialLink(among found: [IPAddress]) {
+    guard !found.isEmpty else { return failed("the name does not resolve") }
+    let (id, resolved): (UInt64, SocketAddress) = (
+      .random(in: 1 ... .max), .ip(found[failures % found.count], port: address.port)
+    )
+    dial(.news, of: id, at: resolved) { [self] wire in
+      link = (site.addLink(id, over: wire, isDialler: true), resolved)
+      nextAttempt = .zero
+      tick(isWanted: true)
+      nextAttempt = loop.now + backoff.next()
+    }
+  }
+
+  private func dial(
+    _ lane: BorderHello.Lane, of link: UInt64, at resolved: SocketAddress, then accepted: @escaping (Wire) -> Void
+  ) {
+    guard let key = site.peer.key else { return }
+    let wire: Wire
+    do {
+      wire = try Wire(
+        .connect(to: resolved), tls: site.driver.tls.toSite, preface: [], stall: BorderLimits.stallBetweenSites, on: loop)
+    } catch {
+      failures += 1
+      return failed((error as? SystemError).map { SystemError.text($0.code) } ?? "\(error)")
+    }
+    var hello: BorderHello = BorderHello(
+      site: site.driver.plan.site, trustDomain: site.driver.plan.trustDomain, link: link, lane: lane)
+    var refusal: BorderRefusal?
+    underWay[lane, default: 0] += 1
+    Greeting(over: wire, on: loop) { [self] proof in
+      proof.sign(&hello, key: key, secret: site.peer.secret)
+      wire.send(FrameBuffer.frame(hello.bytes))
+    } greeted: { [self] frame, proof in
+      switch try? BorderWelcome(decoding: frame) {
+      case .accepted(let shown) where proof.isOfListener(shown, to: hello, key: key) && !site.isRemoved:
+        underWay[lane, default: 0] -= 1
+        accepted(wire)
+      case .refused(let reason):
+        refusal = reason
+        wire.close(reason.words)
+      default: wire.close("the server does not know the key of this pair of sites")
+      }
+    } failed: { [self] reason in
+      underWay[lane, default: 0] -= 1
+      if lane == .news { failures += 1 }
+      failed(reason, isRefused: refusal?.isLasting == true)
+    }
+  }
+
+  private func failed(_ reason: String, isRefused: Bool = false) {
+    let pause: Duration = backoff.next()
+    // The other border may hear of an invitation a moment after the token was printed.
+    let isLasting: Bool = isRefused && pause >= backoff.limit
+    nextAttempt = loop.now + (isLasting ? BorderLimits.redialAfterRefusal : pause)
+    site.failed(at: address, reason, isRefused: isLasting)
+  }
+}

@@ -1,0 +1,114 @@
+import HTTP2
+import Networking
+import Primitives
+import Sites
+import SnapshotModel
+
+/// This border's links with one other site.
+final class PeerSite {
+  let driver: BorderDriver
+  var peer: BorderPlan.Peer
+  var enrolment: BorderObservation.Enrolment?
+  private(set) var links: [SiteLink] = []
+  private(set) var isRemoved: Bool = false
+  private var diallers: [BorderAddress: BorderDialler] = [:]
+  private var dialFailures: [BorderAddress: (reason: String, isRefused: Bool)] = [:]
+  private var lastEnd: (reason: String, isRefused: Bool)?
+  private var heardAtMilliseconds: UInt64 = 0
+  private var overflowedAt: Instant?
+
+  /// How long the refusal of a stream stays a problem.
+  private static let overflowShown: Duration = .seconds(60)
+
+  init(_ peer: BorderPlan.Peer, of driver: BorderDriver) { (self.peer, self.driver) = (peer, driver) }
+
+  private var isGuest: Bool { peer.record.relation == .guest }
+  private var streamsMax: Int { isGuest ? BorderLimits.guestStreamsMax : BorderLimits.streamsMax }
+  var hasRoomForLink: Bool { links.count < (isGuest ? BorderLimits.guestLinksMax : BorderLimits.linksMax) }
+
+  func tick() {
+    for link in links { link.tick() }
+    guard !driver.isLeaving else { return }
+    let named: [BorderAddress] = links.filter { !$0.channel.isPeerLeaving }.flatMap { $0.channel.news?.addresses ?? [] }
+    diallers = diallers.filter { peer.record.addresses.contains($0.key) }
+    for address in peer.record.addresses {
+      if diallers[address] == nil { diallers[address] = BorderDialler(to: address, of: self) }
+      diallers[address]?.tick(isWanted: named.isEmpty || named.contains(address))
+    }
+  }
+
+  func remove() {
+    (isRemoved, diallers) = (true, [:])
+    for link in links { link.leave(removingPeer: true) }
+  }
+
+  // MARK: Links
+
+  func addLink(_ id: UInt64, over wire: Wire, isDialler: Bool) -> SiteLink {
+    let link: SiteLink = SiteLink(id, over: wire, isDialler: isDialler, of: self)
+    links.append(link)
+    dialFailures = [:]
+    return link
+  }
+
+  func ended(_ link: SiteLink, because reason: String) {
+    links.removeAll { $0 === link }
+    lastEnd = (reason, link.channel.isRemoved)
+    if link.channel.news != nil {
+      let (now, age): (UInt64, Duration) = (driver.surroundings.wallMilliseconds(), driver.loop.now - link.channel.heardAt)
+      heardAtMilliseconds = now - min(now, UInt64(max(0, age.inMilliseconds)))
+    }
+    driver.observeSoon()
+  }
+
+  func failed(at address: BorderAddress, _ reason: String, isRefused: Bool) {
+    dialFailures[address] = ("\(address): \(reason)", isRefused)
+  }
+
+  // MARK: Streams
+
+  /// Links that stay come first, then those that have missed no ping, then those with the fewest streams.
+  func ways(to route: SiteRoute) -> [Relay.Way] {
+    func rank(_ link: SiteLink) -> (Int, Int, Int) {
+      let isLate: Bool = driver.loop.now - link.channel.heardAt > SiteLimits.silence / 2
+      return (link.channel.isPeerLeaving ? 1 : 0, isLate ? 1 : 0, link.streamCount)
+    }
+    return links.filter { $0.count(.client) > 0 }.sorted { rank($0) < rank($1) }.map { link in { link.open(route) } }
+  }
+
+  /// A stream of the other site leads to an exported port of this one, and nowhere else.
+  func receive(_ client: StreamEnd, for route: SiteRoute) {
+    guard !isRemoved, driver.exported.contains(route), let domain = peer.record.trustDomain else {
+      return client.refuse(.notExported)
+    }
+    guard links.lazy.flatMap(\.lanes).filter({ $0.session.role == .server }).reduce(0, { $0 + $1.streamCount }) <= streamsMax
+    else {
+      overflowedAt = driver.loop.now
+      return client.refuse(.tooManyStreams)
+    }
+    Relay.connect(client, by: [{ [driver] in driver.nodes.openWorkload(route, forDomain: domain, by: driver) }])
+  }
+
+  var observation: BorderObservation.Site {
+    var seen: BorderObservation.Site = BorderObservation.Site()
+    let whole: [SiteLink] = links.filter(\.isWhole)
+    let staying: [SiteLink] = whole.filter { !$0.channel.isPeerLeaving }
+    seen.enrolment = enrolment
+    // A process that was replaced tells nothing new.
+    seen.news = (staying.isEmpty ? whole : staying).compactMap(\.channel.news).max { $0.knowsLess(than: $1) }
+    seen.status.isConnected = !whole.isEmpty
+    seen.status.paths = driver.isLeaving ? 0 : staying.reduce(0) { $0 &+ $1.id }
+    seen.status.roundTrip = whole.compactMap(\.channel.roundTrip).min() ?? 0
+    if whole.isEmpty {
+      let dialled: [(reason: String, isRefused: Bool)] = peer.record.addresses.compactMap { dialFailures[$0] }
+      let failure: (reason: String, isRefused: Bool)? = dialled.first(where: \.isRefused) ?? dialled.first ?? lastEnd
+      seen.status.problem =
+        failure?.reason ?? (peer.record.addresses.isEmpty ? "no border of that site has dialled in" : "connecting")
+      seen.status.isRefused = failure?.isRefused == true || lastEnd?.isRefused == true
+      seen.status.heardAt = heardAtMilliseconds
+    } else if let overflowedAt, driver.loop.now - overflowedAt < Self.overflowShown {
+      seen.status.problem = "its connections beyond \(streamsMax) at one border are refused"
+    }
+    return seen
+  }
+}

@@ -1,0 +1,88 @@
+import HTTP2
+import Networking
+import Primitives
+import Sites
+import SnapshotModel
+
+/// The connections between this border and one of another site: one for news, and lanes in both directions. They end together.
+final class SiteLink: WireOwner {
+  let id: UInt64
+  private(set) var channel: NewsChannel
+  private(set) var lanes: [Lane] = []
+  private let wire: Wire
+  private let site: PeerSite
+  private let loop: EventLoop
+
+  init(_ id: UInt64, over wire: Wire, isDialler: Bool, of site: PeerSite) {
+    (self.id, self.wire, self.site, loop) = (id, wire, site, site.driver.loop)
+    channel = NewsChannel(isDialler: isDialler, own: site.driver.plan.news, limits: site.peer.record.limits, at: loop.now)
+    wire.owner = self
+    if site.driver.isLeaving { leave(removingPeer: false) }
+    wire.flush()
+  }
+
+  var isClosed: Bool { wire.isClosed }
+  /// Calls can cross in both directions.
+  var isWhole: Bool { !isClosed && channel.news != nil && channel.roundTrip != nil && count(.client) > 0 && count(.server) > 0 }
+  var streamCount: Int { lanes.reduce(0) { $0 + $1.streamCount } }
+
+  func count(_ role: HTTP2Role) -> Int { lanes.count { $0.session.role == role } }
+
+  func addLane(_ role: HTTP2Role, over wire: Wire) {
+    // The dialler replaces a lane whose end this side may not have seen.
+    if count(role) >= 2 * BorderLimits.lanes {
+      lanes.first { $0.session.role == role && !$0.wire.isClosed }?.wire.close("replaced")
+    }
+    let lane: Lane = Lane(role, over: wire, on: loop)
+    lane.heard = { [self] in channel.heard(at: loop.now) }
+    lane.requested = { [site] in site.receive($0, for: $1) }
+    lane.closed = { [self] in
+      lanes.removeAll { $0 === lane }
+      site.driver.observeSoon()
+    }
+    lanes.append(lane)
+    site.driver.observeSoon()
+  }
+
+  func open(_ route: SiteRoute) -> StreamEnd? {
+    isClosed ? nil : lanes.filter(\.hasRoom).min { $0.streamCount < $1.streamCount }?.open(route)
+  }
+
+  func tell(_ news: SiteNews) {
+    channel.own = news
+    wire.flush()
+  }
+
+  func leave(removingPeer: Bool) {
+    channel.leave(removingPeer: removingPeer)
+    wire.flush()
+    guard removingPeer else { return }
+    for lane in lanes { lane.wire.close("removed") }
+    loop.schedule(after: SiteLimits.pingInterval) { [wire] in wire.close("removed") }
+  }
+
+  func tick() {
+    if channel.isSilent(at: loop.now) { return wire.close("no answer") }
+    for lane in lanes { lane.tick() }
+    wire.flush()
+  }
+
+  func wireOpened() {}
+
+  func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
+    let (news, wasWhole, wasLeaving): (SiteNews?, Bool, Bool) = (channel.news, isWhole, channel.isPeerLeaving)
+    do { try channel.receive(bytes, at: loop.now) } catch {
+      return wire.close(error == .tooLong ? "it has more exports or CAs than the limits allow" : "its news cannot be read")
+    }
+    if channel.isRemoved { return wire.close("it has removed this site") }
+    if wasWhole != isWhole || wasLeaving != channel.isPeerLeaving || news != channel.news { site.driver.observeSoon() }
+    wire.flush()
+  }
+
+  func wireHasRoom(in output: inout [UInt8]) { channel.send(into: &output, at: loop.now) }
+
+  func wireClosed(_ reason: String) {
+    site.ended(self, because: reason)
+    loop.schedule(after: BorderLimits.resetDelay) { [self] in for lane in lanes { lane.wire.close(reason) } }
+  }
+}

@@ -1,0 +1,80 @@
+import HTTP2
+import HTTPCodec
+import Networking
+import Primitives
+import SnapshotModel
+
+/// The connections within this site that calls between sites pass. All of them go to mesh ports, so that no other port has to open.
+final class NodeConnections {
+  /// Each with the node at its other end.
+  private var wires: [ObjectIdentifier: (wire: Wire, node: NodeName)] = [:]
+  private var lanes: [Lane] = []
+  private var toBorders: [NodeName: [Lane]] = [:]
+  private var sweepAt: Instant = .zero
+
+  func tick(at now: Instant) {
+    guard now >= sweepAt else { return }
+    sweepAt = now + BorderLimits.slowTick
+    wires = wires.filter { !$0.value.wire.isClosed }
+    lanes.removeAll(where: \.wire.isClosed)
+    toBorders = toBorders.mapValues { $0.filter { !$0.wire.isClosed } }
+    for lane in lanes { lane.tick() }
+  }
+
+  /// The kernel of a node that stands still would keep its connections open.
+  func close(of gone: Set<NodeName>) {
+    guard !gone.isEmpty else { return }
+    for (wire, node) in wires.values where gone.contains(node) { wire.close("the node is gone") }
+  }
+
+  func drain() { for lane in lanes where lane.session.role == .server { lane.drain() } }
+
+  private func connect(to node: NodeName, for purpose: MeshPortPurpose, tls: TLSContext?, _ driver: BorderDriver) -> Wire? {
+    guard let address = driver.plan.nodes[node],
+      let wire = try? Wire(
+        .connect(to: address), tls: tls, preface: ProxyProtocol.header(naming: purpose.authority),
+        stall: BorderLimits.stallWithinSite, on: driver.loop)
+    else { return nil }
+    wires[ObjectIdentifier(wire)] = (wire, node)
+    return wire
+  }
+
+  func openWorkload(_ route: SiteRoute, forDomain domain: String, by driver: BorderDriver) -> SocketEnd? {
+    let purpose: MeshPortPurpose = .workloadForSite(serverName: Array(route.serverName.utf8), trustDomain: Array(domain.utf8))
+    return connect(to: route.node, for: purpose, tls: nil, driver).map(SocketEnd.init)
+  }
+
+  func open(_ route: SiteRoute, atBorder border: NodeName, by driver: BorderDriver) -> StreamEnd? {
+    if let lane = toBorders[border]?.first(where: \.hasRoom) { return lane.open(route) }
+    guard let wire = connect(to: border, for: .border, tls: driver.tls.toNode, driver) else { return nil }
+    let lane: Lane = addLane(.client, over: wire, expecting: border, driver)
+    toBorders[border, default: []].append(lane)
+    return lane.open(route)
+  }
+
+  func serve(_ socket: consuming Socket, for driver: BorderDriver) {
+    guard driver.plan.isBorder,
+      let wire = try? Wire(socket, tls: driver.tls.forNodes, preface: nil, stall: BorderLimits.stallWithinSite, on: driver.loop)
+    else { return }
+    let lane: Lane = addLane(.server, over: wire, expecting: nil, driver)
+    lane.requested = { client, route in
+      driver.cross(client, to: route, byOtherBorders: false)
+      if driver.isLeaving { lane.drain() }
+    }
+  }
+
+  private func addLane(_ role: HTTP2Role, over wire: Wire, expecting expected: NodeName?, _ driver: BorderDriver) -> Lane {
+    let lane: Lane = Lane(role, over: wire, on: driver.loop)
+    let timer: TimerToken = driver.loop.schedule(after: BorderLimits.greetingTime) { wire.close("no handshake") }
+    lane.opened = { [self] in
+      driver.loop.cancel(timer)
+      let seconds: Int64 = Int64(clamping: driver.surroundings.wallMilliseconds() / 1000)
+      let identity: SPIFFEID? = try? driver.plan.trust.verifyNode(
+        chain: wire.session?.peerChain ?? [], at: seconds, as: role == .server ? .client : .server)
+      guard let node = identity?.node, node == expected ?? node else { return wire.close("no node of this site") }
+      wires[ObjectIdentifier(wire)] = (wire, node)
+    }
+    lanes.append(lane)
+    return lane
+  }
+}

@@ -1,0 +1,81 @@
+import Border
+import Cluster
+import Membership
+import Networking
+import Primitives
+import Sites
+import SnapshotModel
+
+/// A node's `border` in the cluster file.
+public struct BorderSettings: Sendable, Hashable {
+  /// Nil for a border that only dials.
+  public var address: BorderAddress?
+  /// Where a router leads the port of `address` to another one.
+  public var port: UInt16?
+
+  public init(address: BorderAddress?, port: UInt16?) { (self.address, self.port) = (address, port) }
+}
+
+/// Makes the plan of this node's border thread.
+struct BorderPlanner {
+  let local: ClusterLocal
+  /// Why something is not exported, or a site cannot be dialled.
+  private(set) var problems: [String] = []
+  private var news: SiteNews = SiteNews()
+  private var newsTrust: TrustBundle?
+  private var members: [Member] = []
+  private var nodes: [NodeName: SocketAddress] = [:]
+
+  init(_ local: ClusterLocal) { self.local = local }
+
+  mutating func plan(
+    as border: BorderSettings?, _ picture: SitePicture, _ view: ClusterView, _ holdings: CertificateManager.Holdings,
+    _ seal: SecretSeal
+  ) throws -> BorderPlan {
+    var plan: BorderPlan = BorderPlan(
+      site: local.cluster, trustDomain: picture.trustDomain, node: local.name,
+      identity: try TLSIdentity(chain: holdings.node.chain, key: holdings.node.key), trust: holdings.trust)
+    locate(view)
+    plan.nodes = nodes
+    // A border that is being reloaded is worth a try when no other is left.
+    plan.ways = picture.sites.mapValues { $0.ways.isEmpty ? picture.borders.keys.sorted() : $0.ways }
+    guard let border else { return plan }
+    let port: UInt16? = border.port ?? border.address?.port
+    plan.listenAddresses = local.listenHosts.all.compactMap { host in port.flatMap { SocketAddress(endpoint: host, port: $0) } }
+    updateNews(picture, holdings.trust)
+    (plan.isBorder, plan.news) = (true, news)
+    // A site that has not sent its CAs yet has its domain all the same.
+    plan.takenDomains = picture.takenDomains.union(picture.ledger.records.values.compactMap(\.trustDomain))
+    for (name, record) in picture.ledger.records.sorted(by: { $0.key < $1.key }) {
+      let peer: BorderPlan.Peer = BorderPlan.Peer(
+        record, key: seal.open(record.sealedKey), secret: seal.open(record.sealedSecret))
+      plan.peers[name] = peer
+      if peer.key == nil, peer.secret == nil, seal.isShared {
+        problems.append("the key for site \(name) is another cluster's; remove the site on both sides, and join again")
+      }
+    }
+    return plan
+  }
+
+  private mutating func updateNews(_ picture: SitePicture, _ trust: TrustBundle) {
+    if trust != newsTrust { (news.trust, newsTrust) = (SiteTrust(trust), trust) }
+    news.addresses = picture.addresses
+    guard let host = picture.ledger.records.values.first(where: { $0.relation == .host }) else {
+      return problems = news.export(picture.exports, within: .site)
+    }
+    problems = news.export(picture.exports.filter { host.guestExports.contains($0.id) }, within: .guest)
+    problems += picture.exports.filter { !host.guestExports.contains($0.id) }.map {
+      "\($0.id) is not exported: the invitation by \(host.name) had no --may-export \($0.id)"
+    }
+  }
+
+  private mutating func locate(_ view: ClusterView) {
+    guard view.members != members else { return }
+    (members, nodes) = (view.members, [:])
+    let unseen: [(NodeName, NodeHosts)] = view.dialled.filter { view.member($0.name) == nil }.map { ($0.name, $0.hosts) }
+    for (name, hosts) in unseen.reversed() + members.filter({ $0.state != .dead }).map({ ($0.name, $0.hosts) }) {
+      let host: String = name == local.name ? local.listenHost : hosts.reached(from: local.hosts) ?? hosts.first
+      nodes[name] = SocketAddress(endpoint: host, port: local.meshPort)
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import Border
+import Cluster
+import Consensus
+import Primitives
+import Sites
+
+/// Decides what a border writes into the log about another site. At rest, and while a guest comes and goes, that is nothing.
+enum LedgerUpkeep {
+  /// - Parameter written: the bundle that this border has last found or put in the log. Two borders that hear different bundles of
+  ///   one version write once each, and not in turns.
+  static func change(
+    of record: SiteRecord, seen: BorderObservation.Site, written: SiteTrust?, _ ledger: SiteLedger, _ seal: SecretSeal
+  ) -> AuxiliaryChange? {
+    if case let next = self.record(after: record, seen, ledger, seal), next != record { return ledger.writing(next) }
+    let stored: SiteTrust? = ledger.trust[record.name]
+    guard record.hasJoined, let trust = seen.news?.trust, trust != stored, trust != written || stored == nil,
+      trust.version >= stored?.version ?? 0
+    else { return nil }
+    return ledger.writing(trust, of: record.name)
+  }
+
+  private static func record(after old: SiteRecord, _ seen: BorderObservation.Site, _ ledger: SiteLedger, _ seal: SecretSeal)
+    -> SiteRecord
+  {
+    var record: SiteRecord = old
+    guard seal.isShared else { return record }
+    if record.isInvited {
+      guard let enrolment = seen.enrolment, seal.open(record.sealedSecret) == enrolment.secret,
+        !ledger.records.values.contains(where: { $0.name != old.name && $0.trustDomain == enrolment.trustDomain })
+      else { return record }
+      (record.trustDomain, record.sealedKey, record.sealedSecret) = (enrolment.trustDomain, seal.seal(enrolment.key), [])
+    }
+    if let news = seen.news, !record.addresses.isEmpty {
+      record.sealedSecret = []
+      // Addresses that are not named now may be of borders that are down for a while.
+      if !news.addresses.allSatisfy(record.addresses.contains) {
+        record.addresses = Array(
+          (news.addresses + record.addresses.filter { !news.addresses.contains($0) }).prefix(SiteLimits.addressesMax))
+      }
+    }
+    // Only the last few join secrets still open what they have sealed.
+    if !seal.isPresent(record.sealedKey), let key = seal.open(record.sealedKey) { record.sealedKey = seal.seal(key) }
+    return record
+  }
+}

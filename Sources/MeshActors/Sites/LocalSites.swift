@@ -1,0 +1,69 @@
+import Border
+import Glibc
+import Networking
+import Primitives
+import Proxy
+import Sites
+import SnapshotModel
+import Synchronization
+
+/// Other sites as the snapshot that this node serves has them.
+public struct SitePicture: Sendable {
+  public struct Border: Sendable, Equatable {
+    public let status: BorderStatus
+    public let isLive: Bool
+  }
+
+  var ledger: SiteLedger = SiteLedger()
+  /// Those of this site.
+  public internal(set) var borders: [NodeName: Border] = [:]
+  public internal(set) var sites: [DNSLabel: SiteView] = [:]
+  /// Only on a border.
+  var exports: [ExportedService] = []
+  var trustDomain: String = ""
+  /// See `DomainRule`.
+  var takenDomains: Set<String> = []
+
+  public var sorted: [SiteView] { sites.sorted { $0.key < $1.key }.map(\.value) }
+
+  /// Of the live borders that listen.
+  public var addresses: [BorderAddress] {
+    let all: Set<BorderAddress> = Set(borders.values.filter(\.isLive).compactMap(\.status.address))
+    return Array(all.sorted { $0.description < $1.description }.prefix(SiteLimits.addressesMax))
+  }
+
+  public func problems(atMilliseconds now: UInt64) -> [String] {
+    borders.filter { $1.isLive && !$1.status.problem.isEmpty }.map { "the border \($0): \($1.status.problem)" }.sorted()
+      + sorted.flatMap { $0.problems(atMilliseconds: now) }
+  }
+}
+
+/// Where the publisher of snapshots, the proxy's workers and the `SiteController` meet, without waiting for each other.
+public final class LocalSites: SiteCrossing {
+  let changes: Wakeup = Wakeup()
+  let runtime: Mutex<BorderRuntime?> = Mutex(nil)
+  private let current: Mutex<SitePicture> = Mutex(SitePicture())
+
+  public var picture: SitePicture { current.withLock { $0 } }
+
+  func use(_ picture: SitePicture) {
+    current.withLock { $0 = picture }
+    if !picture.sites.isEmpty || runtime.withLock({ $0 != nil }) { changes.signal() }
+  }
+
+  /// - Parameter trust: by trust domain.
+  func foreignDomains(_ trust: [String: TrustBundle], _ picture: SitePicture) -> ForeignDomains? {
+    if trust.isEmpty { return nil }
+    let names: [(String, DNSLabel)] = picture.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }
+    return ForeignDomains(
+      trust: trust, siteNames: Dictionary(names) { $1 }, paths: picture.sites.mapValues(\.status.paths), crossing: self)
+  }
+
+  public func carry(_ descriptor: Int32, to route: SiteRoute) {
+    if let runtime = runtime.withLock({ $0 }) { runtime.carry(descriptor, to: route) } else { close(descriptor) }
+  }
+
+  public func serveNode(_ descriptor: Int32) {
+    if let runtime = runtime.withLock({ $0 }) { runtime.serveNode(descriptor) } else { close(descriptor) }
+  }
+}

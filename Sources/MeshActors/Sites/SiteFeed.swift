@@ -1,0 +1,87 @@
+import Cluster
+import Consensus
+import Membership
+import Networking
+import Primitives
+import Sites
+import SnapshotModel
+
+/// Turns the log's records and the borders' rows into this node's picture of other sites.
+struct SiteFeed {
+  private(set) var picture: SitePicture = SitePicture()
+  private let local: NodeName
+  private let clock: WallClock
+  private var siteBundles: SiteBundles = SiteBundles()
+  /// By border, site and name.
+  private var rows: [NodeName: [String: [String: BorderRow]]] = [:]
+  private var stale: Set<String> = []
+  private var mark: UInt64?
+
+  init(local: NodeName, clock: WallClock) { (self.local, self.clock) = (local, clock) }
+
+  var bundles: [String: TrustBundle] { siteBundles.bundles }
+  var imports: [ImportedService] { picture.sorted.flatMap(\.imports) }
+
+  /// False where the records are the same as before.
+  mutating func follow(_ control: ControlState) -> Bool {
+    let old: [DNSLabel: SiteRecord] = picture.ledger.records
+    guard picture.ledger.update(control) else { return false }
+    siteBundles.update(picture.ledger)
+    stale.formUnion(
+      Set(old.keys).union(picture.ledger.records.keys).filter { old[$0] != picture.ledger.records[$0] }.map(\.string))
+    return true
+  }
+
+  /// False where the picture is the same as before.
+  ///
+  /// - Parameter control: the state that is served.
+  mutating func follow(_ view: ClusterView, _ control: ControlState) -> Bool {
+    read(view.registry)
+    if rows.isEmpty, stale.isEmpty { return false }
+    var borders: [NodeName: SitePicture.Border] = [:]
+    // A worker node could otherwise draw the calls for any service of another site to itself.
+    for (node, sites) in rows where control.trust.nodes.contains(node) && !control.rights.isWorker(node) {
+      guard case .border(let status)? = sites[""]?[""] else { continue }
+      borders[node] = SitePicture.Border(status: status, isLive: view.member(node)?.state.isLive == true)
+    }
+    var hasChanged: Bool = borders != picture.borders
+    if hasChanged { stale.formUnion(picture.ledger.records.keys.map(\.string)) }
+    picture.borders = borders
+    for name in stale.compactMap({ try? DNSLabel($0) }) {
+      let site: SiteView? = picture.ledger.records[name].map {
+        SiteView($0, reports(of: name), after: picture.sites[name], atMilliseconds: clock.milliseconds())
+      }
+      hasChanged = hasChanged || site != picture.sites[name]
+      picture.sites[name] = site
+    }
+    stale = []
+    return hasChanged
+  }
+
+  /// Each node has an order of its own, which spreads the nodes over the borders.
+  private func reports(of site: DNSLabel) -> [SiteView.Report] {
+    picture.borders.sorted { FNV1a.hash("\($0.key)/\(local)/".utf8) < FNV1a.hash("\($1.key)/\(local)/".utf8) }.map {
+      node, border in
+      SiteView.Report(
+        of: node, isLive: border.isLive, rows: (rows[node]?[site.string] ?? [:]).sorted { $0.key < $1.key }.map(\.value))
+    }
+  }
+
+  private mutating func read(_ registry: Registry) {
+    let changed: Set<RowKey>? = mark.flatMap(registry.keysChanged(since:))
+    mark = registry.changeMark
+    if changed == nil {
+      stale.formUnion(rows.values.flatMap(\.keys))
+      rows = [:]
+    }
+    for key in changed.map(Array.init) ?? registry.borderKeys where key.kind == .border {
+      var row: BorderRow?
+      if case .opaque(let body)? = registry.row(key)?.content {
+        row = try? BorderRow(decoding: body, at: BorderRow.Key(site: key.namespace, name: key.name))
+      }
+      rows[key.owner, default: [:]][key.namespace, default: [:]][key.name] = row
+      if rows[key.owner]?[key.namespace]?.isEmpty == true { rows[key.owner]?[key.namespace] = nil }
+      stale.insert(key.namespace)
+    }
+  }
+}

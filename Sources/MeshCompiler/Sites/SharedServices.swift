@@ -1,0 +1,112 @@
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// The services that this site exports or imports, and the entries of the catalog that follow from them.
+struct SharedServices {
+  typealias Name = WorkloadStore.ServiceName
+  typealias Entry = ServiceCatalog.Entry
+
+  /// How an entry that spans sites differs from the service of this site that it is made of.
+  struct Span: Hashable {
+    /// The ports after so many are those that only other sites have.
+    let localPorts: Int
+    /// No site but guests has the service, so calls to them are no failover.
+    let isOfGuests: Bool
+  }
+
+  private(set) var exported: Set<Name> = []
+  /// In the order of the sites' names.
+  private(set) var imported: [Name: [ImportedService]] = [:]
+  private var stale: Set<Name> = []
+
+  var isEmpty: Bool { exported.isEmpty && imported.isEmpty }
+  var hasChanges: Bool { !stale.isEmpty }
+
+  mutating func set(_ name: Name, isExported: Bool) {
+    if isExported { exported.insert(name) } else { exported.remove(name) }
+    stale.insert(name)
+  }
+
+  mutating func set(_ name: Name, importedFrom sites: [ImportedService]) {
+    let isAlike: Bool = sites.elementsEqual(imported[name] ?? []) {
+      $0.site.relation == $1.site.relation && $0.service.ports == $1.service.ports
+    }
+    if !isAlike { stale.insert(name) }
+    imported[name] = sites.isEmpty ? nil : sites
+  }
+
+  mutating func invalidateAll() { stale = exported.union(imported.keys) }
+
+  /// Takes note of a host of this site that has changed.
+  mutating func invalidate(host: String, domain: String) {
+    if isEmpty { return }
+    let labels: [Substring] = host.split(separator: ".", maxSplits: 2)
+    guard labels.count == 3, labels[2] == "svc.\(domain)" else { return }
+    let name: Name = Name(namespace: String(labels[1]), name: String(labels[0]))
+    if exported.contains(name) || imported[name] != nil { stale.insert(name) }
+  }
+
+  /// Returns the updates of the catalog, with those that follow from them and from changed exports and imports.
+  mutating func extend(
+    _ updates: [ServiceCatalog.Update], _ definitions: inout ServiceDefinitions, _ catalog: ServiceCatalog,
+    _ settings: MeshSettings
+  ) -> [ServiceCatalog.Update] {
+    for update in updates { invalidate(host: update.id.host, domain: settings.domain) }
+    if stale.isEmpty { return updates }
+    var all: [ServiceID: Entry?] = Dictionary(uniqueKeysWithValues: updates.map { ($0.id, $0.entry) })
+    for name in stale {
+      let (own, shared): (ServiceID, ServiceID) = (name.id(in: settings.domain), name.id(in: ExportedService.domain))
+      let found: Entry? = all[own] ?? catalog.index(of: own).map { catalog.entries[$0] }
+      let local: Entry? = found?.isExportable == true ? found : nil
+      let sites: [ImportedService] = imported[name] ?? []
+      // A service whose workloads have all stopped is gone from the catalog, and keeps its address.
+      let isOwn: Bool = local != nil || exported.contains(name) || definitions.allocated[own.host] != nil
+      let isOfGuests: Bool = !isOwn && sites.allSatisfy { $0.site.relation == .guest }
+      let isShared: Bool = !sites.isEmpty || local != nil && exported.contains(name)
+      let takesOwnName: Bool = sites.contains {
+        $0.site.relation == .host || $0.site.relation == .peer && settings.clusterLocalHosts.spansSites(own.host)
+      }
+      definitions.derive(own, as: takesOwnName ? Self.entry(own, name, nil, sites, isOfGuests, settings) : nil)
+      definitions.derive(shared, as: isShared ? Self.entry(shared, name, local, sites, isOfGuests, settings) : nil)
+    }
+    stale = []
+    for update in definitions.takeUpdates() { all.updateValue(update.entry, forKey: update.id) }
+    return all.map { ($0.key, $0.value) }
+  }
+
+  /// Of a port that several sites have, this site or else the first says what it speaks.
+  private static func entry(
+    _ id: ServiceID, _ name: Name, _ local: Entry?, _ sites: [ImportedService], _ isOfGuests: Bool, _ settings: MeshSettings
+  ) -> Entry {
+    var ports: [Service.Port] = local?.service.declaredPorts ?? []
+    let span: Span = Span(localPorts: ports.count, isOfGuests: isOfGuests)
+    for site in sites where isOfGuests || site.site.relation != .guest {
+      for port in site.service.ports where !ports.contains(where: { $0.number == port.number }) { ports.append(port) }
+    }
+    var service: Service = Service(
+      host: id.host, name: name.name, namespace: name.namespace, origin: .serviceImport, ports: ports)
+    service.isDualStack = local?.service.isDualStack ?? false
+    let entry: Entry = Entry(
+      service: service, targets: (local?.targets ?? []) + ports.dropFirst(span.localPorts).map { _ in nil },
+      source: local?.source ?? .workloads(selector: [:]),
+      exportTo: local?.exportTo ?? Visibility.resolve([], own: name.namespace, byDefault: settings.exportTo.services),
+      definition: nil, created: .max, subjectAltNames: [], distribution: local?.distribution,
+      isSticky: local?.isSticky ?? false,
+      release: local?.release, span: span)
+    return Entry(entry, written: local?.written)
+  }
+}
+
+extension WorkloadStore.ServiceName {
+  func id(in domain: String) -> ServiceID { ServiceID(host: "\(name).\(namespace).svc.\(domain)", namespace: namespace) }
+}
+
+extension ServiceCatalog.Entry {
+  var isExportable: Bool { selectsWorkloads && span == nil }
+}
+
+extension Service {
+  /// Its ports as another service has to declare them to mean the same.
+  var declaredPorts: [Port] { ports.map { Port(number: $0.number, name: $0.name, protocol: declaration(of: $0)) } }
+}

@@ -1,0 +1,68 @@
+import MeshObjects
+import Primitives
+import SnapshotModel
+
+/// Services that cross sites.
+extension SnapshotCompiler {
+  /// Makes these all the imports there are.
+  ///
+  /// - Parameter imports: in the order of the sites' names.
+  public mutating func use(imports: [ImportedService]) {
+    let byName: [SharedServices.Name: [ImportedService]] = Dictionary(grouping: imports) {
+      SharedServices.Name(namespace: $0.service.namespace, name: $0.service.name)
+    }
+    for name in Set(byName.keys).union(sharedServices.imported.keys) where byName[name] != sharedServices.imported[name] {
+      let records: [WorkloadRecord] = (byName[name] ?? []).flatMap(\.records)
+      let before: [String] = (sharedServices.imported[name] ?? []).flatMap(\.records).map(\.key)
+      for key in Set(before).subtracting(records.map(\.key)).sorted() { removeWorkload(key) }
+      for record in records { put(record) }
+      sharedServices.set(name, importedFrom: byName[name] ?? [])
+    }
+  }
+
+  /// As compiled last. An export without a service has no ports.
+  public var exports: [ExportedService] {
+    sharedServices.exported.map { name in
+      var exported: ExportedService = ExportedService(namespace: name.namespace, name: name.name, ports: [], workloads: [])
+      guard let entry = pool.catalog.index(of: name.id(in: settings.domain)).map({ pool.catalog.entries[$0] }),
+        entry.isExportable
+      else { return exported }
+      exported.ports = entry.service.declaredPorts
+      exported.workloads = pool.workloads.members(of: entry).compactMap { $0.record.exported(behind: entry) }
+        .sorted { ($0.name, $0.node) < ($1.name, $1.node) }
+      return exported
+    }.sorted { ($0.namespace, $0.name) < ($1.namespace, $1.name) }
+  }
+}
+
+extension WorkloadRecord {
+  /// Nil without a port behind its node's mesh port, where alone callers of other sites are admitted.
+  fileprivate func exported(behind entry: ServiceCatalog.Entry) -> ExportedService.Workload? {
+    let numbers: [UInt16] = entry.service.ports.indices.map { index in
+      let port: Port? = EndpointCompiler.target(of: entry, port: index, in: self).map { ports[$0] }
+      return port.flatMap { ownMeshListener(for: $0) == nil ? $0.port : nil } ?? 0
+    }
+    guard !isGateway, numbers.contains(where: { $0 != 0 }) else { return nil }
+    return ExportedService.Workload(
+      name: name, node: node, serviceAccount: serviceAccount, labels: labels, locality: locality.description, weight: weight,
+      health: health, ports: numbers)
+  }
+}
+
+extension ImportedService {
+  fileprivate var records: [WorkloadRecord] {
+    service.workloads.map { workload in
+      let ports: [WorkloadRecord.Port] = zip(service.ports, workload.ports).filter { $1 != 0 }.map {
+        WorkloadRecord.Port(name: $0.name, servicePort: $0.number, port: $1, protocol: $0.protocol)
+      }
+      var record: WorkloadRecord = WorkloadRecord(
+        node: workload.node, name: workload.name, namespace: service.namespace, service: service.name,
+        serviceAccount: workload.serviceAccount, labels: workload.labels, address: "\(workload.node).\(site.name)",
+        meshAddress: SiteRoute.dummyAddress, meshPort: 0, ports: ports, locality: Locality(parsing: workload.locality),
+        weight: workload.weight, health: workload.health == .healthy && !site.isReachable ? .unreachable : workload.health)
+      record.labels[RemoteSite.label] = site.name.string
+      (record.site, record.nodeTakesUDP) = (site, false)
+      return record
+    }
+  }
+}

@@ -1,0 +1,48 @@
+/// Exports of nothing, and ALLOW rules that an export widens: a namespace or account without a trust domain is that of any site.
+enum ExportAnalysis {
+  @Sendable static func run(_ input: AnalysisInput, _ report: inout AnalysisReport) {
+    let exports: [AnalyzedResource] = input.all("ServiceExport")
+    if exports.isEmpty { return }
+    let services: [String: [AnalyzedResource]] = Dictionary(grouping: input.all("Service"), by: \.fullName)
+    for export in exports where services[export.fullName] == nil {
+      report.add(
+        .exportWithoutService, export, at: .root / "metadata" / "name", "there is no service \(export.fullName) to export")
+    }
+    let byNamespace: [String: [AnalyzedResource]] = Dictionary(grouping: exports, by: \.namespace)
+    let root: String = input.meshConfig["rootNamespace"].text ?? "istio-system"
+    for policy in input.all("AuthorizationPolicy") where policy.spec["action"].text ?? "ALLOW" == "ALLOW" {
+      let candidates: [AnalyzedResource] = policy.namespace == root ? exports : byNamespace[policy.namespace] ?? []
+      guard let export = candidates.first(where: { mayApply(policy, to: $0, services[$0.fullName]?.first) }) else { continue }
+      for (index, rule) in policy.spec["rules"].items.enumerated() where ignoresDomain(rule) {
+        report.add(
+          .openToOtherSites, policy, at: (.spec / "rules")[index],
+          "\(export.fullName) is exported, and this rule names namespaces or accounts without a trust domain, so it admits those of "
+            + "every other site, too; add trustDomains, or write principals")
+      }
+    }
+  }
+
+  /// True unless the policy's targets or labels rule the service out.
+  private static func mayApply(_ policy: AnalyzedResource, to export: AnalyzedResource, _ service: AnalyzedResource?) -> Bool {
+    let targets: [DocumentTree] = policy.spec["targetRefs"].items + [policy.spec["targetRef"]].filter(\.exists)
+    guard targets.isEmpty else { return targets.contains { $0["kind"].text == "Service" && $0["name"].text == export.name } }
+    let written: [String: String] = service?.spec["selector"].textMap ?? [:]
+    let labels: [String: String] = written.isEmpty ? ["app": export.name] : written
+    let selector: [String: String] = policy.spec["selector"]["matchLabels"].textMap
+    return selector["istio"] == labels["istio"] && selector.allSatisfy { labels[$0.key] ?? $0.value == $0.value }
+  }
+
+  private static func ignoresDomain(_ rule: DocumentTree) -> Bool {
+    let keys: Set<String> = Set(rule["when"].items.filter { $0["values"].exists }.compactMap { $0["key"].text })
+    guard keys.isDisjoint(with: ["source.principal", "source.trustDomain"]) else { return false }
+    let namesAccount: Bool = !keys.isDisjoint(with: ["source.namespace", "source.serviceAccount"])
+    let sources: [DocumentTree] = rule["from"].items.map { $0["source"] }
+    if sources.isEmpty { return namesAccount }
+    return sources.contains { source in
+      if source["trustDomains"].exists || source["ipBlocks"].exists { return false }
+      let principals: [String] = source["principals"].texts
+      guard principals.isEmpty else { return principals.contains { $0.hasPrefix("*/") } }
+      return namesAccount || source["namespaces"].exists || source["serviceAccounts"].exists
+    }
+  }
+}

@@ -1,0 +1,25 @@
+/// MeshConfig's `serviceSettings`: the hosts whose own names lead to other sites, too. Unlike in Istio, the default is none.
+public struct ClusterLocalHosts: Hashable, Sendable {
+  /// By host or wildcard.
+  private var isLocal: [String: Bool] = [:]
+
+  public init() {}
+
+  /// Earlier versions stored the field unread, so nothing in it is an error.
+  init(of fields: inout Fields) {
+    let items: [DocumentTree] = fields.value("serviceSettings").map { DocumentTree($0).items } ?? []
+    for (index, item) in items.enumerated() {
+      let flag: String? = item["settings"]["clusterLocal"].text ?? item["settings"]["cluster_local"].text
+      if flag != "true" && flag != "false" || item["hosts"].texts.isEmpty {
+        fields.report.notEnforced((fields.path / "serviceSettings")[index], "it needs hosts, and settings.clusterLocal")
+      }
+      for host in item["hosts"].texts { isLocal[host.lowercased()] = flag != "false" }
+    }
+  }
+
+  /// The most specific pattern decides.
+  package func spansSites(_ host: String) -> Bool {
+    (isLocal[host] ?? isLocal.filter { HostName.covers($0.key, host) }.max { $0.key.utf8.count < $1.key.utf8.count }?.value)
+      == false
+  }
+}

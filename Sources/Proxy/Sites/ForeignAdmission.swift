@@ -1,0 +1,34 @@
+import Networking
+import SnapshotModel
+import Traffic
+
+/// Keeps the callers of other trust domains to the exported ports, whatever way they came by.
+enum ForeignAdmission {
+  /// Nil, too, where the workload has just left: the caller is then told to go elsewhere.
+  static func refusal(of caller: DownstreamConnectionInfo, in state: ServingState) -> ForeignRefusal? {
+    guard let peer = caller.peer, let identity = caller.identity else { return .notExported }
+    guard let target = peer.target(in: state) else {
+      return peer.serverName.isEmpty || state.serves(serverName: peer.serverName) ? .notExported : nil
+    }
+    guard state.snapshot.localWorkloads[target.localWorkload].exportedPorts.contains(target.port) else { return .notExported }
+    return identity.isGuest && state.policies(at: target)?.name(guest: identity) != true ? .guestNotNamed : nil
+  }
+
+  /// Ends the connections that a new state no longer admits, and moves calls to other sites onto the ways that there are now.
+  static func recheck(on worker: Worker, after old: ServingState) {
+    let state: ServingState = worker.state
+    for connection in Array(worker.clientConnections) where connection.caller.peer?.isForeign == true {
+      let caller: DownstreamConnectionInfo = connection.caller
+      let isShutOut: Bool = refusal(of: caller, in: old) == nil && refusal(of: caller, in: state) != nil
+      if isShutOut || caller.tls.flatMap({ state.foreign?.admit($0) }) != true { connection.close() }
+    }
+    for connection in worker.http2Upstreams.all {
+      guard let site = connection.route?.site, let session = connection.tls else { continue }
+      if state.foreign?.admit(session) != true {
+        connection.shutDown()
+      } else if state.foreign?.paths[site] != connection.paths {
+        connection.retire()
+      }
+    }
+  }
+}

@@ -1,0 +1,55 @@
+import Networking
+import Primitives
+import SnapshotModel
+import Telemetry
+import Traffic
+
+/// Carries connections through borders. Each function takes the descriptor over, and closes it where there is no way.
+public protocol SiteCrossing: Sendable {
+  /// Joins a socket to a port of a workload of another site.
+  func carry(_ descriptor: Int32, to route: SiteRoute)
+  /// Takes a connection by which another node calls this node's border.
+  func serveNode(_ descriptor: Int32)
+}
+
+/// The other sites and trust domains that a state knows.
+public final class ForeignDomains: Sendable {
+  let trust: [String: TrustBundle]
+  /// By trust domain.
+  private let siteNames: [String: DNSLabel]
+  /// A number for each site that changes when a way to it comes or goes.
+  let paths: [DNSLabel: UInt64]
+  let crossing: any SiteCrossing
+
+  public init(
+    trust: [String: TrustBundle], siteNames: [String: DNSLabel], paths: [DNSLabel: UInt64], crossing: any SiteCrossing
+  ) {
+    (self.trust, self.siteNames, self.paths, self.crossing) = (trust, siteNames, paths, crossing)
+  }
+
+  /// The name of the identity's site, or its trust domain where that is no site; nil for this site.
+  func site(of identity: SPIFFEID) -> String? {
+    trust[identity.trustDomain] == nil ? nil : siteNames[identity.trustDomain]?.string ?? identity.trustDomain
+  }
+
+  /// The caller as `shop/cart@west`; nil for one of this site.
+  func party(of caller: DownstreamConnectionInfo) -> RefusedCall.Party? {
+    guard let identity = caller.peer?.identity, let workload = identity.workload, let site = site(of: identity) else {
+      return nil
+    }
+    return RefusedCall.Party(namespace: workload.namespace, name: "\(workload.serviceAccount)@\(site)")
+  }
+
+  /// Whether the peer's domain is still trusted, and its node still a member there.
+  func admit(_ session: TLSSession) -> Bool {
+    guard case .member(let identity) = session.verification, let bundle = trust[identity.trustDomain] else { return false }
+    return session.peerChain.first.flatMap { bundle.nodes?.admit($0) } ?? true
+  }
+
+  /// A socket whose other end is the mesh port of the route's node.
+  func connect(to route: SiteRoute) throws(ProxyError.ConnectFailure) -> Socket {
+    guard let pair = try? Socket.pair() else { throw .unreachable }
+    crossing.carry(pair.1, to: route)
+    return Socket(adopting: pair.0)
+  }
+}

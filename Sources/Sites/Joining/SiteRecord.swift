@@ -1,0 +1,62 @@
+import Primitives
+import SnapshotModel
+
+/// What the log has of another site.
+public struct SiteRecord: Sendable, Hashable {
+  public let name: DNSLabel
+  public let relation: RemoteSite.Relation
+  /// Nil until an invited site has said it.
+  public var trustDomain: String?
+  /// Of its borders; empty where that site dials.
+  public var addresses: [BorderAddress] = []
+  /// The services that the guest of the two may export, as `namespace/name`.
+  public var guestExports: [String] = []
+  /// The key by which the borders of the pair prove themselves, sealed like a Secret; empty until an invited site has brought it.
+  public var sealedKey: [UInt8] = []
+  /// The token's secret, sealed; empty once it is used.
+  public var sealedSecret: [UInt8] = []
+  /// Of an invitation, in milliseconds since 1970.
+  public var expiresAt: UInt64 = 0
+
+  public init(name: DNSLabel, relation: RemoteSite.Relation, trustDomain: String?) {
+    (self.name, self.relation, self.trustDomain) = (name, relation, trustDomain)
+  }
+
+  public var isInvited: Bool { sealedKey.isEmpty }
+  public var hasJoined: Bool { sealedSecret.isEmpty }
+  /// For the news that it sends.
+  public var limits: NewsLimits { relation == .guest ? .guest : .site }
+
+  public var bytes: [UInt8] {
+    ByteWriter.bytes { writer in
+      writer.string(name.string)
+      writer.uint8(relation.rawValue)
+      writer.bool(trustDomain != nil)
+      if let trustDomain { writer.string(trustDomain) }
+      writer.texts(addresses)
+      writer.texts(guestExports)
+      writer.lengthPrefixed(sealedKey)
+      writer.lengthPrefixed(sealedSecret)
+      writer.varint(expiresAt)
+    }
+  }
+
+  public init(decoding bytes: [UInt8]) throws(ByteError) {
+    var reader: ByteReader = ByteReader(bytes)
+    (name, relation) = (try reader.dnsLabel(), try reader.choice())
+    trustDomain = try reader.bool() ? try reader.trustDomain() : nil
+    (addresses, guestExports) = (try reader.borderAddresses(), try reader.plainTexts(max: NewsLimits.guest.services))
+    (sealedKey, sealedSecret, expiresAt) = (try reader.secret(), try reader.secret(), try reader.varint())
+  }
+}
+
+/// Which trust domain a site may have.
+public enum DomainRule {
+  /// In policies it means the site that reads them.
+  public static let standard: String = "cluster.local"
+
+  /// - Parameter taken: this site's names and aliases, and the domains of the others that it trusts.
+  public static func allows(_ domain: String, besides taken: Set<String>) -> Bool {
+    domain != standard && !RemoteSite.isGuest(domain: domain) && !taken.contains(domain)
+  }
+}

@@ -1,0 +1,126 @@
+import Primitives
+import SnapshotModel
+
+/// One end of the connection by which two borders tell each other their sites' news, and that they are there: bytes in, bytes out.
+///
+/// News goes as the difference from what was sent, and only when the driver has room. So a slow peer costs no memory.
+public struct NewsChannel: Sendable {
+  private enum Kind: UInt8 { case ping, pong, service, noService, authority, noAuthority, commit, leaving, removed }
+
+  /// As of the peer's last commit.
+  public private(set) var news: SiteNews?
+  /// The least of the last few, in milliseconds.
+  public private(set) var roundTrip: Int?
+  public private(set) var heardAt: Instant
+  /// The peer's process ends, and wants no new streams.
+  public private(set) var isPeerLeaving: Bool = false
+  /// The peer's site has removed this one.
+  public private(set) var isRemoved: Bool = false
+  public var own: SiteNews { didSet { hasUnsent = true } }
+
+  private let isDialler: Bool
+  private let limits: NewsLimits
+  private var frames: FrameBuffer = FrameBuffer()
+  private var staged: SiteNews = SiteNews()
+  private var serviceSizes: [String: Int] = [:]
+  private var serviceBytes: Int = 0
+  private var authorityBytes: Int = 0
+  private var sent: SiteNews?
+  private var hasUnsent: Bool = true
+  private var farewell: Kind?
+  private var pingAt: Instant
+  private var pings: [(number: UInt8, sentAt: Instant)] = []
+  private var samples: [Int] = []
+  private var pong: UInt8?
+
+  private static let samplesKept: Int = 8
+
+  /// - Parameter limits: of the peer's news.
+  public init(isDialler: Bool, own: SiteNews, limits: NewsLimits, at now: Instant) {
+    (self.isDialler, self.own, self.limits, heardAt, pingAt) = (isDialler, own, limits, now, now)
+  }
+
+  /// Bytes on another connection of the same link count, too: a full line delays pings.
+  public mutating func heard(at now: Instant) { heardAt = now }
+
+  public func isSilent(at now: Instant) -> Bool { now - heardAt >= SiteLimits.silence }
+
+  public mutating func leave(removingPeer: Bool) { farewell = removingPeer ? .removed : .leaving }
+
+  // MARK: Sending
+
+  public mutating func send(into output: inout [UInt8], at now: Instant) {
+    func add(_ kind: Kind, _ body: [UInt8] = []) { output += FrameBuffer.frame([kind.rawValue] + body) }
+    if let number = pong.take() { add(.pong, [number]) }
+    if isDialler, now >= pingAt {
+      let number: UInt8 = (pings.last?.number ?? 0) &+ 1
+      (pings, pingAt) = (pings.suffix(Self.samplesKept) + [(number, now)], now + SiteLimits.pingInterval)
+      add(.ping, [number] + ByteWriter.bytes { $0.count(roundTrip.map { $0 + 1 } ?? 0) })
+    }
+    if let kind = farewell.take() { add(kind) }
+    guard hasUnsent else { return }
+    hasUnsent = false
+    guard own != sent else { return }
+    let old: SiteNews = sent ?? SiteNews()
+    for id in old.services.keys where own.services[id] == nil { add(.noService, Array(id.utf8)) }
+    for (id, service) in own.services where old.services[id] != service { add(.service, service.bytes) }
+    if own.trust != old.trust {
+      for authority in old.trust.authorities.subtracting(own.trust.authorities) { add(.noAuthority, authority.bytes) }
+      for authority in own.trust.authorities.subtracting(old.trust.authorities) { add(.authority, authority.bytes) }
+    }
+    add(.commit, ByteWriter.bytes { $0.varint(own.trust.version) } + ByteWriter.bytes { $0.texts(own.addresses) })
+    sent = own
+  }
+
+  // MARK: Receiving
+
+  /// After an error the connection has to end; `tooLong` says that the news is above its limits.
+  public mutating func receive(_ bytes: some Sequence<UInt8>, at now: Instant) throws(ByteError) {
+    heardAt = now
+    frames.append(bytes)
+    while let frame = try frames.next(bytesMax: limits.serviceBytes + 1) {
+      guard let first = frame.first else { throw .malformed }
+      // Later versions may add kinds.
+      if let kind = Kind(rawValue: first) { try take(kind, Array(frame.dropFirst()), at: now) }
+      // Between two commits, one service may have grown before another has shrunk.
+      guard staged.services.count <= limits.services, serviceBytes <= 2 * limits.serviceBytes,
+        staged.trust.authorities.count <= limits.authorities, authorityBytes <= limits.authorityBytes
+      else { throw .tooLong }
+    }
+  }
+
+  private mutating func take(_ kind: Kind, _ body: [UInt8], at now: Instant) throws(ByteError) {
+    var reader: ByteReader = ByteReader(body)
+    switch kind {
+    case .ping:
+      pong = try reader.uint8()
+      let told: Int = Int(UInt16(clamping: try reader.varint()))
+      if !isDialler, told > 0 { roundTrip = told - 1 }
+    case .pong:
+      let number: UInt8 = try reader.uint8()
+      guard let ping = pings.first(where: { $0.number == number }) else { return }
+      // The listener learns the round trip from the next ping.
+      if samples.isEmpty { pingAt = now }
+      samples = samples.suffix(Self.samplesKept) + [Int((now - ping.sentAt).inMilliseconds)]
+      roundTrip = samples.min()
+    case .service:
+      let service: ExportedService = try ExportedService(decoding: body)
+      staged.services[service.id] = service
+      serviceBytes += body.count - (serviceSizes.updateValue(body.count, forKey: service.id) ?? 0)
+    case .noService:
+      let id: String = String(decoding: body, as: UTF8.self)
+      staged.services[id] = nil
+      serviceBytes -= serviceSizes.removeValue(forKey: id) ?? 0
+    case .authority:
+      let authority: SiteAuthority = try SiteAuthority(decoding: body)
+      if staged.trust.authorities.insert(authority).inserted { authorityBytes += authority.bytes.count }
+    case .noAuthority: authorityBytes -= staged.trust.authorities.remove(try SiteAuthority(decoding: body))?.bytes.count ?? 0
+    case .commit:
+      guard serviceBytes <= limits.serviceBytes else { throw .tooLong }
+      (staged.trust.version, staged.addresses) = (try reader.varint(), try reader.borderAddresses())
+      news = staged
+    case .leaving: isPeerLeaving = true
+    case .removed: isRemoved = true
+    }
+  }
+}

@@ -1,0 +1,90 @@
+import Primitives
+import SnapshotModel
+
+/// A row by which a border tells the nodes of its site about itself and about other sites.
+public enum BorderRow: Sendable, Equatable {
+  case border(BorderStatus)
+  case link(LinkStatus)
+  /// A large service takes several rows.
+  case service(ExportedService)
+
+  /// The namespace and name of the row's key: both empty for `border`, the name empty for `link`.
+  public struct Key: Sendable, Hashable, Comparable {
+    public let site: String
+    public let name: String
+
+    public init(site: String, name: String = "") { (self.site, self.name) = (site, name) }
+
+    public static let border: Key = Key(site: "")
+
+    public static func < (a: Key, b: Key) -> Bool { (a.site, a.name) < (b.site, b.name) }
+  }
+
+  public var bytes: [UInt8] {
+    switch self {
+    case .service(let service): service.bytes
+    case .border(let status):
+      ByteWriter.bytes { writer in
+        writer.texts([status.address].compactMap(\.self))
+        writer.string(Self.shortened(status.problem))
+      }
+    case .link(let status):
+      ByteWriter.bytes { writer in
+        writer.bool(status.isConnected)
+        writer.uint64(status.paths)
+        writer.uint16(UInt16(clamping: status.roundTrip))
+        writer.varint(status.heardAt)
+        writer.bool(status.isRefused)
+        writer.string(Self.shortened(status.problem))
+      }
+    }
+  }
+
+  public init(decoding bytes: [UInt8], at key: Key) throws(ByteError) {
+    var reader: ByteReader = ByteReader(bytes)
+    if key == .border {
+      self = .border(
+        BorderStatus(address: try reader.borderAddresses().first, problem: try reader.string(max: SiteLimits.problemBytesMax)))
+    } else if key.name.isEmpty {
+      var status: LinkStatus = LinkStatus()
+      (status.isConnected, status.paths, status.roundTrip) = (try reader.bool(), try reader.uint64(), Int(try reader.uint16()))
+      (status.heardAt, status.isRefused) = (try reader.varint(), try reader.bool())
+      status.problem = try reader.string(max: SiteLimits.problemBytesMax)
+      self = .link(status)
+    } else {
+      self = .service(try ExportedService(decoding: bytes))
+    }
+  }
+
+  /// A character that is cut in two is replaced by one of three bytes.
+  private static func shortened(_ text: String) -> String {
+    String(decoding: text.utf8.prefix(SiteLimits.problemBytesMax - 3), as: UTF8.self)
+  }
+}
+
+public struct BorderStatus: Sendable, Equatable {
+  /// Nil for a border that only dials.
+  public var address: BorderAddress?
+  /// Empty without one.
+  public var problem: String
+
+  public init(address: BorderAddress?, problem: String) { (self.address, self.problem) = (address, problem) }
+}
+
+/// How one border stands with another site. At rest nothing in it changes.
+public struct LinkStatus: Sendable, Equatable {
+  /// Calls can cross in both directions, and the news is at most `SiteLimits.silence` old.
+  public var isConnected: Bool = false
+  /// Changes with the links that are meant to stay; 0 without any.
+  public var paths: UInt64 = 0
+  /// In milliseconds.
+  public var roundTrip: Int = 0
+  /// While not connected, the time of the last news in milliseconds since 1970; 0: never.
+  public var heardAt: UInt64 = 0
+  /// The other site has answered, and does not take this one.
+  public var isRefused: Bool = false
+  /// Empty without one.
+  public var problem: String = ""
+
+  public init() {}
+}

@@ -1,0 +1,101 @@
+import Primitives
+import SnapshotModel
+
+/// Decides the rows of one border. The services of a silent site stay, so that their names keep leading to this site's workloads.
+public struct BorderRows: Sendable {
+  public private(set) var rows: [BorderRow.Key: BorderRow] = [:]
+  /// The services that each site's rows were made of, and a sentence about those that were left out.
+  private var imports: [String: (services: [String: ExportedService], problem: String?)] = [:]
+  private var sizes: [BorderRow.Key: Int] = [:]
+
+  public init() {}
+
+  public mutating func set(_ status: BorderStatus) { rows[.border] = .border(status) }
+
+  public mutating func keep(sites: Set<String>) {
+    guard rows.keys.contains(where: { $0 != .border && !sites.contains($0.site) }) else { return }
+    rows = rows.filter { $0.key == .border || sites.contains($0.key.site) }
+    sizes = sizes.filter { sites.contains($0.key.site) }
+    // There may be room now for services that were left out.
+    imports = [:]
+  }
+
+  public func status(of site: DNSLabel) -> LinkStatus? {
+    if case .link(let status)? = rows[BorderRow.Key(site: site.string)] { status } else { nil }
+  }
+
+  /// - Parameter news: nil keeps the services that there are.
+  public mutating func set(_ observed: LinkStatus, news: SiteNews?, of site: SiteRecord) {
+    if let news, imports[site.name.string]?.services != news.services { take(news.services, of: site) }
+    var status: LinkStatus = observed
+    if status.problem.isEmpty { status.problem = imports[site.name.string]?.problem ?? "" }
+    if let old = self.status(of: site.name) {
+      // A row for each wobble of the line would wake every node.
+      if !status.isConnected || abs(status.roundTrip - old.roundTrip) <= max(3, old.roundTrip / 5) {
+        status.roundTrip = old.roundTrip
+      }
+      if !old.isConnected, old.heardAt > 0 { status.heardAt = old.heardAt }
+    }
+    if status.isConnected { status.heardAt = 0 }
+    rows[BorderRow.Key(site: site.name.string)] = .link(status)
+  }
+
+  private mutating func take(_ services: [String: ExportedService], of site: SiteRecord) {
+    func key(_ id: String, part: Int) -> BorderRow.Key {
+      BorderRow.Key(site: site.name.string, name: "\(String(FNV1a.hash(id.utf8), radix: 16))-\(part)")
+    }
+    let wanted: [String] = services.keys.filter { site.relation != .guest || site.guestExports.contains($0) }.sorted()
+    let known: Set<String> = Set(wanted.filter { rows[key($0, part: 0)] != nil })
+    let bytesBefore: Int = sizes.values.reduce(0, +)
+    for key in sizes.keys where key.site == site.name.string { (rows[key], sizes[key]) = (nil, nil) }
+    var (bytes, leftOut): (Int, [String]) = (sizes.values.reduce(0, +), [])
+    for id in wanted.filter(known.contains) + wanted.filter({ !known.contains($0) }) {
+      let parts: [ExportedService] = services[id]?.parts ?? []
+      let counts: [Int] = parts.map(\.bytes.count)
+      guard sizes.count + parts.count <= SiteLimits.importedRowsMax, counts.reduce(bytes, +) <= SiteLimits.importedBytesMax
+      else {
+        leftOut.append(id)
+        continue
+      }
+      bytes = counts.reduce(bytes, +)
+      for part in parts.indices {
+        (rows[key(id, part: part)], sizes[key(id, part: part)]) = (.service(parts[part]), counts[part])
+      }
+    }
+    if bytes < bytesBefore { imports = imports.filter { $0.value.problem == nil } }
+    let problem: String? = leftOut.first.map {
+      "\(leftOut.count) of its services are not imported, \($0) among them: the limit for all sites together is "
+        + "\(SiteLimits.importedRowsMax) services in \(SiteLimits.importedBytesMax >> 20) MiB"
+    }
+    imports[site.name.string] = (services, problem)
+  }
+
+  // MARK: Over a restart
+
+  /// As a process would have them that has lost all links at this time.
+  public func saved(atMilliseconds now: UInt64) -> [UInt8] {
+    ByteWriter.bytes { writer in
+      for (key, var row) in rows where key != .border {
+        if case .link(let status) = row {
+          var silent: LinkStatus = LinkStatus()
+          (silent.roundTrip, silent.heardAt) = (status.roundTrip, status.isConnected ? now : status.heardAt)
+          row = .link(silent)
+        }
+        writer.string(key.site)
+        writer.string(key.name)
+        writer.lengthPrefixed(row.bytes)
+      }
+    }
+  }
+
+  public init(saved bytes: [UInt8]) throws(ByteError) {
+    var reader: ByteReader = ByteReader(bytes)
+    while !reader.isAtEnd {
+      let key: BorderRow.Key = BorderRow.Key(
+        site: try reader.dnsLabel().string, name: try reader.plainText(max: DNSLabel.bytesMax))
+      let body: [UInt8] = Array(try reader.lengthPrefixed(max: 2 * SiteLimits.rowBytesMax))
+      rows[key] = try BorderRow(decoding: body, at: key)
+      if !key.name.isEmpty { sizes[key] = body.count }
+    }
+  }
+}

@@ -1,0 +1,102 @@
+import Primitives
+import SnapshotModel
+
+/// Another site as one node sees it, from the rows of its own site's borders.
+public struct SiteView: Sendable, Equatable {
+  public enum State: String, Sendable { case invited, expired, joining, connected, silent, refused }
+
+  /// What one border has published about one site.
+  public struct Report: Sendable {
+    public let border: NodeName
+    public let isLive: Bool
+    var status: LinkStatus = LinkStatus()
+    var services: [String: ExportedService] = [:]
+
+    /// - Parameter rows: in the order of their keys.
+    public init(of border: NodeName, isLive: Bool, rows: [BorderRow]) {
+      (self.border, self.isLive) = (border, isLive)
+      for row in rows {
+        switch row {
+        case .link(let status): self.status = status
+        case .service(let part) where services[part.id] == nil: services[part.id] = part
+        // The parts of a changed service arrive one by one.
+        case .service(let part) where services[part.id]?.ports == part.ports: services[part.id]?.workloads += part.workloads
+        case .service, .border: break
+        }
+      }
+    }
+  }
+
+  public let record: SiteRecord
+  /// The live borders that reach it, those that are about to stop last.
+  public let ways: [NodeName]
+  public private(set) var status: LinkStatus
+  /// The live borders that do not reach it although others do, each with its reason.
+  public let idleBorders: [NodeName: String]
+  /// In the order of their ids.
+  public let services: [ExportedService]
+
+  /// Round trips that differ by less mostly count as equally near.
+  private static let distanceMilliseconds: Int = 10
+
+  /// - Parameters:
+  ///   - reports: in the order in which this node prefers the borders.
+  ///   - old: bridges the moment in which the only border starts again, and has no rows.
+  public init(_ record: SiteRecord, _ reports: [Report], after old: SiteView?, atMilliseconds now: UInt64) {
+    let connected: [Report] = reports.filter { $0.isLive && $0.status.isConnected }
+    self.record = record
+    ways = (connected.filter { $0.status.paths != 0 } + connected.filter { $0.status.paths == 0 }).map(\.border)
+    let idle: [Report] = reports.filter { $0.isLive && !$0.status.isConnected }
+    idleBorders = connected.isEmpty ? [:] : Dictionary(uniqueKeysWithValues: idle.map { ($0.border, $0.status.problem) })
+    let latest: Report? = idle.max { $0.status.heardAt < $1.status.heardAt } ?? reports.first
+    status = (connected.min { $0.status.roundTrip < $1.status.roundTrip } ?? latest)?.status ?? LinkStatus()
+    (status.isConnected, status.paths) = (!connected.isEmpty, connected.reduce(0) { $0 &+ $1.status.paths })
+    var found: [String: ExportedService] = [:]
+    for report in connected { found.merge(report.services) { $1.healthyCount > $0.healthyCount ? $1 : $0 } }
+    if connected.isEmpty {
+      if idle.isEmpty { status.problem = "no border of this site runs" }
+      if status.heardAt == 0 { status.heardAt = old?.status.isConnected == true ? now : old?.status.heardAt ?? 0 }
+      found = (latest?.services ?? [:]).merging((old?.services ?? []).map { ($0.id, $0) }) { $1 }
+    }
+    services = found.sorted { $0.key < $1.key }.map(\.value)
+  }
+
+  public func state(atMilliseconds now: UInt64) -> State {
+    if record.isInvited { return now < record.expiresAt ? .invited : .expired }
+    return status.isConnected ? .connected : status.isRefused ? .refused : record.hasJoined ? .silent : .joining
+  }
+
+  /// Nil for a site that was never heard.
+  public func newsAge(atMilliseconds now: UInt64) -> Duration? {
+    status.isConnected ? .zero : status.heardAt == 0 ? nil : .milliseconds(now - min(now, status.heardAt))
+  }
+
+  public var imports: [ImportedService] {
+    guard let domain = record.trustDomain else { return [] }
+    let site: RemoteSite = RemoteSite(
+      name: record.name, trustDomain: domain, relation: record.relation, distance: status.roundTrip / Self.distanceMilliseconds,
+      isReachable: status.isConnected)
+    return services.map { ImportedService($0, from: site) }
+  }
+
+  /// A guest that is away is no problem.
+  public func problems(atMilliseconds now: UInt64) -> [String] {
+    let (name, reason): (DNSLabel, String) = (record.name, status.problem.isEmpty ? "" : ": \(status.problem)")
+    switch state(atMilliseconds: now) {
+    case .invited, .expired: return []
+    case .connected:
+      let idle: [String] = idleBorders.sorted { $0.key < $1.key }.map { "the border \($0) does not reach site \(name): \($1)" }
+      return (reason.isEmpty ? [] : ["site \(name)\(reason)"]) + (record.relation == .guest ? [] : idle)
+    case .joining: return ["this site has not joined \(name) yet\(reason)"]
+    case .refused: return ["site \(name) refuses this site\(reason); to give it up: mesh-node site remove \(name)"]
+    case .silent:
+      let age: String = newsAge(atMilliseconds: now).map { ", and its news is \(Self.words($0)) old" } ?? ""
+      return record.relation == .guest ? [] : ["site \(name) is silent\(age)\(reason)"]
+    }
+  }
+
+  private static func words(_ age: Duration) -> String {
+    let seconds: Int64 = age.components.seconds
+    return seconds < 120 ? "\(seconds) s" : seconds < 7200 ? "\(seconds / 60) min" : "\(seconds / 3600) h"
+  }
+}

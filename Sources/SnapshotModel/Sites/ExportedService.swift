@@ -1,0 +1,41 @@
+import Primitives
+
+/// A service as one site tells it to another. It holds no address.
+public struct ExportedService: Sendable, Hashable {
+  /// Below it stand the names that span sites (Kubernetes, KEP-1645).
+  public static let domain: String = "clusterset.local"
+
+  public var namespace: String
+  public var name: String
+  public var ports: [Service.Port]
+  public var workloads: [Workload]
+
+  public struct Workload: Sendable, Hashable {
+    public var name: String
+    public var node: NodeName
+    public var serviceAccount: String
+    public var labels: [String: String]
+    public var locality: String
+    public var weight: UInt32
+    public var health: EndpointHealth
+    /// Its own port for each port of the service; 0 where it has none.
+    public var ports: [UInt16]
+
+    public init(
+      name: String, node: NodeName, serviceAccount: String, labels: [String: String], locality: String, weight: UInt32,
+      health: EndpointHealth, ports: [UInt16]
+    ) {
+      (self.name, self.node, self.serviceAccount, self.labels) = (name, node, serviceAccount, labels)
+      (self.locality, self.weight, self.health, self.ports) = (locality, weight, health, ports)
+    }
+  }
+
+  public init(namespace: String, name: String, ports: [Service.Port], workloads: [Workload]) {
+    (self.namespace, self.name, self.ports, self.workloads) = (namespace, name, ports, workloads)
+  }
+
+  /// `shop/reviews`
+  public var id: String { "\(namespace)/\(name)" }
+
+  public var healthyCount: Int { workloads.count { $0.health == .healthy } }
+}

@@ -1,0 +1,66 @@
+import Cluster
+import Glibc
+import HTTPCodec
+import Networking
+import Nodes
+import Primitives
+import SnapshotModel
+
+/// The `address` and `listen` of a node that joins.
+struct OwnAddress {
+  let address: String
+  /// The host's own, where a router translates `address`.
+  private(set) var listen: String?
+
+  /// For each step of asking a member: a lost SYN is sent again after a second.
+  private static let waitMilliseconds: Int32 = 1500
+  private static let contactsAsked: Int = 3
+
+  /// A translated address is taken only where it leads back to this host, and the members that are asked agree on it. So
+  /// hosts behind a shared NAT keep their own.
+  init(joining token: JoinTokenText, _ arguments: Arguments) throws {
+    let port: UInt16 = MeshPorts(of: token).mesh
+    listen = arguments.value("listen")
+    let written: String? = arguments.value("address")
+    if let written,
+      listen != nil || ClusterFile.interfaceAddresses.contains(AddressForm.canonical(written))
+        || AddressForm.isLoopback(written)
+    {
+      address = written
+      return
+    }
+    let routed: Result<String, any Error> = Result { try token.sourceAddress(besides: arguments.value("second-address")) }
+    let own: String = try listen ?? (try? routed.get()) ?? written ?? routed.get()
+    let contacts: [IPAddress] = token.peers.prefix(Self.contactsAsked).compactMap { IPAddress($0.address) }
+    let seen: String? = IPAddress(own).flatMap { Self.translation(of: $0, seenBy: contacts, port: port) }?.description
+    address = written ?? seen ?? own
+    if AddressForm.canonical(address) == seen { listen = own }
+  }
+
+  private static func translation(of own: IPAddress, seenBy contacts: [IPAddress], port: UInt16) -> IPAddress? {
+    guard !own.isLoopback, let listener = try? Listener(on: .ip(own, port: port)) else { return nil }
+    var seen: Set<IPAddress> = []
+    for contact in contacts where !seen.contains(own) {
+      if let answer = ask(.ip(contact, port: port), from: own) { seen.insert(answer) }
+    }
+    let leadsBack: Bool = seen.count == 1 && seen.first != own && isReady(listener.descriptor, for: POLLIN)
+    _ = consume listener
+    return leadsBack ? seen.first : nil
+  }
+
+  /// Nil from a member of an earlier version.
+  private static func ask(_ member: SocketAddress, from own: IPAddress) -> IPAddress? {
+    guard let socket = try? Socket.connect(to: member, from: own), isReady(socket.descriptor, for: POLLOUT) else { return nil }
+    _ = ProxyProtocol.header(naming: MeshPortPurpose.reflection.authority).withUnsafeBytes { socket.write($0) }
+    var answer: [UInt8] = [UInt8](repeating: 0, count: Int(INET6_ADDRSTRLEN) + 1)
+    guard isReady(socket.descriptor, for: POLLIN),
+      case .bytes(let count) = answer.withUnsafeMutableBytes({ socket.read(into: $0) })
+    else { return nil }
+    return IPAddress(String(decoding: answer.prefix(count - 1), as: UTF8.self))
+  }
+
+  private static func isReady(_ descriptor: Int32, for event: Int32) -> Bool {
+    var wanted: pollfd = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+    return poll(&wanted, 1, waitMilliseconds) > 0
+  }
+}
