@@ -34,9 +34,7 @@ actor LastKnownState {
   /// Follows the cluster until cancelled. An operator's changes are saved at once; rows come in bursts and may lag a second.
   func run() async {
     await withDiscardingTaskGroup { group in
-      group.addTask {
-        await self.follow([.objects, .trust, .roles, .addresses], pause: .milliseconds(250)) { await self.saveControl() }
-      }
+      group.addTask { await self.followControl() }
       // For `recover-quorum`. Seldom, since Leases are renewed all the time.
       group.addTask { await self.follow(.auxiliary, pause: .seconds(5)) { await self.saveControl() } }
       group.addTask {
@@ -47,6 +45,16 @@ actor LastKnownState {
           await self.saveRows()
         }
       }
+    }
+  }
+
+  private func followControl() async {
+    for await _ in cluster.changes(of: [.objects, .trust, .roles, .addresses]) {
+      let before: CatchUpMessage.Head = kept
+      await saveControl()
+      // A start has nothing to write. A pause after it would hold back all that the node then catches up with.
+      if kept != before { try? await Task.sleep(for: .milliseconds(250)) }
+      if Task.isCancelled { return }
     }
   }
 
