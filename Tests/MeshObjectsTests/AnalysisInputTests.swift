@@ -17,6 +17,17 @@ import Testing
 
     """
 
+  @Test func `a subset of a shared service may select the workloads of another site`() {
+    var input = AnalysisInput()
+    func isReported() -> Bool { Analyzer.all.flatMap { $0.findings(in: input) }.contains { $0.code == "IST0173" } }
+    let rule = Fixture.object("DestinationRule", "api", spec: "host: api\nsubsets: [{name: v3, labels: {version: v3}}]")
+    input.add(source(Fixture.object("Service", "api", spec: "ports: [{port: 80}]") + rule), namespace: "default")
+    #expect(isReported())
+    input.add(
+      source("{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceImport, metadata: {name: api}}"), namespace: "default")
+    #expect(!isReported())
+  }
+
   @Test func `an object of a file takes the place of the live one of its name`() throws {
     let live = Self.gateway.replacing("name: g", with: "name: g, namespace: default")
     for (namespace, expected) in [("default", 0), ("other", 2), ("", 2)] {

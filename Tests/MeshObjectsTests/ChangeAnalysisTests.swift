@@ -42,6 +42,17 @@ import Testing
     #expect(found.map(\.path.description) == ["spec.http[0].route[0].destination.port"])
   }
 
+  @Test func `an export finds its service among the stored and the registered ones`() {
+    let export = "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: api}\n"
+    #expect(Self.findings(export).map(\.code) == ["MESH0071"])
+    #expect(Self.findings(export, over: Self.service).isEmpty)
+    #expect(Self.findings(export, ports: ["api.default.svc.cluster.local": []]).isEmpty)
+    #expect(
+      Self.findings(
+        Self.route("host: api.default.svc.clusterset.local, port: {number: 80}"), over: export + "---\n" + Self.service
+      ).isEmpty)
+  }
+
   @Test func `an imported service is known under its shared name`() {
     let host = "api.default.svc.clusterset.local"
     #expect(Self.findings(Self.route("host: \(host), port: {number: 80}"), over: Self.service, ports: [host: []]).isEmpty)

@@ -40,12 +40,17 @@ enum DestinationAnalysis {
   @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let hosts = VisibleHosts(input)
     let workloads = input.pods.map { labels(of: $0, input) }
+    let shared: Set<String> = Set(
+      (input.all("ServiceExport") + input.all("ServiceImport")).map { "\($0.name).\($0.namespace).svc" })
     for rule in input.all("DestinationRule") {
       let name = rule.spec["host"].text ?? ""
       guard let host = hosts.host(name, from: rule.namespace, exportTo: rule.spec["exportTo"].texts) else {
         report.add(.unknownRuleHost, rule, at: .spec / "host", "there is no host '\(name)' that it sees")
         continue
       }
+      // Its workloads may be those of other sites, which are not among the Pods.
+      let full: String = HostName.resolve(name, namespace: rule.namespace, domain: input.domain)
+      if shared.contains(full.split(separator: ".").prefix(3).joined(separator: ".")) { continue }
       for (index, subset) in rule.spec["subsets"].items.enumerated() {
         let selector = host.selector.merging(subset["labels"].textMap) { $1 }
         if workloads.contains(where: { Labels.match(selector, $0) }) { continue }

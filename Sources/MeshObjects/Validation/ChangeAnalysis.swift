@@ -43,7 +43,8 @@ struct ChangeAnalysis {
       guard let place = changeSet.places[object.key] else { continue }
       input.add(place.document, source: place.source, namespace: object.key.namespace)
     }
-    portless = Set(registered.filter { settings.registeredPorts[$0] == nil })
+    portless = Set(
+      registered.filter { settings.registeredPorts[$0] == nil } + hosts.filter { $0.hasSuffix(ExportedService.domain) })
     self.input = input
   }
 

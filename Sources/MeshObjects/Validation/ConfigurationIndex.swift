@@ -188,6 +188,7 @@ public struct ConfigurationIndex: Sendable {
   private func used(by object: MeshObject) -> [Name] {
     let key = object.key
     switch object.spec {
+    case .serviceExport: return [.host(resolve(key.name, key))]
     case .virtualService(let service):
       let connections = service.tls.flatMap(\.route) + service.tcp.flatMap(\.route)
       let destinations =
