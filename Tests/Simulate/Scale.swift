@@ -20,7 +20,9 @@ enum Scale {
     sayCost("at rest", &run, size, seconds, changeEvery: nil)
     if hasRegistry { say("  a row: " + words(run.rows(5, within: .seconds(30)))) }
     say("  a join: " + words(run.joins(hasRegistry ? 5 : 2, within: .seconds(30))))
-    say("  a death: " + words(run.deaths(hasRegistry ? 5 : 2, within: .seconds(60))))
+    say("  a death right after joins: " + words(run.deaths(1, within: .seconds(60))))
+    run.run(for: .seconds(15))
+    say("  a death: " + words(run.deaths(hasRegistry ? 5 : 1, within: .seconds(60))))
     for rate in [1, 10, 100] where hasRegistry {
       sayCost("\(rate) rows change a second", &run, size, seconds, changeEvery: .seconds(1) / rate)
     }
