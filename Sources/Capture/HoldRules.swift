@@ -14,12 +14,13 @@ struct HoldRules: Sendable {
     var listeners: [SocketAddress] = []
 
     var chain: String { "hold_\(queue)" }
+    var match: String { selector?.match ?? "meta mark != \(PrivateNetwork.mark)" }
   }
 
   /// The first that matches decides.
   let groups: [Group]
-  /// Rules that need the same hook, and come first: each hook costs every packet of the host.
-  var sharing: [String] = []
+  /// Whether the groups get `QueryZones`. Those share this hook: each hook costs every packet of the host.
+  let separatesQueries: Bool
 
   /// For the head of the NAT chain. Answers from there belong to the SYN's conntrack entry, so stateful firewalls let them in.
   static let refusals = [
@@ -37,14 +38,15 @@ struct HoldRules: Sendable {
     let isHeld =
       "tcp flags & (syn | ack) == syn \(family) daddr != { \(direct.joined(separator: ", ")) } "
       + "meta mark != \(decided) ct state != untracked"
-    let selection = groups.map { "\($0.selector?.match ?? "meta mark != \(PrivateNetwork.mark)") goto \($0.chain)" }
+    let selection = groups.map { "\($0.match) goto \($0.chain)" }
     let own = groups.map { group in
       let listeners = group.listeners.filter { $0.ip?.isV6 == (family == .ip6) }.compactMap(Rule.match(listener:))
       return Chain(
         group.chain, nil,
         (listeners + ["tcp dport 53"]).map { "\($0) accept" } + Rule.acceptOutbound(group.exclusions, in: family))
     }
-    let hooked = Chain("untranslated", .beforeConntrack, sharing + (groups.isEmpty ? [] : ["\(isHeld) goto hold"]))
-    return own + [Chain("hold", nil, selection), hooked]
+    let zones: QueryZones = QueryZones(groups: separatesQueries ? groups : [])
+    let hooked = Chain("untranslated", .beforeConntrack, zones.entry + (groups.isEmpty ? [] : ["\(isHeld) goto hold"]))
+    return own + [Chain("hold", nil, selection), zones.chain, hooked]
   }
 }

@@ -35,7 +35,7 @@ public final class HostFirewall {
   /// - Parameter keepingRefusals: those in the base table stay, for workloads that have not registered again.
   public func load(_ workloads: [CapturedWorkload], keepingRefusals: Bool) throws(CaptureError) {
     let rules = HostRules(workloads)
-    let (base, owned) = (rules.baseTable, rules.ownedTables(named: ownedName, nodeUser: geteuid()))
+    let (base, owned) = (rules.baseTable, rules.ownedTables(named: ownedName))
     do {
       try nftables.load(owned, after: keepingRefusals ? base.definition : base.replacement)
     } catch {

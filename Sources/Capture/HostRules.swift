@@ -1,4 +1,3 @@
-import Glibc
 import Networking
 import Primitives
 
@@ -30,9 +29,6 @@ public struct HostRules: Sendable {
   public static let inboundPort: UInt16 = 15_006
   public static let baseTableName = "mesh_base"
   public static let ownedTablePrefix = "mesh_capture_"
-  /// Of the node's own DNS queries. One from the port that an application has just used would otherwise follow that application's
-  /// conntrack entry back to the node.
-  private static let resolverZone = 15
 
   private let workloads: [CapturedWorkload]
 
@@ -45,7 +41,7 @@ public struct HostRules: Sendable {
   }
 
   /// Leads traffic to the node, and goes with it. It repeats the base table's refusal of plain text, which a flush would lift.
-  func ownedTables(named name: String, nodeUser: uid_t) -> Ruleset {
+  func ownedTables(named name: String) -> Ruleset {
     let selection = workloads.filter(\.hasProcesses).map { "\($0.settings.selector.match) goto workload_\($0.outboundPort)" }
     let inbound = InboundRules(
       workloads.map { .init(numbers: $0.settings.inboundPorts, exclusions: $0.settings.exclusions) }, v4: Self.inboundPort,
@@ -64,8 +60,7 @@ public struct HostRules: Sendable {
         selector: $0.settings.selector, queue: $0.outboundPort, exclusions: $0.settings.exclusions,
         listeners: $0.egressListeners)
     }
-    let resolver = "udp dport 53 meta skuid \(nodeUser) ct original zone set \(Self.resolverZone)"
-    return Ruleset(table: table, inbound: inbound, hold: HoldRules(groups: groups, sharing: [resolver]))
+    return Ruleset(table: table, inbound: inbound, hold: HoldRules(groups: groups, separatesQueries: true))
   }
 
   /// Refusals that have to hold while no node runs.

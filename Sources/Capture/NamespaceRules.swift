@@ -14,7 +14,9 @@ extension Ruleset {
     // In a private network, whose table nobody owns, every address is local already.
     let replies = inbound.output + (isOwned ? Rule.markReplies(to: PrivateNetwork.mark) : [])
     let chains = [Chain("outbound", .redirect, outbound), inbound.prerouting, Chain("replies", .reroute, replies)]
-    let hold = HoldRules(groups: [.init(selector: nil, queue: Port.calls[0], exclusions: exclusions)])
+    // A container may have sent queries before it was attached; a private network has not.
+    let hold = HoldRules(
+      groups: [.init(selector: nil, queue: Port.calls[0], exclusions: exclusions)], separatesQueries: isOwned)
     return Ruleset(table: PacketTable(name: "mesh", isOwned: isOwned, chains: chains), inbound: inbound, hold: hold)
   }
 }

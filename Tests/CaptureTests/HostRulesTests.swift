@@ -21,7 +21,7 @@ import Testing
       try workload(.user(1000), port: 1), try workload(.controlGroup(ControlGroup("a")), port: 2),
       try workload(.controlGroup(ControlGroup("a/b")), port: 3),
     ])
-    let lines = rules.ownedTables(named: "t", nodeUser: 990).table.definition.split(separator: "\n")
+    let lines = rules.ownedTables(named: "t").table.definition.split(separator: "\n")
     #expect(lines.filter { $0.contains("goto") }.map(\.last) == ["3", "2", "1"])
   }
 
@@ -29,7 +29,7 @@ import Testing
     let rules = HostRules([
       try workload(.user(1000), port: 1), try workload(.controlGroup(ControlGroup("a")), port: 2, excluding: ["10.0.0.0/8"]),
     ])
-    let hold = rules.ownedTables(named: "t", nodeUser: 990).hold
+    let hold = rules.ownedTables(named: "t").hold
     let (v4, v6) = (hold.chains(in: .ip).map(\.definition).joined(), hold.chains(in: .ip6).map(\.definition).joined())
     #expect(v4.split(separator: "\n").filter { $0.contains("goto hold_") }.map(\.last) == ["2", "1"])
     #expect(v4.contains("ip daddr 10.0.0.0/8 accept") && !v6.contains("10.0.0.0"))
@@ -39,7 +39,7 @@ import Testing
     var gone = try workload(.controlGroup(ControlGroup("gone")), port: 15_100, isClosed: true)
     gone.hasProcesses = false
     let rules = HostRules([gone])
-    let text = rules.baseTable.definition + rules.ownedTables(named: "t", nodeUser: 990).table.definition
+    let text = rules.baseTable.definition + rules.ownedTables(named: "t").table.definition
     #expect(text.contains("tcp dport { 15100 } reject") && !text.contains("cgroupv2"))
   }
 
@@ -77,7 +77,7 @@ import Testing
     #expect(accepted.count > 20)
     let rules = HostRules([try workload(.user(1000), port: 15_100, excluding: accepted, isClosed: true)])
     for reinjects in [true, false] {
-      let owned = rules.ownedTables(named: "t", nodeUser: 990).replacement(reinjects: reinjects)
+      let owned = rules.ownedTables(named: "t").replacement(reinjects: reinjects)
       #expect(cl_nft_try(rules.baseTable.replacement + owned) == 0)
     }
     #expect(cl_nft_try("no such command") == 1)

@@ -9,7 +9,7 @@ import urllib.parse
 
 import needs
 import pytest
-from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, PROGRAMS, Lab, as_unit, is_refused, obstacle, shell
+from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, PROGRAMS, WWW_DATA, Lab, as_unit, is_refused, obstacle, shell
 from capture_scene import ATTACH_WEB, STRICT, TRACES, attach_running_services, dig, load, outside_calls, outside_tries
 from mesh import eventually
 
@@ -315,6 +315,16 @@ def test_names(lab):
         assert dig(lab, f"{way} +short api www.outside.test").split() == [lab.api_address, OUTSIDE], way
 
 
+@pytest.mark.parametrize("client, server", [(N1, OUTSIDE), (N1_V6, OUTSIDE_V6)])
+def test_a_query_from_a_port_that_another_program_has_used_goes_its_own_way(lab, client, server):
+    answers = {WWW_DATA: [lab.api_address, OUTSIDE], 0: [OUTSIDE]}
+    for port, users in ((20053, (0, WWW_DATA, 0)), (20054, (WWW_DATA, 0, WWW_DATA))):
+        for user in users:
+            query = f"dig +time=20 +short -b {client}#{port} @{server}"
+            found = [shell(lab.n1.in_network(f"{query} {name}", user)).stdout for name in ("api", "www.outside.test")]
+            assert "".join(found).split() == answers[user], (port, user)
+
+
 def test_other_dns_requests_are_as_without_capture(lab):
     lab.n2.copy(PROGRAMS / "name_server.py", "/opt/name_server.py")
     lab.n2.run(f"systemd-run -q -u names python3 /opt/name_server.py {N2}")
@@ -499,10 +509,16 @@ def test_containers_are_joined_by_process_id(lab):
     inside = f"nsenter -t {pid} --net"
     lab.n1.run(f"""ip link add box up type veth peer eth0 netns {pid}; ip address add 203.0.113.1/24 dev box
         {inside} sh -c 'ip address add 203.0.113.2/24 dev eth0; ip link set eth0 up; ip route add default via 203.0.113.1'""")
+    # Docker's rule for its own name server turns on connection tracking like this one.
+    lab.n1.run(f"{inside} nft 'table ip engine {{ chain out {{ type nat hook output priority -100; udp dport 1 redirect; }}; }}'")
+    lab.n1.copy(PROGRAMS / "query.py", "/opt/query.py")
+    query = f"{inside} python3 /opt/query.py 20053 203.0.113.1 api"
+    assert "ConnectionRefusedError" in lab.n1.run(query, check=False).stdout
     attach = f"mesh-node attach --pid {pid} --service box --service-account box --port 8000"
     lab.n1.run(f"systemd-run -q -u attach-box {attach}")
     lab.n2.await_service("box")
     lab.n1.refuses(attach, "attached already")
+    assert lab.n1.text(f"{query}; {inside} nft delete table ip engine") == lab.api_address
     with lab.applied(DENY_SECRET):
         assert lab.n1.json(f"{CURL} 203.0.113.2:8000") == {"name": "box", "client": "203.0.113.1", "identity": ""}
         assert lab.n2.json(as_unit("api", f"{CURL} box:8000"))["client"] == N2
