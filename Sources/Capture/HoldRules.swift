@@ -1,4 +1,5 @@
 import Networking
+import Primitives
 
 /// Lets the SYNs of captured calls wait in a `SYNQueue` before they are redirected, so that `connect` fails where the server is not there.
 ///
@@ -31,7 +32,7 @@ struct HoldRules: Sendable {
   /// Without the rules that enqueue, which `Nftables` appends to each group's chain in the form that the kernel has.
   func chains(in family: PacketTable.Family) -> [Chain] {
     let direct =
-      [family == .ip6 ? "::1" : "127.0.0.0/8"] + Routes.virtualBlocks.filter { $0.family == family.rawValue }.map { "\($0)" }
+      [family == .ip6 ? "::1" : "127.0.0.0/8"] + AddressBlock.virtual.filter { $0.family == family.rawValue }.map { "\($0)" }
     // While a node takes over, the SYN meets the tables of two processes.
     let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.unreachable.rawValue)"
     // An untracked SYN is an inbound one that is being reinjected.

@@ -66,7 +66,7 @@ public struct HostRules: Sendable {
   /// Refusals that have to hold while no node runs.
   var baseTable: PacketTable {
     let closed = workloads.filter(\.settings.failsClosed)
-    let virtual = Routes.virtualBlocks.flatMap { block in
+    let virtual = AddressBlock.virtual.flatMap { block in
       ["meta l4proto tcp \(Rule.reset)", "reject"].map { "\(block.family) daddr \(block) \($0)" }
     }
     let selection = closed.filter(\.hasProcesses).map {

@@ -10,7 +10,6 @@ public enum Routes: CaseIterable, Sendable {
   /// Keeps replies to transparent connections on this host.
   case transparentReplies
 
-  static let virtualBlocks = ["240.240.0.0/16", "2001:2::/48"].compactMap { AddressBlock($0) }
   private static let mainTable: UInt8 = 0
   private static let replyTable: UInt8 = 115
   /// Ahead of the rules of VPNs and cloud agents.
@@ -20,7 +19,7 @@ public enum Routes: CaseIterable, Sendable {
   public func remove() throws(CaptureError) { try set(isPresent: false) }
 
   private func set(isPresent: Bool) throws(CaptureError) {
-    for block in Self.virtualBlocks {
+    for block in AddressBlock.virtual {
       let code = set(isPresent: isPresent, inFamilyOf: block)
       // IPv6 may be turned off.
       guard code == 0 || block.isV6 else { throw CaptureError("change the routes of captured traffic", code: -code) }

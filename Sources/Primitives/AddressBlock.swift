@@ -3,6 +3,9 @@ public struct AddressBlock: Sendable, Hashable {
   public let address: [UInt8]
   public let bits: Int
 
+  /// The mesh gives these addresses to services. No host has one.
+  public static let virtual: [AddressBlock] = ["240.240.0.0/16", "2001:2::/48"].compactMap { AddressBlock($0) }
+
   /// Parses `10.0.0.0/8`, `2001:db8::/32` or a single address.
   public init?(_ text: String) {
     let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)

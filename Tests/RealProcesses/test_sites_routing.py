@@ -57,6 +57,11 @@ def route(called, gateways=("mesh",), **destination):
     return networking("VirtualService", "hello", hosts=[called], gateways=list(gateways), http=[{"route": [{"destination": {"port": {"number": 80}, **destination}}]}])
 
 
+def captured(site, program):
+    return subprocess.run([*site.prefix("n1"), site.program, "exec", "--config", site.cluster_file, "--capture", "private", "--", sys.executable, "-c", program],
+                          capture_output=True, text=True)
+
+
 def test_calls_are_balanced_over_the_workloads_of_all_sites(lab, apply):
     """istio/istio#31549, #28381"""
     apply(rule(loadBalancer={"simple": "ROUND_ROBIN", "localityLbSetting": {"enabled": False}}))
@@ -106,9 +111,17 @@ def test_a_captured_program_resolves_an_imported_name(lab):
     lab.far.apply(export("only-far"))
     eventually(lambda: any(service["name"] == "only-far" and service.get("address") for service in lab.east.json("services")), "it has an address")
     program = f"import urllib.request as u; print(u.build_opener(u.ProxyHandler({{}})).open('http://{shared('only-far')}/').read())"
-    done = subprocess.run([*lab.east.prefix("n1"), lab.east.program, "exec", "--config", lab.east.cluster_file, "--capture", "private", "--", sys.executable, "-c", program],
-                          capture_output=True, text=True)
+    done = captured(lab.east, program)
     assert "far/n1" in done.stdout, done.stderr
+
+
+def test_a_captured_call_to_a_port_that_the_service_lacks_does_not_leave_the_host(lab):
+    host = lab.east.host("n1")
+    shell(host, "nft 'table ip sent { chain out { type filter hook output priority 0; ip daddr 240.240.0.0/16 counter; }; }'")
+    program = f"import socket; print(socket.create_connection(('{HELLO}', 81)).recv(1))"
+    done = captured(lab.east, program)
+    assert "b''" in done.stdout or "ConnectionResetError" in done.stderr, done
+    shell(host, "nft list table ip sent | grep 'packets 0 '")
 
 
 def test_the_news_of_500_services_stays_current(lab):

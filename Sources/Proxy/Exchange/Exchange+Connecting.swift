@@ -153,8 +153,7 @@ extension Exchange {
     _ key: UpstreamKey, _ address: SocketAddress, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
   ) {
     if cluster?.discovery == .originalDestination {
-      // A request for the proxy's own port, passed through, would come back for ever.
-      guard !worker.leadsBack(to: address, from: caller.port) else {
+      guard !worker.reachesNoServer(at: address, from: caller.port) else {
         return attemptFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
       }
     }

@@ -261,8 +261,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   private func connect(_ target: EndpointAddress, to address: SocketAddress) {
     if cluster?.discovery == .originalDestination {
-      // A connection to the proxy's own port, passed through, would come back for ever.
-      guard !worker.leadsBack(to: address, from: caller.port) else { return connectFailed(.unreachable) }
+      guard !worker.reachesNoServer(at: address, from: caller.port) else { return connectFailed(.unreachable) }
     }
     if cluster != nil, endpoint?.isLocal != true, !routeInput.isAutoPassthrough,
       let application = worker.hostAddresses.application(at: address, in: state, now: worker.loop.now)

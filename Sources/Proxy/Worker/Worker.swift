@@ -216,10 +216,15 @@ final class Worker: TurnHandler {
     for listener in Array(ports.keys) + Array(names.keys) { close(listener) }
   }
 
-  /// Whether a call that came by `port` and is passed through to this address would come back for ever. A gateway of this node has
-  /// routes of its own: workloads call it like any other server.
-  func leadsBack(to address: SocketAddress, from port: ListeningPort) -> Bool {
-    ports.values.contains { own in
+  /// Whether a call that came by `port` and is passed through to this address would wait at a virtual address, or come back for ever.
+  /// A gateway of this node has routes of its own: workloads call it like any other server.
+  func reachesNoServer(at address: SocketAddress, from port: ListeningPort) -> Bool {
+    if case .captured = port.listener.kind, let bytes = address.ip?.bytes,
+      AddressBlock.virtual.contains(where: { $0.contains(bytes) })
+    {
+      return true
+    }
+    return ports.values.contains { own in
       own.address.port == address.port && (own.address.ip == address.ip || own.isOnAnyAddress)
         && (port.isGateway || !own.isGateway) && own.isUDP == port.isUDP
     }

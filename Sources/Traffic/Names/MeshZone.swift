@@ -184,7 +184,7 @@ public struct MeshZone: Sendable {
   }
 
   private func pointer(to address: [UInt8]) -> Node? {
-    let isVirtual = Self.virtualBlocks.contains { $0.contains(address) }
+    let isVirtual = AddressBlock.virtual.contains { $0.contains(address) }
     var hosts: [String] = []
     // The written address of a ServiceEntry is a real one, and has its own name.
     if let host = AddressForm.text(of: address).flatMap(routedService)?.host, isVirtual || isInZone(host),
@@ -203,7 +203,6 @@ public struct MeshZone: Sendable {
     let records = Set(hosts).sorted().map { DNSRecord(.ptr, name: $0, seconds: NameLimits.endpointSeconds) }
     return Node(records: records, isOutside: !isVirtual)
   }
-  private static let virtualBlocks = ["240.240.0.0/16", "2001:2::/48"].compactMap { AddressBlock($0) }
 
   /// The narrowest wildcard of a ServiceEntry decides, also one without addresses.
   private func wildcard(_ name: String) -> TCPService? {
