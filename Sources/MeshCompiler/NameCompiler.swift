@@ -26,7 +26,7 @@ struct NameCompiler {
       }
       changedHosts.insert(id.host)
     }
-    let zones: [String] = [".svc.\(domain)", ".svc.\(ExportedService.domain)"]
+    let zones: [String] = [".svc.\(domain)", ExportedService.suffix]
     for host in changedHosts {
       let address = catalog.byHost[host] == nil && zones.contains(where: host.hasSuffix) ? allocated[host] : nil
       if names.unclaimed[host] != address { names.unclaimed[host] = address }

@@ -53,6 +53,30 @@ import Testing
       ).isEmpty)
   }
 
+  @Test(arguments: [(80, true), (90, true), (91, false)])
+  func `a shared name has the ports of this site and of the others`(port: Int, exists: Bool) {
+    let (own, host) = ("api.default.svc.cluster.local", "api.default.svc.clusterset.local")
+    let route = Self.route("host: \(host), port: {number: \(port)}")
+    for found in [
+      Self.findings(route, over: Self.service, ports: [host: [90]]), Self.findings(route, ports: [host: [90], own: [80]]),
+    ] {
+      #expect(found.map(\.code) == (exists ? [] : ["IST0101"]))
+    }
+  }
+
+  @Test func `tenants own shared names once anything is exported or imported`() {
+    let entry = Fixture.object(
+      "ServiceEntry", "db",
+      spec: "hosts: [db.other.svc.clusterset.local]\nresolution: DNS\nports: [{number: 80, name: http, protocol: HTTP}]")
+    func isRefused(over state: String = "", hasImports: Bool = false) -> Bool {
+      var settings = ReferenceRules.Settings()
+      (settings.isolatesTenants, settings.hasImports) = (true, hasImports)
+      return Plan(applying: Fixture.changeSet(entry), to: Fixture.stored(state), settings: settings).hasErrors
+    }
+    #expect(!isRefused() && isRefused(hasImports: true))
+    #expect(isRefused(over: "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: api}\n"))
+  }
+
   @Test func `an imported service is known under its shared name`() {
     let host = "api.default.svc.clusterset.local"
     #expect(Self.findings(Self.route("host: \(host), port: {number: 80}"), over: Self.service, ports: [host: []]).isEmpty)

@@ -4,6 +4,7 @@ import collections
 import contextlib
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import urllib.parse
@@ -103,6 +104,14 @@ def test_an_http_route_leads_a_local_name_to_an_import(lab, apply):
                  {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"name": "empty"},
                   "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "empty"}], "rules": [{"backendRefs": [backend]}]}})
     assert set(places(lab.client, "empty", 5)) == {"far/n1"} and "warning" not in said
+
+
+def test_analyzers_know_the_labels_and_ports_of_other_sites(lab, apply):
+    apply(rule(subsets=[{"name": name, "labels": {"topology.istio.io/cluster": name}} for name in ("east", "west", "wets")]))
+    assert re.findall(r"labels of the subset '(\w+)'", lab.east.command("analyze", check=False)) == ["wets"]
+    for port in (80, 81):
+        pathlib.Path(lab.east.directory, "route.yaml").write_text(json.dumps(route("hello", host=HELLO, port={"number": port})))
+        assert ("IST0101" in lab.east.command("apply", "-f", "route.yaml", "-o", "json")) == (port == 81)
 
 
 def test_a_captured_program_resolves_an_imported_name(lab):

@@ -31,9 +31,14 @@ struct AnalysisSource {
   /// Workloads as Pods, and the Services that they imply, as YAML.
   func registeredObjects() async -> String {
     guard let snapshot = await node.snapshots.serving?.snapshot else { return "" }
+    var imported: [String: Set<String>] = [:]
+    for workload in snapshot.workloads where workload.site != nil {
+      imported[ExportedService.host(workload.service ?? "", in: workload.namespace), default: []].insert(
+        Self.mapping(workload.labels))
+    }
     let services = snapshot.services.filter { $0.origin == .registration || $0.origin == .serviceImport }.sorted {
       $0.precedes($1)
-    }.map(Self.service)
+    }.map { document(of: $0, imported: imported[$0.host] ?? []) }
     return (snapshot.workloads.ofThisSite.map(Self.pod) + services).joined(separator: "---\n")
   }
 
@@ -49,32 +54,38 @@ struct AnalysisSource {
   }
 
   private static func pod(_ workload: WorkloadFacts) -> String {
-    let labels = workload.labels.sorted { $0.key < $1.key }.map { "\n    \(quoted($0.key)): \(quoted($0.value))" }.joined()
-    return """
-      apiVersion: v1
-      kind: Pod
-      metadata:
-        name: \(quoted("\(workload.name).\(workload.node)"))
-        namespace: \(quoted(workload.namespace))
-        labels:\(labels.isEmpty ? " {}" : labels)
+    """
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: \(quoted("\(workload.name).\(workload.node)"))
+      namespace: \(quoted(workload.namespace))
+      labels: \(mapping(workload.labels))
 
-      """
+    """
   }
 
-  private static func service(_ service: Service) -> String {
+  /// - Parameter imported: the labels of its workloads in other sites.
+  private func document(of service: Service, imported: Set<String>) -> String {
     let ports = service.ports.map { port in
       let name = port.name.isEmpty ? "\(port.protocol)-\(port.number)" : port.name
-      return "{port: \(port.number), name: \(quoted(name))}"
+      return "{port: \(port.number), name: \(Self.quoted(name))}"
     }
-    let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.domain)
+    let isImport: Bool = service.origin == .serviceImport && service.host.hasSuffix(ExportedService.suffix)
+    let status: String =
+      "status: {site: '\(node.settings.cluster)', workloads: [\(imported.sorted().joined(separator: ", "))]}\n"
     return """
       apiVersion: \(isImport ? "multicluster.x-k8s.io/v1beta1" : "v1")
       kind: \(isImport ? "ServiceImport" : "Service")
-      metadata: {name: \(quoted(service.name)), namespace: \(quoted(service.namespace))}
+      metadata: {name: \(Self.quoted(service.name)), namespace: \(Self.quoted(service.namespace))}
       spec: {ports: [\(ports.joined(separator: ", "))]}
-
+      \(isImport ? status : "")
       """
   }
 
-  private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
+  private static func mapping(_ labels: [String: String]) -> String {
+    "{\(labels.sorted { $0.key < $1.key }.map { "\(quoted($0.key)): \(quoted($0.value))" }.joined(separator: ", "))}"
+  }
+
+  private static func quoted(_ text: String) -> String { JSONText.quoted(text) }
 }

@@ -218,13 +218,14 @@ public distributed actor ConfigActor: MeshActor {
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
+    let sites: [SiteView] = snapshots?.sites.picture.sorted ?? []
     if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
     // Every node writes its own row after each revision.
     if let known = registered,
-      view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload || $0.kind == .border }) == false
+      view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
     {
       registered?.mark = view.registry.changeMark
-      return known.settings
+      return known.settings.importing(from: sites)
     }
     var settings = ReferenceRules.Settings(domain: domain)
     settings.isolatesTenants = isolatesTenants
@@ -249,17 +250,12 @@ public distributed actor ConfigActor: MeshActor {
         settings.registeredPorts[host, default: []].insert(port)
       }
     }
-    for site in snapshots?.sites.picture.sorted ?? [] {
-      for domain in [ExportedService.domain] + (site.record.relation == .host ? [settings.domain] : []) {
-        settings.registeredHosts.formUnion(site.services.map { "\($0.name).\($0.namespace).svc.\(domain)" })
-      }
-    }
     settings.gatewaySites = view.gateways.map { GatewaySite($0, hosts: $0.nodeAddresses) }
     settings.nodePorts = nodePorts
     for member in view.members { for host in member.hosts.all { settings.nodeAddresses[host] = member.name.string } }
     settings.nodePorts?.outboundCount = workloads.values.max() ?? 0
     registered = (view.registry.changeMark, settings)
-    return settings
+    return settings.importing(from: sites)
   }
 
   private func notHolder() -> MeshError {

@@ -146,6 +146,7 @@ public struct AnalysisInput {
     let kinds = Set(ObjectKind.allCases.filter { $0 != .canary }.map(\.documentKind))
     return byKind.sorted { "\($0.key)" < "\($1.key)" }.flatMap(\.value).filter { kinds.contains($0.kind) }
   }
+  public var hasImports: Bool { !all("ServiceImport").isEmpty }
   var pods: [AnalyzedResource] { all("Pod") }
   /// Namespaces that have an object of their own, or anything in them.
   var namespaces: Set<String> {

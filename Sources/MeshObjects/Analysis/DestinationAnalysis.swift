@@ -1,4 +1,5 @@
 import Primitives
+import SnapshotModel
 
 /// DestinationRules and ServiceEntries.
 enum DestinationAnalysis {
@@ -40,25 +41,35 @@ enum DestinationAnalysis {
   @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let hosts = VisibleHosts(input)
     let workloads = input.pods.map { labels(of: $0, input) }
-    let shared: Set<String> = Set(
-      (input.all("ServiceExport") + input.all("ServiceImport")).map { "\($0.name).\($0.namespace).svc" })
     for rule in input.all("DestinationRule") {
       let name = rule.spec["host"].text ?? ""
       guard let host = hosts.host(name, from: rule.namespace, exportTo: rule.spec["exportTo"].texts) else {
         report.add(.unknownRuleHost, rule, at: .spec / "host", "there is no host '\(name)' that it sees")
         continue
       }
-      // Its workloads may be those of other sites, which are not among the Pods.
       let full: String = HostName.resolve(name, namespace: rule.namespace, domain: input.domain)
-      if shared.contains(full.split(separator: ".").prefix(3).joined(separator: ".")) { continue }
+      guard let candidates = Self.workloads(behind: full, own: workloads, input) else { continue }
       for (index, subset) in rule.spec["subsets"].items.enumerated() {
         let selector = host.selector.merging(subset["labels"].textMap) { $1 }
-        if workloads.contains(where: { Labels.match(selector, $0) }) { continue }
+        if candidates.contains(where: { Labels.match(selector, $0) }) { continue }
         report.add(
           .subsetSelectsNothing, rule, at: (.spec / "subsets")[index],
           "no workload has the labels of the subset '\(subset["name"].text ?? "")': \(GatewayAnalysis.text(selector))")
       }
     }
+  }
+
+  /// The labels of the workloads that may stand behind a host; nil for a shared service of which only files tell.
+  ///
+  /// A running node lists the workloads of other sites in the status of its ServiceImports.
+  private static func workloads(behind host: String, own: [[String: String]], _ input: AnalysisInput) -> [[String: String]]? {
+    let ownHost: String = ExportedService.ownHost(of: host, domain: input.domain) ?? host
+    guard let (name, namespace) = MeshNames.service(ofHost: ownHost, domain: input.domain),
+      let shared = input.find("ServiceImport", name, from: namespace) ?? input.find("ServiceExport", name, from: namespace)
+    else { return own }
+    guard let site = shared.status["site"].text else { return nil }
+    return own.map { $0.merging([RemoteSite.label: site]) { written, _ in written } }
+      + shared.status["workloads"].items.map(\.textMap)
   }
 
   /// A workload's labels with those that follow from its node; an empty locality adds none.

@@ -39,7 +39,7 @@ struct VisibleHosts {
       let own: Host? = host(shared.name, from: shared.namespace, exportTo: [])
       let ports: [Int] = (own?.ports ?? []) + shared.spec["ports"].items.compactMap { $0["port"].number }
       add(
-        "\(shared.name).\(shared.namespace).svc.\(ExportedService.domain)", Host(ports: ports.removingRepeats(), selector: [:]),
+        ExportedService.host(shared.name, in: shared.namespace), Host(ports: ports.removingRepeats(), selector: [:]),
         shared.namespace, "*")
     }
   }

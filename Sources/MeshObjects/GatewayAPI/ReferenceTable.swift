@@ -89,7 +89,7 @@ extension GatewayAPI {
       let host: String
       switch (reference.group, reference.kind) {
       case ("", "Service"): host = "\(reference.name).\(target).svc.\(domain)"
-      case (ServiceExport.group, "ServiceImport"): host = "\(reference.name).\(target).svc.\(ExportedService.domain)"
+      case (ServiceExport.group, "ServiceImport"): host = ExportedService.host(reference.name, in: target)
       case ("networking.istio.io", "Hostname"): host = reference.name.lowercased()
       case ("networking.istio.io", "ServiceEntry"):
         host = entries["\(target)/\(reference.name)"]?.first ?? ""

@@ -17,6 +17,12 @@ struct ChangeAnalysis {
     for object in objects where related.count + objects.count <= ConfigLimits.analyzedMax {
       related.formUnion(state.related(to: object))
     }
+    var hosts = objects.reduce(into: Set<String>()) { $0.formUnion(state.hosts(of: $1)) }
+    // A shared name also has the ports of this site's service.
+    for own in hosts.compactMap({ ExportedService.ownHost(of: $0, domain: settings.domain) }) {
+      hosts.insert(own)
+      related.formUnion(state.definitions(of: .host(own)).filter { $0.kind == .service })
+    }
     related.subtract(objects.map(\.key))
     guard related.count + objects.count <= ConfigLimits.analyzedMax else {
       (input, portless) = (nil, [])
@@ -29,7 +35,6 @@ struct ChangeAnalysis {
     var input = AnalysisInput(rootNamespace: settings.rootNamespace, domain: settings.domain)
     input.nodesOpenPorts = true
     input.gateways = settings.gateways
-    let hosts = objects.reduce(into: Set<String>()) { $0.formUnion(state.hosts(of: $1)) }
     // Where an object defines the service as well, its ports count.
     let registered = hosts.filter { host in
       settings.registeredHosts.contains(host)
@@ -43,8 +48,7 @@ struct ChangeAnalysis {
       guard let place = changeSet.places[object.key] else { continue }
       input.add(place.document, source: place.source, namespace: object.key.namespace)
     }
-    portless = Set(
-      registered.filter { settings.registeredPorts[$0] == nil } + hosts.filter { $0.hasSuffix(ExportedService.domain) })
+    portless = Set(registered.filter { settings.registeredPorts[$0] == nil })
     self.input = input
   }
 
@@ -109,7 +113,7 @@ struct ChangeAnalysis {
     let (name, namespace) = (labels.first ?? "", labels.dropFirst().first ?? "")
     let items = ports.sorted().map { "{port: \($0)}" }.joined(separator: ", ")
     let type: String =
-      host.hasSuffix(ExportedService.domain) ? "\(ServiceExport.group)/v1beta1, kind: ServiceImport" : "v1, kind: Service"
+      host.hasSuffix(ExportedService.suffix) ? "\(ServiceExport.group)/v1beta1, kind: ServiceImport" : "v1, kind: Service"
     let text = "{apiVersion: \(type), metadata: {name: '\(name)', namespace: '\(namespace)'}, spec: {ports: [\(items)]}}"
     return ConfigSource(name: "", bytes: Array(text.utf8))
   }

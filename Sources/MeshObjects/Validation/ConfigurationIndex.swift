@@ -28,6 +28,8 @@ public struct ConfigurationIndex: Sendable {
     /// The policies of a namespace, and the namespaces in which Istio would enforce none.
     case policies(String)
     case withoutSidecars
+    /// All ServiceExports.
+    case exports
     /// The service account that Istio gives a waypoint.
     case waypoint(namespace: String, account: String)
   }
@@ -134,7 +136,7 @@ public struct ConfigurationIndex: Sendable {
     for name in defined(by: object) + used(by: object) {
       switch name {
       case .host(let host): found.formUnion(definitions(ofHost: host))
-      case .domain, .serviceName, .policies, .withoutSidecars, .waypoint: break
+      case .domain, .serviceName, .policies, .withoutSidecars, .waypoint, .exports: break
       default: found.formUnion(definers[name] ?? [])
       }
     }
@@ -160,7 +162,7 @@ public struct ConfigurationIndex: Sendable {
     func named(_ hosts: [String]) -> [Name] { hosts.flatMap { [.host($0), .domain($0.drop { $0 != "." })] } }
     switch object.spec {
     case .service: return named(["\(key.name).\(key.namespace).svc.\(domain)"]) + [.serviceName(key.name)]
-    case .serviceExport: return named(["\(key.name).\(key.namespace).svc.\(ExportedService.domain)"])
+    case .serviceExport: return named([ExportedService.host(key.name, in: key.namespace)]) + [.exports]
     case .serviceEntry(let entry): return named(entry.hosts.map { $0.lowercased() })
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .virtualService(let service):
@@ -249,7 +251,7 @@ public struct ConfigurationIndex: Sendable {
     switch (reference.group, reference.kind) {
     case ("", "Service"): "\(reference.name).\(reference.namespace ?? namespace).svc.\(domain)"
     case (ServiceExport.group, "ServiceImport"):
-      "\(reference.name).\(reference.namespace ?? namespace).svc.\(ExportedService.domain)"
+      ExportedService.host(reference.name, in: reference.namespace ?? namespace)
     case ("networking.istio.io", "Hostname"): reference.name.lowercased()
     default: nil
     }

@@ -1,4 +1,5 @@
 import Primitives
+import SnapshotModel
 
 /// Rules between objects: what a route names must exist (Istio, validation).
 public enum ReferenceRules {
@@ -10,6 +11,8 @@ public enum ReferenceRules {
     public var registeredHosts: Set<String>
     /// Their ports, as far as they are known.
     public var registeredPorts: [String: Set<UInt16>] = [:]
+    /// Other sites export services to this one.
+    public var hasImports: Bool = false
     /// Objects may not direct what other namespaces send to hosts that are not their own namespace's.
     public var isolatesTenants = false
     /// Namespaces whose objects reach no further than `TeamRules` lets them.
@@ -175,7 +178,11 @@ struct References {
       default: break
       }
     }
-    return found.isEmpty ? settings.registeredPorts[host] : found
+    guard found.isEmpty else { return found }
+    let own: Set<UInt16>? = ExportedService.ownHost(of: host, domain: settings.domain).flatMap {
+      $0 == host ? nil : ports(of: $0, index)
+    }
+    return settings.registeredPorts[host]?.union(own ?? []) ?? own
   }
 
   // MARK: Hosts

@@ -10,6 +10,8 @@ struct TenantRules {
   }
 
   private let domain: String
+  /// The names of services end in these. Until anything is shared, a name below `clusterset.local` is one outside the mesh.
+  private let zones: [String]
   private let rootNamespace: String
   /// Their ServiceEntries hold for themselves alone, and so claim no host.
   private let teams: Set<String>
@@ -19,6 +21,7 @@ struct TenantRules {
 
   init(_ index: ConfigurationIndex, settings: ReferenceRules.Settings) {
     (domain, teams) = (settings.domain, settings.teams)
+    zones = [".svc.\(domain)"] + (settings.hasImports || index.count(of: .exports) > 0 ? [ExportedService.suffix] : [])
     let mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
     rootNamespace = mesh?.rootNamespace ?? settings.rootNamespace
     serviceExports = mesh?.serviceExportTo ?? []
@@ -68,8 +71,6 @@ struct TenantRules {
     let all = Set(owners.map(\.namespace)).filter { $0 == namespace || !teams.contains($0) }
     return all.contains(namespace) && !host.hasPrefix("*") ? nil : all.subtracting([namespace]).min()
   }
-
-  private var zones: [String] { [".svc.\(domain)", ".svc.\(ExportedService.domain)"] }
 
   /// The namespace in `name.namespace.svc.domain`, and in a wildcard for names of one namespace.
   private func service(in host: String) -> String? {

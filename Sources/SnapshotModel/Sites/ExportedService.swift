@@ -4,6 +4,7 @@ import Primitives
 public struct ExportedService: Sendable, Hashable {
   /// Below it stand the names that span sites (Kubernetes, KEP-1645).
   public static let domain: String = "clusterset.local"
+  public static let suffix: String = ".svc.\(domain)"
 
   public var namespace: String
   public var name: String
@@ -32,6 +33,14 @@ public struct ExportedService: Sendable, Hashable {
 
   public init(namespace: String, name: String, ports: [Service.Port], workloads: [Workload]) {
     (self.namespace, self.name, self.ports, self.workloads) = (namespace, name, ports, workloads)
+  }
+
+  /// `reviews.shop.svc.clusterset.local`
+  public static func host(_ name: String, in namespace: String) -> String { "\(name).\(namespace)\(suffix)" }
+
+  /// The name that the service of a shared host has in a site's own domain; nil for any other host.
+  public static func ownHost(of host: String, domain: String) -> String? {
+    host.hasSuffix(suffix) ? host.dropLast(Self.domain.count) + domain : nil
   }
 
   /// `shop/reviews`

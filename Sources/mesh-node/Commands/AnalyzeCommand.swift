@@ -139,7 +139,9 @@ private struct Analysis {
       if live.isolatesTenants == true {
         // Objects from before isolation was enabled stay until an operator reviews them.
         let objects = ChangeSet([ConfigSource(name: "live", text: live.objects)]).objects
-        found += ReferenceRules.foreignHosts(in: objects, settings: ReferenceRules.Settings())
+        var settings: ReferenceRules.Settings = ReferenceRules.Settings()
+        settings.hasImports = input.hasImports
+        found += ReferenceRules.foreignHosts(in: objects, settings: settings)
       }
     } else {
       input.addDefaultIngressGateway()

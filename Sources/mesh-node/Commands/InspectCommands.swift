@@ -156,7 +156,7 @@ func serviceLines(_ services: [ServiceInfo]) -> [String] {
     "SERVICE", "NAMESPACE", "PORTS", "ADDRESS", "WORKLOAD", "VERSION", "NODE", "ENDPOINT", "HEALTH", states: [8])
   for service in services {
     let ports = service.ports.joined(separator: ",")
-    let name: String = service.host.hasSuffix(".svc.\(ExportedService.domain)") ? service.host : service.name
+    let name: String = service.host.hasSuffix(ExportedService.suffix) ? service.host : service.name
     if service.endpoints.isEmpty {
       table.row(name, service.namespace, ports, service.address ?? "-", "-", "-", "-", "-", "no endpoints")
     }
