@@ -84,6 +84,14 @@ import Testing
     #expect(first.link == "config?revision=13" && first.since == Self.now - 30_000 && first.level == .failing)
   }
 
+  @Test func `another site's part of a service is missed until it is withdrawn`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings@west", 10)
+    #expect(mesh.health.problems.isEmpty)
+    mesh.services.append(MeshGraph.Service(Self.party("ratings@west"), endpoints: 1))
+    #expect(mesh.health.problems.map(\.text) == ["ratings@west has no healthy endpoint"])
+  }
+
   @Test func `a service whose last endpoint went is missed by its callers alone`() {
     var mesh = Mesh()
     mesh.call("reviews", "ratings", 10)

@@ -188,6 +188,8 @@ public struct MeshHealth: Sendable {
     for (index, service) in graph.services.enumerated() where service.party.kind == .service && service.endpointsUp == 0 {
       // A service without endpoints and callers has not started yet, or was removed.
       guard isCalled(index) || service.endpoints > 0 else { continue }
+      // Calls go elsewhere once a site has withdrawn its part of a service.
+      if service.endpoints == 0, service.party.isOfAnotherSite { continue }
       // A caller without endpoints is a client that nobody can call.
       if service.callers.isEmpty, !service.calls.isEmpty { continue }
       let flow = graph.services[index].flow

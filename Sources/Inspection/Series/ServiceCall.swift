@@ -25,6 +25,8 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   /// All callers that have shown no identity. Only the nodes of the called workloads see their calls.
   public static let unknown = CallParty(.outside, namespace: "outside", name: "unknown")
 
+  var isOfAnotherSite: Bool { name.contains("@") }
+
   /// The same party in another site, `reviews@west`; nil: in this one.
   public func at(site: String?) -> CallParty {
     site.map { CallParty(kind, namespace: namespace, name: "\(name)@\($0)") } ?? self
