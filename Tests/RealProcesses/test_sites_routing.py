@@ -189,6 +189,38 @@ def test_the_only_border_takes_another_port(lab):
     hub.await_borders(spoke, 1)
 
 
+def test_a_join_that_timed_out_is_audited_and_completes_later(lab):
+    away, early = lab.site("away", listening=(1,)), lab.site("early", dialling=(1,), auditLog="audit.log")
+    for site in (away, early):
+        site.start()
+    token = away.invite(early)
+    away.kill("n1")
+    assert "keep trying" in early.refusal("site", "join", token)
+    audit = pathlib.Path(early.directory, "audit.log")
+    [line] = eventually(lambda: [json.loads(line) for line in audit.read_text().splitlines() if "join-site" in line], "the join is audited")
+    assert (line["name"], line["outcome"]) == ("away", "unconfirmed")
+    away.restart("n1")
+    away.await_borders(early, 1)
+
+
+def test_a_site_cannot_join_under_the_domain_of_a_third(lab):
+    twin = lab.site("twin", dialling=(1,), trustDomain="west.example")
+    twin.start()
+    assert "west.example" in twin.refusal("site", "join", lab.east.invite(twin))
+    assert lab.east.view(twin)["state"] == "invited"
+    lab.east.command("site", "remove", "twin")
+
+
+def test_a_guest_ends_when_its_token_is_refused(lab):
+    late = lab.site("late")
+    replaced, _ = (lab.east.invite(late, "--guest") for _ in range(2))
+    pathlib.Path(late.cluster_file).unlink()
+    done = subprocess.run([*late.prefix("n1"), late.program, "start", "--config", late.cluster_file, "--token", replaced],
+                          capture_output=True, text=True, timeout=120)
+    assert done.returncode == 1 and "used or replaced" in done.stderr, done
+    lab.east.command("site", "remove", "late")
+
+
 def test_sites_and_streams_beyond_the_limits_are_refused(lab):
     host, guest = lab.site("host", listening=(1,)), lab.site("guest")
     host.start()

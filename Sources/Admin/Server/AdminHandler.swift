@@ -60,7 +60,7 @@ struct AdminHandler: Sendable {
     }
   }
 
-  /// For a change of the membership or its keys: after a success, the audit log gets a line with this action.
+  /// For a change of the membership or its keys: after a success or a timeout, the audit log gets a line with this action.
   func audited(as action: String) -> AdminHandler {
     var handler = self
     handler.auditedAction = action

@@ -3,6 +3,7 @@ import HTTPServer
 import MeshActors
 import Networking
 import Primitives
+import Sites
 import Telemetry
 
 /// Answers the admin and registration sockets: finds the handler of a request, checks the permission, and writes the audit log.
@@ -22,9 +23,8 @@ public struct AdminServer: Sendable {
       let asker = RemoteDecision.Asker(uid: exchange.peer?.user, process: exchange.peer?.process) { call.client?.person }
       try RemoteDecision.$asker.withValue(asker) { try WorkerNodeRefusal.check(handler, on: node) }
       let warning = handler.showsConfiguration ? await warningOfAge(call.query) : nil
-      let answered = try await RemoteDecision.$asker.withValue(asker) { try await handler.run(call) }
+      let answered = try await RemoteDecision.$asker.withValue(asker) { try await run(handler, call) }
       guard var response = answered else { return }
-      if let action = handler.auditedAction { audit(action, call, response) }
       if let warning { response.headers.append(HTTPField("warning", "299 - \"\(warning)\"")) }
       exchange.respond(response)
     } catch {
@@ -53,14 +53,29 @@ public struct AdminServer: Sendable {
       + "and may lack the last changes that it showed before; see: mesh-node status"
   }
 
-  private func audit(_ action: String, _ call: AdminCall, _ response: HTTPResponse) {
+  private func run(_ handler: AdminHandler, _ call: AdminCall) async throws -> HTTPResponse? {
+    guard let action = handler.auditedAction else { return try await handler.run(call) }
+    do {
+      let response: HTTPResponse? = try await handler.run(call)
+      if let response { audit(action, call, response) }
+      return response
+    } catch  where AdminFailure(error).code == .timeout {
+      audit(action, call, nil)
+      throw error
+    }
+  }
+
+  /// - Parameter response: nil after a timeout: the change may be in the log, and take effect later.
+  private func audit(_ action: String, _ call: AdminCall, _ response: HTTPResponse?) {
     guard let audit = node.audit else { return }
     let asked = try? JSONValue(parsing: call.request.body, limits: Self.auditedJSON)
-    let answer = try? JSONValue(parsing: response.body, limits: Self.auditedJSON)
+    let answer = try? JSONValue(parsing: response?.body ?? [], limits: Self.auditedJSON)
+    let site: String? = asked?["token"]?.string.flatMap { try? SiteToken(parsing: $0).host.string }
     let client = call.client
     audit.note("membership") { line in
       line.add("action", action)
-      line.add("name", asked?["name"]?.string ?? asked?["node"]?.string ?? answer?["id"]?.string ?? "")
+      line.add("name", asked?["name"]?.string ?? asked?["node"]?.string ?? answer?["id"]?.string ?? site ?? "")
+      if response == nil { line.add("outcome", "unconfirmed") }
       line.add("role", asked?["role"]?.string ?? "")
       client?.add(to: &line)
     }

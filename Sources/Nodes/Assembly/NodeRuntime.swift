@@ -216,7 +216,11 @@ actor NodeRuntime {
   }
 
   private func joinSite(by token: String) async {
-    do { _ = try await SitePairing(node: services).join(SiteJoinRequest(token: token)) } catch {
+    do {
+      _ = try await SitePairing(node: services).join(SiteJoinRequest(token: token))
+    } catch let refusal as AdminFailure where refusal.code == .conflict {
+      end(because: refusal.message)
+    } catch {
       log.error("this node runs, but is no guest yet: \(error)")
     }
   }
