@@ -1,6 +1,5 @@
 import Cluster
 import MeshActors
-import MeshObjects
 import Primitives
 
 extension NodeRuntime {
@@ -13,15 +12,5 @@ extension NodeRuntime {
         Task { await ownTraffic.note([event]) }
       })
     await addressController.start(in: surroundings)
-    // The dashboard gathers the problems of all nodes, so only a node that is concerned tells of one.
-    await ownTraffic.use(nodeProblems: { [snapshots, cluster, clock = parts.clock, name = node.name.string] in
-      let addresses: [String] = snapshots.movingAddresses.holdings(in: cluster.view).filter { holding in
-        holding.problem != nil && (holding.holder ?? holding.standby.first ?? cluster.view.aliveNodes.min()?.string) == name
-      }.map(\.text)
-      var sites: [String] = snapshots.sites.picture.problems(atMilliseconds: clock.milliseconds())
-      if !sites.isEmpty, cluster.view.aliveNodes.first(where: cluster.view.isControlNode)?.string != name { sites = [] }
-      guard let serving = await snapshots.serving else { return addresses }
-      return addresses + sites + serving.gatewayProblems + serving.unservedListeners.map { "\($0.object): \($0.reason)" }
-    })
   }
 }

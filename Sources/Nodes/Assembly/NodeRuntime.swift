@@ -188,6 +188,7 @@ actor NodeRuntime {
     tasks.append(Task { await self.sites.run() })
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
     await startAddressController()
+    await ownTraffic.use(nodeProblems: NodeProblems(cluster: cluster, snapshots: snapshots, clock: parts.clock).all)
     tasks.append(Task { await self.followGrant() })
     if let token = options.siteToken { tasks.append(Task { await self.joinSite(by: token) }) }
     tasks.append(Task { await self.lastKnown.run() })

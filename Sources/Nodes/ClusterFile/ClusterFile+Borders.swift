@@ -32,19 +32,4 @@ extension ClusterFile {
         "\(path):\(node.line): the border of \(node.name) needs a port of its own, such as 15443; the node uses \(port)")
     }
   }
-
-  /// The cluster file of a guest: a site of one node on loopback, which no change of the host's address concerns.
-  public static func text(guestOf token: SiteToken, as name: NodeName, address: String, isInstalled: Bool) -> String {
-    """
-    {
-      "cluster": "\(token.invited)",
-      "trustDomain": "\(token.guestDomain)",
-    \(isInstalled ? InstalledNode.settings : "")\
-      "nodes": [
-        { "name": "\(name)", "address": \(JSONText.quoted(address)), "border": true }
-      ]
-    }
-
-    """
-  }
 }

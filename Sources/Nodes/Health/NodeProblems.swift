@@ -1,0 +1,30 @@
+import Cluster
+import MeshActors
+import MeshObjects
+import Primitives
+
+/// This node's part of the problems in `top` and the dashboard. They gather those of all nodes, so only one node tells of each.
+struct NodeProblems: Sendable {
+  let cluster: ClusterRuntime
+  let snapshots: SnapshotPublisher
+  let clock: WallClock
+
+  func all() async -> [String] {
+    guard let serving = await snapshots.serving else { return ofAddresses }
+    return ofAddresses + ofSites + serving.gatewayProblems + serving.unservedListeners.map { "\($0.object): \($0.reason)" }
+  }
+
+  private var ofAddresses: [String] {
+    let view: ClusterView = cluster.view
+    return snapshots.movingAddresses.holdings(in: view).filter { holding in
+      holding.problem != nil
+        && (holding.holder ?? holding.standby.first ?? view.aliveNodes.min()?.string) == cluster.local.name.string
+    }.map(\.text)
+  }
+
+  private var ofSites: [String] {
+    let problems: [String] = snapshots.sites.picture.problems(atMilliseconds: clock.milliseconds())
+    let view: ClusterView = cluster.view
+    return problems.isEmpty || view.aliveNodes.filter(view.isControlNode).min() == cluster.local.name ? problems : []
+  }
+}
