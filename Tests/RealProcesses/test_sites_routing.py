@@ -107,7 +107,7 @@ def test_an_http_route_leads_a_local_name_to_an_import(lab, apply):
 
 
 def test_analyzers_know_the_labels_and_ports_of_other_sites(lab, apply):
-    apply(rule(subsets=[{"name": name, "labels": {"topology.istio.io/cluster": name}} for name in ("east", "west", "wets")]))
+    apply(rule(subsets=[{"name": name, "labels": {"topology.istio.io/cluster": name}} for name in ("east", "west", "wets")], loadBalancer={"simple": "RANDOM"}))
     assert re.findall(r"labels of the subset '(\w+)'", lab.east.command("analyze", check=False)) == ["wets"]
     for port in (80, 81):
         pathlib.Path(lab.east.directory, "route.yaml").write_text(json.dumps(route("hello", host=HELLO, port={"number": port})))
@@ -206,7 +206,7 @@ def test_a_join_that_timed_out_is_audited_and_completes_later(lab):
 def test_a_site_cannot_join_under_the_domain_of_a_third(lab):
     twin = lab.site("twin", dialling=(1,), trustDomain="west.example")
     twin.start()
-    assert "west.example" in twin.refusal("site", "join", lab.east.invite(twin))
+    assert "trust domain is taken" in twin.refusal("site", "join", lab.east.invite(twin))
     assert lab.east.view(twin)["state"] == "invited"
     lab.east.command("site", "remove", "twin")
 
