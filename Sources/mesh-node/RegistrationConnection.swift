@@ -51,6 +51,7 @@ final class RegistrationConnection {
       request.outboundPort = event.outboundPort
       request.outboundAddress = event.outboundAddress
     }
+    if events.contains(where: { $0.event == "withdrawn" }) { request.isWithdrawn = true }
     return events
   }
 }

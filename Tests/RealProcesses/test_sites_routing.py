@@ -221,6 +221,21 @@ def test_a_guest_ends_when_its_token_is_refused(lab):
     lab.east.command("site", "remove", "late")
 
 
+def test_a_withdrawn_workload_stays_so_and_keeps_its_identity(lab):
+    solo = lab.site("solo")
+    solo.start()
+    solo.serve("hello")
+    client = solo.client()
+    solo.command("withdraw", "client-v1")
+    # All workloads need new certificates for it.
+    solo.command("site", "domain", "renamed.example", timeout=120)
+    assert b"renamed.example" in client.call("hello")[1]
+    solo.kill("n1")
+    solo.restart("n1")
+    client.reaches("hello", "solo")
+    assert {item["name"]: item["health"] for item in solo.json("workloads")} == {"client-v1": "leaving", "hello-v1": "healthy"}
+
+
 def test_sites_and_streams_beyond_the_limits_are_refused(lab):
     host, guest = lab.site("host", listening=(1,)), lab.site("guest")
     host.start()

@@ -82,6 +82,7 @@ extension WorkloadRegistration {
     access.admitsAll = request.anyUser == true
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
+    isWithdrawn = request.isWithdrawn == true
     if let text = request.metrics {
       guard let place = MetricsPath(text, port: request.port) else {
         throw AdminFailure(code: .invalid, message: "metrics are at PORT or PORT/PATH, like 9090/metrics, not at '\(text)'")

@@ -69,6 +69,8 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var outboundPort: UInt16?
   /// The address that it was told with the port.
   public var outboundAddress: String?
+  /// It was withdrawn under the node's previous process, and gets no traffic.
+  public var isWithdrawn: Bool?
   /// The Unix socket of the process that has made a network for it, which hands out sockets inside; the application's calls are captured.
   public var network: String?
   public var hostCapture: HostCaptureRequest?

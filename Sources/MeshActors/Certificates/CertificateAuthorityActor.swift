@@ -43,8 +43,8 @@ public distributed actor CertificateAuthorityActor: MeshActor {
   public distributed func issueWorkloadCertificate(request: [UInt8], row: [UInt8]) async throws -> IssuedCertificate {
     let node = RemoteCall.caller ?? cluster.local.name
     let workload = try await cluster.grantedWorkload(row, of: node)
-    // The workloads of a drained node look as if they were leaving, and go on calling others.
-    guard workload.health != .leaving || cluster.view.control.posture(of: node) == .draining else {
+    // A withdrawn workload, and those of a drained node, look as if they were leaving, and go on calling others.
+    guard workload.health != .leaving || [.active, .draining].contains(cluster.view.control.posture(of: node)) else {
       throw MeshError(.unauthorized, "the workload \(workload.namespace)/\(workload.name) of \(node) is leaving")
     }
     let identity = try SPIFFEID.workload(

@@ -164,7 +164,7 @@ public actor LocalWorkloads {
     let port = try choosePort(for: registration)
     // An application that has run all along keeps its traffic until a health check says otherwise.
     let isStillHealthy = registration.outboundPort != nil && previous.health[registration.key] == .healthy
-    let health: WorkloadHealth = isStillHealthy ? .healthy : .starting
+    let health: WorkloadHealth = registration.isWithdrawn ? .leaving : isStillHealthy ? .healthy : .starting
     entries[registration.key] = Entry(
       registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink
     )
@@ -183,9 +183,9 @@ public actor LocalWorkloads {
     }
     let told = outboundAddresses.first { $0 == registration.outboundAddress }
     sink(.registered(outboundAddress: told ?? outboundAddresses[0], outboundPort: port))
-    if isStillHealthy { sink(.healthy) }
+    if health != .starting { sink(health == .leaving ? .withdrawn : .healthy) }
     previous.health[registration.key] = nil
-    entries[registration.key]?.watch = Task { await self.watch(registration.key, token: token) }
+    entries[registration.key]?.watch = Task { if health != .leaving { await self.watch(registration.key, token: token) } }
     return token
   }
 

@@ -21,6 +21,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var outboundPort: UInt16?
   /// The address that it was told with the port.
   public var outboundAddress: String?
+  public var isWithdrawn: Bool = false
   /// Ports of this node that lead to hosts of the mesh, whatever is spoken on them.
   public var forwards: [PortForward]
   /// `region/zone/subzone`; nil: the node's.

@@ -83,7 +83,7 @@ extension Command {
     "withdraw", .run, operands: "WORKLOAD", summary: "stop traffic to a workload of this node, ahead of its stop",
     discussion: """
       Returns when no node chooses the workload any more and it has answered its requests. Its own calls go on. It gets traffic
-      again when it registers anew.
+      again when its mesh-node run or attached unit is started again.
       example:
         mesh-node withdraw reviews-v2
       """,
