@@ -77,6 +77,13 @@ import Testing
     #expect(isRefused(over: "apiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: api}\n"))
   }
 
+  @Test(arguments: ["group: multicluster.x-k8s.io, kind: ServiceImport", "group: networking.istio.io, kind: Gateway"])
+  func `a parent of a kind that takes no routes is a warning`(type: String) {
+    let route =
+      "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {name: r}\nspec: {parentRefs: [{\(type), name: api}]}\n"
+    #expect(Self.findings(route).contains { $0.path.description == "spec.parentRefs[0].kind" && $0.severity == .warning })
+  }
+
   @Test func `an imported service is known under its shared name`() {
     let host = "api.default.svc.clusterset.local"
     #expect(Self.findings(Self.route("host: \(host), port: {number: 80}"), over: Self.service, ports: [host: []]).isEmpty)

@@ -114,6 +114,15 @@ def test_analyzers_know_the_labels_and_ports_of_other_sites(lab, apply):
         assert ("IST0101" in lab.east.command("apply", "-f", "route.yaml", "-o", "json")) == (port == 81)
 
 
+@pytest.mark.parametrize("url", [f"http://{HELLO}/", "http://hello/", "tcp://hello.default:80"])
+def test_explain_takes_no_route_of_the_called_site_for_a_caller_of_another(lab, apply, url):
+    apply(networking("Sidecar", "default", outboundTrafficPolicy={"mode": "REGISTRY_ONLY"}, egress=[{"hosts": ["istio-system/*"]}]),
+          allow("hello", {"principals": ["west.example/ns/default/sa/client"]}))
+    for account, kind in (("client", "forward"), ("other", "denied")):
+        found = json.loads(lab.east.command("explain", "--as", f"{account}@west", "GET", url, "-o", "json", check=False))
+        assert found["explanation"]["verdict"]["kind"] == kind, found
+
+
 def test_a_captured_program_resolves_an_imported_name(lab):
     """submariner-io/lighthouse#636"""
     lab.far.serve("only-far")
@@ -187,6 +196,7 @@ def test_the_only_border_takes_another_port(lab):
     assert "there: mesh-node site dial hub" in hub.refusal("site", "dial", "spoke", moved)
     spoke.command("site", "dial", "hub", moved, timeout=120)
     hub.await_borders(spoke, 1)
+    assert "was not tried" in spoke.command("site", "dial", "hub", f"{hub.network.public(1)}:1", timeout=120)
 
 
 def test_a_join_that_timed_out_is_audited_and_completes_later(lab):

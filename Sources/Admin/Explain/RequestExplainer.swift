@@ -82,6 +82,10 @@ struct RequestExplainer {
   ) async -> ExplainAnswer {
     var (explanation, caller) = (routed, caller)
     caller.isForeign = await node.snapshots.trustedDomains?.isForeign(caller.identity.trustDomain) == true
+    if caller.isForeign, let cluster = SiteExplainer(node: node).cluster(of: target, in: request.namespace, snapshot) {
+      explanation.arrive(at: cluster, snapshot)
+      explanation.add(caller: "\(caller.identity)")
+    }
     let places = await receivers(of: target, by: explanation, from: caller, snapshot)
     explanation.add(places.map(\.place))
     if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }

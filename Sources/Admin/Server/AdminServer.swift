@@ -59,8 +59,8 @@ public struct AdminServer: Sendable {
       let response: HTTPResponse? = try await handler.run(call)
       if let response { audit(action, call, response) }
       return response
-    } catch  where AdminFailure(error).code == .timeout {
-      audit(action, call, nil)
+    } catch {
+      if AdminFailure(error).code == .timeout { audit(action, call, nil) }
       throw error
     }
   }

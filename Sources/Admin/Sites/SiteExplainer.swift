@@ -21,6 +21,16 @@ struct SiteExplainer {
     }
   }
 
+  /// The cluster of this site's service that a caller of another site means; nil where the host names none.
+  func cluster(of target: ExplainTarget, in namespace: String, _ snapshot: MeshSnapshot) -> ClusterIndex? {
+    let labels: [Substring] = target.host.lowercased().split(separator: ".")
+    guard let name = labels.first, labels.count < 3 || labels[2] == "svc" else { return nil }
+    let prefix: String = "outbound|\(target.port)||\(name).\(labels.dropFirst().first ?? namespace[...]).svc."
+    return snapshot.clusters.indices.first {
+      snapshot.clusters.name($0).hasPrefix(prefix) && !snapshot.clusters.name($0).hasSuffix(ExportedService.suffix)
+    }
+  }
+
   /// Why a port of a workload of this site would refuse a caller of another before any policy.
   ///
   /// - Parameter key: `namespace/name@node`

@@ -86,6 +86,7 @@ public struct SitePairing: Sendable {
       throw AdminFailure(
         code: .invalid, message: "a border's address is written HOST:PORT, as its \"border\" in the cluster file")
     }
+    let isConnected: Bool = picture.sites[name]?.status.isConnected == true
     try await log.write { control in
       let ledger: SiteLedger = SiteLedger(control)
       guard var record = ledger.records[name] else { throw Self.unknown(name) }
@@ -94,8 +95,15 @@ public struct SitePairing: Sendable {
           code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(node.settings.cluster) HOST:PORT"
         )
       }
-      record.addresses = Array(([address] + record.addresses).removingRepeats().prefix(SiteLimits.addressesMax))
+      let others: [BorderAddress] = Array(record.addresses.filter { $0 != address }.prefix(SiteLimits.addressesMax - 1))
+      record.addresses = isConnected ? others + [address] : [address] + others
       return ledger.writing(record)
+    }
+    if isConnected {
+      return [
+        "id": name.string,
+        "message": "site \(name) is connected already, so \(address) was not tried; it is dialled when the link ends",
+      ]
     }
     try await awaitConnection(with: name)
     return ["id": name.string, "message": "site \(name) is connected; see: mesh-node sites"]

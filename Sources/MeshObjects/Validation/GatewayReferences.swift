@@ -159,7 +159,16 @@ extension References {
           missing(
             path / "name", "no service is known as \(host)",
             hint: suggestion(for: host, index) + "until one is, the route does nothing"))
-      default: break
+      case (_, "ServiceEntry"), (_, "ListenerSet"), (_, "XListenerSet"): break
+      default:
+        let remedy: String =
+          parent.kind == "ServiceImport"
+          ? "write a VirtualService for its name below clusterset.local"
+          : "name a Gateway, a ListenerSet, a ServiceEntry, or a Service with group: ''"
+        found.append(
+          missing(
+            path / "kind", "a route has no effect at a \(parent.kind.prefix(63)) of the group '\(parent.group.prefix(253))'",
+            hint: remedy))
       }
     }
     return found
