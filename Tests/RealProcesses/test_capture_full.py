@@ -137,6 +137,8 @@ def test_podman(lab):
     install(lab, lab.n2, "podman")
     lab.n2.write("/etc/containers/containers.conf", "[containers]\ndefault_sysctls = []\ndefault_ulimits = []\nkeyring = false\n")
     lab.n2.write("/etc/containers/storage.conf", '[storage]\ndriver = "vfs"\ngraphroot = "/srv/storage"\nrunroot = "/run/storage"\n')
+    # The package has started the API with the storage of before.
+    lab.n2.run("systemctl stop podman.service")
     run = "podman run -d --stop-timeout 0 --cgroups disabled -v /usr:/usr:ro -v /opt:/opt:ro"
     box = "--rootfs /srv/box python3 /opt/app.py box 8000"
     lab.n2.run(f"""mkdir -p /srv/box/etc; cp -a /bin /lib* /srv/box; rm -f /etc/cni/net.d/*

@@ -19,8 +19,15 @@ extension Command {
         "\(file.path) is of a node that joins with a token; it needs no join secret, and a new one would keep it out of its cluster"
       )
     }
-    do { try file.asOwner { try JoinSecret.create(at: file.joinSecretPath) } } catch let error as FileError {
-      throw CommandFailure("\(error)")
+    do {
+      try file.asOwner { try JoinSecret.create(at: file.joinSecretPath) }
+    } catch let error as FileError {
+      // Root writes nothing into the folders of the package's user, who could have put a link there.
+      guard !file.joinSecretPath.hasPrefix("\(InstalledNode.stateDirectory)/"),
+        (try? JoinSecret.create(at: file.joinSecretPath)) != nil
+      else { throw CommandFailure("\(error)") }
+      Terminal.errorLine(
+        "the secret belongs to root; for the package's node, give it and its folder to the user \(InstalledNode.user)")
     }
     Terminal.line("wrote \(file.joinSecretPath); copy it to every host of the cluster, then: mesh-node start --node NAME")
     return .done
