@@ -254,7 +254,7 @@ let package = Package(
       name: "ProxyTests",
       dependencies: [
         "Proxy", "Protobuf", "JOSE", "HTTPCodec", "HTTP2", "SnapshotModel", "MeshObjects", "MeshCompiler", "Primitives",
-        "Telemetry", "Traffic", "Inspection", "Networking", "WebAssembly", "TestSupport",
+        "Telemetry", "Traffic", "Inspection", "Networking", "WebAssembly", "TestSupport", "Border", "Sites",
       ],
       swiftSettings: strict),
     .testTarget(

@@ -28,6 +28,8 @@ final class BorderDriver: TurnHandler {
   private(set) var sites: [DNSLabel: PeerSite] = [:]
   private(set) var exported: Set<SiteRoute>
   private(set) var isLeaving: Bool = false
+  /// The process is about to end, and would cut off a stream that began now.
+  private(set) var isClosed: Bool = false
   private let port: BorderPort = BorderPort()
   private let settledAt: Instant = EventLoop.monotonicNow() + BorderLimits.settlingTime
   private var observed: BorderObservation = BorderObservation()
@@ -38,8 +40,6 @@ final class BorderDriver: TurnHandler {
     tls = try Contexts(plan)
     exported = plan.news.routes(into: plan.site)
   }
-
-  var streamCount: Int { sites.values.flatMap(\.links).reduce(0) { $0 + $1.streamCount } }
 
   func start() {
     use(plan)
@@ -73,6 +73,12 @@ final class BorderDriver: TurnHandler {
     observeSoon()
   }
 
+  func closeIfIdle() -> Int {
+    let count: Int = sites.values.flatMap(\.links).reduce(0) { $0 + $1.streamCount }
+    if count == 0 { isClosed = true }
+    return count
+  }
+
   private func tick() {
     port.tick(for: self)
     nodes.tick(at: loop.now)
@@ -83,21 +89,21 @@ final class BorderDriver: TurnHandler {
 
   // MARK: Calls of this site
 
-  func carry(_ socket: consuming Socket, to route: SiteRoute) {
+  func carry(_ socket: consuming Socket, to route: SiteRoute, via borders: [NodeName]) {
     guard let wire = try? Wire(socket, tls: nil, preface: nil, stall: nil, on: loop) else { return }
-    cross(SocketEnd(wire), to: route, byOtherBorders: true)
+    cross(SocketEnd(wire), to: route, via: borders.filter { $0 != plan.node })
   }
 
-  /// - Parameter byOtherBorders: false for another node's stream, which would otherwise go round in circles.
-  func cross(_ client: any RelayEnd, to route: SiteRoute, byOtherBorders: Bool) {
-    let own: [Relay.Way] = sites[route.site]?.ways(to: route) ?? []
-    let borders: [NodeName] = byOtherBorders ? plan.ways[route.site]?.filter { $0 != plan.node } ?? [] : []
+  /// - Parameter borders: the other ones; none for another node's stream, which would otherwise go round in circles.
+  func cross(_ client: any RelayEnd, to route: SiteRoute, via borders: [NodeName]) {
+    let site: PeerSite? = sites[route.site]
+    let own: [Relay.Way] = site?.ways(to: route) ?? []
     let others: [Relay.Way] = borders.map { border in { [self] in nodes.open(route, atBorder: border, by: self) } }
     if own.isEmpty, others.isEmpty, loop.now < settledAt, !client.isGone {
-      loop.schedule(after: BorderLimits.tick / 4) { [self] in cross(client, to: route, byOtherBorders: byOtherBorders) }
+      loop.schedule(after: BorderLimits.tick / 4) { [self] in cross(client, to: route, via: borders) }
       return
     }
-    Relay.connect(client, by: (isLeaving ? others + own : own + others)[...])
+    Relay.connect(client, by: (site?.hasLastingLink == true ? own + others : others + own)[...])
   }
 
   // MARK: Observations

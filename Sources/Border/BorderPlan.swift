@@ -23,8 +23,6 @@ public struct BorderPlan: Sendable {
   public let trust: TrustBundle
   /// The mesh ports of the members that are not known to be dead.
   public var nodes: [NodeName: SocketAddress] = [:]
-  /// For each site, the borders of this one to try, in order.
-  public var ways: [DNSLabel: [NodeName]] = [:]
 
   public var isBorder: Bool = false
   public var listenAddresses: [SocketAddress] = []

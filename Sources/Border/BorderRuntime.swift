@@ -31,7 +31,9 @@ public final class BorderRuntime: Sendable {
   public func use(_ plan: BorderPlan) { post { $0.use(plan) } }
 
   /// Joins a socket to a workload of another site.
-  public func carry(_ descriptor: Int32, to route: SiteRoute) { post { $0.carry(Socket(adopting: descriptor), to: route) } }
+  public func carry(_ descriptor: Int32, to route: SiteRoute, via borders: [NodeName]) {
+    post { $0.carry(Socket(adopting: descriptor), to: route, via: borders) }
+  }
 
   /// Takes a connection from the mesh port.
   public func serveNode(_ descriptor: Int32) { post { $0.nodes.serve(Socket(adopting: descriptor), for: $0) } }
@@ -39,8 +41,8 @@ public final class BorderRuntime: Sendable {
   /// Accepts and dials no more, and asks all peers to take other ways. Open streams go on.
   public func leave() { post { $0.leave() } }
 
-  /// Those that cross to other sites here.
-  public var streamCount: Int {
-    get async { await withCheckedContinuation { answer in post { answer.resume(returning: $0.streamCount) } } }
+  /// Returns the number of streams that cross to other sites here. Once that is 0, new ones are refused, and take other ways.
+  public func closeIfIdle() async -> Int {
+    await withCheckedContinuation { answer in post { answer.resume(returning: $0.closeIfIdle()) } }
   }
 }

@@ -58,7 +58,7 @@ final class NodeConnections {
     else { return }
     let lane: Lane = addLane(.server, over: wire, expecting: nil, driver)
     lane.requested = { client, route in
-      driver.cross(client, to: route, byOtherBorders: false)
+      driver.cross(client, to: route, via: [])
       if driver.isLeaving { lane.drain() }
     }
   }

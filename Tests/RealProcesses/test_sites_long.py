@@ -4,6 +4,8 @@ It judges times, so it is no part of `make test`: see `make sites` and `make cha
 """
 
 import collections
+import functools
+import itertools
 import os
 import pathlib
 import random
@@ -92,6 +94,20 @@ def test_one_of_two_borders_fails(lab, fault):
             site.restart(f"n{number}") if fault == "is killed" else site.network.cut_addresses.clear()
             settle(lab)
     report(f"one of two borders {fault}: the slowest of {len(there.calls + back.calls)} GETs", max(there.slowest, back.slowest), 4)
+
+
+@pytest.mark.parametrize("change", ["stopped", "reloaded"])
+def test_no_post_fails_while_each_border_is_replaced(lab, change):
+    """At this rate a call begins within each step of the change."""
+    with Load(lab.in_east, shared("west"), 200, b"once") as there, Load(lab.in_west, shared("east"), 200, b"once") as back:
+        for site, node in list(itertools.product((lab.east, lab.west), ("n1", "n2"))) * 5:
+            pid = site.pid(node)
+            os.kill(pid, signal.SIGTERM) if change == "stopped" else site.command("reload", node=node, timeout=120)
+            eventually(functools.partial(has_ended, pid), f"{node} ends", 60)
+            if change == "stopped":
+                site.restart(node)
+            settle(lab)
+    print(f"\n| each border is {change} five times | none of {len(there.calls + back.calls)} POSTs fails | none |", flush=True)
 
 
 def test_a_cut_of_three_certificate_lives(lab):

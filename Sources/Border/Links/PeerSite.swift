@@ -67,13 +67,18 @@ final class PeerSite {
 
   // MARK: Streams
 
+  /// Neither of its ends is leaving.
+  var hasLastingLink: Bool { !driver.isLeaving && links.contains { $0.count(.client) > 0 && !$0.channel.isPeerLeaving } }
+
   /// Links that stay come first, then those that have missed no ping, then those with the fewest streams.
   func ways(to route: SiteRoute) -> [Relay.Way] {
     func rank(_ link: SiteLink) -> (Int, Int, Int) {
       let isLate: Bool = driver.loop.now - link.channel.heardAt > SiteLimits.silence / 2
       return (link.channel.isPeerLeaving ? 1 : 0, isLate ? 1 : 0, link.streamCount)
     }
-    return links.filter { $0.count(.client) > 0 }.sorted { rank($0) < rank($1) }.map { link in { link.open(route) } }
+    return links.filter { $0.count(.client) > 0 }.sorted { rank($0) < rank($1) }.map { [driver] link in
+      { driver.isClosed ? nil : link.open(route) }
+    }
   }
 
   /// A stream of the other site leads to an exported port of this one, and nowhere else.
@@ -81,6 +86,7 @@ final class PeerSite {
     guard !isRemoved, driver.exported.contains(route), let domain = peer.record.trustDomain else {
       return client.refuse(.notExported)
     }
+    guard !driver.isClosed else { return client.refuse(.noWay) }
     guard links.lazy.flatMap(\.lanes).filter({ $0.session.role == .server }).reduce(0, { $0 + $1.streamCount }) <= streamsMax
     else {
       overflowedAt = driver.loop.now

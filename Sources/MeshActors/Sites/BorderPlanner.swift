@@ -37,8 +37,6 @@ struct BorderPlanner {
       identity: try TLSIdentity(chain: holdings.node.chain, key: holdings.node.key), trust: holdings.trust)
     locate(view)
     plan.nodes = nodes
-    // A border that is being reloaded is worth a try when no other is left.
-    plan.ways = picture.sites.mapValues { $0.ways.isEmpty ? picture.borders.keys.sorted() : $0.ways }
     guard let border else { return plan }
     let port: UInt16? = border.port ?? border.address?.port
     plan.listenAddresses = local.listenHosts.all.compactMap { host in port.flatMap { SocketAddress(endpoint: host, port: $0) } }

@@ -55,12 +55,15 @@ public final class LocalSites: SiteCrossing {
   func foreignDomains(_ trust: [String: TrustBundle], _ picture: SitePicture) -> ForeignDomains? {
     if trust.isEmpty { return nil }
     let names: [(String, DNSLabel)] = picture.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }
-    return ForeignDomains(
-      trust: trust, siteNames: Dictionary(names) { $1 }, paths: picture.sites.mapValues(\.status.paths), crossing: self)
+    // A border that is being reloaded is worth a try when no other is left.
+    let paths: [DNSLabel: SitePaths] = picture.sites.mapValues {
+      SitePaths(number: $0.status.paths, borders: $0.ways.isEmpty ? picture.borders.keys.sorted() : $0.ways)
+    }
+    return ForeignDomains(trust: trust, siteNames: Dictionary(names) { $1 }, paths: paths, crossing: self)
   }
 
-  public func carry(_ descriptor: Int32, to route: SiteRoute) {
-    if let runtime = runtime.withLock({ $0 }) { runtime.carry(descriptor, to: route) } else { close(descriptor) }
+  public func carry(_ descriptor: Int32, to route: SiteRoute, via borders: [NodeName]) {
+    if let runtime = runtime.withLock({ $0 }) { runtime.carry(descriptor, to: route, via: borders) } else { close(descriptor) }
   }
 
   public func serveNode(_ descriptor: Int32) {

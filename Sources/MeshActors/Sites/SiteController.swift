@@ -96,8 +96,8 @@ public actor SiteController {
     if border != nil { save() }
   }
 
-  /// The streams that cross to other sites at this node.
-  public var streamCount: Int { get async { await runtime?.streamCount ?? 0 } }
+  /// Returns the number of streams that cross to other sites at this node. Once that is 0, the node takes no further one.
+  public func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
 
   private func followMembers() async { for await _ in cluster.changes(of: .members) { sites.changes.signal() } }
 

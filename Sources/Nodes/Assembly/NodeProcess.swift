@@ -143,7 +143,9 @@ public enum NodeProcess {
     var open: Int
     repeat {
       try? await Task.sleep(for: pollInterval)
-      open = await runtime.proxy.openConnections() + runtime.sites.streamCount
+      open = await runtime.proxy.openConnections()
+      // The clients of this process may still need its links.
+      if open == 0 { open = await runtime.sites.closeIfIdle() }
     } while open > 0 && ContinuousClock.now < deadline && !pending().contains(where: isEnd)
     runtime.log.info("the replaced process \(getpid()) ends with \(open) open connections")
     await runtime.stopProxy()

@@ -366,7 +366,7 @@ actor NodeRuntime {
     await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
-    await wait(atMost: plan.clients(at: .now)) { await sites.streamCount == 0 }
+    await wait(atMost: plan.clients(at: .now)) { await sites.closeIfIdle() == 0 }
     await addressController.close()
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
     await snapshots.close()

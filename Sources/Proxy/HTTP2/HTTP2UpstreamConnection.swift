@@ -60,7 +60,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// A PROXY header, which goes before all else.
   var preface: [UInt8] = []
-  /// Set towards another site, with `ForeignDomains.paths` at the time of connecting.
+  /// Set towards another site, with `SitePaths.number` at the time of connecting.
   let route: SiteRoute?
   let paths: UInt64?
   let addressText: String
@@ -76,7 +76,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.terms = terms
     self.worker = worker
     self.route = route
-    paths = route.flatMap { worker.state.foreign?.paths[$0.site] }
+    paths = route.flatMap { worker.state.foreign?.paths[$0.site]?.number }
     addressText = route.map { "\($0.node).\($0.site)" } ?? address.description
     isMesh = key.security == .mesh
     var limits: HTTP2Limits = isMesh ? .mesh : HTTP2Limits()
@@ -253,6 +253,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     let requests = waiting
     waiting = []
     for request in requests { request.observer?.upstreamConnected(request) }
+    if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
   }
 
   // MARK: Time

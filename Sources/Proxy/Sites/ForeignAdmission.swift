@@ -22,13 +22,16 @@ enum ForeignAdmission {
       let isShutOut: Bool = refusal(of: caller, in: old) == nil && refusal(of: caller, in: state) != nil
       if isShutOut || caller.tls.flatMap({ state.foreign?.admit($0) }) != true { connection.close() }
     }
-    for connection in worker.http2Upstreams.all {
-      guard let site = connection.route?.site, let session = connection.tls else { continue }
-      if state.foreign?.admit(session) != true {
-        connection.shutDown()
-      } else if state.foreign?.paths[site] != connection.paths {
-        connection.retire()
-      }
+    for connection in worker.http2Upstreams.all { recheck(connection, in: state) }
+  }
+
+  /// Passes over a connection in its handshake, which asks again at the end of that.
+  static func recheck(_ connection: HTTP2UpstreamConnection, in state: ServingState) {
+    guard let site = connection.route?.site, let session = connection.tls else { return }
+    if state.foreign?.admit(session) != true {
+      connection.shutDown()
+    } else if state.foreign?.paths[site]?.number != connection.paths {
+      connection.retire()
     }
   }
 }

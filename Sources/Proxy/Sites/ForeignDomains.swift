@@ -6,10 +6,20 @@ import Traffic
 
 /// Carries connections through borders. Each function takes the descriptor over, and closes it where there is no way.
 public protocol SiteCrossing: Sendable {
-  /// Joins a socket to a port of a workload of another site.
-  func carry(_ descriptor: Int32, to route: SiteRoute)
+  /// Joins a socket to a port of a workload of another site, by this node's own links or the first of `borders` that takes it.
+  func carry(_ descriptor: Int32, to route: SiteRoute, via borders: [NodeName])
   /// Takes a connection by which another node calls this node's border.
   func serveNode(_ descriptor: Int32)
+}
+
+/// The ways to another site. A connection is made by the borders and judged by the number, so both come from one snapshot.
+public struct SitePaths: Sendable {
+  /// Changes when a way comes or goes.
+  let number: UInt64
+  /// Those of this site, in the order in which to try them.
+  let borders: [NodeName]
+
+  public init(number: UInt64, borders: [NodeName]) { (self.number, self.borders) = (number, borders) }
 }
 
 /// The other sites and trust domains that a state knows.
@@ -17,12 +27,11 @@ public final class ForeignDomains: Sendable {
   let trust: [String: TrustBundle]
   /// By trust domain.
   private let siteNames: [String: DNSLabel]
-  /// A number for each site that changes when a way to it comes or goes.
-  let paths: [DNSLabel: UInt64]
+  let paths: [DNSLabel: SitePaths]
   let crossing: any SiteCrossing
 
   public init(
-    trust: [String: TrustBundle], siteNames: [String: DNSLabel], paths: [DNSLabel: UInt64], crossing: any SiteCrossing
+    trust: [String: TrustBundle], siteNames: [String: DNSLabel], paths: [DNSLabel: SitePaths], crossing: any SiteCrossing
   ) {
     (self.trust, self.siteNames, self.paths, self.crossing) = (trust, siteNames, paths, crossing)
   }
@@ -49,7 +58,7 @@ public final class ForeignDomains: Sendable {
   /// A socket whose other end is the mesh port of the route's node.
   func connect(to route: SiteRoute) throws(ProxyError.ConnectFailure) -> Socket {
     guard let pair = try? Socket.pair() else { throw .unreachable }
-    crossing.carry(pair.1, to: route)
+    crossing.carry(pair.1, to: route, via: paths[route.site]?.borders ?? [])
     return Socket(adopting: pair.0)
   }
 }

@@ -86,7 +86,8 @@ extension UpstreamConnector {
     .ConnectFailure) -> Socket
   {
     if let route = security.siteRoute {
-      guard let foreign = state.foreign else { throw .unreachable }
+      // The connection outlives the request, whose state may be an earlier one.
+      guard let foreign = worker.state.foreign else { throw .unreachable }
       return try foreign.connect(to: route)
     }
     do throws(SystemError) {
