@@ -87,7 +87,15 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     Failure(.clientGone, ["limit of the client"], seen(.gateway, from: "gateway", status: 0, flags: "DC")),
     Failure(.fault, ["injected fault"], seen(status: 500, flags: "FI", details: "fault_filter_abort")),
     Failure(.application, ["has answered 500 itself"], seen(status: 500), seen(.workload, on: "n2", status: 500)),
+    Failure(.application, ["Site west has answered 403", "On site west, mesh-node explain id"], seen(status: 403, toWest)),
+    Failure(.deadEndpoint, ["borders to site west", "mesh-node sites"], seen(status: 503, flags: "UF", details: "x", toWest)),
+    Failure(.cutOff, ["in site west", "mesh-node sites"], seen(status: 503, flags: "UC", details: "x", toWest)),
   ]
+
+  private static func toWest(_ request: inout PastRequest) {
+    request.routing = routing()
+    request.routing?.site = "west"
+  }
 
   @Test(arguments: failures) func `a failure is told in words of its own`(failure: Failure) throws {
     let cause = try #require(RequestCause(of: RequestStory(failure.seen)))

@@ -98,7 +98,7 @@ private struct CauseWords {
         "Remove `fault` from \(rule) when the test is over."
       )
     }
-    return denial ?? limit ?? route ?? connection ?? answer
+    return denial ?? limit ?? route ?? otherSite ?? connection ?? answer
   }
 
   private var clientGone: Words {
@@ -231,6 +231,34 @@ private struct CauseWords {
 
   // MARK: The other end
 
+  /// This site has no record of the way beyond its borders, so it cannot tell the application from the mesh there.
+  private var otherSite: Words? {
+    guard let site = routing?.site, !request.has("UT") else { return nil }
+    let there: String = "On site \(site), mesh-node explain \(request.id)"
+    if request.has("UF"), !request.transportFailure.contains("TLS") {
+      return (
+        .deadEndpoint, "\(workload) could not be reached through the borders to site \(site).",
+        "mesh-node sites shows whether that site is silent. If it is not, mesh-node services there shows the workload's state."
+      )
+    }
+    if request.has("UC", "UR") {
+      return (
+        .cutOff, "The call to \(workload) in site \(site) was cut off before its answer was whole.",
+        "mesh-node sites shows whether a border or the line has failed. \(there) shows what the application did."
+      )
+    }
+    guard request.isAnsweredBehind else { return nil }
+    return (
+      .application,
+      "Site \(site) has answered \(status) for \(workload): either the application, or the mesh there, as for a policy.",
+      "\(there) says which."
+    )
+  }
+
+  private var status: String {
+    (request.grpcStatus ?? 0) != 0 ? "gRPC status \(request.grpcStatus ?? 0)" : "\(request.status)"
+  }
+
   private var connection: Words? {
     let failure = request.transportFailure.replacing("_", with: " ")
     if request.has("UT") {
@@ -294,7 +322,6 @@ private struct CauseWords {
       )
     }
     if request.isAnsweredBehind {
-      let status = (request.grpcStatus ?? 0) != 0 ? "gRPC status \(request.grpcStatus ?? 0)" : "\(request.status)"
       return (
         .application, "\(workload) has answered \(status) itself.",
         "The mesh has passed on what the application said: look at its log for \(request.method) \(request.path)."

@@ -71,6 +71,8 @@ public struct PastRequest: Hashable, Sendable, Codable {
     public var endpoint: String?
     /// The node of the endpoint.
     public var node: String?
+    /// The endpoint's site, where that is another one.
+    public var site: String?
     /// Why that one.
     public var choice: String
     /// What is wrong with endpoints, one by one.

@@ -74,6 +74,7 @@ extension PastRequest.Routing {
     guard let endpoint else { return }
     self.endpoint = AddressForm.hostPort(endpoint.address, endpoint.port)
     node = endpoint.workload.flatMap { snapshot.workloads.indices.contains($0) ? snapshot.workloads[$0].shownNode : nil }
+    site = endpoint.mesh?.site?.site.string
     let fit = states.count { $0 == nil }
     var words: [String] = []
     if cluster.endpoints.count == 1 {
