@@ -52,9 +52,7 @@ final class BorderDriver: TurnHandler {
     if new.identity.chain != old.identity.chain { tls = (try? Contexts(new)) ?? tls }
     if new.nodes != old.nodes { nodes.close(of: Set(old.nodes.keys).subtracting(new.nodes.keys)) }
     // Another key is another pairing, also under the same name.
-    for (name, site) in sites where new.peers[name] == nil || new.peers[name]?.key != site.peer.key {
-      sites.removeValue(forKey: name)?.remove()
-    }
+    for (name, site) in sites where new.peers[name] == nil || new.peers[name]?.key != site.peer.key { remove(name) }
     for (name, peer) in new.peers {
       if let site = sites[name] { site.peer = peer } else { sites[name] = PeerSite(peer, of: self) }
     }
@@ -62,8 +60,11 @@ final class BorderDriver: TurnHandler {
       exported = new.news.routes(into: new.site)
       for link in sites.values.flatMap(\.links) { link.tell(new.news) }
     }
+    if new.isDraining != old.isDraining { for link in sites.values.flatMap(\.links) { link.tell(isDraining: new.isDraining) } }
     observeSoon()
   }
+
+  func remove(_ site: DNSLabel) { sites.removeValue(forKey: site)?.remove() }
 
   func leave() {
     isLeaving = true

@@ -29,8 +29,8 @@ enum BorderLimits {
   static let resetDelay: Duration = .milliseconds(150)
   /// How long a border that has just started lets streams wait for its links.
   static let settlingTime: Duration = .seconds(3)
-  /// Below the minute after which some NATs and load balancers forget an idle connection.
-  static let keepAlive: Duration = .seconds(50)
+  /// Below the 30 seconds after which some NATs and load balancers forget an idle connection.
+  static let keepAlive: Duration = .seconds(28)
   static let laneSilence: Duration = .seconds(120)
   /// How long sent bytes may go unacknowledged: within a site, and on one connection of a link whose others work.
   static let stallWithinSite: Duration = .seconds(3)

@@ -25,6 +25,8 @@ public struct BorderPlan: Sendable {
   public var nodes: [NodeName: SocketAddress] = [:]
 
   public var isBorder: Bool = false
+  /// The node is out of service: its links stay, as a last resort.
+  public var isDraining: Bool = false
   public var listenAddresses: [SocketAddress] = []
   public var peers: [DNSLabel: Peer] = [:]
   public var news: SiteNews = SiteNews()

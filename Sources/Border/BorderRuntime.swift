@@ -41,6 +41,9 @@ public final class BorderRuntime: Sendable {
   /// Accepts and dials no more, and asks all peers to take other ways. Open streams go on.
   public func leave() { post { $0.leave() } }
 
+  /// Ends all links with a site, as a plan without it would.
+  public func remove(_ site: DNSLabel) { post { $0.remove(site) } }
+
   /// Returns the number of streams that cross to other sites here. Once that is 0, new ones are refused, and take other ways.
   public func closeIfIdle() async -> Int {
     await withCheckedContinuation { answer in post { answer.resume(returning: $0.closeIfIdle()) } }

@@ -64,7 +64,7 @@ final class NodeConnections {
   }
 
   private func addLane(_ role: HTTP2Role, over wire: Wire, expecting expected: NodeName?, _ driver: BorderDriver) -> Lane {
-    let lane: Lane = Lane(role, over: wire, on: driver.loop)
+    let lane: Lane = Lane(role, over: wire, isDialler: role == .client, on: driver.loop)
     let timer: TimerToken = driver.loop.schedule(after: BorderLimits.greetingTime) { wire.close("no handshake") }
     lane.opened = { [self] in
       driver.loop.cancel(timer)

@@ -124,3 +124,15 @@ public func createDirectories(_ path: String) throws(FileError) {
 
 /// Whether something is at that path.
 public func fileExists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+/// Sorted, and without the hidden ones; none where the directory cannot be read.
+public func fileNames(in directory: String) -> [String] {
+  guard let listing = opendir(directory) else { return [] }
+  defer { closedir(listing) }
+  var names: [String] = []
+  while let entry = readdir(listing) {
+    let name: String = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+    if !name.hasPrefix(".") { names.append(name) }
+  }
+  return names.sorted()
+}

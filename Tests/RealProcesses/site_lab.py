@@ -134,6 +134,10 @@ class Site(ReloadableMesh):
         self.start_node(node)
         eventually(lambda: self.is_ready(node), f"{node} is ready", 120)
 
+    def received_bytes(self, node):
+        with inside(self.host(node)):
+            return int(pathlib.Path("/proc/thread-self/net/dev").read_text().split("eth0:")[1].split()[0])
+
     def metrics(self, node="n1"):
         with inside(self.host(node)), contextlib.closing(http.client.HTTPConnection(self.addresses[node], 15020, timeout=60)) as connection:
             connection.request("GET", "/metrics")

@@ -224,6 +224,20 @@ def test_one_of_two_borders_ends(lab, border, ending, body):
 
 
 @step
+@pytest.mark.parametrize("border", ["n1", "n2"])
+def test_calls_move_off_a_drained_border(lab, border):
+    def is_passed_by():
+        before, body = lab.east.received_bytes(border), bytes(1 << 18)
+        for client, service in ((lab.in_east, "stock"), (lab.in_west, "orders")):
+            assert client.call(shared(service), body) == (200, body)
+        return lab.east.received_bytes(border) - before < len(body)
+
+    lab.east.command("drain", border, timeout=120)
+    eventually(is_passed_by, "calls in both directions take the other border", 60)
+    lab.east.command("undrain", border, timeout=120)
+
+
+@step
 @pytest.mark.parametrize("border", [1, 2])
 def test_a_connection_begins_as_the_line_of_one_border_goes_silent(lab, border):
     newcomer = lab.east.client(f"n{border}", "newcomer")
@@ -282,6 +296,19 @@ def test_a_withdrawn_export_and_a_removed_site_end_open_streams(lab):
     eventually(lambda: west.view(east)["state"] == "refused", "west knows")
     west.command("site", "join", east.invite(west), timeout=120)
     lab.in_west.reaches(shared("orders"), "east")
+
+
+@step
+def test_a_removal_ends_the_streams_of_replaced_processes(lab):
+    east, west = lab.east, lab.west
+    east.await_borders(west, 2)
+    stream = lab.in_west.tunnel(shared("orders"))
+    for site, node in ((east, "n1"), (east, "n2"), (west, "n1"), (east, "n1"), (east, "n2")):
+        site.command("reload", node=node, timeout=120)
+    stream.sendall(b"still")
+    assert stream.recv(5, socket.MSG_WAITALL) == b"still"
+    east.command("site", "remove", "west", node="n3", timeout=120)
+    await_end(stream)
 
 
 def test_hosts_with_a_private_and_a_public_address_are_one_cluster(lab):

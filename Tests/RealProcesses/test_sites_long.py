@@ -19,7 +19,7 @@ import pytest
 from mesh import eventually
 from replaceable import has_ended
 from site_lab import BORDER_PORT, STRICT, Load, allow, await_end, export, laboratory, shared
-from site_network import inside
+from site_network import inside, shell
 
 LIFE = 20
 REST = 600
@@ -98,9 +98,12 @@ def test_one_of_two_borders_fails(lab, fault):
 
 @pytest.mark.parametrize("change", ["stopped", "reloaded"])
 def test_no_post_fails_while_each_border_is_replaced(lab, change):
-    """At this rate a call begins within each step of the change."""
+    """At this rate a call begins within each step of the change. A border with a workload keeps its mesh port open for longer."""
+    borders = list(itertools.product((lab.east, lab.west), ("n1", "n2")))
+    for site, node in borders:
+        site.serve(change, node)
     with Load(lab.in_east, shared("west"), 200, b"once") as there, Load(lab.in_west, shared("east"), 200, b"once") as back:
-        for site, node in list(itertools.product((lab.east, lab.west), ("n1", "n2"))) * 5:
+        for site, node in borders * 5:
             pid = site.pid(node)
             os.kill(pid, signal.SIGTERM) if change == "stopped" else site.command("reload", node=node, timeout=120)
             eventually(functools.partial(has_ended, pid), f"{node} ends", 60)
@@ -152,10 +155,18 @@ def test_a_guest_moves_and_sleeps(lab):
 
 
 def test_rest(lab):
+    """Meanwhile both routers forget a connection after 30 idle seconds."""
+    for site in (lab.east, lab.west):
+        shell(site.name, "echo 30 >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established")
+    streams = [lab.in_east.tunnel(shared("west")), lab.in_west.tunnel(shared("east"))]
     lines, count = node_lines(lab.east, lab.west), lab.west.network.byte_count
     time.sleep(REST)
     assert not [line for _, line in node_lines(lab.east, lab.west) - lines if re.search("suspect|Raft leader|site .* connected", line)]
     report("IP packets at rest between two borders and two, both ways together", (lab.west.network.byte_count - count) / REST, 1000, "B/s")
+    for stream in streams:
+        with stream:
+            stream.sendall(b"!")
+            assert stream.recv(1) == b"!"
 
 
 def test_chaos(lab, request):

@@ -16,11 +16,13 @@ final class Lane: WireOwner, HTTP2Events {
   var closed: () -> Void = {}
 
   private let loop: EventLoop
+  /// That side pings: only its packets pass a NAT that has forgotten the connection, and only it can replace the lane.
+  private let isDialler: Bool
   private var heardAt: Instant
   private var hasPinged: Bool = false
 
-  init(_ role: HTTP2Role, over wire: Wire, on loop: EventLoop) {
-    (self.wire, self.loop, heardAt) = (wire, loop, loop.now)
+  init(_ role: HTTP2Role, over wire: Wire, isDialler: Bool, on loop: EventLoop) {
+    (self.wire, self.isDialler, self.loop, heardAt) = (wire, isDialler, loop, loop.now)
     session = HTTP2Session(role, limits: BorderLimits.http2, allowsExtendedConnect: false)
     session.withholdsConnectionWindow = true
     session.events = self
@@ -47,7 +49,7 @@ final class Lane: WireOwner, HTTP2Events {
   func tick() {
     let silence: Duration = loop.now - heardAt
     if silence > BorderLimits.laneSilence { return wire.close("no answer") }
-    guard session.role == .client, silence > BorderLimits.keepAlive, !hasPinged else { return }
+    guard isDialler, silence > BorderLimits.keepAlive, !hasPinged else { return }
     hasPinged = true
     session.ping(0)
     wire.flush()

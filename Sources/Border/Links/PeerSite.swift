@@ -67,14 +67,13 @@ final class PeerSite {
 
   // MARK: Streams
 
-  /// Neither of its ends is leaving.
-  var hasLastingLink: Bool { !driver.isLeaving && links.contains { $0.count(.client) > 0 && !$0.channel.isPeerLeaving } }
+  var hasLastingLink: Bool { links.contains { $0.count(.client) > 0 && !$0.isLastResort } }
 
-  /// Links that stay come first, then those that have missed no ping, then those with the fewest streams.
+  /// Links whose peer stays and is in service come first, then those that have missed no ping, then those with the fewest streams.
   func ways(to route: SiteRoute) -> [Relay.Way] {
     func rank(_ link: SiteLink) -> (Int, Int, Int) {
       let isLate: Bool = driver.loop.now - link.channel.heardAt > SiteLimits.silence / 2
-      return (link.channel.isPeerLeaving ? 1 : 0, isLate ? 1 : 0, link.streamCount)
+      return (link.channel.isPeerLeaving ? 2 : link.channel.isPeerDraining ? 1 : 0, isLate ? 1 : 0, link.streamCount)
     }
     return links.filter { $0.count(.client) > 0 }.sorted { rank($0) < rank($1) }.map { [driver] link in
       { driver.isClosed ? nil : link.open(route) }
@@ -103,7 +102,7 @@ final class PeerSite {
     // A process that was replaced tells nothing new.
     seen.news = (staying.isEmpty ? whole : staying).compactMap(\.channel.news).max { $0.knowsLess(than: $1) }
     seen.status.isConnected = !whole.isEmpty
-    seen.status.paths = driver.isLeaving ? 0 : staying.reduce(0) { $0 &+ $1.id }
+    seen.status.paths = whole.filter { !$0.isLastResort }.reduce(0) { $0 &+ $1.id }
     seen.status.roundTrip = whole.compactMap(\.channel.roundTrip).min() ?? 0
     if whole.isEmpty {
       let dialled: [(reason: String, isRefused: Bool)] = peer.record.addresses.compactMap { dialFailures[$0] }

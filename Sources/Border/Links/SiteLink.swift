@@ -16,6 +16,7 @@ final class SiteLink: WireOwner {
   init(_ id: UInt64, over wire: Wire, isDialler: Bool, of site: PeerSite) {
     (self.id, self.wire, self.site, loop) = (id, wire, site, site.driver.loop)
     channel = NewsChannel(isDialler: isDialler, own: site.driver.plan.news, limits: site.peer.record.limits, at: loop.now)
+    channel.isDraining = site.driver.plan.isDraining
     wire.owner = self
     if site.driver.isLeaving { leave(removingPeer: false) }
     wire.flush()
@@ -24,6 +25,8 @@ final class SiteLink: WireOwner {
   var isClosed: Bool { wire.isClosed }
   /// Calls can cross in both directions.
   var isWhole: Bool { !isClosed && channel.news != nil && channel.roundTrip != nil && count(.client) > 0 && count(.server) > 0 }
+  /// One of its ends is leaving or draining, so new streams take it only where there is no other way.
+  var isLastResort: Bool { site.driver.isLeaving || channel.isDraining || channel.isPeerLeaving || channel.isPeerDraining }
   var streamCount: Int { lanes.reduce(0) { $0 + $1.streamCount } }
 
   func count(_ role: HTTP2Role) -> Int { lanes.count { $0.session.role == role } }
@@ -33,7 +36,7 @@ final class SiteLink: WireOwner {
     if count(role) >= 2 * BorderLimits.lanes {
       lanes.first { $0.session.role == role && !$0.wire.isClosed }?.wire.close("replaced")
     }
-    let lane: Lane = Lane(role, over: wire, on: loop)
+    let lane: Lane = Lane(role, over: wire, isDialler: channel.isDialler, on: loop)
     lane.heard = { [self] in channel.heard(at: loop.now) }
     lane.requested = { [site] in site.receive($0, for: $1) }
     lane.closed = { [self] in
@@ -50,6 +53,11 @@ final class SiteLink: WireOwner {
 
   func tell(_ news: SiteNews) {
     channel.own = news
+    wire.flush()
+  }
+
+  func tell(isDraining: Bool) {
+    channel.isDraining = isDraining
     wire.flush()
   }
 
@@ -70,12 +78,12 @@ final class SiteLink: WireOwner {
   func wireOpened() {}
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
-    let (news, wasWhole, wasLeaving): (SiteNews?, Bool, Bool) = (channel.news, isWhole, channel.isPeerLeaving)
+    let (news, wasWhole, wasLastResort): (SiteNews?, Bool, Bool) = (channel.news, isWhole, isLastResort)
     do { try channel.receive(bytes, at: loop.now) } catch {
       return wire.close(error == .tooLong ? "it has more exports or CAs than the limits allow" : "its news cannot be read")
     }
     if channel.isRemoved { return wire.close("it has removed this site") }
-    if wasWhole != isWhole || wasLeaving != channel.isPeerLeaving || news != channel.news { site.driver.observeSoon() }
+    if wasWhole != isWhole || wasLastResort != isLastResort || news != channel.news { site.driver.observeSoon() }
     wire.flush()
   }
 

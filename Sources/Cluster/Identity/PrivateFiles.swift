@@ -44,14 +44,5 @@ public enum PrivateFiles {
     return true
   }
 
-  private static func files(in directory: String) -> [String] {
-    guard let listing = opendir(directory) else { return [] }
-    defer { closedir(listing) }
-    var names: [String] = []
-    while let entry = readdir(listing) {
-      let name = withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-      if !name.hasPrefix(".") { names.append(name) }
-    }
-    return names.sorted().map { "\(directory)/\($0)" }
-  }
+  private static func files(in directory: String) -> [String] { fileNames(in: directory).map { "\(directory)/\($0)" } }
 }

@@ -1,5 +1,6 @@
 import Border
 import Cluster
+import Consensus
 import Membership
 import Networking
 import Primitives
@@ -42,6 +43,7 @@ struct BorderPlanner {
     plan.listenAddresses = local.listenHosts.all.compactMap { host in port.flatMap { SocketAddress(endpoint: host, port: $0) } }
     updateNews(picture, holdings.trust)
     (plan.isBorder, plan.news) = (true, news)
+    plan.isDraining = view.control.posture(of: local.name) != .active
     // A site that has not sent its CAs yet has its domain all the same.
     plan.takenDomains = picture.takenDomains.union(picture.ledger.records.values.compactMap(\.trustDomain))
     for (name, record) in picture.ledger.records.sorted(by: { $0.key < $1.key }) {

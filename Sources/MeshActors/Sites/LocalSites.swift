@@ -26,6 +26,9 @@ public struct SitePicture: Sendable {
 
   public var sorted: [SiteView] { sites.sorted { $0.key < $1.key }.map(\.value) }
 
+  /// The sites with which this one shares a key.
+  var joined: [DNSLabel] { ledger.records.values.filter { !$0.isInvited }.map(\.name) }
+
   /// Of the live borders that listen.
   public var addresses: [BorderAddress] {
     let all: Set<BorderAddress> = Set(borders.values.filter(\.isLive).compactMap(\.status.address))

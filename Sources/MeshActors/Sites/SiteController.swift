@@ -23,6 +23,7 @@ public actor SiteController {
   private nonisolated let observation: Mutex<BorderObservation> = Mutex(BorderObservation())
   private let ledgerNews: Wakeup = Wakeup()
   private var planner: BorderPlanner
+  private var markers: SiteMarkers
   private var rows: BorderRows = BorderRows()
   private var published: [BorderRow.Key: BorderRow] = [:]
   private var written: [DNSLabel: SiteTrust] = [:]
@@ -43,12 +44,12 @@ public actor SiteController {
 
   public init(
     as settings: BorderSettings?, cluster: ClusterRuntime, snapshots: SnapshotPublisher, identities: CertificateManager,
-    configuration: ConfigurationClient, proxy: ProxyRuntime, storage: NodeStorage, clock: WallClock,
+    configuration: ConfigurationClient, proxy: ProxyRuntime, storage: NodeStorage, directory: String, clock: WallClock,
     tell: @escaping @Sendable (DocumentNews) -> Void
   ) {
     (self.settings, self.cluster, self.snapshots, self.identities) = (settings, cluster, snapshots, identities)
     (self.configuration, self.proxy, self.storage, self.clock, self.tell) = (configuration, proxy, storage, clock, tell)
-    planner = BorderPlanner(cluster.local)
+    (planner, markers) = (BorderPlanner(cluster.local), SiteMarkers(in: directory))
   }
 
   private nonisolated var sites: LocalSites { snapshots.sites }
@@ -93,13 +94,20 @@ public actor SiteController {
   public func leave(isReplaced: Bool) {
     isFrozen = isReplaced
     runtime?.leave()
-    if border != nil { save() }
+    guard border != nil else { return }
+    save()
+    do { if isReplaced { try markers.leave(for: sites.picture.joined) } } catch {
+      tell(.bad("open calls of this process would outlast the removal of a site: \(error)"))
+    }
   }
+
+  /// In a process that was replaced: ends the streams of the sites that have been removed since.
+  public func followRemovals() { for site in markers.takeRemoved() { runtime?.remove(site) } }
 
   /// Returns the number of streams that cross to other sites at this node. Once that is 0, the node takes no further one.
   public func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
 
-  private func followMembers() async { for await _ in cluster.changes(of: .members) { sites.changes.signal() } }
+  private func followMembers() async { for await _ in cluster.changes(of: [.members, .trust]) { sites.changes.signal() } }
 
   private func nextStep() async {
     await sites.changes.wait(atMost: trouble == nil ? Self.saveInterval : .seconds(1))
@@ -115,6 +123,7 @@ public actor SiteController {
     guard !isFrozen else { return 0 }
     do {
       let picture: SitePicture = sites.picture
+      markers.keepOnly(Set(picture.joined.map(\.string)))
       try use(planner.plan(as: border, picture, cluster.view, holdings, cluster.secrets))
       let count: Int = try await publishRows(picture.ledger)
       trouble = nil

@@ -143,6 +143,7 @@ public enum NodeProcess {
     var open: Int
     repeat {
       try? await Task.sleep(for: pollInterval)
+      await runtime.sites.followRemovals()
       open = await runtime.proxy.openConnections()
       // The clients of this process may still need its links.
       if open == 0 { open = await runtime.sites.closeIfIdle() }

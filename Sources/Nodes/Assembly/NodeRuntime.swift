@@ -116,8 +116,7 @@ actor NodeRuntime {
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
     sites = SiteController(
       as: node.border, cluster: cluster, snapshots: snapshots, identities: identities, configuration: configuration,
-      proxy: proxy,
-      storage: parts.storage, clock: clock, tell: { log.note($0) })
+      proxy: proxy, storage: parts.storage, directory: parts.directory, clock: clock, tell: { log.note($0) })
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }

@@ -5,8 +5,9 @@ import SnapshotModel
 ///
 /// News goes as the difference from what was sent, and only when the driver has room. So a slow peer costs no memory.
 public struct NewsChannel: Sendable {
-  private enum Kind: UInt8 { case ping, pong, service, noService, authority, noAuthority, commit, leaving, removed }
+  private enum Kind: UInt8 { case ping, pong, service, noService, authority, noAuthority, commit, leaving, removed, draining }
 
+  public let isDialler: Bool
   /// As of the peer's last commit.
   public private(set) var news: SiteNews?
   /// The least of the last few, in milliseconds.
@@ -14,11 +15,13 @@ public struct NewsChannel: Sendable {
   public private(set) var heardAt: Instant
   /// The peer's process ends, and wants no new streams.
   public private(set) var isPeerLeaving: Bool = false
+  /// The peer's node is out of service, and may come back.
+  public private(set) var isPeerDraining: Bool = false
   /// The peer's site has removed this one.
   public private(set) var isRemoved: Bool = false
   public var own: SiteNews { didSet { hasUnsent = true } }
+  public var isDraining: Bool = false
 
-  private let isDialler: Bool
   private let limits: NewsLimits
   private var frames: FrameBuffer = FrameBuffer()
   private var staged: SiteNews = SiteNews()
@@ -28,6 +31,7 @@ public struct NewsChannel: Sendable {
   private var sent: SiteNews?
   private var hasUnsent: Bool = true
   private var farewell: Kind?
+  private var hasSentDraining: Bool = false
   private var pingAt: Instant
   private var pings: [(number: UInt8, sentAt: Instant)] = []
   private var samples: [Int] = []
@@ -58,6 +62,7 @@ public struct NewsChannel: Sendable {
       add(.ping, [number] + ByteWriter.bytes { $0.count(roundTrip.map { $0 + 1 } ?? 0) })
     }
     if let kind = farewell.take() { add(kind) }
+    if exchange(&hasSentDraining, with: isDraining) != isDraining { add(.draining, [isDraining ? 1 : 0]) }
     guard hasUnsent else { return }
     hasUnsent = false
     guard own != sent else { return }
@@ -121,6 +126,7 @@ public struct NewsChannel: Sendable {
       news = staged
     case .leaving: isPeerLeaving = true
     case .removed: isRemoved = true
+    case .draining: isPeerDraining = try reader.bool()
     }
   }
 }
