@@ -5,10 +5,12 @@ import contextlib
 import json
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import urllib.parse
 
+import needs
 import pytest
 from mesh import eventually
 from site_lab import BORDER_PORT, Client, allow, export, laboratory, mesh_config, networking, shared
@@ -244,6 +246,23 @@ def test_a_withdrawn_workload_stays_so_and_keeps_its_identity(lab):
     solo.restart("n1")
     client.reaches("hello", "solo")
     assert {item["name"]: item["health"] for item in solo.json("workloads")} == {"client-v1": "leaving", "hello-v1": "healthy"}
+
+
+def test_a_job_begins_with_a_certificate_of_the_present_ca_and_domain(lab):
+    needs.programs("openssl")
+    jobs = lab.site("jobs")
+    jobs.start()
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/O=operator", "-addext", "keyUsage=critical,keyCertSign",
+                    "-keyout", "ca-key.pem", "-out", "ca-cert.pem"], cwd=jobs.directory, check=True, capture_output=True)
+    shutil.copy(f"{jobs.directory}/ca-cert.pem", f"{jobs.directory}/root-cert.pem")
+    job = [*jobs.prefix("n1"), jobs.program, "exec", "--config", jobs.cluster_file, "--capture", "private", "--",
+           "cat", f"{jobs.directory}/.mesh/n1/pki/workload.default.default-cert.pem"]
+    for change, issuer, domain in ((("ca", "use", jobs.directory), "operator", "jobs"), (("ca", "built-in"), "jobs.example", "jobs"),
+                                   (("site", "domain", "later.example"), "jobs.example", "later")):
+        jobs.command(*change, timeout=300)
+        shown = subprocess.check_output(["openssl", "x509", "-noout", "-issuer", "-ext", "subjectAltName"], input=subprocess.check_output(job)).decode()
+        assert re.search(f"issuer=.*{issuer}", shown) and f"spiffe://{domain}.example/" in shown, change
+        eventually(lambda: not jobs.json("workloads"), "the job has ended")
 
 
 def test_sites_and_streams_beyond_the_limits_are_refused(lab):

@@ -28,6 +28,9 @@ public struct WorkloadIdentity: Sendable {
 
   public var leaf: Certificate? { chain.first }
 
+  /// The file stays until `renew` replaces it.
+  public mutating func dropCertificate() { chain = [] }
+
   /// - Parameter chain: verified by the node's trust bundle.
   public mutating func renew(_ chain: [Certificate]) throws {
     let issued: SPIFFEID = (try? chain.first?.spiffeID()).flatMap { $0.path == id.path ? $0 : nil } ?? id

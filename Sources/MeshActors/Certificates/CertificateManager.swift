@@ -154,9 +154,18 @@ public actor CertificateManager {
       workloads[key] = try WorkloadIdentity(
         directory: directory, trustDomain: authority.trustDomain, aliases: trust.aliases, namespace: key.namespace.string,
         serviceAccount: key.serviceAccount.string, now: clock.seconds)
+      // Without a leader no other certificate can be had, and this node's bundle may be the one that is out of date.
+      if cluster.view.raft.leader != nil, workloads[key].map(isOutdated) == true { workloads[key]?.dropCertificate() }
     } catch {
       complain("\(key)", "the key of \(key): \(error)")
     }
+  }
+
+  /// The CA or the trust domain has changed while the account had no workload here, so that peers may refuse its certificate.
+  private func isOutdated(_ stored: WorkloadIdentity) -> Bool {
+    guard let leaf = stored.leaf else { return false }
+    return isOfFormerDomain(stored) || issuers.isOfFormerAuthority(leaf, in: cluster.view)
+      || (try? trust.verify(chain: stored.chain, at: clock.seconds, as: .client)) == nil
   }
 
   // MARK: Validity
@@ -242,10 +251,10 @@ public actor CertificateManager {
   // MARK: An operator's authority
 
   private static let operatorName = "operator's authority"
-  private var operatorRoots: [Certificate] {
-    let present = authority.operatorAuthority?.roots ?? []
-    return present + formerRoots.filter { !present.contains($0) }
+  private var issuers: LeafIssuers {
+    LeafIssuers(operatorAuthority: authority.operatorAuthority, formerRoots: formerRoots, trust: trust)
   }
+  private var operatorRoots: [Certificate] { issuers.operatorRoots }
 
   /// Trusts what an operator brings before anything is signed by it, and what it takes the place of until that is needed no more.
   private func followOperator() async {
@@ -263,7 +272,8 @@ public actor CertificateManager {
       if before != operatorRoots { await operatorRootsChanged() }
       trustedOperator = new?.id ?? 0
     }
-    await cluster.report(authorities: authorityUse)
+    let leaves: [Certificate] = [node.leaf].compactMap(\.self) + holdings.workloads.values.compactMap(\.leaf)
+    await cluster.report(authorities: issuers.use(by: leaves, trusting: trustedOperator))
     if !formerRoots.isEmpty, cluster.view.isAlone(authority.operatorAuthority?.id ?? 0) {
       formerRoots = []
       await operatorRootsChanged()
@@ -276,33 +286,6 @@ public actor CertificateManager {
     }
     schedule.judgeAgain()
     await renewTrust()
-  }
-
-  private var authorityUse: AuthorityUse {
-    let operators = authority.operatorAuthority
-    let leaves = [node.leaf].compactMap(\.self) + holdings.workloads.values.compactMap(\.leaf)
-    let certified: UInt64 =
-      if let operators, leaves.allSatisfy({ operators.hasIssued($0) }) {
-        operators.id
-      } else {
-        // Some by this, some by that: then none stands alone.
-        leaves.contains { isOfOperator($0) } ? .max : 0
-      }
-    var use = AuthorityUse(trusted: trustedOperator, certified: certified)
-    use.issuers = IssuerRule.issuers(of: leaves)
-    return use
-  }
-
-  private func isOfOperator(_ leaf: Certificate) -> Bool {
-    if authority.operatorAuthority?.hasIssued(leaf) == true { return true }
-    let roots = operatorRoots
-    return !roots.isEmpty && !trust.authorities.contains { leaf.isIssued(by: $0) && !roots.contains($0) }
-  }
-
-  /// Whether another authority than that which signed it is to do so now.
-  private func isOfFormerAuthority(_ leaf: Certificate) -> Bool {
-    if let operators = authority.operatorAuthority { return !operators.hasIssued(leaf) && cluster.view.maySign(operators.id) }
-    return !formerRoots.isEmpty && isOfOperator(leaf)
   }
 
   /// Renews this node's CA in time, so that all nodes know the next certificate before the present one expires.
@@ -372,7 +355,7 @@ public actor CertificateManager {
   private var authorityEpoch: UInt64 { cluster.view.control.roles[.certificateAuthority].epoch.number }
 
   private func isDue(_ name: String, _ chain: [Certificate], at now: Int64) -> Bool {
-    if let leaf = chain.first, isOfFormerAuthority(leaf) { return true }
+    if let leaf = chain.first, issuers.isOfFormerAuthority(leaf, in: cluster.view) { return true }
     return schedule.isDue(name, chain, trust: trust, epoch: authorityEpoch, at: now)
   }
 

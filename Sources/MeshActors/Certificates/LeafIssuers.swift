@@ -1,0 +1,42 @@
+import Cluster
+import Membership
+import Networking
+
+/// Tells which CA has signed a certificate of this node, while an operator's CA comes or goes.
+struct LeafIssuers {
+  let operatorAuthority: OperatorAuthority?
+  /// Of the operator's CAs before it.
+  let formerRoots: [Certificate]
+  let trust: TrustBundle
+
+  var operatorRoots: [Certificate] {
+    let present: [Certificate] = operatorAuthority?.roots ?? []
+    return present + formerRoots.filter { !present.contains($0) }
+  }
+
+  /// - Parameter trusted: the operator's CA that the workers trust; 0: none.
+  func use(by leaves: [Certificate], trusting trusted: UInt64) -> AuthorityUse {
+    let certified: UInt64 =
+      if let operatorAuthority, leaves.allSatisfy({ operatorAuthority.hasIssued($0) }) {
+        operatorAuthority.id
+      } else {
+        // Some by this, some by that: then none stands alone.
+        leaves.contains { isOfOperator($0) } ? .max : 0
+      }
+    var use: AuthorityUse = AuthorityUse(trusted: trusted, certified: certified)
+    use.issuers = IssuerRule.issuers(of: leaves)
+    return use
+  }
+
+  /// Whether another CA than that which signed it is to do so now.
+  func isOfFormerAuthority(_ leaf: Certificate, in view: ClusterView) -> Bool {
+    if let operatorAuthority { return !operatorAuthority.hasIssued(leaf) && view.maySign(operatorAuthority.id) }
+    return !formerRoots.isEmpty && isOfOperator(leaf)
+  }
+
+  private func isOfOperator(_ leaf: Certificate) -> Bool {
+    if operatorAuthority?.hasIssued(leaf) == true { return true }
+    let roots: [Certificate] = operatorRoots
+    return !roots.isEmpty && !trust.authorities.contains { leaf.isIssued(by: $0) && !roots.contains($0) }
+  }
+}
