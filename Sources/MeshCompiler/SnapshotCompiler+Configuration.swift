@@ -96,6 +96,7 @@ extension SnapshotCompiler {
     if base.applying(configuration) == settings, base.findings(of: configuration) == settingsFindings { return }
     var fresh = SnapshotCompiler(base, under: configuration, id: id)
     fresh.objects = objects
+    fresh.logins.stored = logins.stored
     fresh.madeOfIngresses = madeOfIngresses
     fresh.ingressesAreStale = !madeOfIngresses.isEmpty || objects.kinds.contains(.ingress)
     fresh.changedVirtualServices = Set(objects.keys.filter { $0.kind == .virtualService })

@@ -11,6 +11,8 @@ struct SafeFeed {
   private var suspects: SafeStart.Suspects?
   private var closingFilters: Set<String> = []
   private var closedPlaces: [GatewayLogins.ClosedPlace] = []
+  /// All stored objects that fit the budget, while one that logins depend on is left out.
+  private(set) var storedBesideLogins: [StoredObject] = []
   /// The objects and filters that are left out, by name; nil: this is no safe start, or no longer.
   private(set) var leftOut: [String]?
 
@@ -50,6 +52,10 @@ struct SafeFeed {
     }
     let guards = ClosedGuards(for: suspected, beside: served, teams: control.rights.teamNames)
     closingFilters = guards.filters
+    let concernsLogins = suspected.contains {
+      LoginAttachments.kinds.contains($0.key.kind) || $0.key.kind == .requestAuthentication
+    }
+    storedBesideLogins = concernsLogins ? CompileBudget.fitting(all, domain: "") : []
     closedPlaces = Self.places(needing: suspected, among: all, teams: control.rights.teamNames)
     leftOut = safeStart.filters.sorted() + suspected.map(\.key.description)
     return .everything(served + guards.objects)
@@ -71,9 +77,9 @@ struct SafeFeed {
   }
 
   /// Marks the filters that must not run, and closes what has lost its guard.
-  func withholdingFilters(of snapshot: MeshSnapshot) -> MeshSnapshot {
+  func restricting(_ snapshot: MeshSnapshot) -> MeshSnapshot {
     guard let safeStart else { return snapshot }
-    return snapshot.replacingFilters(closing: closedPlaces) { binding in
+    return snapshot.closing(closedPlaces) { binding in
       var binding = binding
       let closes = closingFilters.contains(binding.filter.name)
       if closes || safeStart.filters.contains(binding.filter.name) {
@@ -89,8 +95,8 @@ struct SafeFeed {
 }
 
 extension MeshSnapshot {
-  fileprivate func replacingFilters(
-    closing places: [GatewayLogins.ClosedPlace], by replacement: (FilterBinding) -> [FilterBinding]
+  fileprivate func closing(
+    _ places: [GatewayLogins.ClosedPlace], replacingFilters replacement: (FilterBinding) -> [FilterBinding]
   ) -> MeshSnapshot {
     var local = localWorkloads
     for index in local.indices { local[index].filters = local[index].filters.flatMap(replacement) }

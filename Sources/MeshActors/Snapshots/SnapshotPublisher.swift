@@ -331,7 +331,7 @@ public actor SnapshotPublisher {
     compiler.use(keyLocations: keyServers.locations)
     let (compiled, findings) = compiler.compile(revision: control.revision.number, registryVersion: view.registryVersion)
     let displaced = compiler.displacedPorts.map { UnopenedPort($0) }
-    let snapshot = safeFeed.withholdingFilters(of: compiled)
+    let snapshot = safeFeed.restricting(compiled)
     logins.use(compiler.allLogins, snapshot, control)
     contexts.use(snapshot.settings.workloadTLS, ownDomain: domains.current)
     let picture: SitePicture = sitePicture(domains)
@@ -410,6 +410,7 @@ public actor SnapshotPublisher {
       compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
     let stored = safeFeed.change(to: control, &decoded, secrets: cluster.secrets)
+    if case .everything = stored { compiler.use(stored: safeFeed.storedBesideLogins) }
     guardObjects.take(stored, at: control.revision)
     switch confinedFeed.confine(trialFeed.overlay(stored, on: decoded), under: rights) {
     case .everything(let objects): compiler.replace(objects: objects)

@@ -10,54 +10,32 @@ struct LoginCompiler: Sendable {
   private(set) var attachments: LoginAttachments?
   private(set) var findings: [Finding] = []
   private(set) var secretParameters: [SecretParameter] = []
-  /// With the services of all logins, and nothing that depends on a listener.
-  private var reservedHeaders: [GatewayLogins.ReservedHeader] = []
+  /// The whole stored configuration, while a safe start keeps a part of it from the compiler.
+  var stored: [StoredObject] = [] { didSet { isStale = true } }
+  /// Of the served objects, and of the stored ones: an application trusts a header also while its login is left out.
+  private var headers: [LoginHeaders] = []
 
   mutating func update(_ objects: inout ConfigStore, _ settings: MeshSettings) {
     guard isStale else { return }
-    self = LoginCompiler()
+    (attachments, findings, secretParameters, headers) = (nil, [], [], [])
     isStale = false
-    guard objects.kinds.contains(.securityPolicy) else { return }
+    guard objects.kinds.contains(.securityPolicy) || stored.contains(where: { $0.key.kind == .securityPolicy }) else { return }
     let all: [VersionedObject] =
       objects.oldestFirst(LoginAttachments.kinds) + [objects[MeshConfiguration.key]].compactMap(\.self)
     let attachments: LoginAttachments = LoginAttachments(all.map(\.stored), teams: settings.teams)
     (self.attachments, findings) = (attachments, attachments.findings)
-    secretParameters = attachments.logins.flatMap { login in
+    // Without the Secrets, which name no header and may be what the node has died of.
+    let whole = LoginAttachments(stored.filter { $0.key.kind != .secret }, teams: settings.teams)
+    secretParameters = (attachments.logins + whole.logins).flatMap { login in
       (login.apiKeys?.places ?? []).compactMap { place -> SecretParameter? in
         guard case .query(let name) = place else { return nil }
-        return SecretParameter(name: name, namespace: Self.isConfined(login, settings) ? login.namespace : nil)
+        return SecretParameter(name: name, namespace: settings.confines(login) ? login.namespace : nil)
       }
     }.removingRepeats()
-    var headers: [String: GatewayLogins.ReservedHeader] = [:]
-    let services: [Int: Set<String>] = attachments.services(domain: settings.domain)
-    let tokens: [VersionedObject] = objects.oldestFirst([.requestAuthentication])
-    for (index, login) in attachments.logins.enumerated() {
-      let own: String = Self.isConfined(login, settings) ? ".\(login.namespace).svc.\(settings.domain)" : ""
-      let claimed: [String] = Self.claimHeaders(of: login, among: tokens, settings).removingRepeats()
-      for name in login.identityHeaders + claimed.prefix(CompilerLimits.claimHeadersMax) {
-        headers[name, default: GatewayLogins.ReservedHeader(name: Array(name.utf8))].services
-          .formUnion((services[index] ?? []).filter { $0.hasSuffix(own) })
-      }
-    }
-    reservedHeaders = headers.sorted { $0.key < $1.key }.map(\.value)
-  }
-
-  /// Those into which RequestAuthentications copy the claims of the login's provider. A team's count only for its own logins.
-  private static func claimHeaders(of login: Login, among policies: [VersionedObject], _ settings: MeshSettings) -> [String] {
-    guard let issuer = login.oidc?.issuer else { return [] }
-    return policies.flatMap { policy -> [String] in
-      let namespace: String = policy.stored.key.namespace
-      guard case .requestAuthentication(let spec) = policy.stored.object.spec,
-        namespace == login.namespace || !settings.teams.contains(namespace)
-      else { return [] }
-      return spec.rules.filter { OpenIDLogin.isSameIssuer($0.issuer ?? "", issuer) }
-        .flatMap { $0.outputClaims.map(\.header) + [$0.outputPayloadToHeader].compactMap(\.self) }.map { $0.lowercased() }
-    }.filter { $0 != "authorization" }
-  }
-
-  /// Whether it is a team's or tenant's, and has no say beyond its namespace.
-  private static func isConfined(_ login: Login, _ settings: MeshSettings) -> Bool {
-    PolicySelection(settings).isolates(login.namespace) && login.namespace != settings.rootNamespace
+    headers = [
+      LoginHeaders(attachments, tokens: objects.oldestFirst([.requestAuthentication]).map(\.stored), settings),
+      LoginHeaders(whole, tokens: stored.sorted(by: StoredObject.isOlder), settings),
+    ].filter { !$0.isEmpty }
   }
 
   /// After everything else that changes routes or access.
@@ -69,7 +47,7 @@ struct LoginCompiler: Sendable {
   ) -> [Finding] {
     guard let attachments else { return [] }
     // The stand-in of a safe start has a problem, and the login that it stands for may have given out cookies.
-    let hasFields: Bool = !reservedHeaders.isEmpty || attachments.logins.contains { $0.oidc != nil || $0.problem != nil }
+    let hasFields: Bool = !headers.isEmpty || attachments.logins.contains { $0.oidc != nil || $0.problem != nil }
     var conflicts: [Finding] = []
     // Each server of an Istio Gateway may be a listener, and has the sites of all servers.
     var ofIstio: [[ObjectKey]: [GatewayLogins.Site]] = [:]
@@ -80,20 +58,16 @@ struct LoginCompiler: Sendable {
         ObjectKey(kind: kind, namespace: String(name.prefix { $0 != "/" }), name: String(name.drop { $0 != "/" }.dropFirst()))
       }
       var logins: GatewayLogins = GatewayLogins()
-      logins.used = attachments.policies.indices.filter {
-        !attachments.logins[$0].isOpen && !attachments.policies[$0].gateways.isDisjoint(with: gateways)
-      }
-      if logins.used.isEmpty, !hasFields { continue }
       let workload: WorkloadRecord = record(listener)
+      let place = LoginListener(gateways: gateways, namespace: workload.namespace, settings: settings)
+      logins.used = place.logins(of: attachments)
+      if logins.used.isEmpty, !hasFields { continue }
       (logins.all, logins.targets, logins.isolatesHosts) = (attachments.logins, attachments.targets, kind == .kubernetesGateway)
       logins.teams = settings.teams
-      logins.guests = Set(
-        logins.used.filter { login in
-          let namespace: String = attachments.policies[login].key.namespace
-          return Self.isConfined(attachments.logins[login], settings) && namespace != workload.namespace
-            && !gateways.contains { $0.namespace == namespace }
-        })
-      logins.reservedHeaders = reservedHeaders(at: logins)
+      logins.guests = Set(logins.used.filter { place.isGuest(attachments.logins[$0]) })
+      var reserved: [String: GatewayLogins.ReservedHeader] = [:]
+      for source in headers { source.reserve(in: &reserved, at: place) }
+      logins.reservedHeaders = reserved.sorted { $0.key < $1.key }.map(\.value)
       if let topology, kind == .kubernetesGateway, !logins.used.isEmpty {
         let site: GatewaySite = GatewaySite(
           workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
@@ -112,20 +86,6 @@ struct LoginCompiler: Sendable {
       }
     }
     return conflicts
-  }
-
-  private func reservedHeaders(at logins: GatewayLogins) -> [GatewayLogins.ReservedHeader] {
-    var users: [[UInt8]: [Int]] = [:]
-    for index in logins.used {
-      for name in logins.all[index].identityHeaders { users[Array(name.utf8), default: []].append(index) }
-    }
-    return reservedHeaders.map { header in
-      var header: GatewayLogins.ReservedHeader = header
-      let own: [Int] = users[header.name] ?? []
-      header.isEverywhere = own.contains { !logins.guests.contains($0) }
-      header.namespaces = Set(own.map { logins.all[$0].namespace })
-      return header
-    }
   }
 }
 
@@ -177,4 +137,7 @@ extension LoginAttachments {
 extension SnapshotCompiler {
   /// Those of all gateways of the mesh, as compiled last.
   public var allLogins: [Login] { logins.attachments?.logins ?? [] }
+
+  /// Takes all stored objects while a safe start gives the compiler only some, and none afterwards.
+  public mutating func use(stored objects: [StoredObject]) { logins.stored = objects }
 }

@@ -158,7 +158,7 @@ struct GatewayWays {
       if case .securityPolicy(let login) = policy.spec { return login.hasMethod }
       return policy.key.kind != .telemetry && policy.key.kind != .backendTrafficPolicy
     }
-    let asksAuthorizer: Bool = Self.filters(of: way.route).contains { if case .externalAuth = $0 { true } else { false } }
+    let asksAuthorizer: Bool = Self.rules(of: way.route).contains(where: \.asksAuthorizer)
     return attached.map(\.key) + (asksAuthorizer ? [way.route.key] : [])
       + (way.listeners.contains(where: \.demandsCertificate) ? [way.gateway.key] : [])
   }
@@ -167,29 +167,16 @@ struct GatewayWays {
   var policiesOfDefaultGateway: [MeshObject] {
     let labels: [String: String] = GatewayDefinition.nodeDefault.labels
     return policies.filter { policy in
-      guard let target = Self.target(of: policy), target.selects(labels) else { return false }
+      guard let target = policy.policyTarget, target.selects(labels) else { return false }
       return target.singlesOut(labels) || [rootNamespace, GatewayDefinition.defaultNamespace].contains(policy.key.namespace)
     }
   }
 
-  private static func filters(of route: MeshObject) -> [GatewayAPI.Filter] {
-    let rules: [GatewayAPI.HTTPRule] =
-      switch route.spec {
-      case .httpRoute(let spec): spec.rules
-      case .grpcRoute(let spec): spec.rules
-      default: []
-      }
-    return rules.flatMap { $0.filters + $0.backends.flatMap(\.filters) }
-  }
-
-  private static func target(of policy: MeshObject) -> PolicyTarget? {
-    switch policy.spec {
-    case .authorizationPolicy(let spec): spec.target
-    case .requestAuthentication(let spec): spec.target
-    case .envoyFilter(let spec): spec.target
-    case .proxyExtension(let spec): spec.target
-    case .telemetry(let spec): spec.target
-    default: nil
+  private static func rules(of route: MeshObject) -> [GatewayAPI.HTTPRule] {
+    switch route.spec {
+    case .httpRoute(let spec): spec.rules
+    case .grpcRoute(let spec): spec.rules
+    default: []
     }
   }
 
@@ -208,7 +195,7 @@ struct GatewayWays {
         || spec.selectors.contains { $0.kind == key.kind && $0.labels.matches(object.meta.labels) }
     default:
       let isOfRoot: Bool = policy.key.namespace == rootNamespace
-      guard isBeside || isOfRoot, let target = Self.target(of: policy), case .kubernetesGateway(let gateway) = object.spec,
+      guard isBeside || isOfRoot, let target = policy.policyTarget, case .kubernetesGateway(let gateway) = object.spec,
         !target.selects(GatewayDefinition.nodeDefault.labels)
       else { return false }
       let isNamed: Bool = target.references.contains { reference in

@@ -46,20 +46,29 @@ public final class ResponsePolicyTable: Sendable {
     policies = Dictionary(all.map { ($0.name, $0) }) { first, _ in first }.values.sorted { $0.name < $1.name }
   }
 
-  /// The most specific policy: of the rule, the route, the listener, the Gateway.
+  /// The most specific policy: of the rule, the route, the VirtualService that delegates to it, the listener, the Gateway.
   ///
   /// - Parameters:
   ///   - gateway: whose route is taken, where Gateways share the listener.
   ///   - refuser: a guest's policy does not apply to what another has refused.
   public func policy(on origin: RouteOrigin?, of gateway: Int?, host: [UInt8], after refuser: Refuser?) -> ResponsePolicy? {
     let section = sections.first { $0.gateway == gateway ?? $0.gateway && $0.hosts.admits(host) }
-    let parent = if let section { section.policy } else { fallback }
-    guard let origin, !routes.isEmpty else { return parent }
-    if let refuser, guests.contains(origin.namespace), refuser != .login(namespace: origin.namespace) { return parent }
-    func attached(_ rule: Int?) -> ResponsePolicy? {
-      routes[RouteKey(kind: origin.kind, namespace: origin.namespace, name: origin.name, rule: rule)]
+    let ofGateway = if let section { section.policy } else { fallback }
+    guard let origin, !routes.isEmpty else { return ofGateway }
+    func attached(to namespace: String, _ name: String, rule: Int?) -> ResponsePolicy? {
+      if let refuser, guests.contains(namespace), refuser != .login(namespace: namespace) { return nil }
+      return routes[RouteKey(kind: origin.kind, namespace: namespace, name: name, rule: rule)]
     }
-    guard var own = attached(origin.rule) ?? attached(nil) else { return parent }
+    let parent = origin.root.flatMap { attached(to: $0.namespace, $0.name, rule: nil) }?.below(ofGateway) ?? ofGateway
+    let own =
+      attached(to: origin.namespace, origin.name, rule: origin.rule) ?? attached(to: origin.namespace, origin.name, rule: nil)
+    return own?.below(parent) ?? parent
+  }
+}
+
+extension ResponsePolicy {
+  fileprivate func below(_ parent: ResponsePolicy?) -> ResponsePolicy {
+    var own = self
     if own.inherits {
       (own.compressors, own.overrides) = (own.compressors ?? parent?.compressors, own.overrides ?? parent?.overrides)
     }

@@ -27,6 +27,9 @@ struct ObjectQuery {
     }
   }
 
+  /// Two kinds are called Gateway, and the plain word means Istio's.
+  private let isOfIstioGateways: Bool
+
   init(_ arguments: Arguments) throws {
     let operands = arguments.operands
     let kind: String?
@@ -50,6 +53,7 @@ struct ObjectQuery {
     }
     self.format = format
     selector = try arguments.value("selector").map { text throws(UsageError) in try LabelQuery(text) }
+    isOfIstioGateways = kind.flatMap(ObjectKind.init(named:)) == .gateway
     let namespace = arguments.flag("all-namespaces") ? nil : arguments.value("namespace") ?? "default"
     place = namespace.map { "namespace \($0)" } ?? Self.anywhere
     let consistent = arguments.flag("consistent") ? "true" : nil
@@ -96,6 +100,7 @@ struct ObjectQuery {
         let labelled = selector == nil ? "" : " with these labels"
         let advice = [
           place == Self.anywhere ? nil : "Look everywhere with -A.",
+          isOfIstioGateways ? "Those of the Gateway API are listed by: mesh-node get gtw." : nil,
           selector == nil ? "Create some with: mesh-node apply -f FILE" : nil,
         ]
         return Terminal.line(

@@ -79,6 +79,14 @@ def test_each_root_of_a_delegate_has_its_own_login(lab):
         assert answers == {"customer": [200, 401], "boss": [401, 200], "open": [200, 200]}
 
 
+def test_the_error_pages_of_a_root_hold_for_its_delegates(lab):
+    page = {"match": {"statusCodes": [{"type": "Value", "value": 403}]}, "response": {"body": {"type": "Inline", "inline": "sorry"}}}
+    pages = made("BackendTrafficPolicy", "default/pages", {"targetRefs": [target("VirtualService", "a")], "responseOverride": [page]})
+    roots = [at_door(f"default/{name}", {"delegate": {"name": "part"}}, host=f"{name}.test") for name in "ab"]
+    with lab.applied(DOOR, *roots, made("VirtualService", "default/part", {"http": [REFUSAL]}), pages):
+        assert [lab.get(ISTIO_PORT, host, "/").body == "sorry" for host in ("a.test", "b.test")] == [True, False]
+
+
 def test_a_teams_second_root_does_not_replace_the_login_of_a_gateway(lab):
     root = at_door("default/a", {"delegate": {"name": "part", "namespace": "shop"}})
     own = [made("VirtualService", "shop/part", {"http": [to("cart", "shop")]}),
@@ -171,6 +179,22 @@ def test_a_safe_start_lets_no_rewrite_lead_to_a_closed_path(lab):
     outer = at_door("default/rest", under("/app", {**to("site"), "rewrite": {"uri": "/"}}))
     with lab.applied(DOOR, outer, *login("default/staff", target("VirtualService", "admin"), "boss")), lab.applied(inner), lab.safe_start():
         assert status(lab, "/appadmin") == 500
+
+
+def test_a_safe_start_lets_no_client_set_the_header_of_a_login_whose_route_is_left_out(lab):
+    staff = login("default/staff", target("VirtualService", "admin"), "boss", "x-user")
+    admin = at_door("default/admin", under("/admin", to("site")))
+    with lab.applied(DOOR, at_door("default/rest", to("site")), *staff), lab.applied(admin), lab.safe_start():
+        response = lab.get(ISTIO_PORT, "a.test", "/public", {"x-user": "forged"})
+        assert response.status == 200 and not response.received("x-user")
+
+
+def test_a_safe_start_lets_no_client_set_the_header_of_a_login_that_is_left_out(lab):
+    staff = login("default/staff", target("VirtualService", "admin"), "boss", "x-user")
+    both = [at_door("default/admin", under("/admin", to("site"))), at_door("default/rest", to("site"))]
+    with lab.applied(DOOR, *both), lab.applied(*staff), lab.safe_start():
+        response = lab.get(ISTIO_PORT, "a.test", "/public", {"x-user": "forged"})
+        assert response.status == 200 and not response.received("x-user")
 
 
 def test_a_safe_start_keeps_a_new_refusal_and_lets_a_team_close_only_its_own(lab):

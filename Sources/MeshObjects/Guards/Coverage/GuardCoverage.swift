@@ -103,8 +103,11 @@ public final class GuardCoverage {
 
 extension MeshObject {
   /// Of the guards that select workloads.
-  var guardTarget: PolicyTarget? {
+  var guardTarget: PolicyTarget? { key.kind == .telemetry ? nil : policyTarget }
+
+  var policyTarget: PolicyTarget? {
     switch spec {
+    case .telemetry(let telemetry): telemetry.target
     case .authorizationPolicy(let policy): policy.target
     case .requestAuthentication(let policy): policy.target
     case .peerAuthentication(let policy): policy.target

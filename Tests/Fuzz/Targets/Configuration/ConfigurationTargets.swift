@@ -8,8 +8,8 @@ import TestSupport
 /// far as the compiler takes them.
 func fuzzConfiguration(_ bytes: [UInt8]) {
   withinCaps {
-    var objects = DrawnObjects(bytes, backend: backend.ports[0])
-    var node = FuzzedNode(backend: backend.ports[0])
+    var objects = DrawnObjects(bytes, backend: backend)
+    var node = FuzzedNode(backend: backend)
     // The other half of the inputs stays with the kinds that requests pass, and so reaches more of the proxy.
     let drawsAllKinds = bytes.first ?? 0 >= 0x80
     let isChecked = !objects.choices.oneIn(4)
@@ -24,15 +24,14 @@ func fuzzConfiguration(_ bytes: [UInt8]) {
     let hasGateway = snapshot.gateways.contains { $0.port == DrawnObjects.gatewayPort }
     let entries: [ProxyListener.Kind] =
       [.outbound(workload: FuzzedNode.client)] + (hasGateway ? [.gateway(port: DrawnObjects.gatewayPort)] : [])
-    let proxy = FuzzedProxy(snapshot, listeners: entries + [.outbound(workload: FuzzedNode.probe)])
-    defer { proxy.stop() }
-    for port in proxy.ports.dropLast() {
+    let ports = proxy.serve(snapshot, listeners: entries + [.outbound(workload: FuzzedNode.probe)])
+    for port in ports.dropLast() {
       for host in DrawnObjects.hosts + ["web"] {
         let isAnswered = call(host, at: port, waiting: objects.mayDelay ? .milliseconds(20) : testTimeout)
         promise(isAnswered || objects.mayDelay, "a request for \(host) is answered")
       }
     }
-    promise(call("nobody", at: must(proxy.ports.last), waiting: testTimeout), "the proxy goes on serving")
+    promise(call("nobody", at: must(ports.last), waiting: testTimeout), "the proxy goes on serving")
   }
 }
 
@@ -51,8 +50,10 @@ func fuzzObjects(_ bytes: [UInt8]) {
   }
 }
 
-/// Another proxy, which answers every request itself.
-private let backend: FuzzedProxy = {
+private let proxy = FuzzedProxy()
+
+/// The port of another proxy, which answers every request itself.
+private let backend: UInt16 = {
   var node = FuzzedNode(backend: 1)
   let head = "apiVersion: networking.istio.io/v1, metadata: {name: all}"
   node.apply(
@@ -61,7 +62,7 @@ private let backend: FuzzedProxy = {
     ---
     {\(head), kind: VirtualService, spec: {hosts: ['*'], gateways: [all], http: [{directResponse: {status: 200}}]}}
     """)
-  return FuzzedProxy(node.compile().snapshot, listeners: [.gateway(port: 80)])
+  return FuzzedProxy().serve(node.compile().snapshot, listeners: [.gateway(port: 80)])[0]
 }()
 
 /// Whether a response begins. Path and header are long, for the rules that copy them.

@@ -14,6 +14,9 @@ struct FuzzedNode {
   /// Small, so that drawn products reach it.
   static let budget = 8 << 20
 
+  /// Gives each compiler an id of its own, since one proxy serves the snapshots of all.
+  private static let compilers = Atomic<UInt64>(0)
+
   private var index = ConfigurationIndex()
   private var compiler: SnapshotCompiler
   private var revision: UInt64 = 0
@@ -27,7 +30,8 @@ struct FuzzedNode {
     let locality = Locality(parsing: "r0/z")
     compiler = SnapshotCompiler(
       settings: MeshSettings(
-        cluster: "fuzz", trustDomain: "cluster.local", localNode: node, localAddress: "127.0.0.1", localLocality: locality))
+        cluster: "fuzz", trustDomain: "cluster.local", localNode: node, localAddress: "127.0.0.1", localLocality: locality),
+      id: Self.compilers.add(1, ordering: .relaxed).newValue)
     for name in ["client", "web", "other", "gateway", "probe"] {
       let isService = name == "web" || name == "other"
       compiler.put(
@@ -85,11 +89,9 @@ struct FuzzedNode {
   }
 }
 
-/// A proxy that serves a snapshot on ports of the system's choice.
-struct FuzzedProxy {
+/// A proxy that serves one snapshot after another on ports of the system's choice. Like a node's, it lives as long as the process.
+struct FuzzedProxy: Sendable {
   private let runtime: ProxyRuntime
-  /// In the order of the listeners.
-  let ports: [UInt16]
 
   /// Bound for good and never read: names that objects make up are asked of nobody else.
   private static let nameServer: UInt16 = {
@@ -99,18 +101,24 @@ struct FuzzedProxy {
     } catch { fatalError("no port on loopback: \(error)") }
   }()
 
-  init(_ snapshot: MeshSnapshot, listeners: [ProxyListener.Kind]) {
-    var options = ProxyOptions()
-    options.nameServers = "127.0.0.1:\(Self.nameServer)"
-    let state = ProxyState(
-      snapshot: snapshot, listeners: listeners.map { ProxyListener($0, on: .ip(.loopback, port: 0)) }, options: options)
-    let runtime = must(try? ProxyRuntime(workers: 1, serving: state, seed: 1))
-    let opened = Self.wait { await runtime.publish(state).listeners }
-    self.runtime = runtime
-    ports = listeners.map { kind in must(opened.first { $0.listener.kind == kind }?.address?.port) }
+  init() {
+    var node = FuzzedNode(backend: 1)
+    runtime = must(try? ProxyRuntime(workers: 1, serving: Self.state(node.compile().snapshot, []), seed: 1))
   }
 
-  func stop() { Self.wait { [runtime] in await runtime.stop() } }
+  /// The ports of the listeners, in their order.
+  func serve(_ snapshot: MeshSnapshot, listeners: [ProxyListener.Kind]) -> [UInt16] {
+    let state = Self.state(snapshot, listeners)
+    let opened = Self.wait { [runtime] in await runtime.publish(state).listeners }
+    return listeners.map { kind in must(opened.first { $0.listener.kind == kind }?.address?.port) }
+  }
+
+  private static func state(_ snapshot: MeshSnapshot, _ listeners: [ProxyListener.Kind]) -> ProxyState {
+    var options = ProxyOptions()
+    options.nameServers = "127.0.0.1:\(nameServer)"
+    return ProxyState(
+      snapshot: snapshot, listeners: listeners.map { ProxyListener($0, on: .ip(.loopback, port: 0)) }, options: options)
+  }
 
   private static func wait<Result: Sendable>(_ body: @escaping @Sendable () async -> Result) -> Result {
     let done = DispatchSemaphore(value: 0)
