@@ -29,7 +29,7 @@ public struct BorderPlan: Sendable {
   public var isDraining: Bool = false
   public var listenAddresses: [SocketAddress] = []
   public var peers: [DNSLabel: Peer] = [:]
-  public var news: SiteNews = SiteNews()
+  public var news: SiteAdvertisement = SiteAdvertisement()
   /// See `DomainRule`.
   public var takenDomains: Set<String> = []
 
@@ -43,7 +43,7 @@ public struct BorderObservation: Sendable, Equatable {
   public struct Site: Sendable, Equatable {
     public var status: LinkStatus = LinkStatus()
     /// Nil without a link.
-    public var news: SiteNews?
+    public var news: SiteAdvertisement?
     public var enrolment: Enrolment?
 
     public init() {}

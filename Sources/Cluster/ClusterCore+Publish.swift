@@ -14,8 +14,8 @@ extension ClusterCore {
     loop.atEndOfTurn(self)
   }
 
-  var newsGap: Duration { NewsBatching.gap(members: max(membership.memberCount, peers.names.count)) }
-  var newsDelay: Duration { NewsBatching.delay(gracePeriod: membership.gracePeriod) }
+  var newsGap: Duration { UpdateBatching.gap(members: max(membership.memberCount, peers.names.count)) }
+  var newsDelay: Duration { UpdateBatching.delay(gracePeriod: membership.gracePeriod) }
 
   func publish(_ change: ClusterChange, gap: Duration) {
     pending.formUnion(change)

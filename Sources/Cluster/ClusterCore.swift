@@ -233,7 +233,7 @@ final class ClusterCore: TurnHandler {
     }
     if changes.contains(where: \.concernsDialling) { updatePeersSoon() }
     candidatesChangedSoon()
-    guard changes.allSatisfy({ NewsBatching.mayWait(memberFrom: $0.old, to: $0.new) }) else { return publish(.members) }
+    guard changes.allSatisfy({ UpdateBatching.mayWait(memberFrom: $0.old, to: $0.new) }) else { return publish(.members) }
     publish(.members, gap: changes.allSatisfy { $0.old == nil } ? newsGap : .zero)
   }
 
@@ -282,7 +282,7 @@ final class ClusterCore: TurnHandler {
     }
     rowsChanged(changes)
     auditUngranted(changes)
-    let areArrivals: Bool = changes.allSatisfy { NewsBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }
+    let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(rowFrom: $0.old, to: $0.new, at: local.name) }
     if areArrivals, !changes.isEmpty { publish(.registry, gap: newsGap) } else { publish(.registry) }
   }
 

@@ -16,7 +16,7 @@ public final class ProxyRuntime: Sendable {
   private let names: NameWatch
   private let overload: OverloadManager
   public let budgets = RateLimitBudgets()
-  public let logins: LoginDesk = LoginDesk()
+  public let logins: SharedLoginState = SharedLoginState()
   public let foreignPorts = ForeignPorts()
   private let filterStores = FilterStores()
   private let book = Mutex(Book())
@@ -54,7 +54,7 @@ public final class ProxyRuntime: Sendable {
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores
-      worker.loginDesk = logins
+      worker.sharedLogins = logins
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {

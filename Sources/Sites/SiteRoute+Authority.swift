@@ -15,7 +15,7 @@ extension SiteRoute {
   }
 }
 
-extension SiteNews {
+extension SiteAdvertisement {
   /// All that another site may ask the borders of `site` for.
   public func routes(into site: DNSLabel) -> Set<SiteRoute> {
     var routes: Set<SiteRoute> = []

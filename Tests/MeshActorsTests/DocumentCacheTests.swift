@@ -21,7 +21,7 @@ import Testing
     var cache = Cache(DocumentCacheTests.kind, seed: 7)
     var seconds = 0.0
     var asked: [Cache.Attempt] = []
-    var told: [DocumentNews] = []
+    var told: [Notice] = []
     var changes = 0
 
     var moment: Cache.Moment {

@@ -36,11 +36,11 @@ import Testing
   /// What is told of sources until each has been told of, and the ids of the keys that were handed on last.
   private func told(
     of sources: [TokenRule.KeySource], allowing hosts: Set<String> = ["127.0.0.1"]
-  ) async throws -> (news: Set<DocumentNews>, ids: [TokenRule.KeySource: [String?]]) {
+  ) async throws -> (news: Set<Notice>, ids: [TokenRule.KeySource: [String?]]) {
     let loop = try EventLoop(name: "client")
     try loop.start()
     defer { loop.stop() }
-    let (news, sink) = AsyncStream.makeStream(of: DocumentNews.self)
+    let (news, sink) = AsyncStream.makeStream(of: Notice.self)
     let holdings = Mutex(JWKSCache.Holdings())
     let keeper = JWKSCache(
       client: HTTPClient(loop: loop) { _, answer in answer([]) }, reach: ObjectReach(), allowedHosts: hosts,
@@ -48,7 +48,7 @@ import Testing
       unixSeconds: { Int64(time(nil)) }, tell: { sink.yield($0) },
       changed: { new in holdings.withLock { if new.version > $0.version { $0 = new } } })
     await keeper.want(sources.map { TokenRule(issuer: "a", keys: $0, fetchTime: .seconds(30)) })
-    var all: Set<DocumentNews> = []
+    var all: Set<Notice> = []
     for await item in news where all.insert(item).inserted && all.count == sources.count { break }
     await keeper.close()
     return (all, holdings.withLock { $0.sets.mapValues { $0.keys.map(\.id) } })

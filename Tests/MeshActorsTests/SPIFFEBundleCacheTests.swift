@@ -11,12 +11,12 @@ private final class Stage: Sendable {
   private struct State {
     var answers: [HTTPURL: [UInt8]] = [:]
     var seen: [SPIFFEBundleCache.Authorities] = []
-    var news: [DocumentNews] = []
+    var news: [Notice] = []
   }
   private let state = Mutex(State())
   private let (told, sink) = AsyncStream.makeStream(of: Void.self)
 
-  var news: [DocumentNews] { state.withLock { $0.news } }
+  var news: [Notice] { state.withLock { $0.news } }
   var seen: [SPIFFEBundleCache.Authorities] { state.withLock { $0.seen } }
 
   func answer(_ url: HTTPURL, _ document: [UInt8]) { state.withLock { $0.answers[url] = document } }

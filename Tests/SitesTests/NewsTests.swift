@@ -16,8 +16,8 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
 }
 
 @Suite struct NewsTests {
-  private func news(_ services: [ExportedService]) -> SiteNews {
-    var news = SiteNews()
+  private func news(_ services: [ExportedService]) -> SiteAdvertisement {
+    var news = SiteAdvertisement()
     #expect(news.export(services, within: .site).isEmpty)
     return news
   }
@@ -44,9 +44,9 @@ func service(_ name: String, workloads: Int = 1) throws -> ExportedService {
     services: Int, workloads: Int
   ) throws {
     let own = news(try (0..<services).map { try service("s\($0)", workloads: workloads) })
-    var (sender, bytes) = (NewsChannel(isDialler: true, own: own, limits: .site, at: .zero), [UInt8]())
+    var (sender, bytes) = (AdvertisementChannel(isDialler: true, own: own, limits: .site, at: .zero), [UInt8]())
     sender.send(into: &bytes, at: .zero)
-    var receiver = NewsChannel(isDialler: false, own: SiteNews(), limits: .guest, at: .zero)
+    var receiver = AdvertisementChannel(isDialler: false, own: SiteAdvertisement(), limits: .guest, at: .zero)
     #expect(throws: ByteError.tooLong) { try receiver.receive(bytes, at: .zero) }
     #expect(receiver.news == nil)
   }

@@ -11,13 +11,13 @@ private struct TenSites {
   struct Site {
     let record: SiteRecord
     var compiler: SnapshotCompiler
-    var news = SiteNews()
+    var news = SiteAdvertisement()
     var rows = BorderRows()
   }
 
   /// One end of a line.
   struct End {
-    var channel: NewsChannel?
+    var channel: AdvertisementChannel?
     var incoming: [UInt8] = []
     var cutSince: Instant?
   }
@@ -81,7 +81,8 @@ private struct TenSites {
     if ends[a][b].cutSince == nil {
       if ends[a][b].channel == nil {
         for (near, far) in [(a, b), (b, a)] {
-          ends[near][far] = End(channel: NewsChannel(isDialler: near < far, own: sites[near].news, limits: .site, at: now))
+          ends[near][far] = End(
+            channel: AdvertisementChannel(isDialler: near < far, own: sites[near].news, limits: .site, at: now))
         }
       }
       if case let bytes = ends[a][b].incoming, !bytes.isEmpty { try ends[a][b].channel?.receive(bytes, at: now) }

@@ -8,7 +8,9 @@ import Testing
     "Inquiry": "PendingCheck", "asksOthers": "hasExternalAuthorization", "CallsUnderWay": "Reauthorization",
     "heed": "reauthorize", "Caller": "DownstreamConnectionInfo", "CallFacts": "PolicyAttributes", "beginTry": "beginAttempt",
     "TryOutcome": "AttemptOutcome", "hurry": "refreshNow", "ProxySurvey": "ProxyFanOut", "CallByNeed": "Lazy",
-    "draws": "random", "patience": "timeout",
+    "draws": "random", "patience": "timeout", "TrialCourt": "TrialController", "TrialWitness": "TrialParticipant",
+    "TrialDesk": "TrialHandlers", "LoginDesk": "SharedLoginState", "SitePicture": "SiteSnapshot",
+    "SiteNews": "SiteAdvertisement", "DocumentNews": "Notice",
   ]
 
   /// Retired end of a name → the kind of name to use.

@@ -8,7 +8,7 @@ import Testing
     var record = Release(canary: "reviews", selector: ["app": "reviews", "version": "v1"])
     var plan = ReleasePlan(weights: [10, 20, 30, 40, 50], interval: .seconds(60))
     var facts = ReleaseDecision.Facts(now: 1_000_001_000, selector: ["app": "reviews", "version": "v2"])
-    var ledgers = ["n1": ReleaseLedger(), "n2": ReleaseLedger()]
+    var ledgers = ["n1": ReleaseCounters(), "n2": ReleaseCounters()]
     var entries: [Release] = []
     var message = ""
 

@@ -15,7 +15,7 @@ struct TrialBench {
   let nodes: [NodeName]
   var control = ControlState()
   var now = Instant.zero + .seconds(1_000)
-  var ledgers: [TrialLedger]
+  var ledgers: [TrialCounters]
   var answering: Set<Int>
   var gone: Set<NodeName> = []
   var judge: TrialJudge?
@@ -26,7 +26,7 @@ struct TrialBench {
 
   init(nodes count: Int = 3) throws {
     nodes = try (1...count).map { try NodeName("n\($0)") }
-    ledgers = nodes.map { _ in TrialLedger() }
+    ledgers = nodes.map { _ in TrialCounters() }
     answering = Set(nodes.indices)
   }
 

@@ -96,7 +96,7 @@ struct RequestExplainer {
     explanation.add(places.map(\.place))
     if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
-    let trial = await TrialDesk(node: node).note()
+    let trial = await TrialHandlers(node: node).note()
     let sites: [String] = SiteExplainer(node: node).ways(of: explanation, from: caller.identity)
     return ExplainAnswer(
       text: explanation.text + sites.map { "other site    \($0)\n" }.joined() + (trial.map { "trial         \($0)\n" } ?? ""),

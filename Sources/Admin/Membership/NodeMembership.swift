@@ -167,7 +167,7 @@ struct NodeMembership {
       lines.append("warning: \(name) may still know the join secret (\(reason)); run: mesh-node rotate-join-secret")
     }
     if !tokens.isEmpty { lines.append("all join tokens are revoked, as \(name) knew their keys") }
-    if case let sites = SiteLedger(cluster.view.control).records.keys.sorted().map(\.string), !sites.isEmpty {
+    if case let sites = SiteRecords(cluster.view.control).records.keys.sorted().map(\.string), !sites.isEmpty {
       lines.append(
         "warning: \(name) knew the keys for the sites \(sites.joined(separator: ", ")); on both sides: mesh-node site remove NAME, then join again"
       )

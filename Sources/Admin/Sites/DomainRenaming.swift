@@ -63,7 +63,7 @@ struct DomainRenaming {
 
   private func write(_ edit: (inout WorkloadDomains) -> Void) async throws {
     try await log.write { control in
-      if let site = SiteLedger(control).records.keys.min() {
+      if let site = SiteRecords(control).records.keys.min() {
         throw AdminFailure(
           code: .conflict, message: "site \(site) knows this one by its trust domain; first: mesh-node site remove \(site)")
       }

@@ -11,13 +11,13 @@ struct SiteDirectory {
 
   func sites() async -> SitesInfo {
     let exports: [ExportedService] = await node.snapshots.exports
-    let (picture, now): (SitePicture, UInt64) = (node.snapshots.sites.picture, node.clock.milliseconds())
+    let (siteSnapshot, now): (SiteSnapshot, UInt64) = (node.snapshots.sites.current, node.clock.milliseconds())
     return SitesInfo(
       site: node.settings.cluster.string, trustDomain: node.cluster.workloadDomains.current,
-      borders: picture.borders.sorted { $0.key < $1.key }.map {
+      borders: siteSnapshot.borders.sorted { $0.key < $1.key }.map {
         SitesInfo.Border(node: $0.string, address: $1.status.address?.description, isLive: $1.isLive)
-      }, exports: exports.map { Self.info($0, isReachable: true) }, sites: picture.sorted.map { Self.info($0, at: now) },
-      problems: picture.problems(atMilliseconds: now))
+      }, exports: exports.map { Self.info($0, isReachable: true) }, sites: siteSnapshot.sorted.map { Self.info($0, at: now) },
+      problems: siteSnapshot.problems(atMilliseconds: now))
   }
 
   private static func info(_ site: SiteView, at now: UInt64) -> SitesInfo.Site {

@@ -11,7 +11,7 @@ import SnapshotModel
 public struct SitePairing: Sendable {
   let node: NodeServices
   private var log: SiteLog { SiteLog(node: node) }
-  private var picture: SitePicture { node.snapshots.sites.picture }
+  private var siteSnapshot: SiteSnapshot { node.snapshots.sites.current }
   private var domain: String { node.cluster.workloadDomains.current }
 
   private static let lifetimeSeconds: ClosedRange<UInt64> = 1...(30 * 24 * 3600)
@@ -24,9 +24,9 @@ public struct SitePairing: Sendable {
     let name: DNSLabel = try Self.name(request.name)
     try Self.check(request)
     try await prepare(for: name)
-    guard !picture.addresses.isEmpty else { throw lackOfBorder("that listens", "\"HOST:15443\"") }
+    guard !siteSnapshot.addresses.isEmpty else { throw lackOfBorder("that listens", "\"HOST:15443\"") }
     let token: SiteToken = SiteToken(
-      host: node.settings.cluster, hostDomain: domain, addresses: picture.addresses, invited: name,
+      host: node.settings.cluster, hostDomain: domain, addresses: siteSnapshot.addresses, invited: name,
       guestExports: request.guestExports,
       secret: secureRandom(count: SiteLimits.keyBytes))
     var record: SiteRecord = SiteRecord(
@@ -35,7 +35,7 @@ public struct SitePairing: Sendable {
     (record.guestExports, record.sealedSecret) = (request.guestExports ?? [], node.cluster.secrets.seal(token.secret))
     record.expiresAt = node.clock.milliseconds() + request.ttlSeconds * 1000
     try await log.write { control in
-      let ledger: SiteLedger = SiteLedger(control)
+      let ledger: SiteRecords = SiteRecords(control)
       guard ledger.records[name]?.isInvited != false else { throw Self.known(name) }
       try Self.checkRoom(for: record, in: ledger)
       return ledger.writing(record)
@@ -50,15 +50,15 @@ public struct SitePairing: Sendable {
     }
     try checkIsInvited(by: token)
     try await prepare(for: token.host)
-    guard picture.borders.values.contains(where: \.isLive) else { throw lackOfBorder("that could dial", "true") }
-    if picture.sites[token.host]?.status.isRefused == true { try await log.write { SiteLedger($0).removing(token.host) } }
+    guard siteSnapshot.borders.values.contains(where: \.isLive) else { throw lackOfBorder("that could dial", "true") }
+    if siteSnapshot.sites[token.host]?.status.isRefused == true { try await log.write { SiteRecords($0).removing(token.host) } }
     let (seal, taken): (SecretSeal, Set<String>) = (node.cluster.secrets, await node.snapshots.takenDomains)
     var record: SiteRecord = SiteRecord(
       name: token.host, relation: token.guestExports == nil ? .peer : .host, trustDomain: token.hostDomain)
     (record.addresses, record.guestExports) = (token.addresses, token.guestExports ?? [])
     (record.sealedKey, record.sealedSecret) = (seal.seal(secureRandom(count: SiteLimits.keyBytes)), seal.seal(token.secret))
     try await log.write { control in
-      let ledger: SiteLedger = SiteLedger(control)
+      let ledger: SiteRecords = SiteRecords(control)
       if let old = ledger.records[token.host] {
         // The other site may have the key of the first attempt already.
         if old.hasJoined && old.trustDomain == token.hostDomain || seal.open(old.sealedSecret) == token.secret { return nil }
@@ -86,9 +86,9 @@ public struct SitePairing: Sendable {
       throw AdminFailure(
         code: .invalid, message: "a border's address is written HOST:PORT, as its \"border\" in the cluster file")
     }
-    let isConnected: Bool = picture.sites[name]?.status.isConnected == true
+    let isConnected: Bool = siteSnapshot.sites[name]?.status.isConnected == true
     try await log.write { control in
-      let ledger: SiteLedger = SiteLedger(control)
+      let ledger: SiteRecords = SiteRecords(control)
       guard var record = ledger.records[name] else { throw Self.unknown(name) }
       guard !record.addresses.isEmpty else {
         throw AdminFailure(
@@ -112,7 +112,7 @@ public struct SitePairing: Sendable {
   func remove(_ request: NameRequest) async throws -> AdminAPI.Reply {
     let name: DNSLabel = try Self.name(request.name)
     try await log.write { control in
-      let ledger: SiteLedger = SiteLedger(control)
+      let ledger: SiteRecords = SiteRecords(control)
       guard ledger.records[name] != nil else { throw Self.unknown(name) }
       return ledger.removing(name)
     }
@@ -122,10 +122,10 @@ public struct SitePairing: Sendable {
   private func awaitConnection(with name: DNSLabel) async throws {
     let began: ContinuousClock.Instant = .now
     try? await ControlLog(node: node).eventually("site \(name)") { _ in
-      let status: LinkStatus? = picture.sites[name]?.status
+      let status: LinkStatus? = siteSnapshot.sites[name]?.status
       return status?.isConnected == true || status?.isRefused == true && began.duration(to: .now) > Self.rowTime
     }
-    guard let site = picture.sites[name] else {
+    guard let site = siteSnapshot.sites[name] else {
       throw AdminFailure(code: .conflict, message: "site \(name) was removed meanwhile")
     }
     if site.status.isConnected { return }
@@ -136,7 +136,7 @@ public struct SitePairing: Sendable {
           "site \(name) is not reached: \(site.status.problem)\nthe borders keep trying; to give it up: mesh-node site remove \(name)"
       )
     }
-    if !site.record.hasJoined { try await log.write { SiteLedger($0).removing(name) } }
+    if !site.record.hasJoined { try await log.write { SiteRecords($0).removing(name) } }
     throw AdminFailure(code: .conflict, message: "site \(name) refuses: \(site.status.problem)")
   }
 
@@ -209,7 +209,7 @@ public struct SitePairing: Sendable {
     }
   }
 
-  private static func checkRoom(for record: SiteRecord, in ledger: SiteLedger) throws {
+  private static func checkRoom(for record: SiteRecord, in ledger: SiteRecords) throws {
     let others: [SiteRecord] = ledger.records.values.filter { $0.name != record.name }
     guard others.isEmpty || !(others + [record]).contains(where: { $0.relation == .host }) else {
       throw AdminFailure(code: .conflict, message: "a guest knows no site but its host")

@@ -7,7 +7,7 @@ import SnapshotModel
 /// The connections between this border and one of another site: one for news, and lanes in both directions. They end together.
 final class SiteLink: WireOwner {
   let id: UInt64
-  private(set) var channel: NewsChannel
+  private(set) var channel: AdvertisementChannel
   private(set) var lanes: [Lane] = []
   private let wire: Wire
   private let site: PeerSite
@@ -15,7 +15,8 @@ final class SiteLink: WireOwner {
 
   init(_ id: UInt64, over wire: Wire, isDialler: Bool, of site: PeerSite) {
     (self.id, self.wire, self.site, loop) = (id, wire, site, site.driver.loop)
-    channel = NewsChannel(isDialler: isDialler, own: site.driver.plan.news, limits: site.peer.record.limits, at: loop.now)
+    channel = AdvertisementChannel(
+      isDialler: isDialler, own: site.driver.plan.news, limits: site.peer.record.limits, at: loop.now)
     channel.isDraining = site.driver.plan.isDraining
     wire.owner = self
     if site.driver.isLeaving { leave(removingPeer: false) }
@@ -51,7 +52,7 @@ final class SiteLink: WireOwner {
     isClosed ? nil : lanes.filter(\.hasRoom).min { $0.streamCount < $1.streamCount }?.open(route)
   }
 
-  func tell(_ news: SiteNews) {
+  func tell(_ news: SiteAdvertisement) {
     channel.own = news
     wire.flush()
   }
@@ -78,7 +79,7 @@ final class SiteLink: WireOwner {
   func wireOpened() {}
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
-    let (news, wasWhole, wasLastResort): (SiteNews?, Bool, Bool) = (channel.news, isWhole, isLastResort)
+    let (news, wasWhole, wasLastResort): (SiteAdvertisement?, Bool, Bool) = (channel.news, isWhole, isLastResort)
     do { try channel.receive(bytes, at: loop.now) } catch {
       return wire.close(error == .tooLong ? "it has more exports or CAs than the limits allow" : "its updates cannot be read")
     }

@@ -65,7 +65,7 @@ public struct ReleaseReport: Hashable, Sendable, Codable {
 }
 
 /// One node's last 15 minutes of a release, and its own judgement, which needs no leader.
-public struct ReleaseLedger: Sendable {
+public struct ReleaseCounters: Sendable {
   private var report: ReleaseReport = ReleaseReport()
   private var judges: ReleaseJudges = ReleaseJudges()
 

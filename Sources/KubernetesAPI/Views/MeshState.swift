@@ -43,7 +43,7 @@ struct MeshState: Sendable {
     ViewInputs(
       versions: [
         control.revision.number, control.trust.version.number, cluster.registryVersion, snapshot?.revision,
-        snapshot?.registryVersion, CertificateLedger.version(in: control),
+        snapshot?.registryVersion, CertificateRecords.version(in: control),
       ], members: cluster.members, postures: control.postures, addresses: control.addresses, teams: control.rights.teams)
   }
 

@@ -239,7 +239,7 @@ public distributed actor ConfigActor: MeshActor {
   private func references() -> ReferenceRules.Settings {
     let view = cluster.view
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
-    let sites: [SiteView] = snapshots?.sites.picture.sorted ?? []
+    let sites: [SiteView] = snapshots?.sites.current.sorted ?? []
     if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
     // Every node writes its own row after each revision.
     if let known = registered,

@@ -16,12 +16,12 @@ public distributed actor LoginActor: MeshActor {
   public static let name: String = "logins"
   public static let targets: [MeshTarget] = ActorTargets.logins
 
-  private let manager: LoginManager
+  private let manager: LoginController
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
   private var catalog: SecretCatalog?
 
-  public init(manager: LoginManager, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
+  public init(manager: LoginController, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
     self.manager = manager
     self.cluster = cluster
     self.snapshots = snapshots

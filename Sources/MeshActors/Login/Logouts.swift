@@ -12,13 +12,13 @@ import Transport
 actor Logouts {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
-  private let desk: LoginDesk
+  private let desk: SharedLoginState
   private let clock: WallClock
   private let directory: String
   private var sets: [String: RevokedLogins] = [:]
   private var unsaved: Set<String> = []
 
-  init(cluster: ClusterRuntime, system: SocketActorSystem, desk: LoginDesk, clock: WallClock, directory: String) {
+  init(cluster: ClusterRuntime, system: SocketActorSystem, desk: SharedLoginState, clock: WallClock, directory: String) {
     (self.cluster, self.system, self.desk, self.clock, self.directory) = (cluster, system, desk, clock, directory)
   }
 

@@ -2,7 +2,7 @@ import Consensus
 import SnapshotModel
 import Synchronization
 
-/// Hands the logins of the served configuration from the publisher to the `LoginManager`.
+/// Hands the logins of the served configuration from the publisher to the `LoginController`.
 final class ServedLogins: Sendable {
   struct State: Equatable {
     /// Of the whole mesh.

@@ -17,12 +17,12 @@ public actor AddressController {
     /// The program of `addressHook`.
     let hook: String?
     let reasonsNotReady: @Sendable () async -> [String]
-    let tell: @Sendable (DocumentNews) -> Void
+    let tell: @Sendable (Notice) -> Void
     let acquired: @Sendable (_ address: String, _ claim: UInt64, _ reason: String) -> Void
 
     public init(
       hook: String?, reasonsNotReady: @escaping @Sendable () async -> [String],
-      tell: @escaping @Sendable (DocumentNews) -> Void,
+      tell: @escaping @Sendable (Notice) -> Void,
       acquired: @escaping @Sendable (_ address: String, _ claim: UInt64, _ reason: String) -> Void
     ) {
       self.hook = hook

@@ -6,7 +6,7 @@ import MeshObjects
 /// Gives an issuer its key, or registers that key. The key is in the log first, so two nodes that register it get one account.
 struct AccountStep: Sendable {
   let issuer: CertificatePlan.Issuer
-  let ledger: CertificateLedger
+  let ledger: CertificateRecords
   let client: Result<AuthorityClient, any Error>
   let node: OrderingNode
 
@@ -33,7 +33,7 @@ struct AccountStep: Sendable {
       if problem.text != registration.problem { node.tell(.bad("\(issuer.key) has no account: \(problem.text)")) }
       registration.fail(problem, for: ledger.request(of: issuer), at: node.clock.seconds)
     }
-    await node.write([CertificateLedger.accounts.key(issuer.key): registration.record], over: ledger.control)
+    await node.write([CertificateRecords.accounts.key(issuer.key): registration.record], over: ledger.control)
     return true
   }
 }

@@ -6,13 +6,13 @@ import Primitives
 
 /// How the accounts and certificates of a cluster stand, for status, metrics and notes.
 public struct CertificateReports: Sendable {
-  private let ledger: CertificateLedger
+  private let ledger: CertificateRecords
   private let view: ClusterView
   private let now: Int64
 
   /// - Parameter now: seconds since 1970.
   public init(_ view: ClusterView, at now: Int64) {
-    (ledger, self.view, self.now) = (CertificateLedger(view.control), view, now)
+    (ledger, self.view, self.now) = (CertificateRecords(view.control), view, now)
   }
 
   public var all: [CertificateReport] { ledger.plan.certificates.keys.sorted().compactMap(report) }

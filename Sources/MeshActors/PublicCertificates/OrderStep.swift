@@ -14,7 +14,7 @@ struct OrderStep: Sendable {
   let step: Issuance.Step
   let issuance: Issuance
   let goal: IssuanceGoal?
-  let ledger: CertificateLedger
+  let ledger: CertificateRecords
   let client: AuthorityClient?
   let node: OrderingNode
 
@@ -26,7 +26,7 @@ struct OrderStep: Sendable {
   func run() async -> Bool {
     guard step != .forget else {
       await node.write(
-        [CertificateLedger.orders.key(key): nil, CertificateLedger.challenges.key(key): nil], over: ledger.control)
+        [CertificateRecords.orders.key(key): nil, CertificateRecords.challenges.key(key): nil], over: ledger.control)
       return true
     }
     var secret: IssuedSecrets.Document?
@@ -61,10 +61,10 @@ struct OrderStep: Sendable {
 
   @discardableResult private func write(_ next: Issuance, _ secret: IssuedSecrets.Document?) async -> String? {
     guard next != issuance else { return nil }
-    var records: [RecordKey: [UInt8]?] = [CertificateLedger.orders.key(key): next.record]
+    var records: [RecordKey: [UInt8]?] = [CertificateRecords.orders.key(key): next.record]
     if next.served != issuance.served {
       let served = ServedChallenges(next.served, namespace: certificate?.gatewayNamespace)
-      records.updateValue(next.served.isEmpty ? nil : served.record, forKey: CertificateLedger.challenges.key(key))
+      records.updateValue(next.served.isEmpty ? nil : served.record, forKey: CertificateRecords.challenges.key(key))
     }
     return await node.write(records, secret, over: ledger.control)
   }
@@ -73,7 +73,7 @@ struct OrderStep: Sendable {
     guard problem.type == "accountDoesNotExist", let issuer else { return }
     var registration = ledger.registration(of: issuer.key)
     registration.fail(problem, for: registration.request, at: node.clock.seconds)
-    await node.write([CertificateLedger.accounts.key(issuer.key): registration.record], over: ledger.control)
+    await node.write([CertificateRecords.accounts.key(issuer.key): registration.record], over: ledger.control)
   }
 
   private func perform(_ secret: inout IssuedSecrets.Document?) async throws -> Issuance.Outcome {

@@ -21,13 +21,13 @@ public struct OrderingNode: Sendable {
   /// Programs by `solverName`.
   let hooks: [String: String]
   let clock: WallClock
-  let tell: @Sendable (DocumentNews) -> Void
+  let tell: @Sendable (Notice) -> Void
 
   public init(
     cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, secrets: SecretBorrower,
     proxy: ProxyRuntime,
     http: HTTPClient, reach: ObjectReach, hooks: [String: String], clock: WallClock,
-    tell: @escaping @Sendable (DocumentNews) -> Void
+    tell: @escaping @Sendable (Notice) -> Void
   ) {
     (self.cluster, self.system, self.snapshots, self.secrets, self.proxy) = (cluster, system, snapshots, secrets, proxy)
     (self.http, self.reach, self.hooks, self.clock, self.tell) = (http, reach, hooks, clock, tell)

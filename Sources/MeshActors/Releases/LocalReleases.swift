@@ -22,7 +22,7 @@ public final class LocalReleases: Sendable {
     var versions: [RecordKey: LogIndex] = [:]
     var split: ReleaseSplit?
     let counts: ReleaseCounts = ReleaseCounts()
-    var ledger: ReleaseLedger = ReleaseLedger()
+    var ledger: ReleaseCounters = ReleaseCounters()
     var closed: UInt64 = 0
 
     mutating func close(step: UInt64) {

@@ -33,11 +33,11 @@ public final class CrashWatch: Sendable {
   private let path: String
   private let file: CrashFile?
   private let loop: EventLoop
-  private let tell: @Sendable (DocumentNews) -> Void
+  private let tell: @Sendable (Notice) -> Void
   private let state: Mutex<State>
   private let suspectBytes = min(SafeStartLimits.suspectBytes, MemoryGauge.limit() / 4)
 
-  public init(directory: String, loop: EventLoop, tell: @escaping @Sendable (DocumentNews) -> Void) {
+  public init(directory: String, loop: EventLoop, tell: @escaping @Sendable (Notice) -> Void) {
     (path, self.loop, self.tell) = ("\(directory)/crashes", loop, tell)
     do { file = try CrashFile(path: path, kills: Self.kills) } catch {
       file = nil

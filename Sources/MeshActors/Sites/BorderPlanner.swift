@@ -22,7 +22,7 @@ struct BorderPlanner {
   let local: ClusterLocal
   /// Why something is not exported, or a site cannot be dialled.
   private(set) var problems: [String] = []
-  private var news: SiteNews = SiteNews()
+  private var news: SiteAdvertisement = SiteAdvertisement()
   private var newsTrust: TrustBundle?
   private var members: [Member] = []
   private var nodes: [NodeName: SocketAddress] = [:]
@@ -30,23 +30,23 @@ struct BorderPlanner {
   init(_ local: ClusterLocal) { self.local = local }
 
   mutating func plan(
-    as border: BorderSettings?, _ picture: SitePicture, _ view: ClusterView, _ holdings: CertificateManager.Holdings,
+    as border: BorderSettings?, _ siteSnapshot: SiteSnapshot, _ view: ClusterView, _ holdings: CertificateManager.Holdings,
     _ seal: SecretSeal
   ) throws -> BorderPlan {
     var plan: BorderPlan = BorderPlan(
-      site: local.cluster, trustDomain: picture.trustDomain, node: local.name,
+      site: local.cluster, trustDomain: siteSnapshot.trustDomain, node: local.name,
       identity: try TLSIdentity(chain: holdings.node.chain, key: holdings.node.key), trust: holdings.trust)
     locate(view)
     plan.nodes = nodes
     guard let border else { return plan }
     let port: UInt16? = border.port ?? border.address?.port
     plan.listenAddresses = local.listenHosts.all.compactMap { host in port.flatMap { SocketAddress(endpoint: host, port: $0) } }
-    updateNews(picture, holdings.trust)
+    updateNews(siteSnapshot, holdings.trust)
     (plan.isBorder, plan.news) = (true, news)
     plan.isDraining = view.control.posture(of: local.name) != .active
     // A site that has not sent its CAs yet has its domain all the same.
-    plan.takenDomains = picture.takenDomains.union(picture.ledger.records.values.compactMap(\.trustDomain))
-    for (name, record) in picture.ledger.records.sorted(by: { $0.key < $1.key }) {
+    plan.takenDomains = siteSnapshot.takenDomains.union(siteSnapshot.ledger.records.values.compactMap(\.trustDomain))
+    for (name, record) in siteSnapshot.ledger.records.sorted(by: { $0.key < $1.key }) {
       let peer: BorderPlan.Peer = BorderPlan.Peer(
         record, key: seal.open(record.sealedKey), secret: seal.open(record.sealedSecret))
       plan.peers[name] = peer
@@ -57,14 +57,14 @@ struct BorderPlanner {
     return plan
   }
 
-  private mutating func updateNews(_ picture: SitePicture, _ trust: TrustBundle) {
+  private mutating func updateNews(_ siteSnapshot: SiteSnapshot, _ trust: TrustBundle) {
     if trust != newsTrust { (news.trust, newsTrust) = (SiteTrust(trust), trust) }
-    news.addresses = picture.addresses
-    guard let host = picture.ledger.records.values.first(where: { $0.relation == .host }) else {
-      return problems = news.export(picture.exports, within: .site)
+    news.addresses = siteSnapshot.addresses
+    guard let host = siteSnapshot.ledger.records.values.first(where: { $0.relation == .host }) else {
+      return problems = news.export(siteSnapshot.exports, within: .site)
     }
-    problems = news.export(picture.exports.filter { host.guestExports.contains($0.id) }, within: .guest)
-    problems += picture.exports.filter { !host.guestExports.contains($0.id) }.map {
+    problems = news.export(siteSnapshot.exports.filter { host.guestExports.contains($0.id) }, within: .guest)
+    problems += siteSnapshot.exports.filter { !host.guestExports.contains($0.id) }.map {
       "\($0.id) is not exported: the invitation by \(host.name) had no --may-export \($0.id)"
     }
   }

@@ -8,13 +8,13 @@ import SnapshotModel
 import Synchronization
 
 /// Other sites as the snapshot that this node serves has them.
-public struct SitePicture: Sendable {
+public struct SiteSnapshot: Sendable {
   public struct Border: Sendable, Equatable {
     public let status: BorderStatus
     public let isLive: Bool
   }
 
-  var ledger: SiteLedger = SiteLedger()
+  var ledger: SiteRecords = SiteRecords()
   /// Those of this site.
   public internal(set) var borders: [NodeName: Border] = [:]
   public internal(set) var sites: [DNSLabel: SiteView] = [:]
@@ -45,22 +45,22 @@ public struct SitePicture: Sendable {
 public final class LocalSites: SiteCrossing {
   let changes: Wakeup = Wakeup()
   let runtime: Mutex<BorderRuntime?> = Mutex(nil)
-  private let current: Mutex<SitePicture> = Mutex(SitePicture())
+  private let stored: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
 
-  public var picture: SitePicture { current.withLock { $0 } }
+  public var current: SiteSnapshot { stored.withLock { $0 } }
 
-  func use(_ picture: SitePicture) {
-    current.withLock { $0 = picture }
-    if !picture.sites.isEmpty || runtime.withLock({ $0 != nil }) { changes.signal() }
+  func use(_ siteSnapshot: SiteSnapshot) {
+    stored.withLock { $0 = siteSnapshot }
+    if !siteSnapshot.sites.isEmpty || runtime.withLock({ $0 != nil }) { changes.signal() }
   }
 
   /// - Parameter trust: by trust domain.
-  func foreignDomains(_ trust: [String: TrustBundle], _ picture: SitePicture) -> ForeignDomains? {
+  func foreignDomains(_ trust: [String: TrustBundle], _ siteSnapshot: SiteSnapshot) -> ForeignDomains? {
     if trust.isEmpty { return nil }
-    let names: [(String, DNSLabel)] = picture.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }
+    let names: [(String, DNSLabel)] = siteSnapshot.sites.compactMap { name, site in site.record.trustDomain.map { ($0, name) } }
     // A border that is being reloaded is worth a try when no other is left.
-    let paths: [DNSLabel: SitePaths] = picture.sites.mapValues {
-      SitePaths(number: $0.status.paths, borders: $0.ways.isEmpty ? picture.borders.keys.sorted() : $0.ways)
+    let paths: [DNSLabel: SitePaths] = siteSnapshot.sites.mapValues {
+      SitePaths(number: $0.status.paths, borders: $0.ways.isEmpty ? siteSnapshot.borders.keys.sorted() : $0.ways)
     }
     return ForeignDomains(trust: trust, siteNames: Dictionary(names) { $1 }, paths: paths, crossing: self)
   }

@@ -8,7 +8,7 @@ struct SiteBundles {
   private(set) var bundles: [String: TrustBundle] = [:]
   private var sources: [String: (trust: SiteTrust, parsed: [SiteAuthority: Certificate])] = [:]
 
-  mutating func update(_ ledger: SiteLedger) {
+  mutating func update(_ ledger: SiteRecords) {
     let old: SiteBundles = self
     self = SiteBundles()
     for (site, trust) in ledger.trust {

@@ -18,7 +18,7 @@ public actor SiteController {
   private let proxy: ProxyRuntime
   private let storage: NodeStorage
   private let clock: WallClock
-  private let tell: @Sendable (DocumentNews) -> Void
+  private let tell: @Sendable (Notice) -> Void
 
   private nonisolated let observation: Mutex<BorderObservation> = Mutex(BorderObservation())
   private let ledgerNews: Wakeup = Wakeup()
@@ -45,7 +45,7 @@ public actor SiteController {
   public init(
     as settings: BorderSettings?, cluster: ClusterRuntime, snapshots: SnapshotPublisher, identities: CertificateManager,
     configuration: ConfigurationClient, proxy: ProxyRuntime, storage: NodeStorage, directory: String, clock: WallClock,
-    tell: @escaping @Sendable (DocumentNews) -> Void
+    tell: @escaping @Sendable (Notice) -> Void
   ) {
     (self.settings, self.cluster, self.snapshots, self.identities) = (settings, cluster, snapshots, identities)
     (self.configuration, self.proxy, self.storage, self.clock, self.tell) = (configuration, proxy, storage, clock, tell)
@@ -60,7 +60,7 @@ public actor SiteController {
   public var notes: [String] {
     let refusal: String? =
       settings != nil && border == nil ? "a worker node cannot be a border: remove \"border\" from its cluster file" : nil
-    return [refusal, trouble].compactMap(\.self) + sites.picture.problems(atMilliseconds: clock.milliseconds())
+    return [refusal, trouble].compactMap(\.self) + sites.current.problems(atMilliseconds: clock.milliseconds())
   }
 
   /// Returns when the workers know the services that this border has saved.
@@ -96,7 +96,7 @@ public actor SiteController {
     runtime?.leave()
     guard border != nil else { return }
     save()
-    do { if isReplaced { try markers.leave(for: sites.picture.joined) } } catch {
+    do { if isReplaced { try markers.leave(for: sites.current.joined) } } catch {
       tell(.bad("open calls of this process would outlast the removal of a site: \(error)"))
     }
   }
@@ -118,14 +118,14 @@ public actor SiteController {
 
   /// Returns the number of rows that it has written.
   @discardableResult private func step() async -> Int {
-    guard border != nil || runtime != nil || !sites.picture.sites.isEmpty else { return 0 }
+    guard border != nil || runtime != nil || !sites.current.sites.isEmpty else { return 0 }
     let holdings: CertificateManager.Holdings = await identities.holdings
     guard !isFrozen else { return 0 }
     do {
-      let picture: SitePicture = sites.picture
-      markers.keepOnly(Set(picture.joined.map(\.string)))
-      try use(planner.plan(as: border, picture, cluster.view, holdings, cluster.secrets))
-      let count: Int = try await publishRows(picture.ledger)
+      let siteSnapshot: SiteSnapshot = sites.current
+      markers.keepOnly(Set(siteSnapshot.joined.map(\.string)))
+      try use(planner.plan(as: border, siteSnapshot, cluster.view, holdings, cluster.secrets))
+      let count: Int = try await publishRows(siteSnapshot.ledger)
       trouble = nil
       return count
     } catch {
@@ -146,7 +146,7 @@ public actor SiteController {
     sites.runtime.withLock { $0 = made }
   }
 
-  private func publishRows(_ ledger: SiteLedger) async throws -> Int {
+  private func publishRows(_ ledger: SiteRecords) async throws -> Int {
     guard let border else { return 0 }
     let seen: BorderObservation = observation.withLock { $0 }
     ledgerNews.signal()
@@ -176,7 +176,7 @@ public actor SiteController {
     return keys.count
   }
 
-  private func status(of site: DNSLabel, _ observed: LinkStatus, _ ledger: SiteLedger) -> LinkStatus {
+  private func status(of site: DNSLabel, _ observed: LinkStatus, _ ledger: SiteRecords) -> LinkStatus {
     var status: LinkStatus = observed
     if status.paths != 0 { status.paths &+= pathsOffset }
     if status.isConnected, ledger.trust[site] == nil || unwritten.contains(site) {
@@ -198,14 +198,15 @@ public actor SiteController {
 
   /// Apart from the rows: an entry that waits for the voters must not delay the news of a silent site.
   private func keepLedger() async {
-    var ledger: SiteLedger = SiteLedger()
+    var ledger: SiteRecords = SiteRecords()
     while border != nil, !Task.isCancelled {
       await ledgerNews.wait(atMost: Self.saveInterval)
       for name in observation.withLock({ Array($0.sites.keys) }) where !isFrozen {
         _ = ledger.update(cluster.view.control)
         guard let record = ledger.records[name], let seen = observation.withLock({ $0.sites[name] }) else { continue }
         if seen.news?.trust == ledger.trust[name] { written[name] = seen.news?.trust }
-        guard let change = LedgerUpkeep.change(of: record, seen: seen, written: written[name], ledger, cluster.secrets) else {
+        guard let change = SiteRecordUpkeep.change(of: record, seen: seen, written: written[name], ledger, cluster.secrets)
+        else {
           if unwritten.remove(name) != nil { sites.changes.signal() }
           continue
         }

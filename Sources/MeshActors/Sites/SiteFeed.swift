@@ -6,9 +6,9 @@ import Primitives
 import Sites
 import SnapshotModel
 
-/// Turns the log's records and the borders' rows into this node's picture of other sites.
+/// Turns the log's records and the borders' rows into this node's snapshot of other sites.
 struct SiteFeed {
-  private(set) var picture: SitePicture = SitePicture()
+  private(set) var current: SiteSnapshot = SiteSnapshot()
   private let local: NodeName
   private let clock: WallClock
   private var siteBundles: SiteBundles = SiteBundles()
@@ -20,39 +20,39 @@ struct SiteFeed {
   init(local: NodeName, clock: WallClock) { (self.local, self.clock) = (local, clock) }
 
   var bundles: [String: TrustBundle] { siteBundles.bundles }
-  var imports: [ImportedService] { picture.sorted.flatMap(\.imports) }
+  var imports: [ImportedService] { current.sorted.flatMap(\.imports) }
 
   /// False where the records are the same as before.
   mutating func follow(_ control: ControlState) -> Bool {
-    let old: [DNSLabel: SiteRecord] = picture.ledger.records
-    guard picture.ledger.update(control) else { return false }
-    siteBundles.update(picture.ledger)
+    let old: [DNSLabel: SiteRecord] = current.ledger.records
+    guard current.ledger.update(control) else { return false }
+    siteBundles.update(current.ledger)
     stale.formUnion(
-      Set(old.keys).union(picture.ledger.records.keys).filter { old[$0] != picture.ledger.records[$0] }.map(\.string))
+      Set(old.keys).union(current.ledger.records.keys).filter { old[$0] != current.ledger.records[$0] }.map(\.string))
     return true
   }
 
-  /// False where the picture is the same as before.
+  /// False where the snapshot is the same as before.
   ///
   /// - Parameter control: the state that is served.
   mutating func follow(_ view: ClusterView, _ control: ControlState) -> Bool {
     read(view.registry)
     if rows.isEmpty, stale.isEmpty { return false }
-    var borders: [NodeName: SitePicture.Border] = [:]
+    var borders: [NodeName: SiteSnapshot.Border] = [:]
     // A worker node could otherwise draw the calls for any service of another site to itself.
     for (node, sites) in rows where control.trust.nodes.contains(node) && !control.rights.isWorker(node) {
       guard case .border(let status)? = sites[""]?[""] else { continue }
-      borders[node] = SitePicture.Border(status: status, isLive: view.member(node)?.state.isLive == true)
+      borders[node] = SiteSnapshot.Border(status: status, isLive: view.member(node)?.state.isLive == true)
     }
-    var hasChanged: Bool = borders != picture.borders
-    if hasChanged { stale.formUnion(picture.ledger.records.keys.map(\.string)) }
-    picture.borders = borders
+    var hasChanged: Bool = borders != current.borders
+    if hasChanged { stale.formUnion(current.ledger.records.keys.map(\.string)) }
+    current.borders = borders
     for name in stale.compactMap({ try? DNSLabel($0) }) {
-      let site: SiteView? = picture.ledger.records[name].map {
-        SiteView($0, reports(of: name), after: picture.sites[name], atMilliseconds: clock.milliseconds())
+      let site: SiteView? = current.ledger.records[name].map {
+        SiteView($0, reports(of: name), after: current.sites[name], atMilliseconds: clock.milliseconds())
       }
-      hasChanged = hasChanged || site != picture.sites[name]
-      picture.sites[name] = site
+      hasChanged = hasChanged || site != current.sites[name]
+      current.sites[name] = site
     }
     stale = []
     return hasChanged
@@ -60,7 +60,7 @@ struct SiteFeed {
 
   /// Each node has an order of its own, which spreads the nodes over the borders.
   private func reports(of site: DNSLabel) -> [SiteView.Report] {
-    picture.borders.sorted { FNV1a.hash("\($0.key)/\(local)/".utf8) < FNV1a.hash("\($1.key)/\(local)/".utf8) }.map {
+    current.borders.sorted { FNV1a.hash("\($0.key)/\(local)/".utf8) < FNV1a.hash("\($1.key)/\(local)/".utf8) }.map {
       node, border in
       SiteView.Report(
         of: node, isLive: border.isLive, rows: (rows[node]?[site.string] ?? [:]).sorted { $0.key < $1.key }.map(\.value))

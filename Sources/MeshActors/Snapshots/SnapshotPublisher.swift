@@ -43,7 +43,7 @@ public actor SnapshotPublisher {
   public nonisolated var hostGrants: HostGrants { layout.hostGrants }
   private(set) var decoded = DecodedObjects()
   private nonisolated let guardObjects: GuardObjects = GuardObjects()
-  public nonisolated var guards: GuardSurvey { GuardSurvey(cluster.view, guardObjects, layout.settings, sites.picture.sorted) }
+  public nonisolated var guards: GuardSurvey { GuardSurvey(cluster.view, guardObjects, layout.settings, sites.current.sorted) }
   /// The addresses that the compiler was told of.
   private var allocated = AddressTable()
   private var workloadFeed: WorkloadFeed
@@ -334,8 +334,8 @@ public actor SnapshotPublisher {
     let snapshot = safeFeed.restricting(compiled)
     logins.use(compiler.allLogins, snapshot, control)
     contexts.use(snapshot.settings.workloadTLS, ownDomain: domains.current)
-    let picture: SitePicture = sitePicture(domains)
-    let identities: ProxyIdentities = contexts.identities(snapshot, foreign: sites.foreignDomains(contexts.foreign, picture))
+    let known: SiteSnapshot = siteSnapshot(domains)
+    let identities: ProxyIdentities = contexts.identities(snapshot, foreign: sites.foreignDomains(contexts.foreign, known))
     let plan = ListenerPlan(
       snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
       forwards: forwards, captures: captures, hostCaptures: hostCaptures)
@@ -344,7 +344,7 @@ public actor SnapshotPublisher {
       ProxyState(
         snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities,
         keySets: allKeySets, options: layout.options(for: snapshot.settings),
-        challenges: CertificateLedger.gatewayChallenges(in: control),
+        challenges: CertificateRecords.gatewayChallenges(in: control),
         transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
         confinement: confinedFeed.rules, portUsers: confinedFeed.rules.isHardened ? portUsers : nil))
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
@@ -367,7 +367,7 @@ public actor SnapshotPublisher {
       trial: trialFeed.served)
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     keyServers.use(compiler.keyServers)
-    sites.use(picture)
+    sites.use(known)
     publications.continuation.yield()
     await cluster.report(revisionServed: snapshot.revision)
     markServed(view.registry)
@@ -438,10 +438,10 @@ public actor SnapshotPublisher {
     return true
   }
 
-  private func sitePicture(_ domains: WorkloadDomains) -> SitePicture {
-    var picture: SitePicture = siteFeed.picture
-    picture.trustDomain = domains.current
-    if layout.isBorder { (picture.exports, picture.takenDomains) = (compiler.exportsInTurn, contexts.takenDomains) }
-    return picture
+  private func siteSnapshot(_ domains: WorkloadDomains) -> SiteSnapshot {
+    var known: SiteSnapshot = siteFeed.current
+    known.trustDomain = domains.current
+    if layout.isBorder { (known.exports, known.takenDomains) = (compiler.exportsInTurn, contexts.takenDomains) }
+    return known
   }
 }

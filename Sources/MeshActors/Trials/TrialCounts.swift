@@ -6,11 +6,11 @@ import Synchronization
 import Telemetry
 import Trials
 
-/// This node's `TrialLedger`, which `TrafficRecorder` writes when it reads the workers' counts. No request touches it.
+/// This node's `TrialCounters`, which `TrafficRecorder` writes when it reads the workers' counts. No request touches it.
 final class TrialCounts: Sendable {
-  private let ledger: Mutex<TrialLedger> = Mutex(TrialLedger())
+  private let ledger: Mutex<TrialCounters> = Mutex(TrialCounters())
 
-  func with<Result: Sendable>(_ body: (inout TrialLedger, Instant) -> Result) -> Result {
+  func with<Result: Sendable>(_ body: (inout TrialCounters, Instant) -> Result) -> Result {
     ledger.withLock { body(&$0, EventLoop.monotonicNow()) }
   }
 

@@ -173,16 +173,16 @@ extension NodeParts {
   func logins(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
     on loop: EventLoop
-  ) -> LoginManager {
-    LoginManager(
+  ) -> LoginController {
+    LoginController(
       cluster: cluster, system: system, snapshots: snapshots, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: loop),
       reach: reach(cluster, snapshots), allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts", clock: clock,
       warn: { [log] in log.warning($0) })
   }
 
-  func certificateOrders(of node: NodeRuntime) -> CertificateOrders {
-    CertificateOrders(
+  func certificateOrders(of node: NodeRuntime) -> CertificateController {
+    CertificateController(
       on: OrderingNode(
         cluster: node.cluster, system: node.system, snapshots: node.snapshots, secrets: node.borrowedSecrets, proxy: node.proxy,
         http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: reach(node.cluster, node.snapshots),

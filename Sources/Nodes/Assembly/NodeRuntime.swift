@@ -41,7 +41,7 @@ actor NodeRuntime {
   nonisolated let serving: RevisionPropagation
   nonisolated let bundles: SPIFFEBundleCache
   nonisolated let keySets: JWKSCache
-  nonisolated let logins: LoginManager
+  nonisolated let logins: LoginController
   nonisolated let xds: XDSServer
   nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now

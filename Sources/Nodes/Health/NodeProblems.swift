@@ -34,7 +34,7 @@ struct NodeProblems: Sendable {
   }
 
   private var ofSites: [String] {
-    let problems: [String] = snapshots.sites.picture.problems(atMilliseconds: clock.milliseconds())
+    let problems: [String] = snapshots.sites.current.problems(atMilliseconds: clock.milliseconds())
     let view: ClusterView = cluster.view
     return problems.isEmpty || view.aliveNodes.filter(view.isControlNode).min() == cluster.local.name ? problems : []
   }

@@ -23,7 +23,7 @@ struct NodeMetrics {
       certificates(await node.certificates), await node.ownTraffic.refusalMetric(), await udpPorts(),
     ]
       + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
-      + SiteMetrics.families(node.snapshots.sites.picture.sorted, atMilliseconds: node.parts.clock.milliseconds())
+      + SiteMetrics.families(node.snapshots.sites.current.sorted, atMilliseconds: node.parts.clock.milliseconds())
       + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
       + OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.parts.clock.seconds).all) + responses
   }

@@ -13,14 +13,14 @@ struct TrialDuties {
   private var records: TrialRecords { TrialRecords(node.cluster.view.control) }
 
   func run() async {
-    let witness = TrialWitness(
+    let witness = TrialParticipant(
       cluster: node.cluster, snapshots: node.snapshots, traffic: node.ownTraffic,
       trouble: { await node.reasonsNotReady.first },
       follow: { [keySets = node.keySets, modules = node.modules, snapshots = node.snapshots] in
         await keySets.follow(snapshots)
         await modules.want(snapshots.modules)
       })
-    let court = TrialCourt(cluster: node.cluster, system: node.system, clock: node.parts.clock, report: report)
+    let court = TrialController(cluster: node.cluster, system: node.system, clock: node.parts.clock, report: report)
     await node.ownTraffic.use(trialAnswers: { await witness.answer($0) })
     var beginning: LogIndex?
     var duty: Task<Void, Never>?
@@ -40,7 +40,7 @@ struct TrialDuties {
     duty?.cancel()
   }
 
-  private var report: TrialCourt.Report {
+  private var report: TrialController.Report {
     { [log = node.log, audit = node.parts.audit] status, promotion in
       if promotion == nil { log.warning(status.sentence) } else { log.info(status.sentence) }
       let tellAuthor: @Sendable (inout AuditLine) -> Void = { $0.add("reported_user", status.author) }

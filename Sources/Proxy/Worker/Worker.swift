@@ -60,10 +60,10 @@ final class Worker: TurnHandler {
   var responseCounts = ResponseCounts()
   var random: SeededGenerator
   var tokens = TokenVerifier()
-  var loginDesk: LoginDesk?
+  var sharedLogins: SharedLoginState?
   private(set) var logins: WorkerLogins?
   var loginCaches: WorkerLogins {
-    let caches: WorkerLogins = logins ?? WorkerLogins(loginDesk ?? LoginDesk())
+    let caches: WorkerLogins = logins ?? WorkerLogins(sharedLogins ?? SharedLoginState())
     logins = caches
     return caches
   }

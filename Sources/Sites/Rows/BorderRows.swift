@@ -25,7 +25,7 @@ public struct BorderRows: Sendable {
   }
 
   /// - Parameter news: nil keeps the services that there are.
-  public mutating func set(_ observed: LinkStatus, news: SiteNews?, of site: SiteRecord) {
+  public mutating func set(_ observed: LinkStatus, news: SiteAdvertisement?, of site: SiteRecord) {
     if let news, imports[site.name.string]?.services != news.services { take(news.services, of: site) }
     var status: LinkStatus = observed
     if status.problem.isEmpty { status.problem = imports[site.name.string]?.problem ?? "" }

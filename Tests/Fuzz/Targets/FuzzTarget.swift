@@ -112,7 +112,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .addressStances: fuzzAddressStances(bytes)
     case .neighbourPacket: fuzzNeighbourPacket(bytes)
     case .interfaceList: fuzzInterfaceList(bytes)
-    case .siteNews: fuzzSiteNews(bytes)
+    case .siteNews: fuzzSiteAdvertisement(bytes)
     case .siteRecords: fuzzSiteRecords(bytes)
     case .progress: fuzzProgress(bytes)
     case .raft: fuzzRaft(bytes)

@@ -4,9 +4,9 @@ import Sites
 import SnapshotModel
 
 /// Any bytes as the news of another site, on their whole way into a snapshot.
-func fuzzSiteNews(_ bytes: [UInt8]) {
+func fuzzSiteAdvertisement(_ bytes: [UInt8]) {
   guard let west = try? DNSLabel("west"), let node = try? NodeName("n1") else { return }
-  var channel = NewsChannel(isDialler: bytes.count % 2 == 0, own: SiteNews(), limits: .guest, at: .zero)
+  var channel = AdvertisementChannel(isDialler: bytes.count % 2 == 0, own: SiteAdvertisement(), limits: .guest, at: .zero)
   var (piecewise, output) = (channel, [UInt8]())
   try? channel.receive(bytes, at: .zero)
   for byte in bytes where (try? piecewise.receive([byte], at: .zero)) == nil { break }

@@ -16,7 +16,7 @@ struct SimulatedCanary {
     let life: Int
     var seen: LogIndex = .zero
     var release: Release?
-    var ledger: ReleaseLedger = ReleaseLedger()
+    var ledger: ReleaseCounters = ReleaseCounters()
     var step: ReleaseStep?
   }
 
@@ -64,7 +64,7 @@ struct SimulatedCanary {
     var process = processes[index].flatMap { $0.life == life ? $0 : nil } ?? Process(life: life)
     defer { processes[index] = process }
     let release = Self.release(in: stage.control(index))
-    if release?.began != process.release?.began { (process.ledger, process.step) = (ReleaseLedger(), nil) }
+    if release?.began != process.release?.began { (process.ledger, process.step) = (ReleaseCounters(), nil) }
     if release?.weight != process.release?.weight { process.ledger.resume() }
     process.release = release
     let number = CallSeriesSteps.step(at: stage.cluster.wall(index)).number

@@ -18,7 +18,7 @@ struct SimulatedTrials {
   private struct Process {
     let life: Int
     var seat: TrialSeat
-    var ledger: TrialLedger = TrialLedger()
+    var ledger: TrialCounters = TrialCounters()
     var beginning: LogIndex?
     var served: (number: UInt64, since: Instant)?
     var judge: TrialJudge?

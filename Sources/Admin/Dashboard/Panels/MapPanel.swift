@@ -50,7 +50,7 @@ struct MapPanel {
       },
       services: overview.graph.services.count { $0.party.kind == .service },
       nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate),
-      isReadOnly: isReadOnly, trial: TrialDesk(node: node).news)
+      isReadOnly: isReadOnly, trial: TrialHandlers(node: node).news)
   }
 
   /// `services`: namespace, name, `service`, `gateway` or `outside`, versions, and for the address of a node's host that node.

@@ -15,7 +15,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     case fetch(Attempt)
     /// Keep it for the next start; what is kept already is the same, unless it `isNew`.
     case keep([UInt8], DocumentSource, isNew: Bool)
-    case tell(DocumentNews)
+    case tell(Notice)
     /// `contents` are others than before.
     case handOn
   }
@@ -117,7 +117,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
   }
 
   /// Reports that the stored copy of a document cannot be read.
-  func unusable(_ source: DocumentSource, _ error: any Error) -> DocumentNews {
+  func unusable(_ source: DocumentSource, _ error: any Error) -> Notice {
     .bad("the \(kind.name) that was kept of \(source) is not used: \(error)")
   }
 

@@ -13,7 +13,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   private let files: DocumentFiles
   private let fetch: Fetch
   private let unixSeconds: @Sendable () -> Int64
-  private let tell: @Sendable (DocumentNews) -> Void
+  private let tell: @Sendable (Notice) -> Void
   private let changed: @Sendable (_ contents: Contents, _ version: UInt64) async -> Void
   private var version: UInt64 = 0
   private var questions: [UInt64: Task<Void, Never>] = [:]
@@ -27,7 +27,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   ///     versions.
   init(
     _ kind: DocumentKind<Content>, files: DocumentFiles, seed: UInt64, fetch: @escaping Fetch,
-    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (DocumentNews) -> Void,
+    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,
     changed: @escaping @Sendable (_ contents: Contents, _ version: UInt64) async -> Void
   ) {
     cache = DocumentCache(kind, seed: seed)

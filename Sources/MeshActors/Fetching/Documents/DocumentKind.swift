@@ -26,7 +26,7 @@ enum FetchCondition: Equatable, Sendable {
 }
 
 /// Something to tell the node's people, once.
-public enum DocumentNews: Hashable, Sendable {
+public enum Notice: Hashable, Sendable {
   case good(String)
   case bad(String)
 }

@@ -27,7 +27,7 @@ public struct SPIFFEBundleCache: Sendable {
   ///   - changed: is told all authorities whenever some are others than before; calls may overtake each other.
   public init(
     client: HTTPClient, directory: String, seed: UInt64, unixSeconds: @escaping @Sendable () -> Int64,
-    tell: @escaping @Sendable (DocumentNews) -> Void, changed: @escaping @Sendable (Holdings) async -> Void
+    tell: @escaping @Sendable (Notice) -> Void, changed: @escaping @Sendable (Holdings) async -> Void
   ) {
     let rules = Self.rules
     self.init(
@@ -37,7 +37,7 @@ public struct SPIFFEBundleCache: Sendable {
 
   init(
     fetch: @escaping DocumentFetcher<SPIFFEBundle>.Fetch, directory: String, seed: UInt64,
-    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (DocumentNews) -> Void,
+    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,
     changed: @escaping @Sendable (Holdings) async -> Void
   ) {
     documents = DocumentFetcher(

@@ -29,7 +29,7 @@ public struct JWKSCache: Sendable {
   public init(
     client: HTTPClient, mesh: KeyServerClient? = nil, reach: ObjectReach, allowedHosts: Set<String>, directory: String,
     seed: UInt64,
-    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (DocumentNews) -> Void,
+    unixSeconds: @escaping @Sendable () -> Int64, tell: @escaping @Sendable (Notice) -> Void,
     changed: @escaping @Sendable (Holdings) async -> Void
   ) {
     self.reach = reach

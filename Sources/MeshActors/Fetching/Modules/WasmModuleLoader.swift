@@ -19,7 +19,7 @@ public actor WasmModuleLoader {
   private let proxy: ProxyRuntime
   private let fetcher: ModuleFetcher
   private let files: ModuleFiles
-  private let tell: @Sendable (DocumentNews) -> Void
+  private let tell: @Sendable (Notice) -> Void
   private var tasks: [ModuleSource: Task<Void, Never>] = [:]
   private var loaded = LoadedModules()
   private var publication: Task<Void, Never>?
@@ -29,7 +29,7 @@ public actor WasmModuleLoader {
   /// - Parameter library: Wasmtime's file; nil: the usual places.
   public init(
     cluster: ClusterRuntime, system: SocketActorSystem, proxy: ProxyRuntime, fetcher: ModuleFetcher, directory: String,
-    library: String?, tell: @escaping @Sendable (DocumentNews) -> Void
+    library: String?, tell: @escaping @Sendable (Notice) -> Void
   ) {
     self.cluster = cluster
     self.system = system

@@ -22,8 +22,8 @@ final class WorkerLogins {
     }
   }
 
-  private let desk: LoginDesk
-  private var copy: (version: Int, facts: LoginDesk.Facts)
+  private let desk: SharedLoginState
+  private var copy: (version: Int, facts: SharedLoginState.Facts)
   /// The `ServingState.policyNumber` that the caches hold for.
   private var policyNumber: UInt64 = 0
   private var cookies: [String: LoginCookies] = [:]
@@ -34,12 +34,12 @@ final class WorkerLogins {
   var passwords: RightPasswords = RightPasswords()
   private var counts: [String: [Event: UInt64]] = [:]
 
-  init(_ desk: LoginDesk) {
+  init(_ desk: SharedLoginState) {
     self.desk = desk
     copy = (desk.version, desk.facts)
   }
 
-  var facts: LoginDesk.Facts {
+  var facts: SharedLoginState.Facts {
     let version: Int = desk.version
     if version != copy.version { copy = (version, desk.facts) }
     return copy.facts

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Cluster
 
-@Suite struct NewsBatchingTests {
+@Suite struct UpdateBatchingTests {
   private func row(of owner: String = "n2", _ health: WorkloadHealth?) throws -> Row {
     let name = try DNSLabel("web")
     let key = RowKey.workload(try NodeName(owner), namespace: name, name: name)
@@ -21,26 +21,26 @@ import Testing
 
   @Test func `only workloads that come to other nodes wait`() throws {
     let local = try NodeName("n1")
-    #expect(NewsBatching.mayWait(rowFrom: nil, to: try row(.healthy), at: local))
-    #expect(NewsBatching.mayWait(rowFrom: try row(.starting), to: try row(.healthy), at: local))
-    #expect(!NewsBatching.mayWait(rowFrom: nil, to: try row(of: "n1", .healthy), at: local))
+    #expect(UpdateBatching.mayWait(rowFrom: nil, to: try row(.healthy), at: local))
+    #expect(UpdateBatching.mayWait(rowFrom: try row(.starting), to: try row(.healthy), at: local))
+    #expect(!UpdateBatching.mayWait(rowFrom: nil, to: try row(of: "n1", .healthy), at: local))
     for next in [try row(.leaving), try row(.unhealthy), try row(.starting), try row(nil), nil] {
-      #expect(!NewsBatching.mayWait(rowFrom: try row(.healthy), to: next, at: local))
+      #expect(!UpdateBatching.mayWait(rowFrom: try row(.healthy), to: next, at: local))
     }
   }
 
   @Test func `a suspicion waits, and no death, return or move`() throws {
-    #expect(NewsBatching.mayWait(memberFrom: nil, to: try member(.alive)))
-    #expect(NewsBatching.mayWait(memberFrom: try member(.alive), to: try member(.suspect)))
-    #expect(NewsBatching.mayWait(memberFrom: try member(.suspect), to: try member(.alive)))
+    #expect(UpdateBatching.mayWait(memberFrom: nil, to: try member(.alive)))
+    #expect(UpdateBatching.mayWait(memberFrom: try member(.alive), to: try member(.suspect)))
+    #expect(UpdateBatching.mayWait(memberFrom: try member(.suspect), to: try member(.alive)))
     for next in [try member(.dead), try member(.left), try member(.alive, host: "127.0.0.3"), nil] {
-      #expect(!NewsBatching.mayWait(memberFrom: try member(.alive), to: next))
+      #expect(!UpdateBatching.mayWait(memberFrom: try member(.alive), to: next))
     }
-    #expect(!NewsBatching.mayWait(memberFrom: try member(.dead), to: try member(.alive)))
+    #expect(!UpdateBatching.mayWait(memberFrom: try member(.dead), to: try member(.alive)))
   }
 
   @Test func `nothing waits on a calm node, and nothing for long`() {
-    #expect(NewsBatching.delay(gracePeriod: .zero) == .zero)
-    #expect(NewsBatching.delay(gracePeriod: .seconds(60)) == ClusterLimits.newsDelayMax)
+    #expect(UpdateBatching.delay(gracePeriod: .zero) == .zero)
+    #expect(UpdateBatching.delay(gracePeriod: .seconds(60)) == ClusterLimits.newsDelayMax)
   }
 }

@@ -2,7 +2,7 @@ import Primitives
 import SnapshotModel
 
 /// All that one site tells another.
-public struct SiteNews: Sendable, Equatable {
+public struct SiteAdvertisement: Sendable, Equatable {
   public var trust: SiteTrust = SiteTrust()
   /// Of its live borders that listen.
   public var addresses: [BorderAddress] = []
@@ -36,7 +36,7 @@ public struct SiteNews: Sendable, Equatable {
   }
 
   /// Of two borders that disagree, the one that is cut off from its site knows less.
-  public func knowsLess(than other: SiteNews) -> Bool {
+  public func knowsLess(than other: SiteAdvertisement) -> Bool {
     (trust.version, healthyCount) < (other.trust.version, other.healthyCount)
   }
 

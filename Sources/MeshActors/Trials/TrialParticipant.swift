@@ -5,7 +5,7 @@ import Primitives
 import Trials
 
 /// Every node's part in a trial: it counts the steps, answers the judge, and goes back by its own clock.
-public struct TrialWitness: Sendable {
+public struct TrialParticipant: Sendable {
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
   private let traffic: TrafficRecorder

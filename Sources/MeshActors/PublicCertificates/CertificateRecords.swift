@@ -7,7 +7,7 @@ import Proxy
 import SnapshotModel
 
 /// What one state of the log says about the accounts and certificates that the cluster orders. It needs no key, so any node reads it.
-public struct CertificateLedger: Sendable {
+public struct CertificateRecords: Sendable {
   static let orders: MeshRecords.Kind = .kept("Issuance")
   static let accounts: MeshRecords.Kind = .kept("Registration")
   static let challenges: MeshRecords.Kind = .served("Challenges")
@@ -20,7 +20,7 @@ public struct CertificateLedger: Sendable {
   public init(_ control: ControlState) { self.init(control, after: nil) }
 
   /// - Parameter old: what has not changed since is not read again.
-  init(_ control: ControlState, after old: CertificateLedger?) {
+  init(_ control: ControlState, after old: CertificateRecords?) {
     self.control = control
     let same = old.flatMap {
       $0.control.revision == control.revision && $0.control.rights.teams == control.rights.teams ? $0 : nil

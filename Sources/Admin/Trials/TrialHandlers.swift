@@ -8,7 +8,7 @@ import Transport
 import Trials
 
 /// Begins, lists and aborts trials of the configuration.
-struct TrialDesk {
+struct TrialHandlers {
   private static let timeout: Duration = .seconds(10)
   /// The dashboard tells of a dropped trial for so long.
   private static let newsMilliseconds: UInt64 = 600_000

@@ -11,7 +11,7 @@ import Traffic
 import Transport
 
 /// Does for this node's gateways what their workers cannot: it calls providers and other nodes, and keeps the keys of cookies.
-public actor LoginManager: LoginService {
+public actor LoginController: LoginService {
   public typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
 
   nonisolated let refresher: SessionRefresher
@@ -21,7 +21,7 @@ public actor LoginManager: LoginService {
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
   private let served: ServedLogins
-  private let desk: LoginDesk
+  private let desk: SharedLoginState
   private let clock: WallClock
   private let warn: @Sendable (String) -> Void
   private var dashboard: Dashboard?
@@ -37,7 +37,8 @@ public actor LoginManager: LoginService {
   ///   - allowedHosts: providers that may be at any address.
   ///   - directory: where logouts are kept for the next start.
   public init(
-    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, desk: LoginDesk, client: HTTPClient,
+    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, desk: SharedLoginState,
+    client: HTTPClient,
     reach: ObjectReach, allowedHosts: Set<String>, directory: String, clock: WallClock,
     warn: @escaping @Sendable (String) -> Void
   ) {

@@ -6,7 +6,7 @@ import Telemetry
 ///
 /// Steps are counted from the moment at which the node learns of the trial, by its monotonic clock. So no step mixes requests from
 /// before and after the change, and wall clocks do not matter.
-public struct TrialLedger: Sendable {
+public struct TrialCounters: Sendable {
   private struct Counts: Sendable {
     var requests: UInt32 = 0
     var failures: UInt32 = 0

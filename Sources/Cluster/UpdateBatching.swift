@@ -3,7 +3,7 @@ import Primitives
 
 /// Decides which news of other nodes may wait for the next view. Each view wakes all its followers, and most of them a compilation and
 /// every worker. News that takes traffic away from a node or a workload never waits for others of a burst.
-enum NewsBatching {
+enum UpdateBatching {
   /// Between two batches. Arrivals and the cost of each grow with the cluster; a small one takes each by itself.
   static func gap(members: Int) -> Duration {
     members <= TopologyLimits.keptLinksMax + 1 ? .zero : min(ClusterLimits.newsGapPerMember * members, ClusterLimits.newsGapMax)

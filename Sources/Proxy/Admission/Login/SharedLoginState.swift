@@ -43,7 +43,7 @@ public protocol LoginService: AnyObject, Sendable {
 }
 
 /// What the workers of a node share about logins. They copy it when it has changed, so that a request takes no lock.
-public final class LoginDesk: Sendable {
+public final class SharedLoginState: Sendable {
   public struct Facts: Sendable {
     /// By `Login.keyName`.
     public var keys: [String: [UInt8]] = [:]

@@ -8,7 +8,7 @@ import Transport
 import Trials
 
 /// Drives `TrialJudge` on the node that holds the configuration role: asks the nodes, and puts each ruling into the log.
-public struct TrialCourt: Sendable {
+public struct TrialController: Sendable {
   /// The end of a trial that this node has decided, with the change where it has become a revision.
   public typealias Report = @Sendable (TrialStatus, (change: ConfigChange, reply: ConfigReply)?) -> Void
 

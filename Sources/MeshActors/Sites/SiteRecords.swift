@@ -5,7 +5,7 @@ import Sites
 import SnapshotModel
 
 /// What one state of the log says about other sites. It needs no key, so any node reads it.
-public struct SiteLedger: Sendable {
+public struct SiteRecords: Sendable {
   private static let sites: MeshRecords.Kind = .served("Site")
   /// One record for each CA, so that a join there is a small entry here, and one for the bundle's version.
   private static let authorities: MeshRecords.Kind = .served("SiteAuthority")

@@ -4,12 +4,12 @@ import SnapshotModel
 /// One end of the connection by which two borders tell each other their sites' news, and that they are there: bytes in, bytes out.
 ///
 /// News goes as the difference from what was sent, and only when the driver has room. So a slow peer costs no memory.
-public struct NewsChannel: Sendable {
+public struct AdvertisementChannel: Sendable {
   private enum Kind: UInt8 { case ping, pong, service, noService, authority, noAuthority, commit, leaving, removed, draining }
 
   public let isDialler: Bool
   /// As of the peer's last commit.
-  public private(set) var news: SiteNews?
+  public private(set) var news: SiteAdvertisement?
   /// The least of the last few, in milliseconds.
   public private(set) var roundTrip: Int?
   public private(set) var heardAt: Instant
@@ -19,16 +19,16 @@ public struct NewsChannel: Sendable {
   public private(set) var isPeerDraining: Bool = false
   /// The peer's site has removed this one.
   public private(set) var isRemoved: Bool = false
-  public var own: SiteNews { didSet { hasUnsent = true } }
+  public var own: SiteAdvertisement { didSet { hasUnsent = true } }
   public var isDraining: Bool = false
 
   private let limits: NewsLimits
   private var frames: FrameBuffer = FrameBuffer()
-  private var staged: SiteNews = SiteNews()
+  private var staged: SiteAdvertisement = SiteAdvertisement()
   private var serviceSizes: [String: Int] = [:]
   private var serviceBytes: Int = 0
   private var authorityBytes: Int = 0
-  private var sent: SiteNews?
+  private var sent: SiteAdvertisement?
   private var hasUnsent: Bool = true
   private var farewell: Kind?
   private var hasSentDraining: Bool = false
@@ -40,7 +40,7 @@ public struct NewsChannel: Sendable {
   private static let samplesKept: Int = 8
 
   /// - Parameter limits: of the peer's news.
-  public init(isDialler: Bool, own: SiteNews, limits: NewsLimits, at now: Instant) {
+  public init(isDialler: Bool, own: SiteAdvertisement, limits: NewsLimits, at now: Instant) {
     (self.isDialler, self.own, self.limits, heardAt, pingAt) = (isDialler, own, limits, now, now)
   }
 
@@ -66,7 +66,7 @@ public struct NewsChannel: Sendable {
     guard hasUnsent else { return }
     hasUnsent = false
     guard own != sent else { return }
-    let old: SiteNews = sent ?? SiteNews()
+    let old: SiteAdvertisement = sent ?? SiteAdvertisement()
     for id in old.services.keys where own.services[id] == nil { add(.noService, Array(id.utf8)) }
     for (id, service) in own.services where old.services[id] != service { add(.service, service.bytes) }
     if own.trust != old.trust {

@@ -7,10 +7,10 @@ import Primitives
 /// Registers accounts and orders certificates while this node holds the role certificate-authority. All that lasts is in the log.
 ///
 /// A role of its own would be unreadable for nodes of earlier versions.
-public actor CertificateOrders {
+public actor CertificateController {
   private let node: OrderingNode
   private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-  private var ledger: CertificateLedger?
+  private var ledger: CertificateRecords?
   /// A revision that asks for nothing.
   private var idleRevision: LogIndex?
   /// Under which this node has caught up with the log.
@@ -53,7 +53,7 @@ public actor CertificateOrders {
     }
     let control = node.cluster.view.control
     guard control.revision != idleRevision else { return nil }
-    ledger = CertificateLedger(control, after: ledger)
+    ledger = CertificateRecords(control, after: ledger)
     guard ledger?.isEmpty == false else {
       // It would keep an old state of the log in memory.
       (ledger, idleRevision) = (nil, control.revision)
@@ -69,7 +69,7 @@ public actor CertificateOrders {
       epoch = held
     }
     let view = node.cluster.view
-    let current = CertificateLedger(view.control, after: ledger)
+    let current = CertificateRecords(view.control, after: ledger)
     (ledger, teams) = (current, view.control.rights.teamNames)
     clients = clients.filter { current.plan.issuers[$0.key] != nil }
     return (advanceAccounts(current) + advanceOrders(current, view)).min()
@@ -93,7 +93,7 @@ public actor CertificateOrders {
     }
   }
 
-  private func client(of issuer: CertificatePlan.Issuer, _ ledger: CertificateLedger) throws -> AuthorityClient {
+  private func client(of issuer: CertificatePlan.Issuer, _ ledger: CertificateRecords) throws -> AuthorityClient {
     let request = ledger.request(of: issuer)
     if let known = clients[issuer.key], known.request == request { return known.client }
     guard let account = issuer.spec.acme else { throw ACMEProblem("it is not of type acme") }
@@ -103,8 +103,8 @@ public actor CertificateOrders {
     return client
   }
 
-  private func advanceAccounts(_ ledger: CertificateLedger) -> [Int64] {
-    for record in ledger.control.auxiliary.mesh[CertificateLedger.accounts].keys {
+  private func advanceAccounts(_ ledger: CertificateRecords) -> [Int64] {
+    for record in ledger.control.auxiliary.mesh[CertificateRecords.accounts].keys {
       let key = ObjectKey(record.namespace == "@" ? .clusterIssuer : .issuer, of: record)
       guard ledger.plan.issuers[key] == nil else { continue }
       begin(key) { [node] in await node.write([record: nil], over: ledger.control) == nil }
@@ -119,7 +119,7 @@ public actor CertificateOrders {
     }
   }
 
-  private func advanceOrders(_ ledger: CertificateLedger, _ view: ClusterView) -> [Int64] {
+  private func advanceOrders(_ ledger: CertificateRecords, _ view: ClusterView) -> [Int64] {
     let now = node.clock.seconds
     let validating = ledger.issuances.filter { !$0.value.validations.isEmpty }
     let wanted = ledger.plan.certificates.filter { $0.value.obstacle == nil }.keys
@@ -148,6 +148,6 @@ public actor CertificateOrders {
   }
 }
 
-extension CertificateLedger {
+extension CertificateRecords {
   fileprivate var isEmpty: Bool { plan.issuers.isEmpty && issuances.isEmpty && control.auxiliary.mesh[Self.accounts].isEmpty }
 }

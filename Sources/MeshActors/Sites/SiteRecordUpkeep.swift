@@ -5,11 +5,11 @@ import Primitives
 import Sites
 
 /// Decides what a border writes into the log about another site. At rest, and while a guest comes and goes, that is nothing.
-enum LedgerUpkeep {
+enum SiteRecordUpkeep {
   /// - Parameter written: the bundle that this border has last found or put in the log. Two borders that hear different bundles of
   ///   one version write once each, and not in turns.
   static func change(
-    of record: SiteRecord, seen: BorderObservation.Site, written: SiteTrust?, _ ledger: SiteLedger, _ seal: SecretSeal
+    of record: SiteRecord, seen: BorderObservation.Site, written: SiteTrust?, _ ledger: SiteRecords, _ seal: SecretSeal
   ) -> AuxiliaryChange? {
     if case let next = self.record(after: record, seen, ledger, seal), next != record { return ledger.writing(next) }
     let stored: SiteTrust? = ledger.trust[record.name]
@@ -19,7 +19,7 @@ enum LedgerUpkeep {
     return ledger.writing(trust, of: record.name)
   }
 
-  private static func record(after old: SiteRecord, _ seen: BorderObservation.Site, _ ledger: SiteLedger, _ seal: SecretSeal)
+  private static func record(after old: SiteRecord, _ seen: BorderObservation.Site, _ ledger: SiteRecords, _ seal: SecretSeal)
     -> SiteRecord
   {
     var record: SiteRecord = old
