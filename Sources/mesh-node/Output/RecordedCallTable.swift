@@ -46,7 +46,7 @@ extension PolicyCheckAnswer {
     if !open.isEmpty {
       lines += ["\(warning)it may refuse \(open.calls) calls by attributes that the record lacks"] + rows(open, "WHAT")
     }
-    if let earlier, let note = earlierNote { lines += [note] + rows(earlier, "WHY") }
+    if let note = earlierNote { lines.append("\(note); to list them: mesh-node policy check -f FILE") }
     for node in nodes {
       if let problem = node.problem {
         lines.append("\(warning)the calls to \(node.name) are missing: \(Terminal.clean(problem))")
