@@ -7,7 +7,7 @@ public enum EntryLookup {
   /// client of the proxy leaves that to the node.
   public static func needsAddresses(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
     guard table.isRegistryOnly, request.address.isEmpty, !request.host.isEmpty, let port = table.port(request.port),
-      port.recognizesAddresses
+      port.recognizesAddresses, !UnexportedService.isInZone(request.host)
     else { return false }
     return port.service(host: request.host, address: []) == nil
       && !port.serverNames.contains { $0.pattern.admits(request.host) }
@@ -31,22 +31,21 @@ public enum EntryLookup {
 
 extension Explanation {
   /// Explains a workload's plain request to `destination`, by the tables at `index`.
-  public init(_ request: some RequestView, to destination: TCPRequest, byTables index: Int, _ snapshot: MeshSnapshot) {
+  ///
+  /// - Parameter host: chooses the virtual host instead of the request's authority.
+  public init(
+    _ request: some RequestView, to destination: TCPRequest, routedAs host: [UInt8]? = nil, byTables index: Int,
+    _ snapshot: MeshSnapshot
+  ) {
     var context = RequestContext(port: destination.port)
+    context.host = host
     let isClaimed = Router.find(request, context, in: snapshot.outbound[index]) != nil
     let entry = isClaimed ? nil : EntryLookup.entry(for: destination, in: snapshot.tcp[index])
     if let entry, !entry.protocol.isHTTP {
       self.init(destination, in: snapshot.tcp[index], fallback: snapshot.outbound[index].fallback, snapshot)
       return
     }
-    context.host = entry.map { Array($0.host.utf8) }
+    if let entry { context.host = Array(entry.host.utf8) }
     self.init(request, context, in: snapshot.outbound[index], snapshot)
-    mentionAddresses(of: destination, in: snapshot.tcp[index])
-  }
-
-  /// An explanation asks no name server.
-  mutating func mentionAddresses(of request: TCPRequest, in table: TCPRouteTable) {
-    guard verdict.kind == .blackHole, EntryLookup.needsAddresses(request, in: table) else { return }
-    verdict.sentence += ", unless the name resolves to the addresses of a ServiceEntry: ask for its address"
   }
 }

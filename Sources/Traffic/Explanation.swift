@@ -67,6 +67,14 @@ public struct Explanation: Hashable, Sendable, Codable {
     /// The percentage of the canary, during a release.
     public var canaryWeight: Int?
     public var canary: String?
+    /// True where it has no endpoints because calls go to the address that they name, else nil.
+    public var isOriginalDestination: Bool?
+    /// What the route does to the headers of a request on its way here, which policies then see.
+    public var requestChanges: [HeaderOperations] = []
+
+    private enum CodingKeys: String, CodingKey {
+      case name, loadBalancer, tls, destinationRule, endpoints, endpointsNotShown, canaryWeight, canary, isOriginalDestination
+    }
   }
 
   public struct EndpointView: Hashable, Sendable, Codable {
@@ -120,7 +128,20 @@ extension Explanation {
     policies = Self.policies(of: route, request, match: reference.match)
     if case .forward(let destinations) = route.action {
       split = Self.split(destinations)
-      clusters = Set(destinations.compactMap(\.cluster)).sorted().map { ClusterView(snapshot.clusters.peek($0), snapshot) }
+      clusters = Set(destinations.compactMap(\.cluster)).sorted().map { index in
+        var view = ClusterView(snapshot.clusters.peek(index), snapshot)
+        let own = destinations.first { $0.cluster == index }?.requestHeaders ?? .none
+        view.requestChanges = [route.requestHeaders, own].filter { !$0.isEmpty }
+        return view
+      }
+    }
+    var random = SeededGenerator(seed: 0)
+    if Router.route(request, context, in: table, random: &random).outcome.isPreflight {
+      verdict = Verdict(kind: .directResponse, sentence: "a CORS preflight, which the proxy answers", status: 200, flags: "-")
+    } else if verdict.kind == .forward, let fault = route.fault, let abort = fault.abort,
+      fault.abortPartsPerMillion >= 1_000_000
+    {
+      verdict = Self.verdict(.faultAbort(abort), .directResponse, "aborted by fault injection")
     }
   }
 
@@ -175,7 +196,7 @@ extension Explanation {
     }
   }
 
-  private static func verdict(_ error: ProxyError, _ kind: Verdict.Kind, _ sentence: String) -> Verdict {
+  static func verdict(_ error: ProxyError, _ kind: Verdict.Kind, _ sentence: String) -> Verdict {
     let reply = LocalReply(error)
     return Verdict(kind: kind, sentence: sentence, status: reply.status, flags: reply.flags.text)
   }
@@ -293,7 +314,20 @@ extension Explanation.ClusterView {
           isLegacyHTTP: endpoint.mesh?.isLegacyHTTP == true ? true : nil, lacksUDP: lacksUDP ? true : nil,
           site: facts?.site?.string)
       }, endpointsNotShown: all.count - shown.count, canaryWeight: cluster.release?.weight,
-      canary: cluster.release?.canaryName)
+      canary: cluster.release?.canaryName, isOriginalDestination: cluster.discovery == .originalDestination ? true : nil)
+  }
+
+  public func cluster(in snapshot: MeshSnapshot) -> Cluster? {
+    snapshot.clusters.indices.first { snapshot.clusters.name($0) == name }.map { snapshot.clusters.peek($0) }
+  }
+
+  /// The eligible endpoints, but for those that only stand by while all of a higher priority are healthy.
+  public var endpointsInUse: [Explanation.EndpointView] {
+    let eligible = endpoints.filter(\.isEligible)
+    guard canary == nil, let first = eligible.map(\.priority).min(),
+      endpoints.allSatisfy({ $0.isEligible || $0.priority != first })
+    else { return eligible }
+    return eligible.filter { $0.priority == first }
   }
 }
 

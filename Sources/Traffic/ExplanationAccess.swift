@@ -14,6 +14,8 @@ extension Explanation {
     var call: InboundCall<RequestHead>
     var token: TokenReport
     public var foreignRefusal: ForeignRefusal?
+    /// The protocol of a workload's port.
+    public var declared: PortProtocol = .tcp
 
     /// - Parameters:
     ///   - call: before the place has verified its token.
@@ -70,11 +72,24 @@ extension Explanation {
 
   public mutating func add(caller: String) { add("caller", caller) }
 
+  public mutating func add(address: String) { add("address", address) }
+
+  /// For a call that ends before any route.
+  ///
+  /// - Parameter reply: of the proxy; nil where the client gets none.
+  public mutating func end(as kind: Verdict.Kind, _ sentence: String, reply: LocalReply? = nil) {
+    (virtualHost, rules, rulesNotReached) = (nil, [], 0)
+    (split, policies, clusters) = ([], [], [])
+    verdict = Verdict(kind: kind, sentence: sentence, status: reply?.status, flags: reply?.flags.text ?? "-")
+  }
+
   /// Adds what the policies of some places say to the request, each by its name. Where none lets it pass, that is the verdict.
   ///
-  /// - Parameter isBeforeRoutes: a gateway's own are asked first, wherever the request would lead.
-  public mutating func add(_ places: [Place], isBeforeRoutes: Bool = false) {
-    guard isBeforeRoutes || verdict.kind == .forward, !places.isEmpty else { return }
+  /// - Parameters:
+  ///   - isBeforeRoutes: a gateway's own are asked first, wherever the request would lead.
+  ///   - mayGoElsewhere: it may also go where none of these places is asked, such as to another site.
+  public mutating func add(_ places: [Place], isBeforeRoutes: Bool = false, mayGoElsewhere: Bool = false) {
+    guard isBeforeRoutes || [.forward, .passthrough].contains(verdict.kind), !places.isEmpty else { return }
     let answers = places.map(\.answer)
     for answer in answers.compactMap(\.self) {
       access = (access ?? []) + [answer]
@@ -85,7 +100,9 @@ extension Explanation {
       for reason in token.reasons { add("token", reason) }
       for (name, value) in token.claims.sorted(by: { $0.key < $1.key }) { add("claim", "\(name): \(value)") }
     }
-    guard let first = answers.first.flatMap(\.self), answers.allSatisfy({ $0?.isAllowed == false }) else { return }
+    guard !mayGoElsewhere, let first = answers.first.flatMap(\.self), answers.allSatisfy({ $0?.isAllowed == false }) else {
+      return
+    }
     verdict = Verdict(
       kind: .denied, sentence: "denied by \(first.place): \(first.reason)", status: first.status, flags: "-")
   }
@@ -124,9 +141,17 @@ extension Explanation.Place {
   }
 
   private var answerToConnection: Explanation.Access? {
-    if policies.connections.isEmpty { return nil }
+    guard let guards = InboundPolicies(policies, TokenKeys()) else { return nil }
     var answer = Explanation.Access(place: name, isAllowed: true, reason: "no policy denies it")
-    answer.decide(by: policies.connections, on: call)
+    if let rule = guards.refusal(ofOpaque: call, at: declared)?.denial?.rule {
+      answer.refuse(by: rule, "\(rule.words) asks an HTTP authorizer, so a connection that is not HTTP is closed")
+    } else if guards.requiresToken(at: declared) {
+      answer.refuse(by: nil, "a RequestAuthentication requires a token, so a connection that is not HTTP is closed")
+    } else if policies.connections.isEmpty {
+      return nil
+    } else {
+      answer.decide(by: policies.connections, on: call)
+    }
     answer.status = nil
     return answer
   }

@@ -8,8 +8,12 @@ extension Explanation {
 
   /// Explains a workload's connection by the same functions that route it.
   public init(_ request: TCPRequest, in table: TCPRouteTable, fallback: RouteTable.Fallback, _ snapshot: MeshSnapshot) {
+    var request = request
+    // The proxy looks at a ClientHello only where it has to, or where it detects the protocol anyway.
+    if !TCPRouter.needsServerName(request, in: table), TCPRouter.declaration(request, in: table)?.isHTTP != true {
+      request.serverName = nil
+    }
     self.init(request, by: TCPRouter.rule(for: request, in: table), else: fallback, snapshot)
-    mentionAddresses(of: request, in: table)
     guard let port = table.port(request.port), let index = port.service(host: request.host, address: request.address) else {
       return
     }
@@ -26,7 +30,7 @@ extension Explanation {
     if isUDP { method = Self.flowMethod }
   }
 
-  private init(_ request: TCPRequest, by route: TCPRoute?, else fallback: RouteTable.Fallback, _ snapshot: MeshSnapshot) {
+  init(_ request: TCPRequest, by route: TCPRoute?, else fallback: RouteTable.Fallback, _ snapshot: MeshSnapshot) {
     self.init(
       method: Self.connectionMethod, target: "", authority: String(decoding: request.host, as: UTF8.self), port: request.port,
       rules: [], rulesNotReached: 0, verdict: Self.connectionVerdict(of: fallback), split: [], policies: [], clusters: [])

@@ -79,7 +79,7 @@ public final class InboundPolicies: Sendable {
     self.init(AccessPolicies(), keys, variants: leaving)
   }
 
-  private init?(_ access: AccessPolicies, _ keys: TokenKeys, variants: [Int: AccessPolicies] = [:]) {
+  init?(_ access: AccessPolicies, _ keys: TokenKeys, variants: [Int: AccessPolicies] = [:]) {
     if access.isEmpty && variants.isEmpty { return nil }
     self.access = access
     mutualTLS = access.mutualTLS
@@ -184,15 +184,20 @@ public final class InboundPolicies: Sendable {
   }
 
   /// Refuses an opaque connection to a port that may speak HTTP, where an HTTP authorizer would have to allow its requests.
-  public func refusal<Request: RequestView>(ofOpaque call: InboundCall<Request>, isDeclared: Bool) -> Admission.Refusal? {
-    guard let rules = isDeclared ? access.connections.closedAtHTTPPorts : access.connections.closedAtUndeclaredPorts else {
-      return nil
-    }
+  public func refusal<Request: RequestView>(ofOpaque call: InboundCall<Request>, at declared: PortProtocol) -> Admission
+    .Refusal?
+  {
+    guard declared.isHTTP,
+      let rules = declared == .auto ? access.connections.closedAtUndeclaredPorts : access.connections.closedAtHTTPPorts
+    else { return nil }
     let evaluation = RuleEvaluation(facts: call.facts, request: call.request, allows: false)
     return connections.withBytes(call.request) { evaluation.firstMatch(in: rules, $0) }.map { unasked(call, $0) }
   }
 
-  public var requiresToken: Bool { access.tokens.contains(where: \.isRequired) }
+  /// Whether an opaque connection to a port is closed because the port's requests need a token.
+  public func requiresToken(at declared: PortProtocol) -> Bool {
+    declared.isHTTP && declared != .auto && access.tokens.contains(where: \.isRequired)
+  }
 
   private func authorizer(of call: InboundCall<some RequestView>) -> Authorizer { call.request == nil ? connections : requests }
 

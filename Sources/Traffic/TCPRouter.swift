@@ -29,6 +29,14 @@ public enum TCPPlan: Hashable, Sendable {
   case blackHole
   /// No rule fits; the connection is closed.
   case noRoute
+
+  /// No service has the destination.
+  public var isForStranger: Bool {
+    switch self {
+    case .passthrough, .blackHole: true
+    case .forward, .noCluster, .noRoute: false
+    }
+  }
 }
 
 /// Routes opaque connections: a decision of values only (Istio, VirtualService `tcp[]` and `tls[]`).

@@ -43,6 +43,11 @@ public final class WorkloadAddresses: Sendable {
     return matches.first(where: \.isHealthy) ?? matches.first
   }
 
+  /// The workload that listens there, whoever may call it.
+  public func workload(at address: String, port: UInt16) -> WorkloadIndex? {
+    workloads[Place(address: address, port: port)]?.first?.workload
+  }
+
   private func match(workload: WorkloadIndex, port: UInt16, in table: TCPRouteTable) -> Match? {
     let facts = snapshot.workloads[workload]
     guard let service = facts.service else { return nil }

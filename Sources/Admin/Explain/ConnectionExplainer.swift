@@ -21,21 +21,20 @@ struct ConnectionExplainer {
       throw AdminFailure(
         code: .invalid, message: "a workload's own UDP does not pass the mesh; for a gateway, add --gateway PORT")
     }
-    let connection = target.connection
+    var target = target
     var explanation: Explanation
     let caller: ExplainCaller
     var entered: GatewayListener?
     if let port = request.gatewayPort {
       let (gateway, routes) = try await server(at: port, of: request.gatewayAddress, isUDP: target.isUDP, snapshot)
       entered = gateway
-      explanation = Explanation(connection, atGatewayBy: routes, isUDP: target.isUDP, snapshot)
+      explanation = Explanation(target.connection, atGatewayBy: routes, isUDP: target.isUDP, snapshot)
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       let call = target.call(from: nil, to: "", port: port)
       explanation.add([Explanation.Place("the gateway", gateway.access, TokenKeys(), call, at: 0)], isBeforeRoutes: true)
     } else {
       caller = try await ExplainCaller(request, snapshot, on: node)
-      let table = caller.sender.outbound
-      explanation = Explanation(connection, in: snapshot.tcp[table], fallback: snapshot.outbound[table].fallback, snapshot)
+      explanation = try await OutboundExplainer(node: node, sender: caller.sender, snapshot: snapshot).route(request, &target)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
     let explainer = RequestExplainer(node: node)

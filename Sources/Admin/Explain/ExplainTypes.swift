@@ -1,4 +1,5 @@
 import HTTPCodec
+import Networking
 import Primitives
 import Traffic
 
@@ -62,11 +63,13 @@ struct ExplainTarget {
   var head: RequestHead
   let isHTTPS: Bool
   let isUDP: Bool
-  /// The mesh reads no request in it: TCP, or TLS that does not end at a gateway.
-  let isOpaque: Bool
+  /// The mesh reads no request in it: TCP, TLS that does not end at a gateway, or a captured call to a port that is not HTTP.
+  var isOpaque: Bool
   /// In lower case, without port.
   let host: String
   let port: UInt16
+  /// Where it goes if no service has it.
+  var passedTo: SocketAddress?
 
   /// - Parameter ports: of a host, for the advice where the URL needs one.
   init(_ request: ExplainRequest, ports: (String) -> ServicePorts? = { _ in nil }) throws {

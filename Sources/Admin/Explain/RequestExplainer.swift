@@ -46,12 +46,13 @@ struct RequestExplainer {
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       explanation.add([entrance.forOwnResponse(at: gateway, isHTTPS: target.isHTTPS)], isBeforeRoutes: true)
       responsePolicies = explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
-      explanation.addPathReadings(of: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
-      explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
+      if explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims) {
+        explanation.addPathReadings(of: target.head, at: gateway, isHTTPS: target.isHTTPS, claims)
+      }
       explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
     } else {
       caller = try await ExplainCaller(request, snapshot, on: node)
-      explanation = Explanation(target.head, to: target.connection, byTables: caller.sender.outbound, snapshot)
+      explanation = try await OutboundExplainer(node: node, sender: caller.sender, snapshot: snapshot).route(request, &target)
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
     var found = await answer(request, target, explanation, from: caller, snapshot)
@@ -92,8 +93,10 @@ struct RequestExplainer {
     {
       explanation.verdict.sentence += "; \(ports.words), not \(target.port)"
     }
-    let places = await receivers(of: target, by: explanation, from: caller, snapshot)
-    explanation.add(places.map(\.place))
+    let receivers = ExplainReceiver.all(of: explanation, target, isRoutedHere: !caller.isForeign, snapshot)
+    let places = await self.places(at: receivers, of: target, by: explanation, from: caller, snapshot)
+    let mayLeaveSite = explanation.clusters.flatMap(\.endpointsInUse).contains { $0.site != nil }
+    explanation.add(places.map(\.place), mayGoElsewhere: mayLeaveSite || places.count < receivers.count)
     if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
     let trial = await TrialHandlers(node: node).note()
@@ -113,24 +116,20 @@ struct RequestExplainer {
     return Explanation.Place(name, access, keys, call, at: UInt64(max(0, node.clock.seconds)))
   }
 
-  /// The workloads that may get the request, each with who may call it.
-  private func receivers(
-    of target: ExplainTarget, by explanation: Explanation, from caller: ExplainCaller, _ snapshot: MeshSnapshot
+  /// The receivers that have policies, each with who may call it.
+  private func places(
+    at receivers: [ExplainReceiver], of target: ExplainTarget, by explanation: Explanation, from caller: ExplainCaller,
+    _ snapshot: MeshSnapshot
   ) async -> [(place: Explanation.Place, limits: [Explanation.RateLimitView])] {
-    var target = target
-    target.head = explanation.delivered(target.head)
     var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
-    let endpoints = explanation.clusters.flatMap { cluster in cluster.endpoints.map { (cluster.name, $0) } }
     var (borrowed, lenders) = (BorrowedKeySets(), Set<String>())
-    for (cluster, endpoint) in endpoints where endpoint.isEligible && endpoint.site == nil {
-      guard let colon = endpoint.address.lastIndex(of: ":"),
-        let port = UInt16(endpoint.address[endpoint.address.index(after: colon)...])
-      else { continue }
-      let host = String(cluster.split(separator: "|").last ?? "")
-      let service = snapshot.firstService { $0.host == host }
-      let call = target.call(from: caller, to: AddressForm.unbracketed(endpoint.address[..<colon]), port: port)
-      if let workload = endpoint.workload, let node = endpoint.node {
-        let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: service)
+    for receiver in receivers {
+      var delivered = target
+      delivered.head = explanation.delivered(target.head)
+      for operations in receiver.changes { operations.apply(to: &delivered.head.headers) }
+      let call = delivered.call(from: caller, to: receiver.address, port: receiver.port)
+      if let (workload, node) = receiver.workload {
+        let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: receiver.service)
         let lacking = borrowed.lacking(for: access.tokens, self.node.snapshots.keyServers)
         if !lacking.isEmpty, lenders.insert(node).inserted,
           let keys = try? await NodeInspection(node: self.node).keySets(lacking, on: NodeName(node))
@@ -138,11 +137,12 @@ struct RequestExplainer {
           borrowed.add(keys)
         }
         var found: Explanation.Place = await place(workload, access, call, borrowed)
+        found.declared = receiver.declared
         found.foreignRefusal = await SiteExplainer(node: self.node).refusal(
-          of: caller, at: "\(workload)@\(node)", port: port, access)
+          of: caller, at: "\(workload)@\(node)", port: receiver.port, access)
         places.append((found, await limits.rateLimits(of: workload, on: node, call, snapshot)))
-      } else if let service, let access = snapshot.leaving[service] ?? snapshot.leaving[AccessPolicies.otherServices] {
-        places.append((await place(host, access, call), []))
+      } else if let service = receiver.service, let access = receiver.leaving(snapshot) {
+        places.append((await place(snapshot.services[service].host, access, call), []))
       }
     }
     return places

@@ -55,7 +55,9 @@ extension Explanation {
     if let canary = cluster.canary, let weight = cluster.canaryWeight {
       lines.append("    a release is under way: \(weight) % go to \(canary) while it has a healthy endpoint")
     }
-    if cluster.endpoints.isEmpty { lines.append("    no endpoints") }
+    if cluster.endpoints.isEmpty {
+      lines.append(cluster.isOriginalDestination == true ? "    to the address that the call names" : "    no endpoints")
+    }
     return lines
   }
 

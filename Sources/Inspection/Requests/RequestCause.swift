@@ -181,6 +181,12 @@ private struct CauseWords {
   // MARK: The way
 
   private var route: Words? {
+    if request.details == UnexportedService.details {
+      return (
+        .noRoute, "No site exports \(UnexportedService.name(of: request.host)).",
+        "Apply a ServiceExport in the site that runs the service. mesh-node sites lists what this site imports."
+      )
+    }
     if request.has("NR") {
       let asked = "\(request.method) \(request.path)"
       guard let host = routing?.virtualHost else {

@@ -34,7 +34,14 @@ struct HostAddresses {
 
   /// The application of this node that a connection to this address gets to.
   mutating func application(at address: SocketAddress, in state: ServingState, now: Instant) -> AddressedApplication? {
-    let targets = state.inboundTargets
+    application(at: address, among: state.inboundTargets, now: now)
+  }
+
+  @inline(__always) fileprivate mutating func application(
+    at address: SocketAddress, among targets: InboundTargets, now: Instant
+  )
+    -> AddressedApplication?
+  {
     if targets.isEmpty { return nil }
     if let target = targets.at(address) { return AddressedApplication(target: target, isRegistered: true) }
     // Most programs listen at all addresses of their host.
@@ -50,6 +57,30 @@ struct HostAddresses {
     let isOwn = address.isLentToPrograms
     known[address] = (isOwn, now + ProxyLimits.hostAddressKnownFor)
     return isOwn
+  }
+}
+
+/// Tells `explain` which application of this node a call to an address outside the mesh would enter.
+public struct LocalApplications {
+  public struct Port {
+    /// An index into the snapshot's local workloads.
+    public let localWorkload: Int
+    public let number: UInt16
+    /// The service whose policies hold; nil: those of all that stand before the port.
+    public let service: Int?
+    public let declared: PortProtocol
+  }
+
+  private let targets: InboundTargets
+
+  public init(_ snapshot: MeshSnapshot) { targets = InboundTargets(snapshot) }
+
+  public func port(at address: SocketAddress) -> Port? {
+    var own = HostAddresses()
+    guard let target = own.application(at: address, among: targets, now: .zero)?.target else { return nil }
+    return Port(
+      localWorkload: target.localWorkload, number: target.port, service: target.isAmbiguous ? nil : target.service,
+      declared: target.declared)
   }
 }
 

@@ -188,7 +188,9 @@ final class AdmissionPipeline {
     case .outbound, .route, .egress, nil: break
     }
     // A connection that may turn out to carry requests is counted when it ends without any.
-    guard !refusal.mayAdmitRequests, let reason = RefusedCall.Reason(ofAdmission: refusal.answer) else { return }
+    guard !refusal.mayAdmitRequests, !subject.mayGetRequestAfterDenial,
+      let reason = RefusedCall.Reason(ofAdmission: refusal.answer)
+    else { return }
     subject.worker.refusals.count(reason, refusal.answer.details, ends, in: subject.state)
   }
 

@@ -16,6 +16,8 @@ protocol AdmissionSubject: AnyObject {
   var ends: CallEnds { get }
   /// Nil for connections, and for the mesh's own calls, which pass no gateway and take no route.
   var routedRequest: Exchange? { get }
+  /// True for a connection whose protocol is not known yet. It counts a denial itself, when it ends without a request.
+  var mayGetRequestAfterDenial: Bool { get }
   var pipeline: AdmissionPipeline? { get set }
   var inboundAdmission: InboundAdmission? { get set }
 
@@ -74,6 +76,7 @@ extension RequestSubject {
   }
 
   var serverName: [UInt8]? { nil }
+  var mayGetRequestAfterDenial: Bool { false }
 }
 
 extension ConnectionSubject {

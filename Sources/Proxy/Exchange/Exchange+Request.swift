@@ -222,6 +222,7 @@ extension Exchange {
     case .passthrough(let cluster):
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
       if !isFinal, EntryRequest(exchange: self).follow() { return }
+      if refusesUnexportedService() { return }
       routing.cluster = cluster
       if routing.facts.changesRequest { applyPatchesToRequest() }
       beginAttempt()
@@ -231,6 +232,7 @@ extension Exchange {
     case .notFound, .blackHole:
       if !isFinal, goesBehindForwardedPort() { return follow(isFinal: true) }
       if !isFinal, routing.plan.outcome == .blackHole, EntryRequest(exchange: self).follow() { return }
+      if routing.plan.outcome == .blackHole, refusesUnexportedService() { return }
       reply(routing.plan.outcome == .blackHole ? .blackHole : .noRoute)
     case .redirect where routing.facts.isGuarded && !admitByRoute(): return
     case .redirect, .redirectToHTTPS, .directResponse, .preflight: replyByRoute()

@@ -63,6 +63,17 @@ extension Exchange {
     return true
   }
 
+  /// Answers a request without a route that is for a name below `clusterset.local`; false for any other.
+  @inline(never) func refusesUnexportedService() -> Bool {
+    let called = caller.destination.map { UnexportedService($0.host, port: $0.port, snapshot) }
+    guard let missing = called ?? UnexportedService(head.headers.bytes[head.host], port: head.port ?? 80, snapshot) else {
+      return false
+    }
+    routing.plan.outcome = .notFound
+    reply(ProxyReply(missing.reply))
+    return true
+  }
+
   /// The policies of the Gateway whose route the request takes.
   func policies(atGateway index: Int) -> InboundPolicies? { policies(at: index, on: routing.plan.route) }
 

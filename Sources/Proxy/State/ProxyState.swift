@@ -113,3 +113,11 @@ public struct PublishResult: Sendable, Hashable {
     listeners.first { $0.listener.kind == kind && $0.address != nil }?.address
   }
 }
+
+extension ProxyListener.Kind {
+  /// The host and port behind a forwarded port; nil for any other, and where it does not listen at the address that is called.
+  public func forwardTarget(listeningAt own: SocketAddress, calledAt address: IPAddress) -> (host: [UInt8], port: UInt16)? {
+    guard case .forward(_, let host, let port) = self, let own = own.ip, own == address || own.isUnspecified else { return nil }
+    return (Array(host.utf8), port)
+  }
+}

@@ -73,6 +73,7 @@ extension TCPForwarding: ConnectionSubject {
     if reason == .denied || reason == .deniedUnlessHTTP { termination = refusal.answer.details }
     flags.formUnion(refusal.answer.flags.intersection(.unauthorizedExternalService))
     self.refusal = reason
+    if reason == .denied, mayGetRequestAfterDenial { uncountedDenial = RefusedCall.Reason(ofAdmission: refusal.answer) }
     // Another endpoint may have room for it.
     if endpoint != nil, reason == .overflow { connectFailed(.refused) } else { refuse(reason) }
   }

@@ -163,10 +163,15 @@ extension TCPForwarding {
     relayUnread()
   }
 
+  /// Whether a denial waits for the client's first bytes, so that a request gets its 403 also when the policies were quicker.
+  var mayGetRequestAfterDenial: Bool {
+    isListening && pendingRefusal == nil && phase == .connecting && server == nil && !client.awaitsAnswer
+  }
+
   /// A client that has not spoken yet, and waits for no answer, may be about to send a request: it is given the time that the
   /// first bytes take, so that it learns by a response what is wrong.
   func mayStillSpeakHTTP(_ refusal: Refusal) -> Bool {
-    guard isListening, pendingRefusal == nil, phase == .connecting, refusal != .denied else { return false }
+    guard isListening, pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
     if refusal == .deniedUnlessHTTP {
       pendingRefusal = refusal
       timer = worker.loop.schedule(after: state.options.headerTimeout, self)

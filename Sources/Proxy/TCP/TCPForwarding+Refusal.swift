@@ -24,10 +24,23 @@ extension TCPForwarding {
     return ends
   }
 
+  var unexportedService: UnexportedService? {
+    UnexportedService(routeInput.request.host, port: routeInput.request.port, snapshot)
+  }
+
+  func tunnelRefusal(_ refusal: Refusal, of authority: [UInt8]) -> TunnelRefusal {
+    guard refusal == .noRoute, let reply = unexportedService?.reply else {
+      return TunnelRefusal(refusal, of: authority, after: lastFailure)
+    }
+    return TunnelRefusal(reply)
+  }
+
   /// Counts the refusals that are final only when the connection ends without a request. `AdmissionPipeline.record` counts the others.
   func countRefusal() {
     if refusal == .deniedUnlessHTTP {
       worker.refusals.count(.denied, termination, ends, in: state)
+    } else if let uncountedDenial {
+      worker.refusals.count(uncountedDenial, termination, ends, in: state)
     } else if plan == .blackHole || flags.contains(.noRouteFound) {
       worker.refusals.count(
         plan == .blackHole ? .registryOnly : .noRoute, "TCP port \(routeInput.request.port)", ends, in: state)
@@ -42,6 +55,12 @@ struct TunnelRefusal {
   var details: String
   /// A line for people.
   var text: String
+
+  init(_ reply: LocalReply) {
+    status = reply.status
+    details = reply.details
+    text = reply.body + "\n"
+  }
 
   /// - Parameters:
   ///   - target: the authority of the CONNECT.

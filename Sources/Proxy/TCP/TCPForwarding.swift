@@ -3,6 +3,7 @@ import HTTPCodec
 import Networking
 import Primitives
 import SnapshotModel
+import Telemetry
 import Traffic
 
 /// One accepted opaque connection and the one made for it, in order: identify, authorise, route, pick, connect, relay, record.
@@ -36,6 +37,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var answered: [UInt8] = []
   /// No server can be reached. A client that turns out to speak HTTP gets a response that says so.
   var pendingRefusal: Refusal?
+  /// A denial that counts only if no request follows, which would count by itself.
+  var uncountedDenial: RefusedCall.Reason?
   /// The connection carries requests, which are counted as such.
   var carriesHTTP = false
 
@@ -163,6 +166,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       if case .passthrough = plan, let host = snapshot.names.unclaimedHost(at: routeInput.request.address) {
         (routeInput.request.host, plan) = (Array(host.utf8), .noRoute)
       }
+      if plan?.isForStranger == true, unexportedService != nil { plan = .noRoute }
     }
     switch plan {
     case .forward(let cluster, _), .passthrough(let cluster):
@@ -322,6 +326,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     leaveWorkload()
     ticket = nil
     endpoint = nil
+    uncountedDenial = nil
     uncount()
   }
 
@@ -375,7 +380,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     case .connectFailed: flags.insert(.upstreamConnectionFailure)
     }
     if let authority = routeInput.authority, client.awaitsAnswer {
-      let answer = TunnelRefusal(refusal, of: authority, after: lastFailure)
+      let answer = tunnelRefusal(refusal, of: authority)
       self.answer = answer
       client.refuse(answer)
     }

@@ -29,7 +29,7 @@ struct EntryResolver {
 
 extension TCPRequest {
   /// With the address in the one spelling that route tables have.
-  init(to address: IPAddress, port: UInt16) {
+  public init(to address: IPAddress, port: UInt16) {
     self.init(host: Array(address.unmapped.description.utf8), port: port, address: address.unmapped.bytes)
   }
 }

@@ -234,10 +234,8 @@ final class Worker: TurnHandler {
   /// any other, and mean the service behind it.
   func forwardTarget(at address: IPAddress, port: UInt16) -> DownstreamConnectionInfo.Destination? {
     for open in ports.values where open.address.port == port {
-      guard case .forward(_, let host, let number) = open.listener.kind, let own = open.address.ip,
-        own == address || own.isUnspecified
-      else { continue }
-      return DownstreamConnectionInfo.Destination(host: Array(host.utf8), port: number)
+      guard let target = open.listener.kind.forwardTarget(listeningAt: open.address, calledAt: address) else { continue }
+      return DownstreamConnectionInfo.Destination(host: target.host, port: target.port)
     }
     return nil
   }

@@ -34,7 +34,14 @@ extension Route {
 
 extension Explanation.Place {
   /// The same without the tests on identity, where the gateway itself answers with a redirect to HTTPS or to a preflight.
+  /// A login answers at its own paths before DENY and ALLOW policies are asked, so there it is without those.
   public func forOwnResponse(at listener: GatewayListener, isHTTPS: Bool) -> Explanation.Place {
+    if let head = call.request, listener.isPathOfLogin(head, isHTTPS: isHTTPS, token.claims) {
+      var place = self
+      place.policies.requests = AuthorizationPolicies()
+      place.policies.requests.external = policies.requests.external
+      return place
+    }
     guard let head = call.request, token.claims == nil else { return self }
     var (random, facts) = (SeededGenerator(seed: 0), RouteFacts.none)
     let plan: RoutePlan = Router.route(head, in: [listener], at: 0, isHTTPS: isHTTPS, random: &random, facts: &facts)

@@ -99,8 +99,16 @@ public struct LoginSelection {
     }
   }
 
-  /// Whether the request's route only sends the client to HTTPS, where alone a browser keeps a login's cookies.
-  public var redirectsToHTTPS: Bool {
+  /// Browsers send no credentials with a preflight, and keep no cookies without HTTPS. The gateway answers both itself.
+  public func isExempt(_ outcome: RouteOutcome, isHTTPS: Bool) -> Bool {
+    switch outcome {
+    case .preflight, .redirectToHTTPS: true
+    case .redirect: !isHTTPS && redirectsToHTTPS
+    default: false
+    }
+  }
+
+  private var redirectsToHTTPS: Bool {
     guard let position, case .redirect(let redirect) = routes[position].action else { return false }
     return redirect.scheme?.elementsEqual("https".utf8) ?? false
   }
@@ -115,28 +123,5 @@ extension Route {
       Dictionary(route.destinations.map { ($0.clusterName, $0.requestHeaders) }) { first, _ in first }
     }
     return requestHeaders == other.requestHeaders && ends(self) == ends(other)
-  }
-}
-
-extension Explanation {
-  /// Says which login stands before the route. One that cannot work is the verdict.
-  public mutating func addLogin(for head: RequestHead, at listener: GatewayListener, isHTTPS: Bool, _ claims: VerifiedClaims?) {
-    guard let logins = listener.access.logins else { return }
-    let selection: LoginSelection = LoginSelection(logins, routing: head, at: listener, isHTTPS: isHTTPS, claims)
-    guard let index = selection.required else { return }
-    let login: Login = logins[index]
-    if let problem = login.problem {
-      let subject: String = index < 0 ? "no login can be passed" : "the login of SecurityPolicy \(login.policy) cannot work"
-      verdict = Verdict(kind: .denied, sentence: "\(subject): \(problem)", status: 500, flags: "-")
-      return
-    }
-    let methods: [String?] = [
-      login.passwords.map { _ in "a password" }, login.apiKeys.map { _ in "an API key" },
-      login.oidc.map { "a login at \($0.issuer)\($0.passesVerifiedTokens ? " or a verified token" : "")" },
-    ]
-    let needs: String = methods.compactMap(\.self).joined(separator: " and ")
-    policies.append(
-      Policy(name: "login", value: "SecurityPolicy \(login.policy) demands \(needs); explained without its claims"))
-    if selection.isAmbiguous { refuseAmbiguousPath() }
   }
 }

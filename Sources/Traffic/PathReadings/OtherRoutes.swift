@@ -179,7 +179,7 @@ extension Explanation {
   ) {
     var context = RequestContext(port: listener.port, isHTTPS: isHTTPS)
     context.claims = claims
-    guard let route = Router.find(head, context, in: listener.table)?.route else { return }
+    guard verdict.kind != .denied, let route = Router.find(head, context, in: listener.table)?.route else { return }
     let others = OtherRoutes(of: head, on: route, in: listener.table, isHTTPS: isHTTPS, claims)
     if others.haveStricterRoute || listener.hasOtherPolicies(at: others, than: route) { refuseAmbiguousPath() }
   }

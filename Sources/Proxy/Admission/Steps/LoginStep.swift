@@ -48,13 +48,8 @@ struct LoginStep {
       isHTTPS: exchange.caller.isTLS, pipeline.findings.claims)
   }
 
-  /// Browsers send no credentials with a preflight, and keep no cookies without HTTPS. The gateway answers both itself.
   private func isExempt(_ selection: LoginSelection) -> Bool {
-    switch exchange.routing.plan.outcome {
-    case .preflight, .redirectToHTTPS: true
-    case .redirect: !exchange.caller.isTLS && selection.redirectsToHTTPS
-    default: false
-    }
+    selection.isExempt(exchange.routing.plan.outcome, isHTTPS: exchange.caller.isTLS)
   }
 
   private func run() -> StepResult {

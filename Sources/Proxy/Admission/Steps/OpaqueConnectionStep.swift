@@ -7,7 +7,7 @@ enum OpaqueConnectionStep {
   /// Refuses those that an HTTP authorizer would have to allow, and asks the other authorizers about the rest.
   static func runForAuthorizers(_ connection: some ConnectionSubject, _ pipeline: AdmissionPipeline) -> StepResult {
     if case .workload(let target) = pipeline.point.kind, target.declared.isHTTP, let policies = pipeline.policies,
-      let refusal = pipeline.withCall(of: connection, { policies.refusal(ofOpaque: $0, isDeclared: target.declared != .auto) })
+      let refusal = pipeline.withCall(of: connection, { policies.refusal(ofOpaque: $0, at: target.declared) })
     {
       return .refused(refusal)
     }
@@ -15,8 +15,7 @@ enum OpaqueConnectionStep {
   }
 
   static func runForTokens(_ pipeline: AdmissionPipeline) -> StepResult {
-    guard case .workload(let target) = pipeline.point.kind, target.declared.isHTTP, target.declared != .auto,
-      pipeline.policies?.requiresToken == true
+    guard case .workload(let target) = pipeline.point.kind, pipeline.policies?.requiresToken(at: target.declared) == true
     else { return .passed }
     return .refused(Admission.Refusal(.accessDenied(policy: nil)))
   }

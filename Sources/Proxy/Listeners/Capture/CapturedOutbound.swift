@@ -25,8 +25,9 @@ struct CapturedOutbound {
       let descriptor = socket.release()
       return end.loop.post { end.value.join(Socket(adopting: descriptor)) }
     }
-    let (request, declared, _) = identify(address, number, for: caller, in: names)
-    if let declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
+    let found = identify(address, number, for: caller, in: names)
+    let request = found.request
+    if let declared = found.declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = DownstreamConnectionInfo.Destination(host: request.host, port: request.port)
       // Filters of connections have to know the protocol before they see a byte.
       if worker.state.filters == nil || SelectedFilters(forHTTPOf: caller, in: worker.state) == nil {
@@ -46,8 +47,9 @@ struct CapturedOutbound {
       let names = worker.nameTables.table(ofLocalWorkload: port.localWorkload, in: worker.state)
     else { return syn.decide(.accept) }
     let caller = DownstreamConnectionInfo(syn.source, connectedTo: syn.destination, isTLS: false, on: port)
-    let (request, declared, isInDoubt) = identify(address, number, for: caller, in: names)
-    let isRoutedByRequests = caller.routesByAuthority || declared?.isHTTP == true && !(declared == .auto && isInDoubt)
+    let found = identify(address, number, for: caller, in: names)
+    let request = found.request
+    let isRoutedByRequests = found.readsRequests && !(found.declared == .auto && found.isInDoubt)
     guard !isRoutedByRequests, caller.callsWorkload || !TCPRouter.needsServerName(request, in: names.routes),
       let input = routeInput(for: request, of: caller)
     else { return syn.decide(.accept) }
@@ -58,25 +60,15 @@ struct CapturedOutbound {
   }
 
   /// Finds the service that an address stands for, and notes at `caller` how its calls are routed.
-  ///
-  /// - Returns: `isInDoubt` for a workload that is not healthy.
   private func identify(
     _ address: IPAddress, _ port: UInt16, for caller: DownstreamConnectionInfo, in names: NameTable
-  ) -> (request: TCPRequest, declared: PortProtocol?, isInDoubt: Bool) {
-    let text = address.description
-    var request = TCPRequest(host: Array(text.utf8), port: port, address: address.bytes)
-    if let endpoint = names.headlessEndpoint(at: request.address, port: port) {
-      (request.host, request.port) = (endpoint.host, endpoint.servicePort)
-      (caller.pinnedEndpoint, caller.callsWorkload) = (endpoint.key, endpoint.isPublishedUnready)
-    }
-    if let declared = TCPRouter.declaration(request, in: names.routes) { return (request, declared, false) }
-    guard let match = worker.state.workloadAddresses.value.match(text, port: port, in: names.routes) else {
-      caller.routesByAuthority = names.routesByAuthority(port)
-      return (request, nil, false)
-    }
-    (request.host, request.port) = (match.host, match.servicePort)
-    (caller.pinnedEndpoint, caller.callsWorkload) = (match.key, true)
-    return (request, TCPRouter.declaration(request, in: names.routes), !match.isHealthy)
+  ) -> CapturedDestination {
+    let found = CapturedDestination(
+      address.bytes, text: address.description, port: port, in: names, worker.state.workloadAddresses.value)
+    caller.pinnedEndpoint = found.pinnedEndpoint
+    caller.callsWorkload = found.callsWorkload
+    caller.routesByAuthority = found.routesByAuthority
+    return found
   }
 
   /// Then nothing is done before its first bytes, and the connection is spared the detour through protocol detection.

@@ -1,0 +1,49 @@
+import Cluster
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Traffic
+
+/// Finds the addresses of the host that `explain` is asked about.
+struct ExplainLookup {
+  /// Another node that has passed the question on waits 5 s for the whole answer.
+  static let answerTime: Duration = .seconds(2)
+  /// Lists that block advertisements have some megabytes.
+  private static let hostsFileBytesMax: Int = 16 << 20
+
+  let node: NodeServices
+
+  /// As the proxy resolves a name outside the mesh; nil where no answer has come in time.
+  func addresses(ofOutside name: String) async -> [IPAddress]? {
+    let (answers, sink) = AsyncStream<[IPAddress]>.makeStream()
+    let limit = Task {
+      try? await Task.sleep(for: Self.answerTime)
+      sink.finish()
+    }
+    defer { limit.cancel() }
+    node.proxy.lookUp(name) { sink.yield($0) }
+    for await answer in answers { return answer.map(\.unmapped) }
+    return nil
+  }
+
+  /// As a captured application resolves a name: by the hosts file, by the mesh's DNS, and at last by the host's name servers.
+  func addresses(of host: String, inZone zone: MeshZone) async -> [IPAddress]? {
+    if let address = IPAddress(host) { return [address.unmapped] }
+    let name = host.hasSuffix(".") ? String(host.dropLast()) : host
+    let file = String(decoding: (try? readFile(HostsFile.path, bytesMax: Self.hostsFileBytesMax)) ?? [], as: UTF8.self)
+    let listed = HostsFile.addresses(of: name, in: file).compactMap { IPAddress(bytes: $0)?.unmapped }
+    if !listed.isEmpty { return listed }
+    for kind in [DNSRecord.Kind.a, .aaaa] {
+      switch zone.answer(to: name, kind) {
+      case .records(let records):
+        let found = records.filter { $0.kind == kind }.compactMap { IPAddress(bytes: $0.data) }
+        if !found.isEmpty { return found }
+      case .alias(_, let target): return await addresses(ofOutside: target)
+      case .elsewhere: return await addresses(ofOutside: host)
+      case .unknown, .loop: return []
+      }
+    }
+    return []
+  }
+}

@@ -1,0 +1,130 @@
+import HTTPCodec
+import MeshActors
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Traffic
+
+/// Explains the route of a workload's call. A captured workload resolves the host itself and is routed by the address; any other
+/// names the host to its proxy.
+struct OutboundExplainer {
+  let node: NodeServices
+  let sender: LocalWorkload
+  let snapshot: MeshSnapshot
+
+  private var table: TCPRouteTable { snapshot.tcp[sender.outbound] }
+  private var zone: MeshZone { MeshZone(table: sender.outbound, in: snapshot) }
+  private var lookup: ExplainLookup { ExplainLookup(node: node) }
+
+  /// - Parameter target: learns whether its requests are read, and where it is passed on to.
+  func route(_ request: ExplainRequest, _ target: inout ExplainTarget) async throws -> Explanation {
+    let listeners = await node.snapshots.serving?.listeners.map(\.listener) ?? []
+    let isCaptured = listeners.contains { $0.kind == .captured(workload: snapshot.workloads[sender.workload].key) }
+    var explanation: Explanation
+    if isCaptured {
+      // A Host header does not change where the application connects to.
+      var bare = request
+      bare.headers.removeAll { $0.name == "host" }
+      explanation = await route(&target, capturedAt: try ExplainTarget(bare).connection)
+    } else {
+      explanation = await route(&target, besides: listeners)
+    }
+    if explanation.verdict.kind == .passthrough, let ip = target.passedTo?.ip, let port = target.passedTo?.port,
+      let index = WorkloadAddresses(snapshot).workload(at: ip.description, port: port),
+      case let facts = snapshot.workloads[index], facts.node != node.name
+    {
+      explanation.add(
+        address: "\(facts.namespace)/\(facts.name) on \(facts.node) listens at \(ip) and gets the call in plaintext; "
+          + "if it is captured, its policies see a caller without an identity, which STRICT refuses")
+    }
+    return explanation
+  }
+
+  private func route(_ target: inout ExplainTarget, capturedAt called: TCPRequest) async -> Explanation {
+    let host = String(decoding: called.host, as: UTF8.self)
+    let addresses = await lookup.addresses(of: host, inZone: zone)
+    guard let address = addresses?.first, !address.isLoopback else {
+      var explanation = explain(target, to: called)
+      if let address = addresses?.first {
+        explanation.end(as: .passthrough, "\(address) is a loopback address, and calls to those do not pass the mesh")
+      } else if let missing = UnexportedService(called.host, port: called.port, snapshot) {
+        explanation.end(as: .notFound, "the name does not resolve: \(missing.reply.body)")
+      } else {
+        let problem = addresses == nil ? "no name server has answered for \(host) in time" : "\(host) does not resolve"
+        explanation.end(as: .notFound, "\(problem), so the application makes no call")
+      }
+      return explanation
+    }
+    let (names, workloads) = (NameTable(table, in: snapshot), WorkloadAddresses(snapshot))
+    let all = (addresses ?? []).map {
+      CapturedDestination($0.bytes, text: $0.description, port: called.port, in: names, workloads)
+    }
+    var destination = all[0]
+    destination.request.serverName = called.serverName
+    if !destination.readsRequests { target.isOpaque = true }
+    let pinned = Set(all.filter { $0.request.host == destination.request.host }.compactMap(\.pinnedEndpoint))
+    var explanation = Explanation(
+      target.isOpaque ? nil : target.head, capturedAs: destination, pinnedTo: pinned, byTables: sender.outbound, snapshot)
+    explanation.port = called.port
+    if target.isOpaque {
+      explanation.authority = host
+      closeIfAbsent(at: address.bytes, &explanation)
+    }
+    if called.address.isEmpty {
+      explanation.add(address: "\(host) resolves to \((addresses ?? []).map(\.description).joined(separator: ", "))")
+    }
+    target.passedTo = .ip(address, port: called.port)
+    return explanation
+  }
+
+  private func route(_ target: inout ExplainTarget, besides listeners: [ProxyListener]) async -> Explanation {
+    var called = target.connection
+    for listener in listeners where listener.address.port == called.port {
+      guard let address = IPAddress(bytes: called.address),
+        let behind = listener.kind.forwardTarget(listeningAt: listener.address, calledAt: address)
+      else { continue }
+      let request = TCPRequest(host: behind.host, port: behind.port, serverName: called.serverName)
+      return explain(target, to: request, routedAs: behind.host)
+    }
+    let host = String(decoding: called.host, as: UTF8.self)
+    if EntryLookup.needsAddresses(called, in: table) {
+      let addresses = await lookup.addresses(ofOutside: host) ?? []
+      let requests = addresses.map { TCPRequest(to: $0, port: called.port) }
+      if let listed = requests.first(where: { EntryLookup.isListed($0, in: table) }) {
+        (called.host, called.address) = (listed.host, listed.address)
+      }
+    }
+    var explanation = explain(target, to: called)
+    guard [.passthrough, .blackHole].contains(explanation.verdict.kind) else { return explanation }
+    if let missing = UnexportedService(called.host, port: called.port, snapshot) {
+      explanation.end(as: .notFound, missing.reply.body, reply: missing.reply)
+      if target.isOpaque { explanation.verdict.status = nil }
+    } else if target.isOpaque {
+      closeIfAbsent(at: called.address, &explanation)
+    }
+    // No name server is asked where the answer cannot lead to a workload.
+    if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port),
+      let address = await lookup.addresses(ofOutside: zone.externalName(of: host) ?? host)?.first
+    {
+      target.passedTo = .ip(address, port: called.port)
+    }
+    return explanation
+  }
+
+  private func explain(_ target: ExplainTarget, to called: TCPRequest, routedAs host: [UInt8]? = nil) -> Explanation {
+    target.isOpaque
+      ? Explanation(called, in: table, fallback: snapshot.outbound[sender.outbound].fallback, snapshot)
+      : Explanation(target.head, to: called, routedAs: host, byTables: sender.outbound, snapshot)
+  }
+
+  private func closeIfAbsent(at address: [UInt8], _ explanation: inout Explanation) {
+    guard explanation.verdict.kind == .passthrough, let host = snapshot.names.unclaimedHost(at: address) else { return }
+    explanation.end(as: .notFound, "\(host) has no workloads at present: closed")
+  }
+
+  private func mayBeOfWorkload(port: UInt16) -> Bool {
+    snapshot.localWorkloads.contains { $0.ports.contains { $0.port == port } }
+      || snapshot.workloads.contains { $0.hostPorts.contains { $0.port == port } }
+  }
+}
