@@ -1,11 +1,8 @@
 """Two seeded properties of a gateway's access controls. --seed draws the same rounds again, and --minutes draws for so long."""
 
-import collections
 import contextlib
 import copy
 import itertools
-import random
-import time
 
 import guard_scenes
 import pytest
@@ -13,6 +10,7 @@ from guard_lab import API_PORT, ISTIO_PORT, GuardLab, made, password, to, under
 from guard_scenes import HOST, SHAPES, USER_HEADERS
 from objects import stream
 from path_spellings import reaches, spelling
+from violations import Violations
 
 COOKIE = "mesh-login-0a1b2c3d-0=1session"
 # These differ from request to request.
@@ -24,28 +22,6 @@ def lab(mesh_node):
     with GuardLab(mesh_node) as lab:
         lab.open()
         yield lab
-
-
-class Violations:
-    """Keeps one example of each kind, so that one run shows all kinds."""
-
-    def __init__(self, config, rounds):
-        self.option, self.rounds, self.counts, self.examples, self.requests = config.option, rounds, collections.Counter(), {}, 0
-
-    def draws(self):
-        end = time.monotonic() + 60 * (self.option.minutes or 0)
-        for self.round in itertools.count():
-            if self.round >= self.rounds and time.monotonic() >= end:
-                return
-            yield self.round, random.Random(f"{self.option.seed} {self.round}")
-
-    def add(self, kind, example):
-        self.counts[kind] += 1
-        self.examples.setdefault(kind, f"round {self.round}: {example}")
-
-    def check(self):
-        print(f"--seed={self.option.seed}: {self.round} rounds, {self.requests} requests")
-        assert not self.counts, "\n".join(f"{count} times {kind}; {self.examples[kind]}" for kind, count in sorted(self.counts.items()))
 
 
 def observed(response):
