@@ -200,16 +200,16 @@ import Testing
           descriptors: [{key: PATH, rate_limit: {unit: day, requests_per_unit: 1}}]
       """
     let service = "apiVersion: v1\nkind: Service\nmetadata: {name: ratelimit, namespace: default}"
-    #expect(codes(Self.filter) == ["IST0101", "MESH0005"])
-    #expect(codes(Self.filter + limits) == ["MESH0005"])
-    #expect(codes(Self.filter + limits.replacing("domain: shop", with: "domain: other")) == ["IST0101", "MESH0005"])
+    #expect(codes(Self.filter) == ["IST0101", "MESH0017"])
+    #expect(codes(Self.filter + limits) == ["MESH0017"])
+    #expect(codes(Self.filter + limits.replacing("domain: shop", with: "domain: other")) == ["IST0101", "MESH0017"])
     let json = #"{"domain": "shop", "descriptors": [{"key": "PATH", "rate_limit": {"unit": "day", "requests_per_unit": 1}}]}"#
     let inJSON = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: limits}\ndata: {a.json: '\(json)'}"
-    #expect(codes(Self.filter + inJSON) == ["MESH0005"])
-    #expect(codes(Self.filter + service) == ["MESH0005"])
+    #expect(codes(Self.filter + inJSON) == ["MESH0017"])
+    #expect(codes(Self.filter + service) == ["MESH0017"])
     #expect(codes(Self.filter.replacing("\":path\"", with: "x-user") + service) == [])
     // What was applied before counts for a change.
-    for (state, wanted) in [("", ["IST0101", "MESH0005"]), (limits, ["MESH0005"])] {
+    for (state, wanted) in [("", ["IST0101", "MESH0017"]), (limits, ["MESH0017"])] {
       let text = Self.filter.replacing("operation: INSERT_BEFORE", with: "operation: INSERT_FIRST")
       let plan = Plan(applying: Fixture.changeSet(text), to: Fixture.stored(state), settings: ReferenceRules.Settings())
       #expect(plan.findings.map(\.code) == wanted)

@@ -250,7 +250,7 @@ import Testing
 
   @Test func `gateways that share a port and an address are named`() {
     func shared(_ new: String, _ old: String) -> Int {
-      plan(new, over: [old]).findings.count { $0.code == AnalysisMessage.sharedGatewayPort.rawValue && $0.severity == .warning }
+      plan(new, over: [old]).findings.count { $0.code == FindingCode.sharedGatewayPort.rawValue && $0.severity == .warning }
     }
     let (first, second) = ("addresses: [{value: 192.0.2.1}]", "addresses: [{value: 192.0.2.2}]")
     #expect(shared(Self.gateway("internal"), Self.gateway("external")) == 1)
@@ -265,7 +265,7 @@ import Testing
       return Exposure(namespace: namespace, service: "web", port: 80, issuer: issuer).documents(for: host)[1]
     }
     func isNamed(_ new: String, _ old: String...) -> Bool {
-      plan(new, over: old).findings.contains { $0.code == AnalysisMessage.sharedGatewayPort.rawValue }
+      plan(new, over: old).findings.contains { $0.code == FindingCode.sharedGatewayPort.rawValue }
     }
     #expect(!isNamed(exposed("b.test"), exposed("a.test")))
     #expect(isNamed(exposed("a.test", in: "other"), exposed("a.test")))
@@ -276,7 +276,7 @@ import Testing
   @Test func `an alias with an authority of its own is named`() {
     func named(_ mesh: String) -> Bool {
       plan("{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: '{\(mesh)}'}}")
-        .findings.contains { $0.code == AnalysisMessage.foreignAlias.rawValue }
+        .findings.contains { $0.code == FindingCode.foreignAlias.rawValue }
     }
     let authority = "caCertificates: [{spiffeBundleUrl: partner.test/bundle, trustDomains: [partner.test]}]"
     #expect(named("trustDomainAliases: [partner.test], \(authority)"))

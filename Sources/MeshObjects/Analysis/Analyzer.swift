@@ -56,7 +56,7 @@ struct AnalysisReport {
   private var seen: Set<Finding> = []
 
   mutating func add(
-    _ message: AnalysisMessage, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String
+    _ message: FindingCode, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String
   ) {
     guard findings.count < ConfigLimits.analysisFindingsMax else { return }
     var reason = reason()
@@ -81,84 +81,5 @@ extension Finding {
     var finding = self
     if code == Code.ineffectiveMatch { finding.severity = .info }
     return finding
-  }
-}
-
-/// Istio's codes of what these analyzers report (`pkg/config/analysis/msg/messages.yaml`).
-enum AnalysisMessage: String {
-  case deprecated = "IST0002"
-  case referenceNotFound = "IST0101"
-  case namespaceNotInjected = "IST0102"
-  case podMissingProxy = "IST0103"
-  case misplacedAnnotation = "IST0107"
-  case unknownAnnotation = "IST0108"
-  case conflictingMeshHosts = "IST0109"
-  case conflictingSidecarSelectors = "IST0110"
-  case severalSidecarsWithoutSelector = "IST0111"
-  case portSelectorRequired = "IST0112"
-  case deploymentOfSeveralServices = "IST0116"
-  case portNameConvention = "IST0118"
-  case severalInjectionLabels = "IST0123"
-  case invalidAnnotation = "IST0125"
-  case unknownNetworkRegistry = "IST0126"
-  case noMatchingWorkloads = "IST0127"
-  case noVerificationAtDestination = "IST0128"
-  case noVerificationAtPort = "IST0129"
-  case hostNotInGateway = "IST0132"
-  case addressesRequired = "IST0134"
-  case deprecatedAnnotation = "IST0135"
-  case deploymentConflictingPorts = "IST0137"
-  case duplicateCertificate = "IST0138"
-  case invalidWebhook = "IST0139"
-  case ingressRulesNotAffected = "IST0140"
-  case invalidApplicationUser = "IST0144"
-  case conflictingGateways = "IST0145"
-  case imageAutoWarning = "IST0146"
-  case imageAutoError = "IST0147"
-  case injectionByDefault = "IST0148"
-  case claimRoutingWithoutAuthentication = "IST0149"
-  case externalNamePort = "IST0150"
-  case relativeOperation = "IST0151"
-  case replaceUsedWrongly = "IST0152"
-  case addUsedWrongly = "IST0153"
-  case removeUsedWrongly = "IST0154"
-  case relativeOperationWithVersion = "IST0155"
-  case invalidTelemetryProvider = "IST0157"
-  case imageMismatch = "IST0158"
-  case conflictingTelemetrySelectors = "IST0159"
-  case severalTelemetriesWithoutSelector = "IST0160"
-  case invalidGatewayCredential = "IST0161"
-  case portNotOnService = "IST0162"
-  case invalidExternalControlPlane = "IST0163"
-  case externalControlPlaneAddress = "IST0164"
-  case internalGateway = "IST0165"
-  case ineffectiveSelector = "IST0166"
-  case ineffectivePolicy = "IST0167"
-  case negativeCondition = "IST0171"
-  case subsetSelectsNothing = "IST0173"
-  case unknownRuleHost = "IST0174"
-  case unrestrictedKeyFetch = "IST0175"
-  case conflictingEntryProtocol = "IST0177"
-  case namespaceNotSeen = "MESH0001"
-  case countedWithQuery = "MESH0005"
-  case sharedGatewayPort = "MESH0012"
-  case foreignAlias = "MESH0013"
-  case evadablePath = "MESH0016"
-  case openToOtherSites = "MESH0070"
-  case exportWithoutService = "MESH0071"
-  case authorizerCycle = "MESH0020"
-
-  var severity: Finding.Severity {
-    switch self {
-    case .referenceNotFound, .conflictingMeshHosts, .conflictingSidecarSelectors, .severalSidecarsWithoutSelector,
-      .portSelectorRequired, .unknownNetworkRegistry, .invalidWebhook, .conflictingGateways, .imageAutoError,
-      .claimRoutingWithoutAuthentication, .replaceUsedWrongly, .addUsedWrongly, .removeUsedWrongly,
-      .conflictingTelemetrySelectors, .severalTelemetriesWithoutSelector, .invalidGatewayCredential, .subsetSelectsNothing:
-      .error
-    case .countedWithQuery, .namespaceNotInjected, .portNameConvention, .injectionByDefault, .externalControlPlaneAddress,
-      .deprecatedAnnotation, .evadablePath:
-      .info
-    default: .warning
-    }
   }
 }

@@ -66,7 +66,7 @@ enum AuthorizationAnalysis {
   static func policiesWithoutWorkload(_ input: AnalysisInput) -> Set<String> {
     var report: AnalysisReport = AnalysisReport()
     policies(input, &report)
-    return Set(report.findings.filter { $0.code == AnalysisMessage.noMatchingWorkloads.rawValue }.map(\.object))
+    return Set(report.findings.filter { $0.code == FindingCode.noMatchingWorkloads.rawValue }.map(\.object))
   }
 
   private static func selection(

@@ -12,7 +12,7 @@ enum DiscoveryAnalysis {
     for resource in input.configuration
     where !isOwn(resource) && !resource.namespace.isEmpty && !namespaces.contains(resource.namespace) {
       report.add(
-        .namespaceNotSeen, resource, at: .root / "metadata",
+        .notEnforced, resource, at: .root / "metadata",
         "accepted, not enforced: discoverySelectors do not select namespace \(resource.namespace)")
     }
   }

@@ -68,7 +68,7 @@ enum InjectionAnalysis {
       if labels[modeLabel] == "ambient" { continue }
       if (written ?? "").isEmpty && labels[revisionLabel] == nil {
         let byDefault = values[configMapName(nil)]?["sidecarInjectorWebhook"]["enableNamespacesByDefault"].isTrue ?? false
-        let message: AnalysisMessage = byDefault ? .injectionByDefault : .namespaceNotInjected
+        let message: FindingCode = byDefault ? .injectionByDefault : .namespaceNotInjected
         let reason =
           byDefault ? "proxies are injected by default" : "no proxies are injected: label it \(injectionLabel)=enabled"
         report.add(message, namespace, at: .root / "metadata", reason)

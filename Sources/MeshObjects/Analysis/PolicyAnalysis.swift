@@ -232,7 +232,7 @@ enum PolicyAnalysis {
         let name = patchedName(item)
         func relative() {
           if hasPriority { return }
-          let message: AnalysisMessage = versioned.contains(name) ? .relativeOperationWithVersion : .relativeOperation
+          let message: FindingCode = versioned.contains(name) ? .relativeOperationWithVersion : .relativeOperation
           report.add(
             message, filter, at: path,
             "where the patch goes depends on other filters: set a priority, or use INSERT_FIRST or ADD")

@@ -116,8 +116,3 @@ extension HostConfinement {
       (found.filter { $0.severity == .error } + found.filter { $0.severity != .error }).prefix(ConfigLimits.findingsMax))
   }
 }
-
-extension Finding.Code {
-  /// An object reaches the host of a node without leave of the cluster file.
-  public static let hostAccess = "MESH0040"
-}

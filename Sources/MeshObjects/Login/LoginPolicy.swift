@@ -64,8 +64,3 @@ enum LoginPolicyLimits {
   /// Browsers keep no cookie for longer.
   static let lifetimeSecondsMax: UInt64 = 400 * 86_400
 }
-
-extension Finding.Code {
-  /// A SecurityPolicy guards nothing, or its login cannot work.
-  package static let login: String = "MESH0060"
-}

@@ -83,7 +83,7 @@ struct ChangeAnalysis {
     init(_ finding: Finding) {
       // Istio has a code of its own for the settings of a single port.
       code =
-        finding.code == AnalysisMessage.noVerificationAtPort.rawValue ? Finding.Code.noVerificationAtDestination : finding.code
+        finding.code == FindingCode.noVerificationAtPort.rawValue ? Finding.Code.noVerificationAtDestination : finding.code
       object = finding.object
       path = finding.path
     }

@@ -69,46 +69,6 @@ extension Finding: Codable {
   }
 }
 
-extension Finding {
-  /// Codes of Istio's analyzers (`pkg/config/analysis/msg/messages.yaml`) and our own.
-  public enum Code {
-    package static let schema = "IST0106"
-    package static let schemaWarning = "IST0133"
-    static let deprecated = AnalysisMessage.deprecated.rawValue
-    package static let referenceNotFound = AnalysisMessage.referenceNotFound.rawValue
-    package static let conflictingMeshHosts = AnalysisMessage.conflictingMeshHosts.rawValue
-    package static let unreachableRule = "IST0130"
-    static let ineffectiveMatch = "IST0131"
-    static let hostNotInGateway = AnalysisMessage.hostNotInGateway.rawValue
-    static let serviceEntryAddresses = AnalysisMessage.addressesRequired.rawValue
-    package static let conflictingGateways = AnalysisMessage.conflictingGateways.rawValue
-    static let noVerificationAtDestination = AnalysisMessage.noVerificationAtDestination.rawValue
-    static let unknownRuleHost = AnalysisMessage.unknownRuleHost.rawValue
-    /// Accepted, not enforced.
-    package static let notEnforced = "MESH0001"
-    /// An object directs what other namespaces send to a host that is not its own namespace's.
-    static let foreignHost = "MESH0003"
-    /// An object of a team's namespace reaches beyond it, or passes its quota.
-    public static let beyondTeam = "MESH0050"
-    /// A change that does not fit the state: the object has changed meanwhile, or a revision is not kept.
-    public static let conflict = "MESH0004"
-    /// Several applications have one identity.
-    public static let sharedAccount = "MESH0006"
-    /// A policy holds in a namespace where Istio would inject no sidecar.
-    static let uninjectedNamespace = "MESH0031"
-    /// An object counts on a proxy of Istio that does not exist here, so that calls fail.
-    static let differentProxy = "MESH0030"
-    /// An application can be called past the policies of its workload.
-    public static let reachablePort = "MESH0005"
-    /// A document that does not configure the mesh, or a kind of a later version.
-    public static let skipped = "MESH0002"
-    /// A part of an object restricts access, and the mesh does not enforce it.
-    public static let unenforcedGuard = "MESH0010"
-    /// A restriction of the network, such as a NetworkPolicy, that the mesh leaves out.
-    package static let droppedGuard = "MESH0011"
-  }
-}
-
 extension Sequence where Element == Finding {
   public var hasErrors: Bool { contains { $0.severity == .error } }
 }

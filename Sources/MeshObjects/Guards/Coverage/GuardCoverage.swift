@@ -60,7 +60,7 @@ public final class GuardCoverage {
 
   private func gaps(ofRoute key: ObjectKey, _ common: GatewayAPI.RouteParents, _ rules: [GatewayAPI.HTTPRule]) -> [GuardGap] {
     guard scene.isWhole, let guarded = rules.first(where: \.asksAuthorizer) else { return [] }
-    let code: String = AnalysisMessage.noMatchingWorkloads.rawValue
+    let code: String = FindingCode.noMatchingWorkloads.rawValue
     return PolicyReach(scene, key).gaps(ofRoute: common)
       + [shadowed.gap(of: key, on: key, rule: guarded.name, guarded: [], code: code)].compactMap(\.self)
   }

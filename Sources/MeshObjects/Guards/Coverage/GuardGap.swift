@@ -30,10 +30,3 @@ public struct GuardGap: Hashable, Sendable {
       object: finding.object, path: finding.path, reason: finding.reason, hint: finding.hint)
   }
 }
-
-extension Finding.Code {
-  /// A guard that judges only HTTP selects ports with other traffic.
-  static let unjudgedProtocol: String = "MESH0014"
-  /// A value in a policy matches no call.
-  static let neverMatches: String = "MESH0015"
-}

@@ -191,7 +191,7 @@ struct PolicyReach {
 
   private func nothing(_ path: FieldPath, _ reason: String, hint: String?, severity: Finding.Severity = .warning) -> GuardGap {
     GuardGap(
-      .unattached, of: key, code: AnalysisMessage.noMatchingWorkloads.rawValue, at: path, "it selects nothing: \(reason)",
+      .unattached, of: key, code: FindingCode.noMatchingWorkloads.rawValue, at: path, "it selects nothing: \(reason)",
       hint: hint, severity: severity)
   }
 }

@@ -67,7 +67,7 @@ struct UnjudgedProtocols {
     {
       return [
         GuardGap(
-          .unattached, of: object.key, code: AnalysisMessage.noMatchingWorkloads.rawValue, at: .spec,
+          .unattached, of: object.key, code: FindingCode.noMatchingWorkloads.rawValue, at: .spec,
           "it selects nothing: its match fits none of \(all)",
           hint: "write the port that the workload listens on, and its context")
       ]

@@ -88,7 +88,7 @@ extension MeshConfiguration: FieldDecodable {
         let meant = Spelling.nearest(to: name, among: telemetry.providers.keys.sorted())
         fields.report.warning(
           (defaults / field)[index], "there is no provider '\(name.prefix(80))' in extensionProviders",
-          hint: meant.map { "did you mean \($0)?" }, code: AnalysisMessage.invalidTelemetryProvider.rawValue)
+          hint: meant.map { "did you mean \($0)?" }, code: FindingCode.invalidTelemetryProvider.rawValue)
       }
     }
   }
