@@ -114,11 +114,6 @@ extension VirtualServiceIndex {
     var entries: [Entry]
   }
 
-  private static func name(_ delegate: VirtualService.Delegate, from key: ObjectKey) -> ObjectKey {
-    ObjectKey(
-      kind: .virtualService, namespace: delegate.namespace.isEmpty ? key.namespace : delegate.namespace, name: delegate.name)
-  }
-
   func entry(_ stored: StoredObject, _ service: VirtualService, _ objects: ConfigStore) -> Entry {
     let key = stored.key
     var rules: [Rule] = []
@@ -129,7 +124,7 @@ extension VirtualServiceIndex {
         rules.append(Rule(route: route, namespace: key.namespace, origin: Self.origin(key, index)))
         continue
       }
-      let name = Self.name(delegate, from: key)
+      let name = delegate.key(from: key.namespace)
       delegates.insert(name)
       guard case .virtualService(let target)? = objects[name]?.stored.object.spec, target.hosts.isEmpty,
         Visibility.allows(

@@ -65,7 +65,7 @@ extension Footprint.Draft {
   }
 
   mutating func addJoins(of set: GatewayAPI.ListenerSet, _ key: ObjectKey) {
-    let parent = ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name)
+    let parent = set.parentKey(from: key.namespace)
     size(.listenerSets, in: Self.scope(parent), set.listeners.count { $0.protocol == "HTTPS" })
   }
 

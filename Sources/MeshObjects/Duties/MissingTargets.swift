@@ -13,10 +13,7 @@ package struct MissingTargets {
     var incomplete: [MeshObject] = present.values.filter { $0.classKey.map(keys.contains) == true }
     for object in absent {
       guard case .listenerSet(let set) = object.spec else { continue }
-      let namespace: String = set.parent.namespace ?? object.key.namespace
-      if let parent = present[ObjectKey(kind: .kubernetesGateway, namespace: namespace, name: set.parent.name)] {
-        incomplete.append(parent)
-      }
+      if let parent = present[set.parentKey(from: object.key.namespace)] { incomplete.append(parent) }
     }
     for object in absent + incomplete {
       guard case .kubernetesGateway(let gateway) = object.spec else { continue }

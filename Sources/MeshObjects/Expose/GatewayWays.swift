@@ -105,10 +105,7 @@ struct GatewayWays {
     case .grpcRoute(let spec): return ways(of: route, spec.common)
     case .connectionRoute(let spec): return ways(of: route, spec.common)
     case .virtualService(let spec):
-      let delegates: [MeshObject] = spec.http.compactMap(\.delegate).compactMap {
-        objects[
-          ObjectKey(kind: .virtualService, namespace: $0.namespace.isEmpty ? route.key.namespace : $0.namespace, name: $0.name)]
-      }
+      let delegates: [MeshObject] = spec.http.compactMap(\.delegate).compactMap { objects[$0.key(from: route.key.namespace)] }
       return spec.gateways.compactMap { name -> Way? in
         let parts: [String] = GatewayName.resolve(name, namespace: route.key.namespace).split(separator: "/").map(String.init)
         guard parts.count == 2, let gateway = objects[ObjectKey(kind: .gateway, namespace: parts[0], name: parts[1])] else {
@@ -133,9 +130,7 @@ struct GatewayWays {
   }
 
   private func object(_ reference: GatewayAPI.ObjectReference, from referrer: MeshObject) -> MeshObject? {
-    ObjectKind(group: reference.group, documentKind: reference.kind).flatMap {
-      objects[ObjectKey(kind: $0, namespace: reference.namespace ?? referrer.key.namespace, name: reference.name)]
-    }
+    reference.key(from: referrer.key.namespace).flatMap { objects[$0] }
   }
 
   private func gateway(of owner: MeshObject) -> MeshObject? {
@@ -218,8 +213,10 @@ extension GatewayWays.Backend {
       self.init(service: isService ? "\(name).\(tree["namespace"].text ?? namespace)" : name, port: tree["port"].number)
       return
     }
-    let labels: [Substring] = host.split(separator: ".")
-    let short: String = labels.count > 2 && labels[2] == "svc" ? "\(labels[0]).\(labels[1])" : host
-    self.init(service: labels.count == 1 ? "\(host).\(namespace)" : short, port: tree["port"]["number"].number)
+    // The domain is cut off again, so any will do.
+    let full = HostName.resolve(host, namespace: namespace, domain: "local")
+    let labels = full.split(separator: ".")
+    let isService = labels.count > 2 && labels[2] == "svc"
+    self.init(service: isService ? "\(labels[0]).\(labels[1])" : full, port: tree["port"]["number"].number)
   }
 }

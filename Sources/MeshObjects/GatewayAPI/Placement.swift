@@ -164,3 +164,11 @@ extension GatewayAPI.Gateway {
     addresses.filter { $0.type == GatewayAPI.Address.ip && !$0.value.isEmpty }.map { AddressForm.canonical($0.value) }
   }
 }
+
+extension GatewayAPI.Placement {
+  /// The gateway workloads that open the Gateway's ports.
+  func serving(among sites: [GatewaySite]) -> [GatewaySite] {
+    let hasOwn = sites.contains { owns(namespace: $0.namespace, labels: $0.labels) }
+    return sites.filter { isServed(by: $0, hasOwnGateways: hasOwn) }
+  }
+}

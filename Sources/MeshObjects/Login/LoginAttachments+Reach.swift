@@ -120,9 +120,7 @@ extension LoginAttachments {
 
   private func listenerSets(of gateway: ObjectKey) -> [(key: ObjectKey, listeners: [GatewayAPI.Listener])] {
     objects.compactMap { key, object in
-      guard case .listenerSet(let set) = object.spec, gateway.kind == .kubernetesGateway, set.parent.name == gateway.name,
-        set.parent.namespace ?? key.namespace == gateway.namespace
-      else { return nil }
+      guard case .listenerSet(let set) = object.spec, set.parentKey(from: key.namespace) == gateway else { return nil }
       return (key, set.listeners)
     }
   }

@@ -109,18 +109,15 @@ package struct LoginAttachments: Sendable {
   private func gateways(of references: [GatewayAPI.ObjectReference], in namespace: String) -> Set<ObjectKey> {
     Set(
       references.compactMap { reference -> ObjectKey? in
-        guard let kind = ObjectKind(group: reference.group, documentKind: reference.kind) else { return nil }
-        let key: ObjectKey = ObjectKey(kind: kind, namespace: reference.namespace ?? namespace, name: reference.name)
-        guard case .listenerSet(let set)? = objects[key]?.spec else { return kind == .kubernetesGateway ? key : nil }
-        return ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name)
+        guard let key = reference.key(from: namespace) else { return nil }
+        guard case .listenerSet(let set)? = objects[key]?.spec else { return key.kind == .kubernetesGateway ? key : nil }
+        return set.parentKey(from: key.namespace)
       })
   }
 
   func delegates(of key: ObjectKey) -> [ObjectKey] {
     guard case .virtualService(let service)? = objects[key]?.spec else { return [] }
-    return service.http.compactMap(\.delegate).map {
-      ObjectKey(kind: .virtualService, namespace: $0.namespace.isEmpty ? key.namespace : $0.namespace, name: $0.name)
-    }
+    return service.http.compactMap(\.delegate).map { $0.key(from: key.namespace) }
   }
 
   /// A root's login holds for the requests that it delegates, unless its own namespace has given the delegate another policy.

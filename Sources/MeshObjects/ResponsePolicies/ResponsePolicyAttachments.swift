@@ -168,11 +168,7 @@ extension MeshObject {
       }
     }
     guard let route = GatewayAPI.Topology.route(StoredObject(self, created: 0)) else { return [key] }
-    return route.common.parents.filter { $0.group == GatewayAPI.group }.compactMap { parent in
-      ObjectKind(group: parent.group, documentKind: parent.kind).map {
-        ObjectKey(kind: $0, namespace: parent.namespace ?? key.namespace, name: parent.name)
-      }
-    }
+    return route.common.parents.filter { $0.group == GatewayAPI.group }.compactMap { $0.key(from: key.namespace) }
   }
 }
 

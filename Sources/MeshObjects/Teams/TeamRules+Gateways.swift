@@ -2,36 +2,24 @@ import SnapshotModel
 
 /// A team configures the gateways of its own namespace. Of another gateway it gets the hosts that the Gateway gives it by name.
 extension TeamRules {
-  func gatewayProblems(of object: MeshObject) -> [Problem] {
-    switch object.spec {
-    case .gateway(let gateway):
-      let sites = settings.gatewaySites.filter { Labels.match(gateway.selector, $0.labels) }
-      let isBound = gateway.servers.contains { $0.bind != nil && !NodePorts.isEveryAddress($0.bind) }
-      return problems(at: sites, ports: gateway.servers.map(\.port), .spec / "selector", adding: "NAME")
-        + (isBound ? [refusal(.spec / "servers", "choose addresses of a host", hint: "leave out bind")] : [])
-    case .kubernetesGateway(let gateway) where !object.isWaypoint:
-      let placement = GatewayAPI.Placement(gateway, object.key, in: index, teams: settings.teams)
-      let hasOwn = settings.gatewaySites.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
-      let sites = settings.gatewaySites.filter { placement.isServed(by: $0, hasOwnGateways: hasOwn) }
-      // All ports of an address that a pool gives the team are its own.
-      let ports = !placement.moving.isEmpty && placement.moving == placement.addresses ? [] : gateway.listeners.map(\.port)
-      return problems(at: sites, ports: ports, .spec, adding: "--for \(object.key.name)")
-    case .listenerSet(let set) where set.parent.namespace ?? namespace != namespace:
-      return [refusal(.spec / "parentRef", "add listeners to a shared gateway", hint: "have its owner add \(listenerAdvice)")]
-    case .ingress(let ingress) where ingress.className != nil:
-      let hint = "write a VirtualService or an HTTPRoute for a host that a Gateway gives this namespace"
-      return [refusal(.spec, "take hosts of the shared gateway by an Ingress", hint: hint)]
-    case .authorizationPolicy(let policy): return problems(of: policy.target)
-    case .requestAuthentication(let policy): return problems(of: policy.target)
-    case .peerAuthentication(let policy): return problems(of: policy.target)
-    case .envoyFilter(let filter): return problems(of: filter.target, at: .spec / "workloadSelector")
-    case .proxyExtension(let plugin): return problems(of: plugin.target)
-    case .proxyConfig(let config): return problems(of: config.target)
-    case .telemetry(let policy): return problems(of: policy.target)
-    case .backendTrafficPolicy(let policy) where policy.overrides?.contains(where: \.rule.namesHost) == true:
-      return [refusal(.spec / "responseOverride", "show the pages of another host under its own", hint: "leave out hostname")]
-    default: return GatewayAPI.Topology.route(StoredObject(object, created: 0)).map(problems) ?? []
-    }
+  func problems(of gateway: Gateway) -> [Problem] {
+    let sites = settings.gatewaySites.filter { Labels.match(gateway.selector, $0.labels) }
+    let isBound = gateway.servers.contains { $0.bind != nil && !NodePorts.isEveryAddress($0.bind) }
+    return problems(at: sites, ports: gateway.servers.map(\.port), .spec / "selector", adding: "NAME")
+      + (isBound ? [refusal(.spec / "servers", "choose addresses of a host", hint: "leave out bind")] : [])
+  }
+
+  func problems(of gateway: GatewayAPI.Gateway, _ key: ObjectKey) -> [Problem] {
+    let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
+    let sites = placement.serving(among: settings.gatewaySites)
+    // All ports of an address that a pool gives the team are its own.
+    let ports = !placement.moving.isEmpty && placement.moving == placement.addresses ? [] : gateway.listeners.map(\.port)
+    return problems(at: sites, ports: ports, .spec, adding: "--for \(key.name)")
+  }
+
+  func problems(of set: GatewayAPI.ListenerSet) -> [Problem] {
+    guard set.parentKey(from: namespace).namespace != namespace else { return [] }
+    return [refusal(.spec / "parentRef", "add listeners to a shared gateway", hint: "have its owner add \(listenerAdvice)")]
   }
 
   private func problems(at sites: [GatewaySite], ports: [UInt16], _ path: FieldPath, adding operand: String) -> [Problem] {
@@ -51,7 +39,7 @@ extension TeamRules {
     return found
   }
 
-  private func problems(of target: PolicyTarget, at path: FieldPath = .spec / "selector") -> [Problem] {
+  func problems(of target: PolicyTarget, at path: FieldPath = .spec / "selector") -> [Problem] {
     let shared = settings.gateways.map(\.labels).filter(GatewayLabels.isDefault) + [GatewayDefinition.nodeDefault.labels]
     guard shared.contains(where: target.singlesOut) else { return [] }
     if settings.gateways.contains(where: { $0.namespace == namespace && target.selects($0.labels) }) {
@@ -105,14 +93,14 @@ extension TeamRules {
       + "{\(GatewayAPI.NamespaceSelection.nameLabel): \(namespace)}}}}"
   }
 
-  private func problems(of route: GatewayAPI.Topology.Route) -> [Problem] {
+  func problems(of route: GatewayAPI.Topology.Route) -> [Problem] {
     route.common.parents.enumerated().compactMap { position, parent in
       let (path, place) = ((FieldPath.spec / "parentRefs")[position], parent.namespace ?? namespace)
       guard place != namespace else {
         guard parent.kind == "Service", !route.callsOnlyOwnServices else { return nil }
         return narrowed(path, "routes to other namespaces", hint: nil)
       }
-      guard let listeners = listeners(of: parent, in: place) else { return nil }
+      guard let listeners = listeners(of: parent) else { return nil }
       guard route.callsOnlyServices else {
         return refusal(path, "lead a shared gateway to backends other than Services", hint: "name a Service")
       }
@@ -124,12 +112,10 @@ extension TeamRules {
     }
   }
 
-  private func listeners(of parent: GatewayAPI.ObjectReference, in place: String) -> [GatewayAPI.Listener]? {
-    guard let kind = ObjectKind(group: parent.group, documentKind: parent.kind) else { return nil }
-    switch index[ObjectKey(kind: kind, namespace: place, name: parent.name)]?.object.spec {
-    case .kubernetesGateway(let gateway): return gateway.listeners
-    case .listenerSet(let set): return set.listeners
-    default: return nil
-    }
+  private func listeners(of parent: GatewayAPI.ObjectReference) -> [GatewayAPI.Listener]? {
+    let spec = parent.key(from: namespace).flatMap { index[$0]?.object.spec }
+    if case .kubernetesGateway(let gateway)? = spec { return gateway.listeners }
+    if case .listenerSet(let set)? = spec { return set.listeners }
+    return nil
   }
 }

@@ -76,7 +76,8 @@ public struct TeamRules {
       else { return [] }
       return [refusal(.spec / "exportTo", "choose the credentials of other namespaces' gateways", hint: Self.keepHome)]
     case .serviceEntry(let entry): return problems(of: entry)
-    case .certificate(let certificate) where certificate.issuer.isOfCluster:
+    case .certificate(let certificate):
+      guard certificate.issuer.isOfCluster else { return [] }
       // No error: earlier versions accepted it.
       let reason = "\(namespace) is a team's namespace, for which a ClusterIssuer orders nothing"
       return [
@@ -90,13 +91,35 @@ public struct TeamRules {
       let service = written.serviceName.flatMap { index[ObjectKey(kind: .service, namespace: namespace, name: $0)]?.object }
       let isPrivate = written.groups.allSatisfy(\.addresses.isEmpty) || service.map(isExported) == false
       return isPrivate ? [] : [writtenEndpoints(behind: written.serviceName ?? "")]
-    case .sidecar(let sidecar) where sidecar != sidecar.withoutHostPorts:
+    case .sidecar(let sidecar):
+      guard sidecar != sidecar.withoutHostPorts else { return [] }
       return [
         refusal(
           .spec, "open ports of a host, or lead to other ports there",
           hint: "leave out bind, captureMode NONE, an ingress with tls, and a defaultEndpoint of another port")
       ]
-    default: return gatewayProblems(of: object)
+    case .gateway(let gateway): return problems(of: gateway)
+    case .kubernetesGateway(let gateway): return object.isWaypoint ? [] : problems(of: gateway, object.key)
+    case .listenerSet(let set): return problems(of: set)
+    case .httpRoute, .grpcRoute, .connectionRoute:
+      return GatewayAPI.Topology.route(StoredObject(object, created: 0)).map { problems(of: $0) } ?? []
+    case .ingress(let ingress):
+      guard ingress.className != nil else { return [] }
+      let hint = "write a VirtualService or an HTTPRoute for a host that a Gateway gives this namespace"
+      return [refusal(.spec, "take hosts of the shared gateway by an Ingress", hint: hint)]
+    case .authorizationPolicy(let policy): return problems(of: policy.target)
+    case .requestAuthentication(let policy): return problems(of: policy.target)
+    case .peerAuthentication(let policy): return problems(of: policy.target)
+    case .envoyFilter(let filter): return problems(of: filter.target, at: .spec / "workloadSelector")
+    case .proxyExtension(let plugin): return problems(of: plugin.target)
+    case .proxyConfig(let config): return problems(of: config.target)
+    case .telemetry(let policy): return problems(of: policy.target)
+    case .backendTrafficPolicy(let policy):
+      guard policy.overrides?.contains(where: \.rule.namesHost) == true else { return [] }
+      return [refusal(.spec / "responseOverride", "show the pages of another host under its own", hint: "leave out hostname")]
+    case .workloadGroup, .securityPolicy, .canary, .gatewayClass, .referenceGrant, .backendTLSPolicy, .ipAddressPool,
+      .l2Advertisement, .serviceExport, .serviceAccount, .namespace, .secret, .configMap, .issuer, .ingressClass:
+      return []
     }
   }
 
@@ -139,11 +162,9 @@ public struct TeamRules {
     guard asksForExport(object) else { return found }
     if reach.keepsPrivate(service) { return found + [narrowed(.spec, "headless Services and aliases", hint: Self.annotate)] }
     let hasWrittenEndpoints = index.all(in: namespace).contains { stored in
-      switch stored.object.spec {
-      case .workloadEntry(let entry): service.selects(entry)
-      case .endpoints(let written): written.serviceName == object.key.name && !written.groups.isEmpty
-      default: false
-      }
+      if case .workloadEntry(let entry) = stored.object.spec { return service.selects(entry) }
+      guard case .endpoints(let written) = stored.object.spec else { return false }
+      return written.serviceName == object.key.name && !written.groups.isEmpty
     }
     if hasWrittenEndpoints { found.append(writtenEndpoints(behind: object.key.name)) }
     return found

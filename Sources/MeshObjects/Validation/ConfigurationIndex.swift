@@ -206,12 +206,7 @@ public struct ConfigurationIndex: Sendable {
           .object(ObjectKey(kind: $0, namespace: parts[0], name: parts[1]))
         }
       }
-      let delegates = service.http.compactMap(\.delegate).map { delegate in
-        Name.object(
-          ObjectKey(
-            kind: .virtualService, namespace: delegate.namespace.isEmpty ? key.namespace : delegate.namespace,
-            name: delegate.name))
-      }
+      let delegates = service.http.compactMap(\.delegate).map { Name.object($0.key(from: key.namespace)) }
       return destinations.map { .host(resolve($0.host, key)) } + gateways + delegates
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
     case .kubernetesGateway(let gateway):
@@ -219,9 +214,7 @@ public struct ConfigurationIndex: Sendable {
         + (gateway.parametersKey(in: key.namespace).map { [.object($0)] } ?? [])
     case .gatewayClass: return object.parametersKey.map { [.object($0)] } ?? []
     case .listenerSet(let set):
-      return [
-        .object(ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name))
-      ]
+      return [.object(set.parentKey(from: key.namespace))]
     case .httpRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
     case .grpcRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
     case .connectionRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
@@ -247,17 +240,6 @@ public struct ConfigurationIndex: Sendable {
     let gateways = parents.parents.filter { $0.group == GatewayAPI.group && $0.kind == "Gateway" }.map { parent in
       Name.object(ObjectKey(kind: .kubernetesGateway, namespace: parent.namespace ?? key.namespace, name: parent.name))
     }
-    return gateways + backends.compactMap { host(of: $0.reference, from: key.namespace).map { .host($0) } }
-  }
-
-  /// The host that a backend of the Gateway API stands for; nil for what is no service.
-  func host(of reference: GatewayAPI.ObjectReference, from namespace: String) -> String? {
-    switch (reference.group, reference.kind) {
-    case ("", "Service"): "\(reference.name).\(reference.namespace ?? namespace).svc.\(domain)"
-    case (ServiceExport.group, "ServiceImport"):
-      ExportedService.host(reference.name, in: reference.namespace ?? namespace)
-    case ("networking.istio.io", "Hostname"): reference.name.lowercased()
-    default: nil
-    }
+    return gateways + backends.compactMap { $0.reference.host(from: key.namespace, domain: domain).map { .host($0) } }
   }
 }

@@ -59,8 +59,7 @@ extension References {
   {
     let isKnown = !settings.gatewaySites.isEmpty || settings.workloads != nil && settings.gateways.isEmpty
     guard isKnown, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
-    let isOwning = settings.gatewaySites.contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
-    let serving = settings.gatewaySites.filter { placement.isServed(by: $0, hasOwnGateways: isOwning) }
+    let serving = placement.serving(among: settings.gatewaySites)
     if !serving.isEmpty { return unmetAnnotations(gateway, placement, serving, index) }
     let asked = gateway.addresses.map { String($0.value.prefix(253)) }.filter { !$0.isEmpty }.joined(separator: ", ")
     return [
@@ -154,7 +153,7 @@ extension References {
             path / "kind", "Services are not of the group \(GatewayAPI.group), which counts where none is written",
             hint: "add group: ''; until then the route does nothing"))
       case ("", "Service"):
-        guard let host = index.host(of: parent, from: namespace), !isKnown(host, index) else { continue }
+        guard let host = parent.host(from: namespace, domain: settings.domain), !isKnown(host, index) else { continue }
         found.append(
           missing(
             path / "name", "no service is known as \(host)",

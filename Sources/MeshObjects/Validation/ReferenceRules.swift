@@ -351,7 +351,7 @@ struct References {
       problems(ofParents: route.parents, namespace, index) + UnattachedRoute.problems(of: object, route.parents, index)
     for (rule, backends) in rules.enumerated() {
       for (position, backend) in backends.enumerated() {
-        guard let host = index.host(of: backend.reference, from: namespace) else { continue }
+        guard let host = backend.reference.host(from: namespace, domain: settings.domain) else { continue }
         let path = ((.spec / "rules")[rule] / "backendRefs")[position]
         guard isKnown(host, index) else {
           found.append(unknown(host, Finding.Code.referenceNotFound, path / "name", index, status: 500))

@@ -74,8 +74,7 @@ final class GuardScene {
     var needed: Set<ObjectKey> = Set(keys + keys.map { ObjectKey(kind: .namespace, namespace: "", name: $0.namespace) })
     for key in keys {
       guard case .listenerSet(let set)? = self[key]?.spec else { continue }
-      needed.insert(
-        ObjectKey(kind: .kubernetesGateway, namespace: set.parent.namespace ?? key.namespace, name: set.parent.name))
+      needed.insert(set.parentKey(from: key.namespace))
     }
     needed.formUnion(needed.compactMap { self[$0]?.classKey } + [AdoptedClasses.key])
     needed.formUnion(needed.compactMap { self[$0]?.parametersKey })

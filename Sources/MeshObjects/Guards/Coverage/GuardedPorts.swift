@@ -164,9 +164,7 @@ final class GuardedPorts {
     guard case .kubernetesGateway(let gateway)? = scene[key]?.spec else { return [] }
     var listeners: [GatewayAPI.Listener] = gateway.listeners
     for stored in scene.all(.listenerSet) {
-      guard case .listenerSet(let set) = stored.object.spec, set.parent.name == key.name,
-        set.parent.namespace ?? stored.key.namespace == key.namespace
-      else { continue }
+      guard case .listenerSet(let set) = stored.object.spec, set.parentKey(from: stored.key.namespace) == key else { continue }
       listeners += set.listeners
     }
     let site: GatewaySite? = workload?.site(at: [])

@@ -176,11 +176,8 @@ struct PolicyReach {
 
   /// Why no Gateway serves a route that names only Gateways.
   private func refusal(ofRoute route: ObjectKey, _ common: GatewayAPI.RouteParents) -> String? {
-    let parents: [ObjectKey] = common.parents.compactMap { parent in
-      guard let kind = ObjectKind(group: parent.group, documentKind: parent.kind),
-        [.kubernetesGateway, .listenerSet].contains(kind)
-      else { return nil }
-      return ObjectKey(kind: kind, namespace: parent.namespace ?? route.namespace, name: parent.name)
+    let parents: [ObjectKey] = common.parents.compactMap { $0.key(from: route.namespace) }.filter {
+      $0.kind == .kubernetesGateway || $0.kind == .listenerSet
     }
     guard !parents.isEmpty, parents.count == common.parents.count else { return nil }
     let topology: GatewayAPI.Topology = scene.topology(of: parents + [route])

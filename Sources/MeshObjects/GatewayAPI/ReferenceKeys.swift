@@ -1,0 +1,31 @@
+import SnapshotModel
+
+extension GatewayAPI.ObjectReference {
+  /// The object that is meant from within a namespace; nil for a kind that the mesh does not store.
+  func key(from referrer: String) -> ObjectKey? {
+    ObjectKind(group: group, documentKind: kind).map { ObjectKey(kind: $0, namespace: namespace ?? referrer, name: name) }
+  }
+
+  /// The host that a backend stands for; nil for what is no service.
+  func host(from referrer: String, domain: String) -> String? {
+    switch (group, kind) {
+    case ("", "Service"): "\(name).\(namespace ?? referrer).svc.\(domain)"
+    case (ServiceExport.group, "ServiceImport"): ExportedService.host(name, in: namespace ?? referrer)
+    case ("networking.istio.io", "Hostname"): name.lowercased()
+    default: nil
+    }
+  }
+}
+
+extension GatewayAPI.ListenerSet {
+  /// The Gateway of the parent's name, whatever kind the reference gives.
+  func parentKey(from namespace: String) -> ObjectKey {
+    ObjectKey(kind: .kubernetesGateway, namespace: parent.namespace ?? namespace, name: parent.name)
+  }
+}
+
+extension VirtualService.Delegate {
+  package func key(from referrer: String) -> ObjectKey {
+    ObjectKey(kind: .virtualService, namespace: namespace.isEmpty ? referrer : namespace, name: name)
+  }
+}
