@@ -75,12 +75,9 @@ struct DestinationRuleIndex: Sendable {
     var findings: [Finding] = []
     for (held, rule) in ordered {
       let key = held.stored.key
-      let isPrivate = rule.workloadSelector != nil || settings.teams.contains(key.namespace) && rule.namesCredentials
       let draft = Draft(
         name: "\(key.namespace)/\(key.name)", host: host,
-        exportTo: Visibility.resolve(
-          isPrivate ? ["."] : rule.exportTo, own: key.namespace,
-          byDefault: settings.exportTo.destinationRules),
+        exportTo: Visibility.of(rule, in: key.namespace, isOfTeam: settings.teams.contains(key.namespace), settings.exportTo),
         workloadSelector: rule.workloadSelector, trafficPolicy: rule.trafficPolicy, subsets: rule.subsets)
       findings += Self.add(draft, key, to: &drafts)
     }
@@ -91,23 +88,15 @@ struct DestinationRuleIndex: Sendable {
 
   /// The rule in force for a client calling `host` of a service in `serviceNamespace`. The first level with a match wins.
   func rule(forHost host: String, serviceNamespace: String, client: ClientScope) -> Merged? {
-    let own = client.namespace
-    if let rule = find(host, in: own, where: { own != rootNamespace || $0.exportTo == [own] }, client) { return rule }
-    if serviceNamespace != own,
-      let rule = find(host, in: serviceNamespace, where: { Visibility.allows($0.exportTo, own) }, client)
+    for place in Visibility.placesOfRules(
+      for: client.namespace, serviceNamespace: serviceNamespace, rootNamespace: rootNamespace)
     {
-      return rule
-    }
-    return find(host, in: rootNamespace, where: { Visibility.allows($0.exportTo, own) }, client)
-  }
-
-  private func find(_ host: String, in namespace: String, where isVisible: (Merged) -> Bool, _ client: ClientScope) -> Merged? {
-    byNamespace[namespace]?.first(covering: host) { rules in
-      rules.first { rule in
-        guard let selector = rule.workloadSelector else { return isVisible(rule) }
-        return namespace == client.namespace && Labels.match(selector, client.labels)
+      let found = byNamespace[place.namespace]?.first(covering: host) { rules in
+        rules.first { place.admits(exportTo: $0.exportTo, selector: $0.workloadSelector, labels: client.labels) }
       }
+      if let found { return found }
     }
+    return nil
   }
 }
 

@@ -263,7 +263,7 @@ struct GatewayCompiler {
 
   private func isBound(_ entry: VirtualServiceIndex.Entry, to server: ServerHosts) -> Bool {
     entry.gateways.contains(server.gateway) && (entry.leadsOnlyHome || !isGuest(entry, at: server))
-      && (Visibility.allows(entry.exportTo, workload.namespace) || Visibility.allows(entry.exportTo, server.namespace))
+      && Visibility.binds(entry.exportTo, gatewayIn: server.namespace, workloadIn: workload.namespace)
   }
 
   /// Whether the rules are a team's, and the server or its gateway another's.

@@ -43,12 +43,7 @@ public struct MeshSettings: Sendable, Hashable {
 
   public enum OutboundPolicy: String, Sendable, Hashable { case allowAny, registryOnly }
 
-  /// Who sees what says nothing of it itself; empty: everyone.
-  public struct ExportDefaults: Sendable, Hashable {
-    public var services: [String] = []
-    public var virtualServices: [String] = []
-    public var destinationRules: [String] = []
-  }
+  public typealias ExportDefaults = Visibility.Defaults
 
   public init(cluster: String, trustDomain: String, localNode: NodeName, localAddress: String, localLocality: Locality) {
     snapshot = SnapshotSettings(cluster: cluster, localNode: localNode)
@@ -72,9 +67,7 @@ extension MeshSettings {
     settings.upgradesHTTP1 = written.upgradesHTTP1 ?? upgradesHTTP1
     settings.trafficPolicy = written.trafficPolicy ?? trafficPolicy
     settings.locality = written.locality ?? locality
-    settings.exportTo = ExportDefaults(
-      services: written.serviceExportTo, virtualServices: written.virtualServiceExportTo,
-      destinationRules: written.destinationRuleExportTo)
+    settings.exportTo = ExportDefaults(written)
     settings.callsLocalhost = written.callsLocalhost
     settings.discoverySelectors = written.discoverySelectors
     settings.clusterLocalHosts = written.clusterLocalHosts

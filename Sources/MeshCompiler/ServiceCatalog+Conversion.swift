@@ -8,7 +8,6 @@ extension ServiceCatalog {
     let reach = settings.reach(of: namespace)
     switch stored.object.spec {
     case .service(let service):
-      let names = exportedNamespaces(stored.object.meta.annotations)
       let ports = service.ports.filter { !$0.isUDP }
       var compiled = Service(
         host: "\(stored.key.name).\(namespace).svc.\(settings.domain)", name: stored.key.name, namespace: namespace,
@@ -23,29 +22,21 @@ extension ServiceCatalog {
       compiled.isExternal = service.externalName != nil
       let release = service.externalName == nil ? release : nil
       let selector = release?.primary ?? service.selector
-      let isPrivate = reach?.keepsPrivate(service) == true
       return [
         Entry(
           service: compiled, targets: ports.map(\.targetPort),
           source: service.externalName.map { .alias(of: $0.lowercased()) } ?? .workloads(selector: selector),
-          exportTo: Visibility.resolve(isPrivate ? ["."] : names, own: namespace, byDefault: settings.exportTo.services),
+          exportTo: Visibility.of(service, stored.object, reach: reach, settings.exportTo),
           definition: stored.key, created: stored.created, subjectAltNames: [],
           distribution: TrafficDistribution(stored.object.meta.annotations, service.trafficDistribution),
           isSticky: service.isSticky, translatesGatewayPorts: stored.object.meta.labels[GatewaySite.untranslatedLabel] == nil,
           release: release)
       ]
-    case .serviceEntry(var entry):
-      if let reach {
-        entry.hosts.removeAll(where: reach.trespasses)
-        if entry.exportTo != ["~"] { entry.exportTo = ["."] }
-      }
+    case .serviceEntry(let written):
+      let entry = reach?.confined(written) ?? written
       return entry.hosts.map { Self.entry(host: $0.lowercased(), entry, stored, settings) }
     default: return []
     }
-  }
-
-  private static func exportedNamespaces(_ annotations: [String: String]) -> [String] {
-    (annotations["networking.istio.io/exportTo"] ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
   }
 
   private static func entry(
@@ -100,7 +91,7 @@ extension ServiceCatalog {
     let annotations = infrastructure?.serviceAnnotations ?? [:]
     return Entry(
       service: service, targets: sorted.map { _ in nil }, source: .workloads(selector: [:]),
-      exportTo: Visibility.resolve(exportedNamespaces(annotations), own: name.namespace, byDefault: ["*"]), definition: nil,
+      exportTo: Visibility.resolve(Visibility.written(in: annotations), own: name.namespace, byDefault: ["*"]), definition: nil,
       created: .max, subjectAltNames: [], distribution: TrafficDistribution(annotations, infrastructure?.trafficDistribution),
       isSticky: infrastructure?.isSticky ?? false)
   }

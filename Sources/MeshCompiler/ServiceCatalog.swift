@@ -116,15 +116,12 @@ struct ServiceCatalog {
 
   /// Other names for the service of a host that a client in `namespace` may use.
   func aliases(ofHost host: String, seenFrom namespace: String, depth: Int = 0) -> [Service] {
-    guard depth < Self.aliasDepthMax, let found = aliases[host] else { return [] }
+    guard depth < Visibility.aliasDepthMax, let found = aliases[host] else { return [] }
     return found.filter { isVisible($0, from: namespace) }.flatMap { index in
       let alias = entries[index].service
       return [alias] + aliases(ofHost: alias.host, seenFrom: namespace, depth: depth + 1)
     }
   }
-
-  /// A name may stand for one that stands for another; how far that is followed (Istio).
-  private static let aliasDepthMax = 10
 
   /// Services that a workload stands behind, in their order.
   func services(of record: WorkloadRecord) -> [Int] {
@@ -142,15 +139,15 @@ struct ServiceCatalog {
 
   /// The service that a client in `namespace` means by `host`: its own namespace's, then by origin and age.
   func index(ofHost host: String, seenFrom namespace: String) -> Int? {
+    func precedence(_ index: Int) -> (Int, Int, UInt64, String) {
+      let entry = entries[index]
+      return Visibility.precedence(
+        of: entry.service.origin, in: entry.service.namespace, created: entry.created, for: namespace)
+    }
     var host = host
-    for _ in 0..<Self.aliasDepthMax {
+    for _ in 0..<Visibility.aliasDepthMax {
       guard let candidates = byHost[host] else { return nil }
-      let found = candidates.lazy.filter { isVisible($0, from: namespace) }.min { a, b in
-        let own = (entries[a].service.namespace == namespace, entries[b].service.namespace == namespace)
-        if own.0 != own.1 { return own.0 }
-        let left = (entries[a].service.origin.rank, entries[a].created, entries[a].service.namespace)
-        return left < (entries[b].service.origin.rank, entries[b].created, entries[b].service.namespace)
-      }
+      let found = candidates.lazy.filter { isVisible($0, from: namespace) }.min { precedence($0) < precedence($1) }
       guard let found, isAlias(found), case .alias(let target) = entries[found].source else { return found }
       host = target
     }
@@ -174,17 +171,5 @@ extension Dictionary {
   mutating func remove<Item: Equatable>(_ item: Item, at key: Key) where Value == [Item] {
     self[key]?.removeAll { $0 == item }
     if self[key]?.isEmpty == true { self[key] = nil }
-  }
-}
-
-extension Service.Origin {
-  /// Which definition of one host name wins.
-  var rank: Int {
-    switch self {
-    case .kubernetesService: 0
-    case .serviceEntry: 1
-    case .registration: 2
-    case .serviceImport: 3
-    }
   }
 }

@@ -45,18 +45,7 @@ struct SidecarIndex: Sendable {
     }
 
     private func admits(_ hosts: [Sidecar.Host], _ host: String, _ namespace: String) -> Bool {
-      if hosts.contains(where: { $0.isExcluded && matches($0, host, namespace) }) { return false }
-      return hosts.contains { !$0.isExcluded && matches($0, host, namespace) }
-    }
-
-    private func matches(_ pattern: Sidecar.Host, _ host: String, _ namespace: String) -> Bool {
-      switch pattern.namespace {
-      case "~": return false
-      case "*": break
-      case ".": if namespace != clientNamespace { return false }
-      default: if namespace != pattern.namespace { return false }
-      }
-      return HostName.covers(pattern.name, host)
+      Visibility.admits(hosts, host: host, of: namespace, client: clientNamespace)
     }
   }
 
@@ -101,14 +90,6 @@ struct SidecarIndex: Sendable {
     return own.first { $0.sidecar.selects(client.labels) ?? false }
       ?? own.first { $0.sidecar.selects(client.labels) == nil }
       ?? items.first { $0.namespace == rootNamespace && $0.sidecar.selects(client.labels) == nil }
-  }
-}
-
-extension Sidecar {
-  /// nil: no selector, every workload of the namespace.
-  fileprivate func selects(_ labels: [String: String]) -> Bool? {
-    guard let workloadSelector, !workloadSelector.isEmpty else { return nil }
-    return Labels.match(workloadSelector, labels)
   }
 }
 

@@ -30,6 +30,8 @@ public enum ConfigLimits {
   /// Objects that a change is analyzed together with when it is applied: some analyzers compare each with each. Of more,
   /// `analyze` tells by itself.
   static let analyzedMax = 1_000
+  /// Namespaces with workloads from which each destination of a mesh-wide route is looked up: the work is their product.
+  static let clientNamespacesMax: Int = 256
   /// Findings of one analyzer, and bytes of the reason of one: some are about pairs of items, and list all that are involved.
   static let analysisFindingsMax = 20_000
   static let reasonBytesMax = 2_000

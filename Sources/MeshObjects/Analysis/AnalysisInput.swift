@@ -20,6 +20,8 @@ public struct AnalysisInput {
   public var isolatesTenants = false
   /// Nil for files alone, and from nodes that do not tell them.
   public var guardFacts: LiveGuardFacts?
+  /// False at `apply`, which resolves the destinations of routes against all objects.
+  var resolvesDestinations: Bool = true
   /// Gateway workloads, where no Pods stand for them.
   var gateways: [ReferenceRules.Settings.Workload] = []
   /// Codes, or `*`, that an object asks not to be told of, by its label (Istio, `galley.istio.io/analyze-suppress`).
@@ -68,9 +70,7 @@ public struct AnalysisInput {
 
   private mutating func add(_ resource: AnalyzedResource) {
     guard !Self.ignoredNamespaces.contains(resource.namespace) else { return }
-    if let codes = resource.annotations["galley.istio.io/analyze-suppress"] {
-      suppressed[resource.label] = Set(codes.split(separator: ",").map { String($0.filter { $0 != " " }) })
-    }
+    if let codes = Self.suppressedCodes(resource.annotations) { suppressed[resource.label] = codes }
     if resource.label == MeshConfiguration.key.description {
       let text = resource.root["data"][MeshConfiguration.dataKey].text ?? ""
       keptMeshConfig = DocumentTree(YAMLParser.parse(Array(text.utf8)).documents.first)
@@ -83,6 +83,12 @@ public struct AnalysisInput {
     }
     places[key] = byKind[kind]?.count ?? 0
     byKind[kind, default: []].append(resource)
+  }
+
+  static func suppressedCodes(_ annotations: [String: String]) -> Set<String>? {
+    annotations["galley.istio.io/analyze-suppress"].map {
+      Set($0.split(separator: ",").map { String($0.filter { $0 != " " }) })
+    }
   }
 
   /// Whether the object that a finding is about asks not to be told.
@@ -162,6 +168,21 @@ public struct AnalysisInput {
   func find(_ kind: AnalyzedKind, _ name: String, from namespace: String) -> AnalyzedResource? {
     let full = name.utf8.contains(0x2F) || namespace.isEmpty ? name : "\(namespace)/\(name)"
     return places["\(kind) \(full)"].flatMap { byKind[kind]?[$0] }
+  }
+
+  /// - Parameter name: as `GatewayName.resolve` gives it.
+  func gateway(_ kind: AnalyzedKind, named name: String) -> AnalyzedResource? {
+    GatewayName.keys(of: name).first.flatMap { find(kind, $0.name, from: $0.namespace) }
+  }
+
+  /// The mesh's `default…ExportTo`.
+  var exportDefaults: Visibility.Defaults {
+    func written(_ name: String, _ snakeCase: String) -> [String] { meshConfig[name].texts + meshConfig[snakeCase].texts }
+    var defaults = Visibility.Defaults()
+    defaults.services = written("defaultServiceExportTo", "default_service_export_to")
+    defaults.virtualServices = written("defaultVirtualServiceExportTo", "default_virtual_service_export_to")
+    defaults.destinationRules = written("defaultDestinationRuleExportTo", "default_destination_rule_export_to")
+    return defaults
   }
 
   func find(_ kind: String, _ name: String, from namespace: String) -> AnalyzedResource? {

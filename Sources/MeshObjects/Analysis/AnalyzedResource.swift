@@ -37,6 +37,12 @@ struct AnalyzedResource {
       || kind.hasSuffix("WebhookConfiguration")
   }
 
+  /// The namespaces to which its `exportTo` or else the mesh's default exports it, or `*` alone.
+  func scopes(byDefault: [String]) -> [String] {
+    let exportTo = Visibility.resolve(spec["exportTo"].texts, own: namespace, byDefault: byDefault)
+    return exportTo.contains("*") ? ["*"] : exportTo.sorted()
+  }
+
   /// Whether this is a part of the control plane itself.
   var isControlPlane: Bool { labels["istio"] != nil || labels["release"] == "istio" }
 }

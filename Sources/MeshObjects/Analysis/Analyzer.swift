@@ -56,7 +56,8 @@ struct AnalysisReport {
   private var seen: Set<Finding> = []
 
   mutating func add(
-    _ message: FindingCode, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String
+    _ message: FindingCode, _ resource: AnalyzedResource, at path: FieldPath = .root, _ reason: @autoclosure () -> String,
+    hint: String? = nil, severity: Finding.Severity? = nil
   ) {
     guard findings.count < ConfigLimits.analysisFindingsMax else { return }
     var reason = reason()
@@ -65,9 +66,14 @@ struct AnalysisReport {
     }
     let position = resource.root.node?.position(of: path)
     let finding = Finding(
-      severity: message.severity, code: message.rawValue, source: resource.source, position: position, object: resource.label,
-      path: path, reason: reason)
+      severity: severity ?? message.severity, code: message.rawValue, source: resource.source, position: position,
+      object: resource.label,
+      path: path, reason: reason, hint: hint)
     add(finding)
+  }
+
+  mutating func add(_ problem: UnresolvedReference, of resource: AnalyzedResource, as severity: Finding.Severity? = nil) {
+    add(problem.code, resource, at: problem.path, problem.reason, hint: problem.hint, severity: severity)
   }
 
   mutating func add(_ finding: Finding) {

@@ -21,7 +21,7 @@ enum AuthorizationAnalysis {
         "extensionProviders of the mesh's configuration has no authorizer '\(name)': what the policy matches is denied")
     }
     guard let mesh = input.all("ConfigMap").first(where: { $0.label == MeshConfiguration.key.description }) else { return }
-    let hosts = VisibleHosts(input)
+    let directory = ServiceDirectory(input)
     for (index, provider) in providers.enumerated() {
       for kind in kinds + ["opentelemetry", "zipkin", "envoyOtelAls", "envoyHttpAls", "envoyTcpAls"] {
         guard let service = provider[kind]["service"].text, let name = provider["name"].text else { continue }
@@ -29,8 +29,9 @@ enum AuthorizationAnalysis {
         let labels = (parts.last ?? "").split(separator: ".").map(String.init)
         let namespace = parts.count == 2 ? parts[0] : labels.count > 1 ? labels[1] : input.rootNamespace
         let port = provider[kind]["port"].number ?? provider[kind]["port"].text.flatMap { Int($0) }
-        let host = hosts.host(parts.last ?? "", from: namespace, exportTo: [])
-        if let host, host.ports.isEmpty || port.map(host.ports.contains) ?? true { continue }
+        let host = directory.candidates(for: parts.last ?? "", from: namespace, exportTo: []).first
+        let ports = host?.ports ?? []
+        if host != nil, ports.isEmpty || port.map(ports.contains) ?? true { continue }
         let missing = host == nil ? "no service '\(service)'" : "no port \(port ?? 0) of the service '\(service)'"
         report.add(
           .referenceNotFound, mesh,

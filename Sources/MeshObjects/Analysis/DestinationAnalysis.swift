@@ -39,15 +39,17 @@ enum DestinationAnalysis {
   }
 
   @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    let hosts = VisibleHosts(input)
+    let directory = ServiceDirectory(input)
     let workloads = input.pods.map { labels(of: $0, input) }
     for rule in input.all("DestinationRule") {
       let name = rule.spec["host"].text ?? ""
-      guard let host = hosts.host(name, from: rule.namespace, exportTo: rule.spec["exportTo"].texts) else {
-        report.add(.unknownRuleHost, rule, at: .spec / "host", "there is no host '\(name)' that it sees")
+      let full: String = HostName.resolve(name, namespace: rule.namespace, domain: input.domain)
+      let exportTo = rule.spec["exportTo"].texts
+      if let problem = directory.problem(ofRuleFor: full, in: rule.namespace, exportTo: exportTo) {
+        report.add(problem, of: rule)
         continue
       }
-      let full: String = HostName.resolve(name, namespace: rule.namespace, domain: input.domain)
+      guard let host = directory.candidates(for: name, from: rule.namespace, exportTo: exportTo).first else { continue }
       guard let candidates = Self.workloads(behind: full, own: workloads, input) else { continue }
       for (index, subset) in rule.spec["subsets"].items.enumerated() {
         let selector = host.selector.merging(subset["labels"].textMap) { $1 }
@@ -109,8 +111,9 @@ enum DestinationAnalysis {
     var entries: [Place: [(resource: AnalyzedResource, spoken: String)]] = [:]
     var order: [Place] = []
     var places = 0
+    let byDefault = input.exportDefaults.services
     for entry in input.all("ServiceEntry") {
-      for scope in VisibleHosts.scopes(entry.spec["exportTo"].texts, entry.namespace)
+      for scope in entry.scopes(byDefault: byDefault)
       where places < ConfigLimits.analyzedPlacesMax {
         for host in entry.spec["hosts"].texts where places < ConfigLimits.analyzedPlacesMax {
           for port in entry.spec["ports"].items {

@@ -44,7 +44,7 @@ enum GuardAnalysis {
     }
   }
 
-  private static func settings(of input: AnalysisInput) -> ReferenceRules.Settings {
+  static func settings(of input: AnalysisInput) -> ReferenceRules.Settings {
     var settings: ReferenceRules.Settings = ReferenceRules.Settings(domain: input.domain, rootNamespace: input.rootNamespace)
     settings.isolatesTenants = input.isolatesTenants
     var workloads: Set<ReferenceRules.Settings.Workload> = Set(input.guardFacts?.workloads ?? [])

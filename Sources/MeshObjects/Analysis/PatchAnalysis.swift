@@ -25,31 +25,28 @@ enum PatchAnalysis {
 
   @Sendable private static func references(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let all = patches(in: input)
+    if all.isEmpty { return }
     let known = KnownParts(all, input)
+    let directory = ServiceDirectory(input)
     for written in all {
       for problem in known.problems(of: written) {
         report.add(.referenceNotFound, written.resource, at: written.path, problem)
       }
-      if let problem = missingCluster(of: written.patch, input) {
+      if let problem = missingCluster(of: written.patch, directory) {
         let path = written.path / "patch" / "value" / "route" / "cluster"
-        report.add(.referenceNotFound, written.resource, at: path, "\(problem): the route's requests get 503")
+        report.add(.referenceNotFound, written.resource, at: path, "\(problem.reason): the route's requests get 503")
       }
     }
   }
 
-  private static func missingCluster(of patch: EnvoyFilter.Patch, _ input: AnalysisInput) -> String? {
+  private static func missingCluster(of patch: EnvoyFilter.Patch, _ directory: ServiceDirectory) -> UnresolvedReference? {
     guard let (host, port, subset) = patch.routedCluster else { return nil }
-    let services =
-      input.all("Service").filter { host.hasPrefix("\($0.name).\($0.namespace).svc.") }
-      + input.all("ServiceEntry").filter { $0.spec["hosts"].texts.contains { $0.lowercased() == host } }
-    if services.isEmpty { return "no service is known as \(host)" }
-    let ports = services.flatMap { $0.spec["ports"].items }.compactMap { $0["port"].number ?? $0["number"].number }
-    if !ports.isEmpty, !ports.contains(port) { return "\(host) has no port \(port)" }
-    let isDefined = input.all("DestinationRule").contains { rule in
-      HostName.covers(HostName.resolve(rule.spec["host"].text ?? "", namespace: rule.namespace, domain: input.domain), host)
-        && rule.spec["subsets"].items.contains { $0["name"].text == subset }
-    }
-    return subset.isEmpty || isDefined ? nil : "no DestinationRule for \(host) defines the subset '\(subset)'"
+    let services = directory.services(named: host)
+    if services.isEmpty { return .unknown(host: host, at: .root) }
+    let ports = services.flatMap { $0.ports ?? [] }
+    if !ports.isEmpty, !ports.contains(port) { return .unknown(port: port, of: host, at: .root) }
+    if subset.isEmpty || directory.subsets(of: host).contains(subset) { return nil }
+    return .unknown(subset: subset, of: host, among: [], at: .root)
   }
 
   /// Only for gateways, whose ports and hosts are all written in objects.

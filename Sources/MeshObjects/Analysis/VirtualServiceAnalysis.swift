@@ -5,7 +5,10 @@ enum VirtualServiceAnalysis {
   static let analyzers = [
     Analyzer("virtualservice.GatewayAnalyzer", "gateways that do not exist or do not serve the hosts", gateways),
     Analyzer("virtualservice.DestinationHostAnalyzer", "destinations whose host or port does not exist", destinations),
-    Analyzer("virtualservice.DestinationRuleAnalyzer", "destinations whose subset no DestinationRule defines", subsets),
+    Analyzer(
+      "virtualservice.DestinationRuleAnalyzer", "destinations whose subset no DestinationRule defines",
+      ReferenceAnalysis.subsets),
+    Analyzer("routes.Destinations", "destinations that the clients of a route do not see", ReferenceAnalysis.clients),
     Analyzer("virtualservice.ConflictingMeshGatewayHostsAnalyzer", "several rule sets for one host of the mesh", meshHosts),
     Analyzer(
       "virtualservice.JWTClaimRouteAnalyzer", "routing by token claims where nothing verifies tokens", .workloads, claims),
@@ -23,12 +26,13 @@ enum VirtualServiceAnalysis {
           continue
         }
         let served: [String]?
-        if let gateway = input.find(.istioGateway, name, from: service.namespace) {
+        let resolved = GatewayName.resolve(name, namespace: service.namespace)
+        if let gateway = input.gateway(.istioGateway, named: resolved) {
           served = hostsServed(by: gateway, to: service.namespace)
-        } else if let gateway = input.find(.kubernetesGateway, name, from: service.namespace) {
+        } else if let gateway = input.gateway(.kubernetesGateway, named: resolved) {
           served = gateway.spec["listeners"].items.map { $0["hostname"].text ?? "" }.map { $0.isEmpty ? "*" : $0 }
         } else {
-          report.add(.referenceNotFound, service, at: path, "there is no gateway \(name)")
+          report.add(.unknown(gateway: resolved, at: path), of: service)
           served = nil
         }
         let fits = (served ?? []).contains { a in hosts.contains { HostName.overlap(a.lowercased(), $0.lowercased()) } }
@@ -52,76 +56,9 @@ enum VirtualServiceAnalysis {
 
   // MARK: Destinations
 
-  private struct Destination {
-    let tree: DocumentTree
-    let path: FieldPath
-    /// Requests are sent to it, not connections or copies of requests.
-    var getsRequests = false
-  }
-
-  private static func destinations(of service: AnalyzedResource) -> [Destination] {
-    var found: [Destination] = []
-    for list in ["http", "tls", "tcp"] {
-      for (index, rule) in service.spec[list].items.enumerated() {
-        let path = (FieldPath.spec / list)[index]
-        for (position, item) in rule["route"].items.enumerated() {
-          let place = (path / "route")[position] / "destination"
-          found.append(Destination(tree: item["destination"], path: place, getsRequests: list == "http"))
-        }
-        if rule["mirror"].exists { found.append(Destination(tree: rule["mirror"], path: path / "mirror")) }
-        for (position, item) in rule["mirrors"].items.enumerated() {
-          found.append(Destination(tree: item["destination"], path: (path / "mirrors")[position] / "destination"))
-        }
-      }
-    }
-    return found
-  }
-
   @Sendable private static func destinations(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    let hosts = VisibleHosts(input)
-    for service in input.all("VirtualService") {
-      for destination in destinations(of: service) {
-        let name = destination.tree["host"].text ?? ""
-        let exported = service.spec["exportTo"].texts
-        guard let host = hosts.host(name, from: service.namespace, exportTo: exported) else {
-          report.add(.referenceNotFound, service, at: destination.path / "host", "there is no host '\(name)' that it sees")
-          continue
-        }
-        guard let port = destination.tree["port"]["number"].number else {
-          if host.ports.count > 1 {
-            let ports = host.ports.map(String.init).joined(separator: ", ")
-            report.add(
-              .portSelectorRequired, service, at: destination.path, "'\(name)' has the ports \(ports): say which one is meant")
-          }
-          continue
-        }
-        if !host.ports.contains(port) {
-          report.add(.referenceNotFound, service, at: destination.path / "port", "'\(name)' has no port \(port)")
-        }
-      }
-    }
+    ReferenceAnalysis.hosts(input, &report)
     ingressRules(input, &report)
-  }
-
-  @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    var defined: [String: Set<String>] = [:]
-    for rule in input.all("DestinationRule") {
-      let host = HostName.resolve(rule.spec["host"].text ?? "", namespace: rule.namespace, domain: input.domain)
-      defined[host, default: []].formUnion(rule.spec["subsets"].items.compactMap { $0["name"].text })
-    }
-    let wildcards = defined.keys.filter { $0.hasPrefix("*") }.sorted()
-    for service in input.all("VirtualService") {
-      for destination in destinations(of: service) {
-        guard let subset = destination.tree["subset"].text, !subset.isEmpty else { continue }
-        let name = destination.tree["host"].text ?? ""
-        let host = HostName.resolve(name, namespace: service.namespace, domain: input.domain)
-        let rules = [host] + wildcards.filter { HostName.covers($0, host) }
-        if rules.contains(where: { defined[$0]?.contains(subset) == true }) { continue }
-        report.add(
-          .referenceNotFound, service, at: destination.path / "subset",
-          "no DestinationRule for '\(name)' defines the subset '\(subset)'")
-      }
-    }
   }
 
   /// Rules of the mesh for a host do not act on what a gateway sends to it.
@@ -138,9 +75,9 @@ enum VirtualServiceAnalysis {
       }
     }
     for service in services where !service.spec["gateways"].items.isEmpty {
-      for destination in destinations(of: service)
-      where destination.getsRequests && (destination.tree["subset"].text ?? "").isEmpty {
-        let host = destination.tree["host"].text ?? ""
+      for destination in WrittenDestination.all(ofVirtualService: service.spec)
+      where destination.getsRequests && destination.subset == nil {
+        let host = destination.name
         for rule in withSubsets where rule.host == host {
           report.add(
             .ingressRulesNotAffected, service, at: destination.path,
@@ -160,10 +97,11 @@ enum VirtualServiceAnalysis {
     var owners: [Place: [AnalyzedResource]] = [:]
     var order: [Place] = []
     var places = 0
+    let byDefault = input.exportDefaults.virtualServices
     for service in input.all("VirtualService") {
       let gateways = service.spec["gateways"].texts
       guard gateways.isEmpty || gateways.contains(GatewayName.mesh) else { continue }
-      for scope in VisibleHosts.scopes(service.spec["exportTo"].texts, service.namespace)
+      for scope in service.scopes(byDefault: byDefault)
       where places < ConfigLimits.analyzedPlacesMax {
         for host in service.spec["hosts"].texts {
           places += 1
@@ -202,7 +140,8 @@ enum VirtualServiceAnalysis {
     for service in input.all("VirtualService") {
       guard let key = claimKey(service) else { continue }
       for name in service.spec["gateways"].texts where name != GatewayName.mesh {
-        guard let gateway = input.find(.istioGateway, name, from: service.namespace) else { continue }
+        let resolved = GatewayName.resolve(name, namespace: service.namespace)
+        guard let gateway = input.gateway(.istioGateway, named: resolved) else { continue }
         let selector = gateway.spec["selector"].textMap
         for pod in input.pods where Labels.match(selector, pod.labels) {
           let isVerified = authentications.contains { authentication in

@@ -29,3 +29,13 @@ extension VirtualService.Delegate {
     ObjectKey(kind: .virtualService, namespace: namespace.isEmpty ? referrer : namespace, name: name)
   }
 }
+
+extension GatewayAPI.ReferenceGrant {
+  /// Whether an object of `kind` in `namespace` may name this object of the grant's namespace.
+  func permits(_ reference: GatewayAPI.ObjectReference, kind: String, from namespace: String) -> Bool {
+    from.contains { $0.group == GatewayAPI.group && $0.kind == kind && $0.namespace == namespace }
+      && to.contains {
+        $0.group == reference.group && $0.kind == reference.kind && ($0.name == nil || $0.name == reference.name)
+      }
+  }
+}

@@ -64,13 +64,7 @@ extension GatewayAPI {
     func isPermitted(_ reference: ObjectReference, kind: String, from namespace: String) -> Bool {
       let target = reference.namespace ?? namespace
       if target == namespace { return true }
-      return grants.contains { item in
-        item.namespace == target
-          && item.grant.from.contains { $0.group == GatewayAPI.group && $0.kind == kind && $0.namespace == namespace }
-          && item.grant.to.contains {
-            $0.group == reference.group && $0.kind == reference.kind && ($0.name == nil || $0.name == reference.name)
-          }
-      }
+      return grants.contains { $0.namespace == target && $0.grant.permits(reference, kind: kind, from: namespace) }
     }
 
     /// What a route is attached to.

@@ -94,6 +94,9 @@ struct MigrationJudge {
       // As a new object: apply forgives a stored one its faults.
       index.remove(object.key)
       findings = Plan(applying: changes, to: &index, settings: settings).findings
+      // What other routes miss is counted when it is their turn.
+      let ofRoutes = [Finding.Code.referenceNotFound, FindingCode.portSelectorRequired.rawValue]
+      findings.removeAll { ofRoutes.contains($0.code) && $0.object != object.key.description }
       index.put(StoredObject(object, created: 0))
     }
     let further = furtherChecks(object) + (attachments?.findings(of: object) ?? [])

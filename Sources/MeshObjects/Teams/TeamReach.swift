@@ -20,6 +20,14 @@ package struct TeamReach {
   /// Whether a host of a ServiceEntry lies among the service names of another namespace.
   package func trespasses(_ host: String) -> Bool { host.lowercased().hasSuffix(".svc.\(domain)") && !owns(host) }
 
+  /// A ServiceEntry as it holds: for the namespace alone, and without the names of other namespaces.
+  package func confined(_ written: ServiceEntry) -> ServiceEntry {
+    var entry = written
+    entry.hosts.removeAll(where: trespasses)
+    if entry.exportTo != ["~"] { entry.exportTo = ["."] }
+    return entry
+  }
+
   /// Whether the rules take only calls that are meant for the namespace's services.
   package func takesOnlyOwnCalls(_ rules: VirtualService) -> Bool {
     let secure = rules.tls.flatMap(\.match)

@@ -185,9 +185,8 @@ public struct TeamRules {
 
   // MARK: Visibility and words
 
-  private static let exportAnnotation = "networking.istio.io/exportTo"
   private static let keepHome = "keep it to this namespace's clients: exportTo: ['.']"
-  private static let annotate = "keep the Service to this namespace's clients by the annotation \(exportAnnotation): '.'"
+  private static let annotate = "keep the Service to this namespace's clients by the annotation \(Visibility.annotation): '.'"
 
   private func isExported(_ exportTo: [String], _ byDefault: [String]?) -> Bool {
     !Visibility.resolve(exportTo, own: namespace, byDefault: byDefault ?? []).isSubset(of: [namespace])
@@ -199,8 +198,7 @@ public struct TeamRules {
   }
 
   private func asksForExport(_ service: MeshObject) -> Bool {
-    let names = (service.meta.annotations[Self.exportAnnotation] ?? "").split(separator: ",")
-    return isExported(names.map { String($0.filter { $0 != " " }) }, mesh?.serviceExportTo)
+    isExported(Visibility.written(in: service.meta.annotations), mesh?.serviceExportTo)
   }
 
   func refusal(_ path: FieldPath, _ act: String, hint: String) -> Problem {

@@ -4,8 +4,6 @@ import SnapshotModel
 /// What `analyze` knows of the objects of a change: its own analyzers, over these objects and those that they have to do with.
 struct ChangeAnalysis {
   private let input: AnalysisInput?
-  /// Services of which only the name is known.
-  private let portless: Set<String>
   /// The change's objects, as analyzers name them.
   private let keys: [String: ObjectKey]
 
@@ -25,7 +23,7 @@ struct ChangeAnalysis {
     }
     related.subtract(objects.map(\.key))
     guard related.count + objects.count <= ConfigLimits.analyzedMax else {
-      (input, portless) = (nil, [])
+      input = nil
       return
     }
     for key in [MeshConfiguration.key, AdoptedClasses.key, GatewayScope.key]
@@ -34,6 +32,7 @@ struct ChangeAnalysis {
     }
     var input = AnalysisInput(rootNamespace: settings.rootNamespace, domain: settings.domain)
     input.nodesOpenPorts = true
+    input.resolvesDestinations = false
     input.gateways = settings.gateways
     // Where an object defines the service as well, its ports count.
     let registered = hosts.filter { host in
@@ -48,7 +47,6 @@ struct ChangeAnalysis {
       guard let place = changeSet.places[object.key] else { continue }
       input.add(place.document, source: place.source, namespace: object.key.namespace)
     }
-    portless = Set(registered.filter { settings.registeredPorts[$0] == nil })
     self.input = input
   }
 
@@ -65,7 +63,7 @@ struct ChangeAnalysis {
     var seen = Set(known.map(Place.init))
     let lost = Set(known.filter { $0.path.name == "host" }.map(Surroundings.init))
     return Analyzer.all.filter { $0.scope == .configuration }.flatMap { $0.findings(in: input) }.compactMap { finding in
-      guard let key = keys[finding.object], !input.suppresses(finding), !isGuess(finding) else { return nil }
+      guard let key = keys[finding.object], !input.suppresses(finding) else { return nil }
       var finding = finding
       finding.object = key.description
       finding.severity = min(finding.severity, .warning)
@@ -95,11 +93,6 @@ struct ChangeAnalysis {
     let path: FieldPath
 
     init(_ finding: Finding) { (object, path) = (finding.object, finding.path.enclosing) }
-  }
-
-  /// That a port is missing cannot be said where no ports are known.
-  private func isGuess(_ finding: Finding) -> Bool {
-    !portless.isEmpty && finding.code == Finding.Code.referenceNotFound && finding.path.name == "port"
   }
 
   /// As analyzers name objects.

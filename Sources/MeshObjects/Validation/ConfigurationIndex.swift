@@ -123,6 +123,10 @@ public struct ConfigurationIndex: Sendable {
     return found.sorted()
   }
 
+  func hosts(coveredBy wildcard: String) -> [String] {
+    definers.keys.compactMap { if case .host(let host) = $0, HostName.covers(wildcard, host) { host } else { nil } }
+  }
+
   /// Objects that need something that an object defines, and others that define the same.
   func concerned(by object: MeshObject) -> Set<ObjectKey> {
     var found: Set<ObjectKey> = []
@@ -199,13 +203,7 @@ public struct ConfigurationIndex: Sendable {
       let connections = service.tls.flatMap(\.route) + service.tcp.flatMap(\.route)
       let destinations =
         service.http.flatMap { $0.route.map(\.destination) + $0.mirrors.map(\.destination) } + connections.map(\.destination)
-      let gateways = service.gateways.filter { $0 != GatewayName.mesh }.flatMap { name -> [Name] in
-        let parts = GatewayName.resolve(name, namespace: key.namespace).split(separator: "/", maxSplits: 1).map(String.init)
-        guard parts.count == 2 else { return [] }
-        return [ObjectKind.gateway, .kubernetesGateway].map {
-          .object(ObjectKey(kind: $0, namespace: parts[0], name: parts[1]))
-        }
-      }
+      let gateways = GatewayName.resolve(service.gateways, namespace: key.namespace).flatMap(GatewayName.keys).map(Name.object)
       let delegates = service.http.compactMap(\.delegate).map { Name.object($0.key(from: key.namespace)) }
       return destinations.map { .host(resolve($0.host, key)) } + gateways + delegates
     case .destinationRule(let rule): return [.host(resolve(rule.host, key))]
@@ -215,9 +213,8 @@ public struct ConfigurationIndex: Sendable {
     case .gatewayClass: return object.parametersKey.map { [.object($0)] } ?? []
     case .listenerSet(let set):
       return [.object(set.parentKey(from: key.namespace))]
-    case .httpRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
-    case .grpcRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
-    case .connectionRoute(let route): return used(by: route.common, route.rules.flatMap(\.backends), key)
+    case .httpRoute, .grpcRoute, .connectionRoute:
+      return GatewayAPI.Topology.route(StoredObject(object, created: 0)).map { used(by: $0) } ?? []
     case .backendTrafficPolicy(let policy): return policy.references(from: key.namespace).map { .object($0) }
     case .ingress(let ingress):
       let backends = [ingress.defaultBackend] + ingress.rules.flatMap(\.paths).map(\.backend)
@@ -236,10 +233,11 @@ public struct ConfigurationIndex: Sendable {
     }
   }
 
-  private func used(by parents: GatewayAPI.RouteParents, _ backends: [GatewayAPI.Backend], _ key: ObjectKey) -> [Name] {
-    let gateways = parents.parents.filter { $0.group == GatewayAPI.group && $0.kind == "Gateway" }.map { parent in
+  private func used(by route: GatewayAPI.Topology.Route) -> [Name] {
+    let key = route.key
+    let gateways = route.common.parents.filter { $0.group == GatewayAPI.group && $0.kind == "Gateway" }.map { parent in
       Name.object(ObjectKey(kind: .kubernetesGateway, namespace: parent.namespace ?? key.namespace, name: parent.name))
     }
-    return gateways + backends.compactMap { $0.reference.host(from: key.namespace, domain: domain).map { .host($0) } }
+    return gateways + route.references.compactMap { $0.host(from: key.namespace, domain: domain).map { .host($0) } }
   }
 }

@@ -126,7 +126,6 @@ extension Finding {
     static let serviceEntryAddresses: String = FindingCode.addressesRequired.rawValue
     package static let conflictingGateways: String = FindingCode.conflictingGateways.rawValue
     static let noVerificationAtDestination: String = FindingCode.noVerificationAtDestination.rawValue
-    static let unknownRuleHost: String = FindingCode.unknownRuleHost.rawValue
     package static let notEnforced: String = FindingCode.notEnforced.rawValue
     static let foreignHost: String = FindingCode.foreignHost.rawValue
     public static let beyondTeam: String = FindingCode.beyondTeam.rawValue

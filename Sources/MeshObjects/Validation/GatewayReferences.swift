@@ -153,7 +153,9 @@ extension References {
             path / "kind", "Services are not of the group \(GatewayAPI.group), which counts where none is written",
             hint: "add group: ''; until then the route does nothing"))
       case ("", "Service"):
-        guard let host = parent.host(from: namespace, domain: settings.domain), !isKnown(host, index) else { continue }
+        guard let host = parent.host(from: namespace, domain: settings.domain),
+          resolver.directory.services(covering: host).isEmpty
+        else { continue }
         found.append(
           missing(
             path / "name", "no service is known as \(host)",

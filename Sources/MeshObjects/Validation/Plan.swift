@@ -54,6 +54,7 @@ public struct Plan: Sendable {
     let excess = state.excess(of: changeSet)
     let copied = CopiedLabels(settings.gatewaySites, before: state)
     let replaced = changeSet.objects.compactMap { state[$0.key] }
+    let broken = BrokenRoutes(excess.isEmpty ? planned : [], before: state, settings)
     var gaps: [GuardGap] = []
     let ofChange: [Finding] = state.trying(changeSet.objects) { next in
       let own =
@@ -66,7 +67,7 @@ public struct Plan: Sendable {
         + TeamRules.findings(of: changeSet.objects, replacing: replaced, in: next, settings) { changeSet.places[$0] }
       gaps = GuardCoverage.gaps(ofGuardsBeside: planned.map(\.key), in: next, settings)
       let analyzed = ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
-      let all = found + copied.findings(after: changeSet, in: next) + analyzed
+      let all = found + copied.findings(after: changeSet, in: next) + analyzed + broken.findings(after: next)
       return TeamRules.withoutOthersNames(all, of: changeSet.objects, in: next, settings)
     }
     findings = ofChange + GuardCoverage(state, settings: settings).findings(ofNew: gaps)

@@ -109,17 +109,18 @@ struct References {
   }
 
   let settings: ReferenceRules.Settings
+  let resolver: ReferenceResolver
   private let tenants: TenantRules?
   /// First labels of hosts by the rest of the name, once somebody asks for a hint.
   private var registered: [Substring: [String]]?
   /// Registered hosts by their first label, likewise.
   private var namesakes: [Substring: [String]]?
-  private var subsetsByHost: [String: [String]] = [:]
   /// Of the object at hand, if it is a team's.
   private var team: TeamReach?
 
   init(_ settings: ReferenceRules.Settings, _ index: ConfigurationIndex) {
     self.settings = settings
+    resolver = ReferenceResolver(index, settings, directory: ServiceDirectory(index, settings))
     tenants = settings.isolatesTenants ? TenantRules(index, settings: settings) : nil
   }
 
@@ -137,16 +138,19 @@ struct References {
   private mutating func references(of object: MeshObject, in index: ConfigurationIndex) -> [Problem] {
     let namespace = object.key.namespace
     switch object.spec {
-    case .virtualService(let service): return problems(of: service, namespace, index)
+    case .virtualService: return unresolved(of: object, index)
     case .ingress(let ingress):
-      return foreignClass(of: object, at: .spec / "ingressClassName", index).map { [$0] }
-        ?? unserved(ingress) + problems(of: ingress, namespace, index)
-    case .httpRoute(let route): return problems(of: route.common, route.rules.map(\.backends), object, index)
-    case .grpcRoute(let route): return problems(of: route.common, route.rules.map(\.backends), object, index)
-    case .connectionRoute(let route): return problems(of: route.common, route.rules.map(\.backends), object, index)
+      if let foreign = foreignClass(of: object, at: .spec / "ingressClassName", index) { return [foreign] }
+      return unserved(ingress) + unresolved(of: object, index)
+    case .httpRoute, .grpcRoute, .connectionRoute:
+      let parents = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.parents ?? []
+      let ofParents = problems(ofParents: parents, namespace, index) + UnattachedRoute.problems(of: object, parents, index)
+      return ofParents + unresolved(of: object, index)
     case .destinationRule(let rule):
       let host = HostName.resolve(rule.host, namespace: namespace, domain: settings.domain)
-      guard isKnown(host, index) else { return [unknown(host, Finding.Code.unknownRuleHost, .spec / "host", index)] }
+      if let problem = resolver.directory.problem(ofRuleFor: host, in: namespace, exportTo: rule.exportTo) {
+        return [warning(problem, index)]
+      }
       return OutsideMutualTLS(index: index).problems(of: rule, for: host)
     case .serviceEntry(let entry): return OutsideMutualTLS(index: index).problems(of: entry)
     case .gateway(let gateway):
@@ -185,40 +189,27 @@ struct References {
     }
   }
 
-  /// Ports of a host's service; nil when nobody says.
-  private func ports(of host: String, _ index: ConfigurationIndex) -> Set<UInt16>? {
-    var found: Set<UInt16> = []
-    for key in index.definitions(of: .host(host)) {
-      switch index[key]?.object.spec {
-      case .service(let service): found.formUnion(service.ports.map(\.port))
-      case .serviceEntry(let entry): found.formUnion(entry.ports.map(\.number))
-      default: break
-      }
-    }
-    guard found.isEmpty else { return found }
-    let own: Set<UInt16>? = ExportedService.ownHost(of: host, domain: settings.domain).flatMap {
-      $0 == host ? nil : ports(of: $0, index)
-    }
-    return settings.registeredPorts[host]?.union(own ?? []) ?? own
-  }
-
   // MARK: Hosts
 
-  func isKnown(_ host: String, _ index: ConfigurationIndex) -> Bool {
-    if settings.registeredHosts.contains(host) { return true }
-    if index.definitions(ofHost: host).contains(where: { [.service, .serviceEntry, .serviceExport].contains($0.kind) }) {
-      return true
-    }
-    return host.utf8.first == 0x2A && settings.registeredHosts.contains { HostName.covers(host, $0) }
+  private mutating func unresolved(of object: MeshObject, _ index: ConfigurationIndex) -> [Problem] {
+    let found = resolver.problems(of: object)
+    // Of a host that nobody knows there is no more to say.
+    let lost = Set(found.compactMap { if case .unknownHost = $0.subject { $0.path.enclosing } else { nil } } as [FieldPath])
+    return found.filter { problem in
+      (problem.subject != .subset || !lost.contains(problem.path.enclosing))
+        && !problem.isSuppressed(by: object)
+    }.map { warning($0, index, status: object.key.kind.group == GatewayAPI.group ? 500 : 503) }
   }
 
-  private mutating func unknown(
-    _ host: String, _ code: String, _ path: FieldPath, _ index: ConfigurationIndex, status: Int = 503
-  ) -> Problem {
-    Problem(
-      severity: .warning, code: code, path: path, reason: "no service is known as \(host)",
-      hint: (MissingGateway.definition(ofHost: host, settings, index).map { "it is a gateway's; \(MissingGateway.advice($0))" })
-        ?? suggestion(for: host, index) + "it may be registered later; until then requests get \(status)")
+  /// Adds what only a running mesh can suggest for a host that it does not know.
+  private mutating func warning(_ problem: UnresolvedReference, _ index: ConfigurationIndex, status: Int = 503) -> Problem {
+    var hint = problem.hint
+    if hint == nil, case .unknownHost(let host) = problem.subject {
+      hint =
+        MissingGateway.definition(ofHost: host, settings, index).map { "it is a gateway's; \(MissingGateway.advice($0))" }
+        ?? suggestion(for: host, index) + "it may be registered later; until then requests get \(status)"
+    }
+    return Problem(severity: .warning, code: problem.code.rawValue, path: problem.path, reason: problem.reason, hint: hint)
   }
 
   /// `did you mean 'reviews.shop.svc.cluster.local'? `, or nothing.
@@ -256,146 +247,4 @@ struct References {
     return Spelling.nearest(to: String(host.prefix { $0 != "." }), among: labels.sorted()).map { $0 + rest }
   }
 
-  private static func listed(_ names: [String]) -> String {
-    let more = names.count - ConfigLimits.hintNamesMax
-    return names.prefix(ConfigLimits.hintNamesMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
-  }
-
-  /// Subsets that rules define for a host, sorted.
-  private mutating func subsets(of host: String, _ index: ConfigurationIndex) -> [String] {
-    if let known = subsetsByHost[host] { return known }
-    var names: Set<String> = []
-    for key in index.definitions(ofHost: host) where key.kind == .destinationRule {
-      if case .destinationRule(let rule)? = index[key]?.object.spec { names.formUnion(rule.subsets.map(\.name)) }
-    }
-    let sorted = names.sorted()
-    subsetsByHost[host] = sorted
-    return sorted
-  }
-
-  // MARK: Rules
-
-  private mutating func problems(of service: VirtualService, _ namespace: String, _ index: ConfigurationIndex) -> [Problem] {
-    var found: [Problem] = []
-    func exists(_ kind: ObjectKind, _ name: String) -> Bool {
-      let parts = name.split(separator: "/", maxSplits: 1).map(String.init)
-      return parts.count == 2 && index[ObjectKey(kind: kind, namespace: parts[0], name: parts[1])] != nil
-    }
-    for (position, name) in service.gateways.enumerated() {
-      let gateway = GatewayName.resolve(name, namespace: namespace)
-      if gateway == GatewayName.mesh || exists(.gateway, gateway) || exists(.kubernetesGateway, gateway) { continue }
-      found.append(
-        Problem(
-          severity: .warning, code: Finding.Code.referenceNotFound, path: (.spec / "gateways")[position],
-          reason: "the Gateway \(gateway) is not found", hint: nil))
-    }
-    for (position, route) in service.http.enumerated() {
-      let path = (FieldPath.spec / "http")[position]
-      if let delegate = route.delegate { found += problem(of: delegate, namespace, path / "delegate", index) }
-      for (item, destination) in route.route.enumerated() {
-        found += problems(of: destination.destination, namespace, (path / "route")[item] / "destination", index)
-      }
-      for (item, mirror) in route.mirrors.enumerated() {
-        found += problems(of: mirror.destination, namespace, (path / "mirrors")[item] / "destination", index)
-      }
-    }
-    for (name, routes) in [("tls", service.tls.map(\.route)), ("tcp", service.tcp.map(\.route))] {
-      for (position, route) in routes.enumerated() {
-        let path = (FieldPath.spec / name)[position] / "route"
-        for (item, destination) in route.enumerated() {
-          found += problems(of: destination.destination, namespace, path[item] / "destination", index)
-        }
-      }
-    }
-    return found
-  }
-
-  private func problem(
-    of delegate: VirtualService.Delegate, _ namespace: String, _ path: FieldPath, _ index: ConfigurationIndex
-  ) -> [Problem] {
-    let owner = delegate.namespace.isEmpty ? namespace : delegate.namespace
-    let key = ObjectKey(kind: .virtualService, namespace: owner, name: delegate.name)
-    if case .virtualService(let target)? = index[key]?.object.spec, target.hosts.isEmpty { return [] }
-    return [
-      Problem(
-        severity: .warning, code: Finding.Code.referenceNotFound, path: path,
-        reason: "the delegate \(owner)/\(delegate.name) is not found, so this route is left out", hint: nil)
-    ]
-  }
-
-  private mutating func problems(
-    of destination: VirtualService.Destination, _ namespace: String, _ path: FieldPath, _ index: ConfigurationIndex
-  ) -> [Problem] {
-    let host = HostName.resolve(destination.host, namespace: namespace, domain: settings.domain)
-    guard isKnown(host, index) else { return [unknown(host, Finding.Code.referenceNotFound, path / "host", index)] }
-    guard let subset = destination.subset else { return [] }
-    if subsets(of: host, index).contains(subset) { return [] }
-    let defined = mayDescribe(host) ? subsets(of: host, index) : []
-    let candidates = defined.count <= ConfigLimits.hintCandidatesMax ? defined : []
-    let nearest = Spelling.nearest(to: subset, among: candidates).map { "did you mean '\($0)'? " }
-    let others = defined.isEmpty ? "" : "its subsets are \(Self.listed(defined)); "
-    return [
-      Problem(
-        severity: .warning, code: Finding.Code.referenceNotFound, path: path / "subset",
-        reason: "no DestinationRule for \(host) defines the subset '\(subset)'",
-        hint: (nearest ?? others) + "until one does, requests get 503")
-    ]
-  }
-
-  /// Parents and backends of a route of the Gateway API.
-  private mutating func problems(
-    of route: GatewayAPI.RouteParents, _ rules: [[GatewayAPI.Backend]], _ object: MeshObject, _ index: ConfigurationIndex
-  ) -> [Problem] {
-    let namespace = object.key.namespace
-    var found =
-      problems(ofParents: route.parents, namespace, index) + UnattachedRoute.problems(of: object, route.parents, index)
-    for (rule, backends) in rules.enumerated() {
-      for (position, backend) in backends.enumerated() {
-        guard let host = backend.reference.host(from: namespace, domain: settings.domain) else { continue }
-        let path = ((.spec / "rules")[rule] / "backendRefs")[position]
-        guard isKnown(host, index) else {
-          found.append(unknown(host, Finding.Code.referenceNotFound, path / "name", index, status: 500))
-          continue
-        }
-        guard let port = backend.reference.port else { continue }
-        found +=
-          object.key.kind == .udpRoute
-          ? missing(udpPort: port, of: host, path / "port", index) : missing(port, of: host, path / "port", index, status: 500)
-      }
-    }
-    return found
-  }
-
-  private func missing(
-    _ port: UInt16, of host: String, _ path: FieldPath, _ index: ConfigurationIndex, status: Int = 503
-  ) -> [Problem] {
-    guard let ports = ports(of: host, index), !ports.contains(port) else { return [] }
-    let all = Self.listed(ports.sorted().map(String.init))
-    return [
-      Problem(
-        severity: .warning, code: Finding.Code.referenceNotFound, path: path, reason: "\(host) has no port \(port)",
-        hint: (mayDescribe(host) ? "its ports are \(all); " : "") + "requests get \(status)")
-    ]
-  }
-
-  private mutating func problems(of ingress: Ingress, _ namespace: String, _ index: ConfigurationIndex) -> [Problem] {
-    var backends: [(Ingress.Backend, FieldPath)] = []
-    if let backend = ingress.defaultBackend { backends.append((backend, .spec / "defaultBackend")) }
-    for (position, rule) in ingress.rules.enumerated() {
-      let paths = (.spec / "rules")[position] / "http" / "paths"
-      for (item, path) in rule.paths.enumerated() {
-        if let backend = path.backend { backends.append((backend, paths[item] / "backend")) }
-      }
-    }
-    var found: [Problem] = []
-    for (backend, path) in backends {
-      let host = "\(backend.service).\(namespace).svc.\(settings.domain)"
-      if !isKnown(host, index) {
-        found.append(unknown(host, Finding.Code.referenceNotFound, path / "service" / "name", index))
-      } else if case .number(let port) = backend.port {
-        found += missing(port, of: host, path / "service" / "port" / "number", index, status: 404)
-      }
-    }
-    return found
-  }
 }

@@ -65,7 +65,9 @@ final class ShadowedRoutes {
   }
 
   private func sharesHost(_ rival: StoredObject, with own: StoredObject) -> Bool {
-    let parents: [ObjectKey] = (GatewayAPI.Topology.route(own)?.common.parents ?? []).compactMap { $0.key(from: own.key.namespace) }
+    let parents: [ObjectKey] = (GatewayAPI.Topology.route(own)?.common.parents ?? []).compactMap {
+      $0.key(from: own.key.namespace)
+    }
     let topology: GatewayAPI.Topology = scene.topology(of: parents + [rival.key, own.key])
     func names(_ key: ObjectKey) -> Set<String> {
       Set(

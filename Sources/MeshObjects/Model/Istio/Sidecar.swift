@@ -56,3 +56,11 @@ public struct Sidecar: Hashable, Sendable {
     case allowAny = "ALLOW_ANY"
   }
 }
+
+extension Sidecar {
+  /// nil: no selector, every workload of the namespace.
+  package func selects(_ labels: [String: String]) -> Bool? {
+    guard let workloadSelector, !workloadSelector.isEmpty else { return nil }
+    return Labels.match(workloadSelector, labels)
+  }
+}

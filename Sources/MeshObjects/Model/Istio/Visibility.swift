@@ -1,5 +1,26 @@
-/// `exportTo` lists (Istio, general rules).
-package enum Visibility {
+import SnapshotModel
+
+/// Who sees which object (Istio, general rules). The compiler and `ReferenceResolver` both go by this.
+public enum Visibility {
+  /// The mesh's `default…ExportTo`, for objects that say nothing themselves; empty: everyone.
+  public struct Defaults: Sendable, Hashable {
+    public var services: [String] = []
+    public var virtualServices: [String] = []
+    public var destinationRules: [String] = []
+
+    public init() {}
+
+    package init(_ mesh: MeshConfiguration) {
+      services = mesh.serviceExportTo
+      virtualServices = mesh.virtualServiceExportTo
+      destinationRules = mesh.destinationRuleExportTo
+    }
+  }
+
+  static let annotation: String = "networking.istio.io/exportTo"
+  /// How far an externalName that stands for another is followed (Istio).
+  package static let aliasDepthMax: Int = 10
+
   /// Namespaces and `*`; `~` becomes the empty set. Where nothing is written the mesh's default holds, and without one everyone.
   package static func resolve(_ written: [String], own: String, byDefault: [String] = []) -> Set<String> {
     let exportTo = written.isEmpty ? byDefault : written
@@ -8,5 +29,76 @@ package enum Visibility {
   }
   package static func allows(_ exportTo: Set<String>, _ namespace: String) -> Bool {
     exportTo.contains("*") || exportTo.contains(namespace)
+  }
+
+  /// The `exportTo` of a Service.
+  package static func written(in annotations: [String: String]) -> [String] {
+    (annotations[annotation] ?? "").split(separator: ",").map { String($0.filter { $0 != " " }) }
+  }
+
+  package static func of(_ service: KubernetesService, _ object: MeshObject, reach: TeamReach?, _ defaults: Defaults) -> Set<
+    String
+  > {
+    let exportTo = reach?.keepsPrivate(service) == true ? ["."] : written(in: object.meta.annotations)
+    return resolve(exportTo, own: object.key.namespace, byDefault: defaults.services)
+  }
+
+  package static func of(_ rule: DestinationRule, in namespace: String, isOfTeam: Bool, _ defaults: Defaults) -> Set<String> {
+    let isPrivate = rule.workloadSelector != nil || isOfTeam && rule.namesCredentials
+    return resolve(isPrivate ? ["."] : rule.exportTo, own: namespace, byDefault: defaults.destinationRules)
+  }
+
+  /// Whether a gateway workload takes a VirtualService that names its Gateway.
+  package static func binds(_ exportTo: Set<String>, gatewayIn gateway: String, workloadIn workload: String) -> Bool {
+    allows(exportTo, workload) || allows(exportTo, gateway)
+  }
+
+  /// Of the services of one host that a client sees, the one with the least value counts.
+  package static func precedence(
+    of origin: Service.Origin, in namespace: String, created: UInt64, for client: String
+  ) -> (Int, Int, UInt64, String) {
+    (namespace == client ? 0 : 1, origin.rank, created, namespace)
+  }
+
+  /// Whether the hosts of a Sidecar's egress listener admit a host of a namespace.
+  package static func admits(_ hosts: [Sidecar.Host], host: String, of namespace: String, client: String) -> Bool {
+    func matches(_ pattern: Sidecar.Host) -> Bool {
+      let place = pattern.namespace == "." ? client : pattern.namespace
+      return place != "~" && (place == "*" || place == namespace) && HostName.covers(pattern.name, host)
+    }
+    return !hosts.contains { $0.isExcluded && matches($0) } && hosts.contains { !$0.isExcluded && matches($0) }
+  }
+
+  /// A namespace in which a client looks for a DestinationRule.
+  package struct RulePlace {
+    package let namespace: String
+    fileprivate let client: String
+    fileprivate let isRoot: Bool
+    fileprivate var isClientsOwn: Bool = false
+
+    package func admits(exportTo: Set<String>, selector: [String: String]?, labels: [String: String]) -> Bool {
+      if let selector { return namespace == client && Labels.match(selector, labels) }
+      // A client in the root namespace puts the mesh-wide rules there after those of the service.
+      return isClientsOwn ? !isRoot || exportTo == [client] : Visibility.allows(exportTo, client)
+    }
+  }
+
+  /// The client's namespace, the service's, then the root namespace. The first with a rule for the host decides.
+  package static func placesOfRules(for client: String, serviceNamespace: String, rootNamespace: String) -> [RulePlace] {
+    let others = serviceNamespace == client ? [rootNamespace] : [serviceNamespace, rootNamespace]
+    return [RulePlace(namespace: client, client: client, isRoot: client == rootNamespace, isClientsOwn: true)]
+      + others.map { RulePlace(namespace: $0, client: client, isRoot: $0 == rootNamespace) }
+  }
+}
+
+extension Service.Origin {
+  /// Which definition of one host name wins.
+  package var rank: Int {
+    switch self {
+    case .kubernetesService: 0
+    case .serviceEntry: 1
+    case .registration: 2
+    case .serviceImport: 3
+    }
   }
 }

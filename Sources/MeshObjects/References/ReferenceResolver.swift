@@ -1,0 +1,239 @@
+import SnapshotModel
+
+/// Decides whether the hosts, ports, subsets, delegates and gateways that a route names exist for the clients that follow it.
+final class ReferenceResolver {
+  private typealias Client = RouteClients.Client
+
+  let directory: ServiceDirectory
+  private let index: ConfigurationIndex
+  private let clients: RouteClients
+  private let teams: Set<String>
+  private lazy var grants: [String: [StoredObject]] = Dictionary(grouping: index.all(.referenceGrant), by: \.key.namespace)
+
+  init(_ index: ConfigurationIndex, _ settings: ReferenceRules.Settings, directory: ServiceDirectory) {
+    self.directory = directory
+    self.index = index
+    clients = RouteClients(index, settings, directory)
+    teams = settings.teams
+  }
+
+  /// Of an object of any kind.
+  func problems(of object: MeshObject) -> [UnresolvedReference] {
+    let key = object.key
+    switch object.spec {
+    case .virtualService: return problems(ofVirtualService: key, DocumentTree(object.tree)["spec"])
+    case .ingress(let ingress):
+      return WrittenDestination.all(of: ingress).flatMap {
+        problems(of: $0, in: key.namespace, for: clients.clientsOfIngresses)
+      }
+    default:
+      guard let route = GatewayAPI.Topology.route(StoredObject(object, created: 0)) else { return [] }
+      let all = clients.clients(of: route)
+      return WrittenDestination.all(of: route, domain: directory.domain).flatMap { destination in
+        let found = problems(of: destination, in: key.namespace, for: all)
+        return found.isEmpty && all.contains(where: \.isGateway) ? missingGrant(for: destination, of: key) : found
+      }
+    }
+  }
+
+  func problems(ofVirtualService key: ObjectKey, _ spec: DocumentTree) -> [UnresolvedReference] {
+    let all = clients.clients(ofVirtualService: key, spec)
+    let exportTo = spec["exportTo"].texts
+    let ofDestinations = WrittenDestination.all(ofVirtualService: spec).flatMap { destination in
+      let matching = clients.clients(all, matching: destination.matches, in: key.namespace)
+      return problems(of: destination, in: key.namespace, exportTo: exportTo, for: matching)
+    }
+    return problems(ofGateways: spec, in: key.namespace) + problems(ofDelegates: spec, in: key.namespace) + ofDestinations
+  }
+
+  // MARK: Objects
+
+  private func problems(ofGateways spec: DocumentTree, in namespace: String) -> [UnresolvedReference] {
+    let exportTo = clients.exported(spec["exportTo"].texts, from: namespace)
+    return spec["gateways"].texts.enumerated().compactMap { position, written -> UnresolvedReference? in
+      let name = GatewayName.resolve(written, namespace: namespace)
+      let path = (FieldPath.spec / "gateways")[position]
+      if name == GatewayName.mesh { return nil }
+      guard let gateway = clients.gateway(named: name) else { return .unknown(gateway: name, at: path) }
+      guard clients.clients(at: gateway, seeing: exportTo).isEmpty else { return nil }
+      return UnresolvedReference(
+        subject: .gateway, path: path, reason: "these rules are not exported to the Gateway \(name), which leaves them out",
+        hint: "add \(gateway.namespace) to exportTo")
+    }
+  }
+
+  private func problems(ofDelegates spec: DocumentTree, in namespace: String) -> [UnresolvedReference] {
+    spec["http"].items.enumerated().compactMap { position, rule -> UnresolvedReference? in
+      guard let name = rule["delegate"]["name"].text else { return nil }
+      let key = VirtualService.Delegate(name: name, namespace: rule["delegate"]["namespace"].text ?? "").key(from: namespace)
+      var problem = UnresolvedReference(
+        subject: .delegate, path: (.spec / "http")[position] / "delegate",
+        reason: "the delegate \(key.namespace)/\(key.name) is not found, so this route is left out")
+      guard case .virtualService(let target)? = index[key]?.object.spec, target.hosts.isEmpty else { return problem }
+      if Visibility.allows(clients.exported(target.exportTo, from: key.namespace), namespace) { return nil }
+      if !teams.contains(namespace) { problem.hint = "add \(namespace) to the delegate's exportTo" }
+      return problem
+    }
+  }
+
+  private func missingGrant(for destination: WrittenDestination, of route: ObjectKey) -> [UnresolvedReference] {
+    guard case .backend(let reference, _) = destination.form, let target = reference.namespace, target != route.namespace
+    else { return [] }
+    for stored in grants[target] ?? [] {
+      guard case .referenceGrant(let grant) = stored.object.spec else { continue }
+      if grant.permits(reference, kind: route.kind.documentKind, from: route.namespace) { return [] }
+    }
+    return [
+      UnresolvedReference(
+        subject: .grant, path: destination.path / "namespace",
+        reason: "no ReferenceGrant in \(target) permits this reference to \(destination.name)",
+        hint: "until one does, requests at a gateway get 500")
+    ]
+  }
+
+  // MARK: Destinations
+
+  /// At most one problem each for the host, the port and the subset: that of the first client which has one.
+  private func problems(
+    of destination: WrittenDestination, in namespace: String, exportTo: [String] = [], for all: [Client]
+  ) -> [UnresolvedReference] {
+    let host = HostName.resolve(destination.name, namespace: namespace, domain: directory.domain)
+    let candidates = directory.candidates(for: destination.name, from: namespace, exportTo: exportTo)
+    // A route that nobody follows yet is judged from where it is written, and only for what is evident.
+    let named = Visibility.resolve(exportTo, own: namespace, byDefault: ["."]).sorted().map { $0 == "*" ? namespace : $0 }
+    let judges = all.isEmpty ? named.map { Client(namespace: $0) } : all
+    var ofHost: UnresolvedReference?
+    var ofPort: UnresolvedReference?
+    var ofSubset: UnresolvedReference?
+    for client in judges {
+      let (last, service) = directory.target(of: host, seenFrom: client.namespace)
+      guard let service else {
+        ofHost = ofHost ?? problem(ofHost: last, destination, in: namespace, for: client)
+        continue
+      }
+      ofHost = ofHost ?? problem(ofSidecarFor: service, destination, in: namespace, for: client)
+      ofPort = ofPort ?? problem(ofPortAt: service, destination, in: namespace)
+      // The Gateway API looks for the port at the name that is written, too.
+      if case .backend = destination.form, last != host, let alias = directory.service(named: host, seenFrom: client.namespace)
+      {
+        ofPort = ofPort ?? problem(ofPortAt: alias, destination, in: namespace)
+      }
+      ofSubset = ofSubset ?? problem(ofSubsetAt: service, destination, in: namespace, for: client)
+    }
+    ofHost?.isEvident = candidates.isEmpty
+    if var merged = candidates.first {
+      merged.ports = candidates.contains { $0.ports == nil } ? nil : candidates.flatMap { $0.ports ?? [] }.removingRepeats()
+      let lenient = problem(ofPortAt: merged, destination, in: namespace)
+      let isEvident = lenient != nil && (destination.port != nil || lenient?.code == .portSelectorRequired)
+      ofPort?.isEvident = isEvident
+    }
+    if ofHost != nil, ofSubset == nil { ofSubset = problem(ofUndefinedSubsetOf: host, destination, in: namespace) }
+    return [ofHost, ofPort, ofSubset].compactMap { $0 }.filter { $0.isEvident || !all.isEmpty }
+  }
+
+  private func place(of client: Client, toldTo namespace: String) -> String {
+    if client.isGateway { return "the namespace \(client.namespace), where the gateway runs" }
+    return client.namespace == namespace || !teams.contains(namespace)
+      ? "the namespace \(client.namespace)" : "other namespaces"
+  }
+
+  private func problem(
+    ofHost host: String, _ destination: WrittenDestination, in namespace: String, for client: Client
+  ) -> UnresolvedReference {
+    let path = destination.hostPath
+    let exact = directory.services(named: host)
+    if exact.contains(where: { Visibility.allows($0.exportTo, client.namespace) }) {
+      return UnresolvedReference(
+        subject: .hiddenHost, path: path, reason: "the externalName of \(host) leads in a circle, or over too many Services",
+        hint: "name the service itself")
+    }
+    if !exact.isEmpty, directory.mayDescribe(host, to: namespace) || exact.contains(where: { $0.namespace == namespace }) {
+      return .hidden(host: host, from: place(of: client, toldTo: namespace), at: path)
+    }
+    var problem = UnresolvedReference.unknown(host: host, at: path)
+    if let wildcard = directory.services(covering: host).first(where: { Visibility.allows($0.exportTo, client.namespace) }) {
+      problem.hint =
+        "a destination does not match the wildcard \(wildcard.host): write that, or add this host to a ServiceEntry"
+    }
+    return problem
+  }
+
+  /// A Sidecar that imports a VirtualService imports its destinations with it. That does not hold for the Gateway API.
+  private func problem(
+    ofSidecarFor service: ServiceDirectory.Definition, _ destination: WrittenDestination, in namespace: String,
+    for client: Client
+  ) -> UnresolvedReference? {
+    guard case .backend = destination.form,
+      clients.importing(client, { admits in !admits(service.host, service.namespace) }) != nil
+    else { return nil }
+    return UnresolvedReference(
+      subject: .hiddenHost, path: destination.hostPath,
+      reason: "a Sidecar hides \(service.host) from clients in \(place(of: client, toldTo: namespace))",
+      hint: "add it to the Sidecar's egress hosts; until then their requests fail")
+  }
+
+  private func problem(
+    ofPortAt service: ServiceDirectory.Definition, _ destination: WrittenDestination, in namespace: String
+  ) -> UnresolvedReference? {
+    let host = service.host
+    if case .backend(_, isUDP: true) = destination.form {
+      guard let port = destination.port, !service.udpPorts.contains(port) else { return nil }
+      return UnresolvedReference(
+        subject: .port, path: destination.portPath, reason: "\(host) has no UDP port \(port)",
+        hint: "write a Service with {port: \(port), protocol: UDP}; until then its share of the datagrams is dropped")
+    }
+    guard let ports = service.ports else { return nil }
+    func listing() -> String {
+      guard directory.mayDescribe(host, to: namespace), !ports.isEmpty else { return "" }
+      return "its ports are \(UnresolvedReference.listed(ports.sorted().map { String($0) })); "
+    }
+    let isIngress = if case .ingress = destination.form { true } else { false }
+    if let port = destination.port {
+      if ports.contains(port) { return nil }
+      var problem = UnresolvedReference.unknown(port: port, of: host, at: destination.portPath)
+      problem.hint = listing() + "requests get \(isIngress ? 404 : destination.status)"
+      return problem
+    }
+    if ports.count == 1 || isIngress { return nil }
+    if ports.isEmpty {
+      return UnresolvedReference(
+        subject: .port, path: destination.path, reason: "\(host) has no ports", hint: "give the service a port")
+    }
+    return UnresolvedReference(
+      subject: .port, code: .portSelectorRequired, path: destination.path, reason: "\(host) has several ports",
+      hint: listing() + "say which one is meant")
+  }
+
+  private func problem(
+    ofUndefinedSubsetOf host: String, _ destination: WrittenDestination, in namespace: String
+  ) -> UnresolvedReference? {
+    guard let subset = destination.subset else { return nil }
+    let defined = directory.subsets(of: host)
+    if defined.contains(subset) { return nil }
+    return .unknown(
+      subset: subset, of: host, among: directory.mayDescribe(host, to: namespace) ? defined : [],
+      at: destination.path / "subset")
+  }
+
+  private func problem(
+    ofSubsetAt service: ServiceDirectory.Definition, _ destination: WrittenDestination, in namespace: String, for client: Client
+  ) -> UnresolvedReference? {
+    guard let subset = destination.subset else { return nil }
+    func has(_ labels: [String: String]) -> Bool {
+      directory.rule(for: service, client: client.namespace, labels: labels)?.subsets.contains(subset) == true
+    }
+    let selectors = directory.selectors(ofRulesFor: service.host, in: client.namespace)
+    // Where no workload is known, any rule with a workloadSelector may be the one that is meant.
+    let isFound =
+      selectors.isEmpty || client.labels.isEmpty ? (selectors + [[:]]).contains(where: has) : client.labels.allSatisfy(has)
+    if isFound { return nil }
+    let written = HostName.resolve(destination.name, namespace: namespace, domain: directory.domain)
+    return problem(ofUndefinedSubsetOf: written, destination, in: namespace)
+      ?? UnresolvedReference(
+        subject: .subset, path: destination.path / "subset",
+        reason:
+          "no DestinationRule defines the subset '\(subset)' of \(service.host) for \(place(of: client, toldTo: namespace))",
+        hint: "a client uses only the first rule that is exported to it: from its own namespace, else from the service's, "
+          + "else from \(directory.rootNamespace)")
+  }
+}

@@ -1,0 +1,201 @@
+import SnapshotModel
+
+/// Finds the workloads that follow a route. They decide what its destinations mean, and the route's own namespace does not.
+final class RouteClients {
+  /// The gateways or the other workloads of one namespace.
+  struct Client {
+    let namespace: String
+    /// `mesh`, or `namespace/name` of the Gateway.
+    var gateway: String = GatewayName.mesh
+    /// Of each workload; empty where none is known.
+    var labels: [[String: String]] = []
+
+    var isGateway: Bool { gateway != GatewayName.mesh }
+
+    /// Without the workloads that fail a test; nil if none is left.
+    func narrowed(_ isKept: ([String: String]) -> Bool) -> Client? {
+      let kept = labels.filter(isKept)
+      return kept.isEmpty && !(labels.isEmpty && isKept([:]))
+        ? nil : Client(namespace: namespace, gateway: gateway, labels: kept)
+    }
+  }
+
+  private let index: ConfigurationIndex
+  private let settings: ReferenceRules.Settings
+  private let directory: ServiceDirectory
+  private lazy var workloads: [String: [[String: String]]] =
+    Dictionary(grouping: settings.workloads ?? [], by: \.namespace).mapValues { $0.map(\.labels) }
+  private lazy var namespaces: [String] = Array(workloads.keys.sorted().prefix(ConfigLimits.clientNamespacesMax))
+  private var sidecars: [String: [Sidecar]] = [:]
+  private var byGateway: [ObjectKey: [Client]] = [:]
+
+  init(_ index: ConfigurationIndex, _ settings: ReferenceRules.Settings, _ directory: ServiceDirectory) {
+    self.index = index
+    self.settings = settings
+    self.directory = directory
+  }
+
+  // MARK: Routes
+
+  /// A delegate has the clients of the roots that see it.
+  func clients(ofVirtualService key: ObjectKey, _ spec: DocumentTree) -> [Client] {
+    let exportTo = exported(spec["exportTo"].texts, from: key.namespace)
+    guard spec["hosts"].texts.isEmpty else {
+      return clients(hosts: spec["hosts"].texts, gateways: spec["gateways"].texts, exportTo, in: key.namespace)
+    }
+    return index.users(of: .object(key)).filter { Visibility.allows(exportTo, $0.namespace) }.flatMap { root -> [Client] in
+      guard case .virtualService(let rules)? = index[root]?.object.spec else { return [] }
+      return clients(
+        hosts: rules.hosts, gateways: rules.gateways, exported(rules.exportTo, from: root.namespace), in: root.namespace)
+    }
+  }
+
+  func exported(_ written: [String], from namespace: String) -> Set<String> {
+    Visibility.resolve(written, own: namespace, byDefault: directory.defaults.virtualServices)
+  }
+
+  private func clients(hosts written: [String], gateways: [String], _ exportTo: Set<String>, in namespace: String) -> [Client] {
+    GatewayName.resolve(gateways, namespace: namespace).flatMap { name -> [Client] in
+      guard name == GatewayName.mesh else { return gateway(named: name).map { clients(at: $0, seeing: exportTo) } ?? [] }
+      let hosts = written.map { HostName.resolve($0, namespace: namespace, domain: settings.domain) }
+      let reach = TeamReach(namespace, among: settings.teams, domain: settings.domain)
+      let isForOthers = reach.map { hosts.allSatisfy($0.owns) } ?? true
+      return callers(of: hosts, exportTo, in: namespace).filter { isForOthers || $0.namespace == namespace }
+        .compactMap { client in
+          importing(client) { admits in hosts.contains { $0.hasPrefix("*") || admits($0, namespace) } }
+        }
+    }
+  }
+
+  func clients(of route: GatewayAPI.Topology.Route) -> [Client] {
+    let namespace = route.key.namespace
+    return route.common.parents.flatMap { parent -> [Client] in
+      guard let key = parent.key(from: namespace) else { return [] }
+      if case .listenerSet(let set)? = index[key]?.object.spec { return clients(at: set.parentKey(from: key.namespace)) }
+      guard key.kind == .service || key.kind == .serviceEntry else {
+        return key.kind == .kubernetesGateway ? clients(at: key) : []
+      }
+      // A route in another namespace than its Service's holds only for the clients there.
+      let exportTo: Set<String> = key.namespace == namespace ? ["*"] : [namespace]
+      guard let host = parent.host(from: namespace, domain: settings.domain) else {
+        return callers(of: [], exportTo, in: namespace)
+      }
+      return callers(of: [host], exportTo, in: namespace).compactMap { client in
+        importing(client) { admits in admits(host, key.namespace) }
+      }
+    }
+  }
+
+  var clientsOfIngresses: [Client] {
+    gateways(named: "") { $0.labels["istio"] == GatewayDefinition.nodeDefault.labels["istio"] }
+  }
+
+  /// Those of the clients for which one of a rule's matches can hold.
+  func clients(_ all: [Client], matching matches: [DocumentTree], in namespace: String) -> [Client] {
+    if matches.isEmpty { return all }
+    return all.compactMap { client in
+      var selectors: [[String: String]] = []
+      for match in matches {
+        let gateways = match["gateways"].texts
+        guard gateways.isEmpty || GatewayName.resolve(gateways, namespace: namespace).contains(client.gateway) else { continue }
+        if client.isGateway || !gateways.isEmpty { return client }
+        let source = match["sourceNamespace"].text ?? ""
+        if source.isEmpty || source == client.namespace { selectors.append(match["sourceLabels"].textMap) }
+      }
+      if selectors.isEmpty { return nil }
+      if client.labels.isEmpty || selectors.contains(where: \.isEmpty) { return client }
+      return client.narrowed { labels in selectors.contains { Labels.match($0, labels) } }
+    }
+  }
+
+  // MARK: The mesh
+
+  /// Of "everyone", these are the namespaces of the route, of its hosts and of known workloads. A namespace from which all the hosts
+  /// are hidden has no reason to call them.
+  private func callers(of hosts: [String], _ exportTo: Set<String>, in namespace: String) -> [Client] {
+    let owners = hosts.flatMap { directory.services(named: $0).map(\.namespace) }
+    let all = ([namespace] + (exportTo.contains("*") ? owners + namespaces : exportTo.sorted())).removingRepeats()
+    return all.filter { client in
+      guard Visibility.allows(exportTo, client) else { return false }
+      return hosts.isEmpty
+        || hosts.contains { directory.services(named: $0).isEmpty || directory.service(named: $0, seenFrom: client) != nil }
+    }.map { Client(namespace: $0, labels: workloads[$0] ?? []) }
+  }
+
+  /// The workloads of a client whose Sidecar passes a test. The test is given a function that says whether the Sidecar admits
+  /// a host of a namespace.
+  func importing(_ client: Client, _ test: (@escaping (String, String) -> Bool) -> Bool) -> Client? {
+    let own = sidecars(in: client.namespace)
+    let general = (own + sidecars(in: directory.rootNamespace)).first { $0.selects([:]) == nil }
+    func passes(_ sidecar: Sidecar?) -> Bool {
+      test { host, namespace in
+        guard let egress = sidecar?.egress, !egress.isEmpty, !client.isGateway else { return true }
+        return egress.contains { Visibility.admits($0.hosts, host: host, of: namespace, client: client.namespace) }
+      }
+    }
+    guard own.contains(where: { $0.selects([:]) != nil }) else { return passes(general) ? client : nil }
+    return client.narrowed { labels in
+      passes(own.first { $0.selects(labels) == true } ?? general)
+    }
+  }
+
+  /// Oldest first.
+  private func sidecars(in namespace: String) -> [Sidecar] {
+    if let known = sidecars[namespace] { return known }
+    let stored = index.definitions(of: .scope(.sidecar, namespace)).compactMap { index[$0] }.sorted(by: StoredObject.isOlder)
+    let found = stored.compactMap { item -> Sidecar? in
+      if case .sidecar(let sidecar) = item.object.spec { sidecar } else { nil }
+    }
+    sidecars[namespace] = found
+    return found
+  }
+
+  // MARK: Gateways
+
+  /// The Gateway of either API that a VirtualService means by `namespace/name`.
+  func gateway(named name: String) -> ObjectKey? { GatewayName.keys(of: name).first { index[$0] != nil } }
+
+  /// The gateways that take a VirtualService which is exported to these namespaces.
+  func clients(at gateway: ObjectKey, seeing exportTo: Set<String>) -> [Client] {
+    clients(at: gateway).filter { Visibility.binds(exportTo, gatewayIn: gateway.namespace, workloadIn: $0.namespace) }
+  }
+
+  private func clients(at key: ObjectKey) -> [Client] {
+    if let known = byGateway[key] { return known }
+    let name = "\(key.namespace)/\(key.name)"
+    var found: [Client] = []
+    if case .gateway(let gateway)? = index[key]?.object.spec {
+      let scope = GatewayScope(index)
+      let isConfined = scope.isOwnNamespace || settings.teams.contains(key.namespace)
+      let isOfNodes = !isConfined && Labels.match(gateway.selector, GatewayDefinition.nodeDefault.labels)
+      found = gateways(named: name, otherwiseIn: isOfNodes ? GatewayDefinition.defaultNamespace : key.namespace) {
+        (!isConfined || $0.namespace == key.namespace)
+          && scope.selects(gateway, key, namespace: $0.namespace, labels: $0.labels)
+      }
+    } else if case .kubernetesGateway(let gateway)? = index[key]?.object.spec {
+      let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
+      let sites = placement.serving(among: settings.gatewaySites)
+      found =
+        sites.isEmpty
+        ? gateways(named: name) { placement.owns(namespace: $0.namespace, labels: $0.labels) }
+        : Self.grouped(sites.map { ReferenceRules.Settings.Workload(namespace: $0.namespace, labels: $0.labels) }, name)
+    }
+    byGateway[key] = found
+    return found
+  }
+
+  /// - Parameter fallback: where such a gateway will run, if none is known yet.
+  private func gateways(
+    named name: String, otherwiseIn fallback: String = GatewayDefinition.defaultNamespace,
+    where isChosen: (ReferenceRules.Settings.Workload) -> Bool
+  ) -> [Client] {
+    let chosen = settings.gateways.filter(isChosen)
+    return chosen.isEmpty ? [Client(namespace: fallback, gateway: name)] : Self.grouped(chosen, name)
+  }
+
+  private static func grouped(_ gateways: [ReferenceRules.Settings.Workload], _ name: String) -> [Client] {
+    Dictionary(grouping: gateways, by: \.namespace).sorted { $0.key < $1.key }.map {
+      Client(namespace: $0.key, gateway: name, labels: $0.value.map(\.labels).removingRepeats())
+    }
+  }
+}

@@ -1,0 +1,148 @@
+import SnapshotModel
+
+extension ServiceDirectory {
+  /// Of stored objects and registrations.
+  convenience init(_ index: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
+    let mesh = MeshConfiguration.of(index[MeshConfiguration.key]?.object)
+    let defaults = mesh.map(Visibility.Defaults.init) ?? Visibility.Defaults()
+    func objects(_ host: String) -> [StoredObject] { index.definitions(of: .host(host)).compactMap { index[$0] } }
+    let source = Source(
+      definitions: { host in
+        objects(host).compactMap { Definition(host, of: $0, settings, defaults) }
+          + (settings.registeredHosts.contains(host) ? [Definition(registered: host, settings, defaults)] : [])
+      },
+      rules: { host in objects(host).compactMap { Rule($0, settings, defaults) } },
+      hosts: { pattern in index.hosts(coveredBy: pattern) + settings.registeredHosts.filter { HostName.covers(pattern, $0) } })
+    self.init(
+      source, domain: settings.domain, rootNamespace: mesh?.rootNamespace ?? settings.rootNamespace, teams: settings.teams,
+      defaults: defaults)
+  }
+
+  /// Of documents, which are read leniently.
+  convenience init(_ input: AnalysisInput) {
+    let defaults = input.exportDefaults
+    let settings = GuardAnalysis.settings(of: input)
+    // What holds for a team's object follows from its decoded form.
+    func ofTeam(_ resource: AnalyzedResource) -> StoredObject? {
+      guard settings.teams.contains(resource.namespace), !resource.source.isEmpty else { return nil }
+      return resource.object.map { StoredObject($0, created: .max) }
+    }
+    var definitions: [String: [Definition]] = [:]
+    for resource in ["Service", "ServiceEntry", "ServiceExport", "ServiceImport"].flatMap({ input.all($0) }) {
+      let stored = ofTeam(resource)
+      for lenient in Definition.all(of: resource, domain: input.domain, defaults) {
+        let definition = if let stored { Definition(lenient.host, of: stored, settings, defaults) } else { Optional(lenient) }
+        if let definition { definitions[lenient.host, default: []].append(definition) }
+      }
+    }
+    var rules: [String: [Rule]] = [:]
+    for resource in input.all("DestinationRule") {
+      let host = HostName.resolve(resource.spec["host"].text ?? "", namespace: resource.namespace, domain: input.domain)
+      rules[host, default: []].append(ofTeam(resource).flatMap { Rule($0, settings, defaults) } ?? Rule(resource, defaults))
+    }
+    let source = Source(
+      definitions: { definitions[$0] ?? [] }, rules: { rules[$0] ?? [] },
+      hosts: { pattern in definitions.keys.filter { HostName.covers(pattern, $0) } })
+    self.init(source, domain: input.domain, rootNamespace: input.rootNamespace, teams: settings.teams, defaults: defaults)
+  }
+}
+
+extension ServiceDirectory.Definition {
+  fileprivate init?(
+    _ host: String, of stored: StoredObject, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults
+  ) {
+    let key = stored.key
+    let reach = TeamReach(key.namespace, among: settings.teams, domain: settings.domain)
+    switch stored.object.spec {
+    case .service(let service):
+      self.init(
+        host: host, namespace: key.namespace, origin: .kubernetesService,
+        exportTo: Visibility.of(service, stored.object, reach: reach, defaults),
+        ports: service.ports.filter { !$0.isUDP }.map { Int($0.port) },
+        udpPorts: service.ports.filter(\.isUDP).map { Int($0.port) }, externalName: service.externalName?.lowercased())
+    case .serviceEntry(let written):
+      if reach?.trespasses(host) == true { return nil }
+      let entry = reach?.confined(written) ?? written
+      self.init(
+        host: host, namespace: key.namespace, origin: .serviceEntry,
+        exportTo: Visibility.resolve(entry.exportTo, own: key.namespace, byDefault: defaults.services),
+        ports: entry.ports.filter { $0.protocol != "UDP" }.map { Int($0.number) },
+        udpPorts: entry.ports.filter { $0.protocol == "UDP" }.map { Int($0.number) }, selector: entry.workloadSelector ?? [:],
+        resolution: "\(entry.resolution)")
+    case .serviceExport:
+      self.init(
+        host: host, namespace: key.namespace, origin: .serviceImport,
+        exportTo: Visibility.resolve([], own: key.namespace, byDefault: defaults.services))
+    default: return nil
+    }
+    name = key.name
+    created = stored.created
+  }
+
+  /// Everyone sees a service that registrations imply. One that another site exports follows the mesh's default.
+  fileprivate init(registered host: String, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults) {
+    let isShared = host.hasSuffix(ExportedService.suffix)
+    let namespace = String(host.split(separator: ".", maxSplits: 2).dropFirst().first ?? "")
+    self.init(
+      host: host, namespace: namespace, origin: isShared ? .serviceImport : .registration,
+      exportTo: Visibility.resolve([], own: namespace, byDefault: isShared ? defaults.services : []),
+      ports: settings.registeredPorts[host]?.sorted().map { Int($0) })
+  }
+
+  fileprivate static func all(of resource: AnalyzedResource, domain: String, _ defaults: Visibility.Defaults) -> [Self] {
+    let spec = resource.spec
+    func ports(areUDP: Bool) -> [Int] {
+      spec["ports"].items.filter { ($0["protocol"].text?.uppercased() == "UDP") == areUDP }
+        .compactMap { $0["port"].number ?? $0["number"].number }
+    }
+    func exported(_ written: [String], _ byDefault: [String]) -> Set<String> {
+      Visibility.resolve(written, own: resource.namespace, byDefault: byDefault)
+    }
+    var definition = Self(
+      host: ExportedService.host(resource.name, in: resource.namespace), namespace: resource.namespace, name: resource.name,
+      origin: .serviceImport, exportTo: exported([], defaults.services), ports: ports(areUDP: false),
+      udpPorts: ports(areUDP: true))
+    switch resource.kind {
+    case "ServiceEntry":
+      definition.origin = .serviceEntry
+      definition.exportTo = exported(spec["exportTo"].texts, defaults.services)
+      definition.selector = spec["workloadSelector"]["labels"].textMap
+      definition.resolution = spec["resolution"].text ?? "NONE"
+      return spec["hosts"].texts.map { host in
+        definition.host = host.lowercased()
+        return definition
+      }
+    case "Service":
+      // One without a source stands for registrations.
+      let isRegistered = resource.source.isEmpty
+      definition.host = "\(resource.name).\(resource.namespace).svc.\(domain)"
+      definition.origin = isRegistered ? .registration : .kubernetesService
+      definition.exportTo = exported(Visibility.written(in: resource.annotations), isRegistered ? [] : defaults.services)
+      definition.externalName = spec["type"].text == "ExternalName" ? spec["externalName"].text?.lowercased() : nil
+    case "ServiceExport": definition.ports = nil
+    default: break
+    }
+    return [definition]
+  }
+}
+
+extension ServiceDirectory.Rule {
+  fileprivate init?(_ stored: StoredObject, _ settings: ReferenceRules.Settings, _ defaults: Visibility.Defaults) {
+    guard case .destinationRule(let rule) = stored.object.spec else { return nil }
+    let namespace = stored.key.namespace
+    self.init(
+      namespace: namespace, name: stored.key.name, created: stored.created,
+      exportTo: Visibility.of(rule, in: namespace, isOfTeam: settings.teams.contains(namespace), defaults),
+      selector: rule.workloadSelector, subsets: rule.subsets.map(\.name))
+  }
+
+  fileprivate init(_ resource: AnalyzedResource, _ defaults: Visibility.Defaults) {
+    let selector = resource.spec["workloadSelector"]
+    let exportTo = selector.exists ? ["."] : resource.spec["exportTo"].texts
+    self.init(
+      namespace: resource.namespace, name: resource.name,
+      exportTo: Visibility.resolve(exportTo, own: resource.namespace, byDefault: defaults.destinationRules),
+      selector: selector.exists ? selector["matchLabels"].textMap : nil,
+      subsets: resource.spec["subsets"].items.compactMap { $0["name"].text })
+  }
+}

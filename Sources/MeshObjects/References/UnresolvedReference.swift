@@ -1,0 +1,73 @@
+import Primitives
+
+/// Something that an object names and that a client does not find. `apply` and `analyze` tell it in these words.
+struct UnresolvedReference {
+  enum Subject: Equatable {
+    /// No object or registration defines the host.
+    case unknownHost(String)
+    case hiddenHost
+    case port
+    case subset
+    case gateway
+    case delegate
+    case grant
+  }
+
+  let subject: Subject
+  var code: FindingCode = .referenceNotFound
+  let path: FieldPath
+  let reason: String
+  var hint: String?
+  /// It also fails in the lenient reading of Istio's analyzers, which do not ask who follows the route.
+  var isEvident: Bool = false
+
+  func isSuppressed(by object: MeshObject) -> Bool {
+    AnalysisInput.suppressedCodes(object.meta.annotations)?.isDisjoint(with: [code.rawValue, "*"]) == false
+  }
+
+  static func unknown(host: String, at path: FieldPath) -> UnresolvedReference {
+    UnresolvedReference(subject: .unknownHost(host), path: path, reason: "no service is known as \(host)")
+  }
+
+  /// - Parameter place: such as `the namespace shop`.
+  static func hidden(host: String, from place: String, at path: FieldPath) -> UnresolvedReference {
+    UnresolvedReference(
+      subject: .hiddenHost, path: path, reason: "\(host) is not exported to \(place)",
+      hint: "add that namespace to the service's exportTo, or to the mesh's defaultServiceExportTo if the service has none")
+  }
+
+  static func unknown(gateway: String, at path: FieldPath) -> UnresolvedReference {
+    UnresolvedReference(subject: .gateway, path: path, reason: "the Gateway \(gateway) is not found", isEvident: true)
+  }
+
+  static func unknown(port: Int, of host: String, at path: FieldPath) -> UnresolvedReference {
+    UnresolvedReference(subject: .port, path: path, reason: "\(host) has no port \(port)")
+  }
+
+  /// - Parameter defined: the subsets that may be named in the hint.
+  static func unknown(subset: String, of host: String, among defined: [String], at path: FieldPath) -> UnresolvedReference {
+    let candidates = defined.count <= ConfigLimits.hintCandidatesMax ? defined : []
+    let nearest = Spelling.nearest(to: subset, among: candidates).map { "did you mean '\($0)'? " }
+    let others = defined.isEmpty ? "" : "its subsets are \(listed(defined)); "
+    return UnresolvedReference(
+      subject: .subset, path: path, reason: "no DestinationRule for \(host) defines the subset '\(subset)'",
+      hint: (nearest ?? others) + "until one does, requests get 503", isEvident: true)
+  }
+
+  static func listed(_ names: [String]) -> String {
+    let more = names.count - ConfigLimits.hintNamesMax
+    return names.prefix(ConfigLimits.hintNamesMax).joined(separator: ", ") + (more > 0 ? " and \(more) more" : "")
+  }
+}
+
+extension ServiceDirectory {
+  /// Why a DestinationRule holds for no service; nil if it holds for one.
+  func problem(ofRuleFor host: String, in namespace: String, exportTo: [String]) -> UnresolvedReference? {
+    guard service(ruledBy: host, in: namespace, exportTo: exportTo) == nil else { return nil }
+    var problem: UnresolvedReference =
+      services(concernedBy: host).isEmpty || !mayDescribe(host, to: namespace)
+      ? .unknown(host: host, at: .spec / "host") : .hidden(host: host, from: "the namespace \(namespace)", at: .spec / "host")
+    problem.code = .unknownRuleHost
+    return problem
+  }
+}

@@ -1,0 +1,94 @@
+/// A place where a route names a service.
+struct WrittenDestination {
+  enum Form {
+    /// `destination` of a VirtualService.
+    case virtualService
+    /// A reference of the Gateway API.
+    case backend(GatewayAPI.ObjectReference, isUDP: Bool)
+    case ingress
+  }
+
+  let form: Form
+  let path: FieldPath
+  /// A short name is completed with the route's namespace.
+  let name: String
+  var port: Int?
+  var subset: String?
+  /// The matches of its rule in a VirtualService, which may ask who the client is.
+  var matches: [DocumentTree] = []
+  /// Requests are sent to it, not connections or copies of requests.
+  var getsRequests: Bool = false
+
+  var hostPath: FieldPath { if case .virtualService = form { path / "host" } else { path / "name" } }
+  var portPath: FieldPath { if case .ingress = form { path / "port" / "number" } else { path / "port" } }
+
+  /// The status that requests get while the host is missing.
+  var status: Int { if case .backend = form { 500 } else { 503 } }
+}
+
+extension WrittenDestination {
+  static func all(ofVirtualService spec: DocumentTree) -> [WrittenDestination] {
+    var found: [WrittenDestination] = []
+    for list in ["http", "tls", "tcp"] {
+      for (index, rule) in spec[list].items.enumerated() {
+        let path = (FieldPath.spec / list)[index]
+        let matches = rule["match"].items
+        func add(_ tree: DocumentTree, at path: FieldPath, getsRequests: Bool = false) {
+          found.append(
+            WrittenDestination(
+              form: .virtualService, path: path, name: tree["host"].text ?? "", port: tree["port"]["number"].number,
+              subset: tree["subset"].text.flatMap { $0.isEmpty ? nil : $0 }, matches: matches, getsRequests: getsRequests))
+        }
+        for (position, item) in rule["route"].items.enumerated() {
+          add(item["destination"], at: (path / "route")[position] / "destination", getsRequests: list == "http")
+        }
+        if rule["mirror"].exists { add(rule["mirror"], at: path / "mirror") }
+        for (position, item) in rule["mirrors"].items.enumerated() {
+          add(item["destination"], at: (path / "mirrors")[position] / "destination")
+        }
+      }
+    }
+    return found
+  }
+
+  static func all(of route: GatewayAPI.Topology.Route, domain: String) -> [WrittenDestination] {
+    var found: [WrittenDestination] = []
+    func add(_ reference: GatewayAPI.ObjectReference, at path: FieldPath) {
+      guard let host = reference.host(from: route.key.namespace, domain: domain) else { return }
+      found.append(
+        WrittenDestination(
+          form: .backend(reference, isUDP: route.key.kind == .udpRoute), path: path, name: host,
+          port: reference.port.map { Int($0) }))
+    }
+    func addMirrors(among filters: [GatewayAPI.Filter], at path: FieldPath) {
+      for case (let position, .mirror(let mirror)) in filters.enumerated() {
+        add(mirror.backend, at: (path / "filters")[position] / "requestMirror" / "backendRef")
+      }
+    }
+    for (index, backends) in (route.rules.map(\.backends) + route.connectionRules.map(\.backends)).enumerated() {
+      let path = (FieldPath.spec / "rules")[index]
+      for (position, backend) in backends.enumerated() {
+        add(backend.reference, at: (path / "backendRefs")[position])
+        addMirrors(among: backend.filters, at: (path / "backendRefs")[position])
+      }
+      if index < route.rules.count { addMirrors(among: route.rules[index].filters, at: path) }
+    }
+    return found
+  }
+
+  static func all(of ingress: Ingress) -> [WrittenDestination] {
+    var found: [WrittenDestination] = []
+    func add(_ backend: Ingress.Backend?, at path: FieldPath) {
+      guard let backend else { return }
+      var destination = WrittenDestination(form: .ingress, path: path / "service", name: backend.service)
+      if case .number(let port) = backend.port { destination.port = Int(port) }
+      found.append(destination)
+    }
+    add(ingress.defaultBackend, at: .spec / "defaultBackend")
+    for (position, rule) in ingress.rules.enumerated() {
+      let paths = (.spec / "rules")[position] / "http" / "paths"
+      for (item, path) in rule.paths.enumerated() { add(path.backend, at: paths[item] / "backend") }
+    }
+    return found
+  }
+}
