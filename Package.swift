@@ -76,6 +76,7 @@ let package = Package(
 
     // Pure cores.
     .target(name: "Primitives", swiftSettings: pure),
+    .target(name: "Problems", swiftSettings: pure + small),
     .target(name: "Protobuf", swiftSettings: pure),
     .target(name: "Telemetry", dependencies: ["Primitives", "Protobuf"], swiftSettings: pure),
     .target(name: "HTTPCodec", dependencies: ["Primitives"], swiftSettings: pure),
@@ -93,7 +94,7 @@ let package = Package(
       name: "Traffic", dependencies: ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE"],
       swiftSettings: pure),
     .target(
-      name: "Inspection", dependencies: ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
+      name: "Inspection", dependencies: ["Primitives", "Problems", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"],
       swiftSettings: pure + small),
     .target(name: "Trials", dependencies: ["Primitives", "Telemetry", "Consensus", "Inspection"], swiftSettings: pure + small),
     .target(name: "Sites", dependencies: ["Primitives", "SnapshotModel"], swiftSettings: pure + small),
@@ -130,7 +131,15 @@ let package = Package(
       dependencies: [
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "WebAssembly", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient",
-        "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME", "Sites", "Border",
+        "Capture", "Cluster", "Proxy", "CLinux", "Trials", "ACME", "Sites", "Border", "Problems",
+      ], swiftSettings: strict + small),
+    .target(
+      name: "Controllers",
+      dependencies: [
+        "Primitives", "Problems", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler",
+        "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Trials",
+        "ACME", "WebAssembly", "Sites", "Border", "MeshActors",
       ], swiftSettings: strict + small),
     .target(
       name: "EnvoyAPI",
@@ -151,14 +160,14 @@ let package = Package(
       dependencies: [
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
-        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites",
+        "EnvoyAPI", "KubernetesAPI", "Dashboard", "Trials", "Sites", "Problems", "Controllers",
       ], swiftSettings: strict + small),
     .target(
       name: "Nodes",
       dependencies: [
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "Proxy", "MeshActors", "CLinux",
-        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection", "Sites",
+        "COpenSSL", "CSQLite", "EnvoyAPI", "Admin", "Trials", "Inspection", "Sites", "Problems", "Controllers",
       ], swiftSettings: strict + small),
     .target(
       name: "BookinfoConfiguration", path: "Sources/BookinfoDemo/Config", resources: bookinfoFiles.map { .embedInCode($0) },
@@ -167,7 +176,7 @@ let package = Package(
       name: "mesh-node",
       dependencies: [
         "Primitives", "HTTPCodec", "MeshObjects", "Traffic", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
-        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites",
+        "CLinux", "Capture", "SnapshotModel", "EnvoyAPI", "Sites", "Problems",
       ],
       swiftSettings: strict + small, linkerSettings: isUnoptimised ? [] : compact),
     .executableTarget(
@@ -202,7 +211,7 @@ let package = Package(
     .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"], swiftSettings: strict),
     .testTarget(name: "ProtobufTests", dependencies: ["Protobuf", "Primitives"], swiftSettings: strict),
     .testTarget(
-      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection"],
+      name: "TelemetryTests", dependencies: ["Telemetry", "Protobuf", "Primitives", "WebAssembly", "Inspection", "Problems"],
       swiftSettings: strict),
     .testTarget(name: "HTTPCodecTests", dependencies: ["HTTPCodec", "Primitives"], swiftSettings: strict),
     .testTarget(name: "ACMETests", dependencies: ["ACME", "Primitives"], swiftSettings: strict),
@@ -267,10 +276,18 @@ let package = Package(
       ],
       swiftSettings: strict),
     .testTarget(
+      name: "ControllersTests",
+      dependencies: [
+        "Controllers", "MeshActors", "Cluster", "Consensus", "Membership", "MeshObjects", "SnapshotModel", "Inspection",
+        "Trials", "Sites",
+        "Border", "Problems", "Primitives", "Proxy", "Traffic", "Networking", "Transport", "HTTPClient", "TestSupport",
+      ],
+      swiftSettings: strict),
+    .testTarget(
       name: "NodesTests",
       dependencies: [
         "Admin", "Nodes", "MeshActors", "MeshObjects", "HTTPServer", "Cluster", "Consensus", "Membership", "Primitives",
-        "Inspection", "Traffic", "Networking", "Transport", "TestSupport",
+        "Inspection", "Traffic", "Networking", "Transport", "TestSupport", "Problems", "Controllers",
       ],
       swiftSettings: strict),
     .testTarget(
@@ -285,7 +302,7 @@ let package = Package(
       ],
       swiftSettings: strict),
     .testTarget(name: "EnvoyAPITests", dependencies: ["EnvoyAPI", "SnapshotModel", "Primitives"], swiftSettings: strict),
-    .testTarget(name: "TidyTests", swiftSettings: strict),
+    .testTarget(name: "TidyTests", dependencies: ["Problems"], swiftSettings: strict),
   ],
   swiftLanguageModes: [.v6]
 )
@@ -296,6 +313,7 @@ let fuzzed: [Target.Dependency] = [
   "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
   "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy",
   "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "TestSupport", "Capture", "Trials", "ACME", "Sites",
+  "Controllers", "Problems",
 ]
 if Context.environment["MESH_FUZZING"] == nil {
   package.targets.append(

@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} does not answer"
           action: mesh-node members
+      - alert: MeshProblem
+        expr: sum by (cluster, code, level) (mesh_problems) > 0
+        for: 2m
+        labels: {severity: '{{ if eq $labels.level "error" }}critical{{ else }}warning{{ end }}'}
+        annotations:
+          summary: "The mesh has the problem {{ $labels.code }}"
+          action: mesh-node top
       - alert: MeshNodeNotReady
         expr: mesh_node_ready == 0
         for: 2m

@@ -14,7 +14,10 @@ public enum LinkRefusal {
   public static func advised(_ event: LinkEvent, isWorker: Bool) -> LinkEvent {
     guard case .refused(let code, let byPeer, let node, let address, var text) = event else { return event }
     let (command, options) = ("mesh-node token create", "--worker --allow NAMESPACE")
-    if byPeer, isWorker, code == .joinSecretMissing || text.contains("copy the join secret") {
+    // The wire has one code for all reasons to decline a node, and earlier versions cannot read another.
+    let lacksSecret =
+      [.joinSecretMissing, .joinSecretMismatch].contains(code) || code == .declined && text.contains("copy the join secret")
+    if byPeer, isWorker, lacksSecret {
       text =
         "\(node?.string ?? "\(address)") refused this node: it was forgotten or shut out, "
         + "and comes back with a new token only: \(command)"

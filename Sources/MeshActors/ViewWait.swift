@@ -1,7 +1,7 @@
 import Cluster
 
 /// Returns when the cluster's view meets the condition, or at the deadline.
-func awaitView(
+package func awaitView(
   of cluster: ClusterRuntime, after changes: ClusterChange = .all, by deadline: ContinuousClock.Instant,
   _ condition: @escaping @Sendable (ClusterView) -> Bool
 ) async {

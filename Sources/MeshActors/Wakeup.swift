@@ -11,6 +11,11 @@ public struct Wakeup: Sendable {
   public func wait(atMost limit: Duration) async {
     let timer: Task<Void, Never> = Task { if (try? await Task.sleep(for: limit)) != nil { signal() } }
     defer { timer.cancel() }
+    await wait()
+  }
+
+  /// For one task, and only until that is cancelled.
+  public func wait() async {
     var iterator: AsyncStream<Void>.Iterator = stream.makeAsyncIterator()
     await iterator.next()
   }

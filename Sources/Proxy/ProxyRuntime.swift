@@ -222,6 +222,9 @@ public final class ProxyRuntime: Sendable {
     Set(await collect { $0.filters.instances.values.compactMap(\.problem) }.joined()).sorted()
   }
 
+  /// The receivers of spans and log records that are in use and take nothing, as `host:port`.
+  public func failingReceivers() async -> [String] { Set(await collect { $0.exports.failingReceivers }.joined()).sorted() }
+
   // MARK: Names outside the mesh
 
   /// Keeps the addresses of these names known, and of no others. `changed` is called, on any thread, when one has others.

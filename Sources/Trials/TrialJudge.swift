@@ -11,6 +11,8 @@ public struct TrialRuling: Hashable, Sendable {
   /// Without a capital and a full stop.
   public var reason: String
   let judgedSeconds: Int
+  /// The trial is dropped because requests have failed.
+  var blamesRequests: Bool = false
 }
 
 /// Judges one trial by the answers of the nodes. It stores nothing: the nodes keep all steps, so a successor asks for them and
@@ -25,6 +27,7 @@ public struct TrialJudge: Sendable {
   private var heard: [NodeName: Instant]
   /// Stands until the log has it, whatever comes later.
   private var harm: String?
+  private var blamesRequests: Bool = false
 
   public init(_ trial: Trial, at now: Instant) {
     self.trial = trial
@@ -49,7 +52,11 @@ public struct TrialJudge: Sendable {
       if harm == nil { harm = loss(of: node, answers[node], isGone: gone.contains(node), at: now) }
     }
     let obstacle = harm == nil ? take(answers, gone: gone) : nil
-    if let harm { return ruling(.drop, harm) }
+    if let harm {
+      var dropped = ruling(.drop, harm)
+      dropped.blamesRequests = blamesRequests
+      return dropped
+    }
     if let obstacle { return ruling(.wait, obstacle) }
     guard let evidence, judgedSteps > 0 else { return ruling(.wait, "no step is analyzed yet") }
     let others = evidence.baseline.requests > 0 ? ", \(evidence.baseline.failedText) on the other nodes" : ""
@@ -107,7 +114,9 @@ public struct TrialJudge: Sendable {
         trialNodes: TrialEvidence.sum(own.flatMap { $0.steps[step] }),
         others: TrialEvidence.sum(others.flatMap { $0.steps[step] }))
       judgedSteps += 1
-      if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt { harm = worst.sentence }
+      if let worst = evidence?.worst(on: names), worst.doubt >= Judge.takeBackDoubt {
+        (harm, blamesRequests) = (worst.sentence, true)
+      }
       if harm == nil, let silent = evidence?.silence.sentence(on: names) { harm = "not analyzed: \(silent)" }
     }
     return nil

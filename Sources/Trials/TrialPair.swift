@@ -40,11 +40,7 @@ extension RequestOutcome {
   ///
   /// The status decides, whoever chose it: a new route may lead a trial node's calls to a policy of another node, and an
   /// application's own 403 are as frequent in the baseline.
-  public var failsTrial: Bool {
-    isFailure || [401, 403, 429].contains(responseCode) || !flags.isDisjoint(with: [.noRouteFound, .rateLimited])
-      // PERMISSION_DENIED, RESOURCE_EXHAUSTED and UNAUTHENTICATED.
-      || [7, 8, 16].contains(grpcStatus ?? 0)
-  }
+  public var failsTrial: Bool { call == .refused || call.failure != nil }
 }
 
 /// The calls that a change concerns. It chooses the trial nodes and says which requests count as evidence; all pairs are judged.
@@ -85,7 +81,7 @@ public struct TrialScope: Hashable, Sendable {
     }
   }
 
-  func contains(_ pair: TrialPair) -> Bool { patterns.contains { $0.matches(pair) } }
+  public func contains(_ pair: TrialPair) -> Bool { patterns.contains { $0.matches(pair) } }
 
   func encode(to writer: inout ByteWriter) {
     writer.count(patterns.count)

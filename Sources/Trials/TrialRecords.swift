@@ -49,7 +49,9 @@ public struct TrialRecords: Sendable {
     let before = status
     (status.judgedSeconds, status.reason) = (max(before.judgedSeconds, ruling.judgedSeconds), TrialStatus.cut(ruling.reason))
     switch ruling.decision {
-    case .drop: return end(status, as: .dropped, at: milliseconds)
+    case .drop:
+      status.blamesRequests = ruling.blamesRequests
+      return end(status, as: .dropped, at: milliseconds)
     case .promote:
       guard trial.changedObject(in: control) == nil else { return nil }
       var change = end(status, as: .promoted, at: milliseconds)

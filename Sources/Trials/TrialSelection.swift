@@ -10,6 +10,11 @@ public struct TrialSelection: Sendable {
   let lives: [NodeName: UInt64]
   let baseline: [NodeName: UInt64]
 
+  package init(lives: [NodeName: UInt64], baseline: [NodeName: UInt64]) {
+    self.lives = lives
+    self.baseline = baseline
+  }
+
   /// - Parameters:
   ///   - named: the operator's choice; empty: a tenth of the nodes that the change concerns.
   ///   - answers: to `TrialQuestion(about:)`.

@@ -21,6 +21,8 @@ public struct TrialStatus: Hashable, Sendable {
   public internal(set) var judgedSeconds: Int = 0
   /// The judge's latest sentence.
   public internal(set) var reason: String = "no step is analyzed yet"
+  /// It was dropped because requests have failed.
+  public internal(set) var blamesRequests: Bool = false
   /// The entry that wrote it last: for a promoted trial, its revision.
   public private(set) var version: LogIndex = .zero
   /// How all trials before it have ended, by phase.
@@ -59,6 +61,7 @@ extension TrialStatus {
       for text in texts { writer.string(Self.cut(text)) }
     }
     for text in [author, reason] { writer.string(Self.cut(text)) }
+    if blamesRequests { writer.uint8(1) }
     return writer.bytes
   }
 
@@ -87,6 +90,7 @@ extension TrialStatus {
     objects = try Self.texts(from: &reader, max: TrialLimits.namedObjectsMax)
     author = try reader.string(max: TrialLimits.textBytesMax)
     reason = try reader.string(max: TrialLimits.textBytesMax)
+    blamesRequests = (try? reader.uint8()) == 1
   }
 
   private static func texts(from reader: inout ByteReader, max: Int) throws(ByteError) -> [String] {

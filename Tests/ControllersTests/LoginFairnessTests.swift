@@ -5,7 +5,7 @@ import SnapshotModel
 import Testing
 import Traffic
 
-@testable import MeshActors
+@testable import Controllers
 
 @Suite struct LoginFairnessTests {
   private typealias Lane = FairQueue<Int>.Lane

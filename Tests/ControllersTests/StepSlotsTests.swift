@@ -1,7 +1,7 @@
 import MeshObjects
 import Testing
 
-@testable import MeshActors
+@testable import Controllers
 
 @Suite struct StepSlotsTests {
   /// Begins steps until there is no room, and returns their number.

@@ -18,7 +18,10 @@ extension ProcessTests {
       }
       let drained = try cluster.command(["drain", "n3"], node: "n1")
       #expect(drained.status == 0)
-      #expect(drained.output.contains("warning: no other node has healthy instances of ratings.default\n"), "\(drained.output)")
+      #expect(
+        drained.output.contains(
+          "warning: no other node has healthy instances of ratings.default; calls to their own addresses go on\n"),
+        "\(drained.output)")
       func row(_ node: String) throws -> Substring? {
         try cluster.command(["members"], node: "n1").output.split(separator: "\n").first { $0.hasPrefix(node) }
       }

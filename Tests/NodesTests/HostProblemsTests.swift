@@ -1,5 +1,6 @@
 import Inspection
 import Primitives
+import Problems
 import Telemetry
 import Testing
 
@@ -17,7 +18,7 @@ import Testing
   ) throws {
     let byNode = try Dictionary(
       uniqueKeysWithValues: leads.enumerated().map { (try NodeName("n\($0.offset + 1)"), $0.element) })
-    let told = HostProblems.clocks(byNode).map { $0.text.prefix { $0 != ";" } }
+    let told = HostProblems.clocks(byNode).map { $0.problem.text.prefix { $0 != ";" } }
     #expect(told == (named.map { ["The clock of node \($0) the others"[...]] } ?? []))
   }
 }

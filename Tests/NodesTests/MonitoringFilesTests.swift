@@ -47,6 +47,7 @@ struct MonitoringFilesTests {
             - {series: 'mesh_disk_available_bytes{node="n2"}', values: '4096x20'}
             - {series: 'mesh_storage_failed{node="n1"}', values: '0x20'}
             - {series: 'mesh_storage_failed{node="n2"}', values: '1x20'}
+            - {series: 'mesh_problems{cluster="c",node="n2",code="key_set_fetch",level="error"}', values: '1x20'}
             - {series: 'mesh_node_ready{node="n1"}', values: '1x20'}
             - {series: 'mesh_node_ready{node="n2"}', values: '0x20'}
             - {series: 'mesh_time_seconds{node="n1"}', values: '1+60x20'}
@@ -65,6 +66,11 @@ struct MonitoringFilesTests {
             - {series: 'mesh_responses_not_compressed_total{instance="b",reason="library"}', values: '0+5x20'}
             - {series: 'mesh_responses_not_compressed_total{instance="c",reason="memory"}', values: '0+5x20'}
           alert_rule_test:
+            - eval_time: 15m
+              alertname: MeshProblem
+              exp_alerts:
+                - exp_labels: {severity: critical, cluster: c, code: key_set_fetch, level: error}
+                  exp_annotations: {summary: The mesh has the problem key_set_fetch, action: mesh-node top}
             - eval_time: 15m
               alertname: MeshResponsePolicyFails
               exp_alerts:

@@ -99,6 +99,8 @@ STAGES = [
     ring("reload"),
     ring("login", "login", "guard_gaps"),
     ring("guards", "guards", "guard_properties", "--seed=1"),
+    ring("problems", lanes=2),
+    ring("explain", "explain_properties", "--seed=1"),
     ring("acme"),
     ring("trials", lanes=2),
     ring("sites", "sites", "sites_routing", "sites_istio"),

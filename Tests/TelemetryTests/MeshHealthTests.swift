@@ -1,4 +1,5 @@
 import Primitives
+import Problems
 import Telemetry
 import Testing
 
@@ -72,13 +73,14 @@ import Testing
     #expect(mesh.health.problems.isEmpty != isFailing, "\(mesh.health.problems)")
   }
 
-  @Test func `the service that fails comes before those that fail with it`() throws {
+  @Test func `the service that fails is the cause of those that fail with it`() throws {
     var mesh = Mesh()
     mesh.call("productpage", "reviews", 100, failures: 40)
     mesh.call("reviews", "ratings", 100, failures: 40, fault: CallFault(flags: .faultInjected, status: 500))
     mesh.facts.changes = [MeshHealth.Facts.Change(revision: 13, time: Self.now - 29_000)]
     let problems = mesh.health.problems
-    #expect(problems.map(\.service) == ["default/ratings", "default/reviews"])
+    #expect(
+      problems.map(\.service) == ["default/ratings"] && problems.first?.consequences.map(\.service) == ["default/reviews"])
     let first = try #require(problems.first)
     #expect(first.text == "ratings fails about 40 % of its requests, since revision 13: a VirtualService injects a fault")
     #expect(first.link == "config?revision=13" && first.since == Self.now - 30_000 && first.level == .failing)
@@ -112,7 +114,7 @@ import Testing
       MeshHealth.Facts.Node("n2", isVoter: true, deadSince: Self.now - 5000, orphans: ["default/ratings"]),
     ]
     let problems = mesh.health.problems
-    #expect(problems.map(\.level) == [.failing, .atRisk, .failing])
+    #expect(problems.map(\.level) == [.failing, .atRisk] && problems[0].consequences.map(\.code) == [.noEndpoint])
     #expect(problems[0].text == "Node n2 is dead; ratings had no other endpoint" && problems[0].since == Self.now - 5000)
     #expect(problems[1].text == "The numbers of node n3 are missing: it is slow")
     mesh.facts.isQuorumLost = true
@@ -120,6 +122,54 @@ import Testing
     mesh.facts.nodes.remove(at: 1)
     mesh.facts.absentVoters = ["n3"]
     #expect(mesh.health.problems.first?.text == "n2 and n3 are down: 2 of 3 voters, so nothing can be changed")
+  }
+
+  @Test func `a revision is named only if it concerns the service and came first`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 100, failures: 100, steps: 0)
+    for (time, concerns, isNamed) in [
+      (Self.now - 1, true, true), (Self.now - 1, false, false), (Self.now + 5_000, true, false),
+    ] {
+      mesh.facts.changes = [MeshHealth.Facts.Change(revision: 13, time: time) { _, _ in concerns }]
+      #expect(mesh.health.problems.first?.text.contains("since revision 13") == isNamed)
+    }
+  }
+
+  @Test func `a service that was withdrawn is no problem while no call fails`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 10)
+    (mesh.services[2].endpointsUp, mesh.services[2].endpoints) = (0, 0)
+    #expect(mesh.health.problems.isEmpty)
+    mesh.call("reviews", "ratings", 10, failures: 10)
+    #expect(mesh.health.problems.map(\.code) == [.noEndpoint])
+  }
+
+  @Test func `STRICT is not blamed for a node or a workload that has stopped`() {
+    func refusals(to service: RefusedCall.Party) -> [RecentRefusal] {
+      var (counts, history) = (RefusalCounts(), RefusalHistory())
+      counts.add(
+        RefusedCall(from: RefusedCall.Party(name: "192.0.2.11"), to: service, .mutualTLSRequired), count: 40, detail: "")
+      history.add(counts, at: Self.now)
+      return history.recent(at: Self.now)
+    }
+    var mesh = Mesh()
+    mesh.facts.addresses = ["192.0.2.11": "n1"]
+    mesh.facts.refusals = refusals(to: RefusedCall.Party(namespace: "default", name: "ratings"))
+    mesh.facts.hostProblems = [MeshHealth.Facts.HostProblem(Problem(.nodeDown, "Node n1 is stopped"), at: ["n1"])]
+    #expect(mesh.health.problems.map(\.code) == [.nodeDown] && mesh.health.problems.first?.level == .failing)
+    (mesh.facts.hostProblems, mesh.facts.aliveSince) = ([], ["n1": 0])
+    #expect(mesh.health.problems.first?.text.hasPrefix("STRICT") == true)
+    mesh.facts.refusals = refusals(to: .unknown)
+    #expect(mesh.health.problems.isEmpty)
+  }
+
+  @Test func `errors come before warnings, and two services that fail by each other are shown`() {
+    var mesh = Mesh()
+    mesh.facts.hostProblems = [MeshHealth.Facts.HostProblem(Problem(.auditLog, "full"), at: ["n1"])]
+    mesh.call("reviews", "ratings", 100, failures: 100)
+    mesh.call("ratings", "reviews", 100, failures: 100)
+    #expect(mesh.health.problems.map(\.code) == [.serviceFailing, .auditLog])
+    #expect(mesh.health.problems.first?.consequences.count == 1)
   }
 
   @Test func `slowness is judged by what was usual`() {

@@ -16,7 +16,7 @@ import Testing
 
   static let pureTargets: Set<String> = [
     "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
-    "Traffic", "Inspection", "Trials", "Simulation", "ACME", "Sites",
+    "Traffic", "Inspection", "Trials", "Simulation", "ACME", "Sites", "Problems",
   ]
 
   static let bans: [Ban] = [
@@ -55,7 +55,7 @@ import Testing
       ]),
     Ban(
       token: " exit(", instead: "cl_end_process: the clean-up of libraries would free what other threads still use",
-      targets: ["mesh-node", "Nodes", "Admin", "MeshActors", "Proxy", "Cluster", "Networking", "BookinfoDemo"]),
+      targets: ["mesh-node", "Nodes", "Admin", "Controllers", "MeshActors", "Proxy", "Cluster", "Networking", "BookinfoDemo"]),
     Ban(token: "TODO", instead: "the work itself", holdsInComments: true),
     Ban(token: "FIXME", instead: "the work itself", holdsInComments: true),
     Ban(token: "Thread.sleep", instead: "a condition that is awaited"),
@@ -106,6 +106,7 @@ import Testing
   /// Modules of this package, lowest first; each imports only what stands before it and is named for it.
   static let fences: [(target: String, mayImport: Set<String>)] = [
     ("Primitives", ["Synchronization"]),
+    ("Problems", []),
     ("Protobuf", []),
     ("Telemetry", ["Primitives", "Protobuf"]),
     ("HTTPCodec", ["Primitives"]),
@@ -118,7 +119,7 @@ import Testing
     ("ACME", ["Primitives"]),
     ("JOSE", ["Primitives", "COpenSSL"]),
     ("Traffic", ["Primitives", "Protobuf", "Telemetry", "HTTPCodec", "SnapshotModel", "JOSE", "Synchronization"]),
-    ("Inspection", ["Primitives", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
+    ("Inspection", ["Primitives", "Problems", "Telemetry", "HTTPCodec", "SnapshotModel", "Traffic"]),
     ("Trials", ["Primitives", "Telemetry", "Consensus", "Inspection"]),
     ("Sites", ["Primitives", "SnapshotModel"]),
     ("WebAssembly", ["Glibc", "Synchronization", "Dispatch"]),
@@ -145,7 +146,16 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster",
         "Proxy", "CLinux", "Distributed", "Glibc", "Synchronization", "Capture", "WebAssembly", "Dispatch", "Trials", "ACME",
-        "Sites", "Border",
+        "Sites", "Border", "Problems",
+      ]
+    ),
+    (
+      "Controllers",
+      [
+        "Primitives", "Problems", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
+        "MeshCompiler",
+        "JOSE", "Traffic", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster", "Proxy", "CLinux", "Trials",
+        "ACME", "WebAssembly", "Sites", "Border", "MeshActors", "Distributed", "Glibc", "Synchronization", "Dispatch",
       ]
     ),
     (
@@ -169,6 +179,7 @@ import Testing
         "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects", "MeshCompiler",
         "Traffic", "Inspection", "Networking", "Transport", "HTTPServer", "Capture", "Cluster", "Proxy", "MeshActors",
         "EnvoyAPI", "KubernetesAPI", "Dashboard", "Glibc", "Synchronization", "FoundationEssentials", "Trials", "Sites",
+        "Problems", "Controllers",
       ]
     ),
     (
@@ -177,7 +188,7 @@ import Testing
         "KubernetesAPI", "Primitives", "Telemetry", "HTTPCodec", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "Networking", "Transport", "HTTPServer", "HTTPClient", "Cluster", "EnvoyAPI", "Proxy", "MeshActors",
         "CLinux", "COpenSSL", "CSQLite", "Glibc", "Synchronization", "FoundationEssentials", "Admin", "Trials", "Inspection",
-        "Sites",
+        "Sites", "Problems", "Controllers",
       ]
     ),
     (
@@ -185,6 +196,7 @@ import Testing
       [
         "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
         "SnapshotModel", "EnvoyAPI", "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials", "Sites",
+        "Problems",
       ]
     ),
     (
@@ -199,7 +211,7 @@ import Testing
         "Primitives", "Protobuf", "Telemetry", "HTTPCodec", "HTTP2", "Membership", "Consensus", "SnapshotModel", "MeshObjects",
         "MeshCompiler", "JOSE", "Traffic", "WebAssembly", "Inspection", "Networking", "Transport", "HTTPClient", "Cluster",
         "Proxy", "MeshActors", "EnvoyAPI", "KubernetesAPI", "Admin", "Nodes", "FuzzTargets", "Glibc", "Synchronization",
-        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites",
+        "FoundationEssentials", "TestSupport", "Dispatch", "Capture", "Trials", "ACME", "Sites", "Controllers", "Problems",
       ]
     ),
     ("Load", ["Primitives", "HTTPCodec", "HTTP2", "Networking", "CLinux", "Glibc"]),

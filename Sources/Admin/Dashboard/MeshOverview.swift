@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 import Inspection
 import Membership
 import MeshActors
@@ -99,9 +100,18 @@ actor OverviewCache {
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.refusals = traffic.refusals
     facts.ejected = traffic.ejected
-    facts.certificates = traffic.certificateNotes.map { ($0.text, $0.hasEnded) }.sorted { $0.0 < $1.0 }
+    for member in view.members {
+      for address in member.hosts.all { facts.addresses[address] = member.name.string }
+      guard member.state.isLive else { continue }
+      facts.aliveSince[member.name.string] = facts.now - min(facts.now, UInt64(max(0, (now - member.since).inMilliseconds)))
+    }
+    for (node, services) in traffic.stoppedServices { facts.stoppedServices[node.string] = services }
     facts.changes = traffic.events.compactMap { event in
-      event.revision.map { MeshHealth.Facts.Change(revision: $0, time: event.time) }
+      event.revision.map { revision in
+        MeshHealth.Facts.Change(revision: revision, time: event.time) {
+          RevisionReach(view).concerns(revision: revision, from: $0, to: $1)
+        }
+      }
     }
     facts.before = last?.overview.health.problems ?? []
     return facts

@@ -39,7 +39,10 @@ struct NodeMembership {
         message: "\(failure.message)\n\(name) drains all the same, and gives them up when others can take them; "
           + "to put it back into service: mesh-node undrain \(name)")
     }
-    let warning = lost.isEmpty ? "" : "\nwarning: no other node has healthy instances of \(lost.joined(separator: ", "))"
+    let warning =
+      lost.isEmpty
+      ? ""
+      : "\nwarning: no other node has healthy instances of \(lost.joined(separator: ", ")); calls to their own addresses go on"
     let moved = isWorker ? "" : ", its roles and vote have moved"
     return [
       "message": "\(name) drains: its workloads get no new requests" + moved + warning

@@ -1,4 +1,5 @@
 import Consensus
+import Controllers
 import Inspection
 import MeshActors
 import MeshCompiler

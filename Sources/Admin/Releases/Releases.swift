@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 import Inspection
 import MeshActors
 import MeshCompiler
@@ -14,7 +15,9 @@ struct Releases {
   let node: NodeServices
   let client: AuditedClient?
 
-  private var observer: ReleaseObserver { ReleaseObserver(cluster: node.cluster, system: node.system, clock: node.clock) }
+  private var observer: ReleaseObserver {
+    ReleaseObserver(ConnectedCluster(node.cluster, system: node.system, clock: node.clock))
+  }
   private var changes: ConfigurationChanges { ConfigurationChanges(node: node, client: client) }
 
   // MARK: Showing

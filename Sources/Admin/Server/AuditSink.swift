@@ -17,7 +17,7 @@ extension AuditSink {
     _ change: ConfigChange, _ reply: ConfigReply, as event: String = "configuration",
     _ tellClient: @escaping @Sendable (inout AuditLine) -> Void
   ) {
-    let changed = reply.changes.filter { !["unchanged", "skipped"].contains($0.action) }
+    let changed = reply.changes.filter { ![.unchanged, .skipped].contains($0.knownAction) }
     guard reply.isAccepted, !changed.isEmpty else { return }
     let action =
       switch change.operation {

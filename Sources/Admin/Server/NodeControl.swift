@@ -3,13 +3,12 @@ import Consensus
 import Glibc
 import Membership
 import Networking
+import Problems
 
 /// The questions and actions of the admin API that concern the process as a whole. `Nodes` implements them.
 public protocol NodeControl: Sendable {
-  /// Empty when the node can carry traffic.
-  var reasonsNotReady: [String] { get async }
-  /// Problems that do not keep the node from carrying traffic.
-  var statusNotes: [String] { get async }
+  /// The reasons why the node is not ready come first.
+  var problems: [Problem] { get async }
   var certificates: [HeldCertificate] { get async }
   /// The CAs of the nodes, which issue the certificates of the Kubernetes API and of its users.
   var nodeAuthorities: [Certificate] { get }

@@ -6,6 +6,7 @@ import MeshActors
 import MeshObjects
 import Networking
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
 import Telemetry
@@ -85,18 +86,24 @@ struct ClusterStatus {
     let view = view
     let serving = await node.snapshots.serving
     let statistics = await node.proxy.statistics()
-    let reasons = await node.control.reasonsNotReady
+    let own = await node.control.problems
     let now = EventLoop.monotonicNow()
     let members: [Member] = view.shownMembers(at: now)
     let counts = MemberState.allCases.map { state in members.filter { $0.state == state }.count }
     let gaps: [GuardGap] = node.snapshots.guards.gaps
+    let starting = await HealthFailures(node: node).notes().map { Problem(.loading, $0) }
+    let openGuards = await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text)
+    let findings = Self.notes(of: serving, gaps)
+    // These are among the node's problems, and the notes keep the sentences of their findings.
+    let (faults, ofGateways) = (Set((serving?.gatewayFaults ?? []).map(Self.note)), Set(serving?.gatewayProblems ?? []))
     return NodeStatus(
       cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
       address: node.cluster.local.address.host,
       secondAddress: node.settings.secondAddress, uptimeSeconds: node.settings.startedAt.duration(to: .now).inSeconds,
-      ready: reasons.isEmpty,
-      notes: reasons + (await node.control.statusNotes) + Self.notes(of: serving, gaps)
-        + (await HealthFailures(node: node).notes()),
+      ready: !own.contains { $0.severity == .notReady },
+      notes: own.filter { !ofGateways.contains($0) }.map(\.text) + findings + starting.map(\.text),
+      problems: own + openGuards.map { Problem(.openGuard, $0, scope: .local) }
+        + findings.filter { !faults.contains($0) }.map { Problem(.configuration, $0) } + starting,
       consensus: ConsensusInfo(
         state: node.cluster.isWorker ? "observer" : view.raft.state.rawValue, term: view.raft.term.number,
         leader: view.raft.leader?.string,
@@ -114,7 +121,7 @@ struct ClusterStatus {
         total: statistics.counters.requests, serverErrors: Self.serverErrors(statistics.metrics),
         active: UInt64(statistics.requestsUnderWay)),
       links: await links(), notEnforced: serving?.notEnforced ?? [],
-      openGuards: await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text),
+      openGuards: openGuards,
       xdsClients: await node.xds.status,
       movingAddresses: node.snapshots.movingAddresses.holdings(in: view),
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
@@ -126,8 +133,10 @@ struct ClusterStatus {
     guard let serving else { return [] }
     let findings: [Finding] = serving.findings + gaps.filter { $0.effect == .unattached }.map(\.finding)
     return serving.reachablePorts(.ofThisHost).map(\.note)
-      + findings.map { "\($0.object) \($0.path): \($0.reason)" }.removingRepeats()
+      + findings.map(note).removingRepeats()
   }
+
+  private static func note(_ finding: Finding) -> String { "\(finding.object) \(finding.path): \(finding.reason)" }
 
   func certificates() async -> [CertificateInfo] { await node.control.certificates.map(info) }
 

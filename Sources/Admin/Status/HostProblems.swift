@@ -3,7 +3,9 @@ import Consensus
 import Inspection
 import Membership
 import MeshActors
+import MeshObjects
 import Primitives
+import Problems
 
 /// Problems of the mesh's hosts themselves, for `top` and the dashboard of any node.
 enum HostProblems {
@@ -13,16 +15,25 @@ enum HostProblems {
   private static let clockToleranceSeconds: UInt64 = 5
 
   static func all(_ traffic: MeshTraffic, _ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {
-    let storage = traffic.storageTroubles.sorted { $0.key < $1.key }.map { node, trouble in
-      MeshHealth.Facts.HostProblem(node: node.string, text: "On node \(node), \(trouble)")
-    }
-    let told = traffic.problems.sorted { $0.key < $1.key }.flatMap { node, problems in
-      problems.map { MeshHealth.Facts.HostProblem(node: node.string, text: "On node \(node), \($0)") }
-    }
     let voter = view.onlyVoterNote.map {
-      MeshHealth.Facts.HostProblem(node: view.raft.configuration.voters[0].string, text: $0)
+      MeshHealth.Facts.HostProblem(Problem(.singleVoter, $0), at: [view.raft.configuration.voters[0].string])
     }
-    return stopped(view, at: now) + [voter].compactMap(\.self) + told + storage + clocks(traffic.clockLeads)
+    return stopped(view, at: now) + [voter].compactMap(\.self) + clocks(traffic.clockLeads) + reported(traffic.problems)
+  }
+
+  /// A problem that several nodes have is one.
+  static func reported(_ byNode: [NodeName: [Problem]]) -> [MeshHealth.Facts.HostProblem] {
+    let all = byNode.sorted { $0.key < $1.key }
+    var nodes: [Problem: [String]] = [:]
+    for (node, problems) in all { for problem in Set(problems) { nodes[problem, default: []].append(node.string) } }
+    return all.flatMap(\.value).removingRepeats().map { problem in
+      let names = nodes[problem] ?? []
+      var told = problem
+      if !problem.code.isOfCertificate || problem.severity == .notReady {
+        told.text = "On node\(names.count == 1 ? "" : "s") \(MeshHealth.list(names)), \(problem.text)"
+      }
+      return MeshHealth.Facts.HostProblem(told, at: names)
+    }
   }
 
   private static func stopped(_ view: ClusterView, at now: Instant) -> [MeshHealth.Facts.HostProblem] {
@@ -31,7 +42,7 @@ enum HostProblems {
     }.map { node in
       let state = node.member == nil ? "has not been heard of" : "is stopped"
       return MeshHealth.Facts.HostProblem(
-        node: node.name.string, text: "Node \(node.name) \(state); start it, or: mesh-node forget \(node.name)")
+        Problem(.nodeDown, "Node \(node.name) \(state); start it, or: mesh-node forget \(node.name)"), at: [node.name.string])
     }
   }
 
@@ -46,10 +57,10 @@ enum HostProblems {
       sorted[((sorted.count - 1) / 2)...(sorted.count / 2)].min { $0.value.magnitude < $1.value.magnitude }?.value ?? 0
     return sorted.filter { ($0.value - middle).magnitude > clockToleranceSeconds }.map { node, lead in
       MeshHealth.Facts.HostProblem(
-        node: node.string,
-        text:
+        Problem(
+          .clockSkew,
           "The clock of node \(node) is \((lead - middle).magnitude) s \(lead > middle ? "ahead of" : "behind") the others; "
-          + "let all hosts follow one time server")
+            + "let all hosts follow one time server"), at: [node.string])
     }
   }
 }

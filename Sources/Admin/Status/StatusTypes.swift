@@ -3,6 +3,7 @@ import Consensus
 import EnvoyAPI
 import Membership
 import MeshObjects
+import Problems
 
 /// One row of `mesh-node members`.
 public struct MemberInfo: Codable, Sendable, Hashable {
@@ -67,6 +68,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var ready: Bool
   /// The reasons why the node is not ready, and problems that do not stop it.
   public var notes: [String]
+  /// The same with their codes; nil from nodes that have none.
+  public var problems: [Problem]?
   public var consensus: ConsensusInfo
   public var revision: UInt64
   public var servedRevision: UInt64

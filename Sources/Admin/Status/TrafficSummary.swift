@@ -1,6 +1,7 @@
 import Inspection
 import MeshActors
 import Primitives
+import Problems
 import Telemetry
 
 /// Gives `top` and `edges` the numbers that the dashboard shows.
@@ -11,11 +12,7 @@ struct TrafficSummary {
     let overview = await node.state.overview.overview()
     let (graph, health) = (overview.graph, overview.health)
     return TrafficInfo(
-      problems: health.problems.map { problem in
-        ProblemInfo(
-          level: Self.word(problem.level), since: AdminTime.text(milliseconds: problem.since), message: problem.text,
-          service: problem.service)
-      },
+      problems: health.problems.map(ProblemInfo.init),
       services: graph.services.indices.map { index in
         let (service, flow) = (graph.services[index], graph.services[index].flow)
         return ServiceTraffic(
@@ -37,12 +34,30 @@ struct TrafficSummary {
       refusals: overview.traffic.refusals.map { RefusalInfo($0, at: overview.traffic.time) })
   }
 
-  private static func word(_ level: HealthLevel) -> String {
+  fileprivate static func word(_ level: HealthLevel) -> String {
     switch level {
     case .usual: "ok"
     case .atRisk: "warning"
     case .failing: "error"
     }
+  }
+}
+
+extension ProblemInfo {
+  init(_ problem: MeshProblem) {
+    self.init(
+      level: TrafficSummary.word(problem.level), since: AdminTime.text(milliseconds: problem.since), message: problem.text,
+      service: problem.service, code: problem.code.rawValue, remedy: problem.remedy,
+      consequences: problem.consequences.isEmpty ? nil : problem.consequences.map(ProblemInfo.init))
+  }
+}
+
+extension AdminState {
+  /// The problems in `top` that no node has reported, such as a dead node or a failing service.
+  public func problemsOfNoNode() async -> [ProblemInfo] {
+    let overview = await overview.overview()
+    let reported = Set(overview.traffic.problems.values.joined().map(\.code))
+    return overview.health.problems.filter { !reported.contains($0.code) }.map(ProblemInfo.init)
   }
 }
 

@@ -1,6 +1,6 @@
 /// `mesh-node top` and `mesh-node edges`: the traffic of the last seconds in the whole mesh.
 public struct TrafficInfo: Codable, Sendable, Hashable {
-  /// Causes come first.
+  /// One for each cause, errors first.
   public var problems: [ProblemInfo]
   public var services: [ServiceTraffic]
   public var edges: [EdgeTraffic]
@@ -33,6 +33,12 @@ public struct ProblemInfo: Codable, Sendable, Hashable {
   public var message: String
   /// `namespace/name`
   public var service: String?
+  /// As the label of `mesh_problems`; nil from nodes that have none.
+  public var code: String?
+  /// Nil where the message says what to do.
+  public var remedy: String?
+  /// The problems that follow from this one; nil without any.
+  public var consequences: [ProblemInfo]?
 }
 
 public struct ServiceTraffic: Codable, Sendable, Hashable {

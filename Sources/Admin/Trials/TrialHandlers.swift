@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 import MeshActors
 import MeshObjects
 import Primitives
@@ -42,7 +43,7 @@ struct TrialHandlers {
       }
       return node
     }
-    let planner = TrialPlanner(cluster: node.cluster, system: node.system, snapshots: node.snapshots)
+    let planner = TrialPlanner(cluster: node.cluster, system: node.system, snapshots: node.snapshots, clock: node.clock)
     if let obstacle = await planner.obstacle() { return TrialReport(waitsFor: obstacle) }
     let timeout: Duration = .milliseconds(max(1, min(request.change.timeoutMilliseconds, 600_000)))
     try await node.configuration.reachDecided(deadline: .now + timeout, includingAuxiliary: true)
@@ -74,7 +75,7 @@ struct TrialHandlers {
       author: changes.author)
     var report = try await changes.change(
       change, wait: false, milliseconds: request.timeoutMilliseconds, auditsDenial: !request.dryRun)
-    let written = report.changes.indices.filter { ["created", "configured"].contains(report.changes[$0].action) }
+    let written = report.changes.indices.filter { [.created, .configured].contains(report.changes[$0].knownAction) }
     if !request.dryRun { for index in written { report.changes[index].detail = nil } }
     let names = Set(written.map { [report.changes[$0].kind, report.changes[$0].namespace, report.changes[$0].name] })
     let objects = ChangeSet(request.sources, defaultNamespace: request.namespace, isFixed: isFixed).objects

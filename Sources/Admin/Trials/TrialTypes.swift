@@ -44,6 +44,8 @@ public struct TrialInfo: Codable, Sendable, Hashable {
   public var revision: UInt64?
   /// Where somebody has waited for that revision: the live nodes that do not serve it.
   public var lagging: [String]?
+  /// It was dropped because requests have failed; nil from nodes that do not say.
+  public var blamesRequests: Bool?
 
   public var isRunning: Bool { phase == "\(TrialStatus.Phase.running)" }
 
@@ -51,6 +53,7 @@ public struct TrialInfo: Codable, Sendable, Hashable {
     (number, phase, reason, author) = (status.number, "\(status.phase)", status.reason, status.author)
     (nodes, objects, objectCount) = (status.nodes, status.objects, status.objectCount)
     (seconds, judgedSeconds) = (status.seconds, status.judgedSeconds)
+    blamesRequests = status.blamesRequests
     began = AdminTime.text(milliseconds: status.began)
     ended = status.phase == .running ? nil : AdminTime.text(milliseconds: status.ended)
     revision = status.phase == .promoted ? status.version.number : nil

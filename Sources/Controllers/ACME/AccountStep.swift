@@ -1,6 +1,7 @@
 import ACME
 import Cluster
 import Consensus
+import MeshActors
 import MeshObjects
 
 /// Gives an issuer its key, or registers that key. The key is in the log first, so two nodes that register it get one account.

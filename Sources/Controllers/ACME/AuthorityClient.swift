@@ -2,6 +2,7 @@ import ACME
 import Cluster
 import HTTPClient
 import HTTPCodec
+import MeshActors
 import MeshObjects
 import Networking
 import Primitives

@@ -1,15 +1,18 @@
 import ACME
 import Cluster
 import Consensus
+import MeshActors
 import MeshObjects
 import Primitives
+import Problems
+import Telemetry
 
 /// Registers accounts and orders certificates while this node holds the role certificate-authority. All that lasts is in the log.
 ///
 /// A role of its own would be unreadable for nodes of earlier versions.
-public actor CertificateController {
+package actor CertificateController: NodeComponent {
   private let node: OrderingNode
-  private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+  private let reconciler: Reconciler
   private var ledger: CertificateRecords?
   /// A revision that asks for nothing.
   private var idleRevision: LogIndex?
@@ -20,37 +23,42 @@ public actor CertificateController {
   private var teams: Set<String> = []
   private var pauses: [ObjectKey: Backoff] = [:]
   private var clients: [ObjectKey: (request: String, client: AuthorityClient)] = [:]
+  /// Reading them decodes all objects that can ask for a certificate, and `top` asks every second.
+  private var known: (revision: LogIndex, at: Int64, problems: [Problem])?
 
-  public init(on node: OrderingNode) { self.node = node }
+  package init(on node: OrderingNode) {
+    self.node = node
+    reconciler = Reconciler(node.cluster, on: [.objects, .auxiliary, .trust], holding: .certificateAuthority)
+  }
 
-  public func run() async {
-    let actor = ChallengeActor(
-      cluster: node.cluster, snapshots: node.snapshots, secrets: node.secrets, actorSystem: node.system)
-    let follower = Task { [cluster = node.cluster, wakeups] in
-      wakeups.continuation.yield()
-      for await _ in cluster.changes(of: [.objects, .auxiliary, .roles, .trust]) { wakeups.continuation.yield() }
-    }
-    var timer: Task<Void, Never>?
-    for await _ in wakeups.stream {
-      timer?.cancel()
-      guard let due = await advance() else { continue }
+  package func run() async {
+    await reconciler.run {
+      guard let due = await advance() else { return .never }
       let milliseconds = min(due - node.clock.seconds, OrderLimits.sleepMax) * 1000 - Int64(node.clock.milliseconds() % 1000)
-      timer = Task { [wakeups] in
-        if (try? await Task.sleep(for: .milliseconds(max(1, milliseconds)))) != nil { wakeups.continuation.yield() }
-      }
+      return .after(.milliseconds(max(1, milliseconds)))
+    } resign: {
+      (ledger, clients, pauses) = (nil, [:], [:])
     }
-    for task in [follower, timer].compactMap(\.self) + steps.values { task.cancel() }
-    // The system holds it weakly.
-    withExtendedLifetime(actor) {}
+    for step in steps.values { step.cancel() }
+  }
+
+  package func problems() -> [Problem] {
+    let (view, now) = (node.cluster.view, node.clock.seconds)
+    if let known, known.revision == view.control.storeRevision, (0..<OrderLimits.problemMemory).contains(now - known.at) {
+      return known.problems
+    }
+    let problems = CertificateReports(view, at: now).problems
+    known = (view.control.storeRevision, now, problems)
+    return problems
+  }
+
+  package nonisolated func metrics() async -> [MetricFamily] {
+    OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.clock.seconds).all)
   }
 
   /// Begins the steps that are due, and returns when to look again.
   private func advance() async -> Int64? {
     let soon = node.clock.seconds + OrderLimits.recheck
-    guard node.cluster.view.control.roles[.certificateAuthority].holder == node.cluster.local.name else {
-      (ledger, clients, pauses) = (nil, [:], [:])
-      return nil
-    }
     let control = node.cluster.view.control
     guard control.revision != idleRevision else { return nil }
     ledger = CertificateRecords(control, after: ledger)
@@ -62,10 +70,7 @@ public actor CertificateController {
     guard let held = await node.cluster.epoch(of: .certificateAuthority), node.cluster.secrets.isShared else { return soon }
     if epoch != held {
       // The former holder's last step may be decided, and not applied here.
-      do { try await node.configuration.reachDecided(deadline: .now + OrderLimits.clusterTime, includingAuxiliary: true) } catch
-      {
-        return soon
-      }
+      do { try await node.cluster.catchUp(deadline: .now + OrderLimits.clusterTime) } catch { return soon }
       epoch = held
     }
     let view = node.cluster.view
@@ -89,7 +94,7 @@ public actor CertificateController {
       }
       steps[key] = nil
       slots.release(key)
-      wakeups.continuation.yield()
+      reconciler.wake()
     }
   }
 

@@ -2,6 +2,7 @@ import ACME
 import Cluster
 import Consensus
 import HTTPClient
+import MeshActors
 import MeshObjects
 import Networking
 import Primitives

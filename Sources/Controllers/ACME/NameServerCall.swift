@@ -1,4 +1,5 @@
 import ACME
+import MeshActors
 import Networking
 import Primitives
 

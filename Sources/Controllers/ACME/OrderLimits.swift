@@ -25,6 +25,8 @@ enum OrderLimits {
   static let recheck: Int64 = 1
   /// Seconds of the longest sleep: the wall clock may be set meanwhile.
   static let sleepMax: Int64 = 60
+  /// Seconds for which the problems of one state of the log are kept.
+  static let problemMemory: Int64 = 3
   /// Of one question to a name server or to a gateway.
   static let questionTime: Duration = .seconds(5)
   static let hookTime: Duration = .seconds(60)
@@ -33,6 +35,4 @@ enum OrderLimits {
   static let nameServersMax: Int = 8
   /// Of resolv.conf.
   static let resolverFileBytesMax: Int = 64 * 1024
-  /// Certificates that `status` names.
-  static let notesMax: Int = 10
 }

@@ -3,6 +3,7 @@ import Cluster
 import Consensus
 import HTTPClient
 import HTTPCodec
+import MeshActors
 import MeshObjects
 import Networking
 import Primitives
@@ -215,8 +216,7 @@ struct OrderStep: Sendable {
       await node.write([:], secrets.document(of: certificate, [temporary], key, from: nil), over: ledger.control)
     }
     let view = node.cluster.view
-    let lagging = await ChallengeActor.lagging(
-      view.gatewayNodes(for: certificate), behind: view.control.storeRevision.number, node)
+    let lagging = await node.lagging(view.gatewayNodes(for: certificate), behind: view.control.storeRevision.number)
     if let first = lagging.first {
       throw ACMEProblem("the gateway of \(first) does not serve the challenge yet", isTransient: true)
     }

@@ -2,39 +2,58 @@ import ACME
 import Cluster
 import Consensus
 import HTTPClient
+import Membership
+import MeshActors
 import MeshObjects
 import Networking
 import Primitives
-import Proxy
 import SnapshotModel
 import Transport
 
 /// The parts of a node that ordering certificates works with.
-public struct OrderingNode: Sendable {
-  let cluster: ClusterRuntime
-  let system: SocketActorSystem
-  let snapshots: SnapshotPublisher
-  let secrets: SecretBorrower
-  let proxy: ProxyRuntime
+package struct OrderingNode: Sendable {
+  package typealias LookUp = @Sendable (_ name: String, _ answer: @escaping @Sendable ([IPAddress]) -> Void) -> Void
+
+  let cluster: any ClusterAccess
+  let loop: EventLoop
+  let lookUp: LookUp
   let http: HTTPClient
   let reach: ObjectReach
   /// Programs by `solverName`.
   let hooks: [String: String]
-  let clock: WallClock
   let tell: @Sendable (Notice) -> Void
 
-  public init(
-    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, secrets: SecretBorrower,
-    proxy: ProxyRuntime,
-    http: HTTPClient, reach: ObjectReach, hooks: [String: String], clock: WallClock,
-    tell: @escaping @Sendable (Notice) -> Void
+  package init(
+    cluster: any ClusterAccess, loop: EventLoop, lookUp: @escaping LookUp, http: HTTPClient, reach: ObjectReach,
+    hooks: [String: String], tell: @escaping @Sendable (Notice) -> Void
   ) {
-    (self.cluster, self.system, self.snapshots, self.secrets, self.proxy) = (cluster, system, snapshots, secrets, proxy)
-    (self.http, self.reach, self.hooks, self.clock, self.tell) = (http, reach, hooks, clock, tell)
+    self.cluster = cluster
+    self.loop = loop
+    self.lookUp = lookUp
+    self.http = http
+    self.reach = reach
+    self.hooks = hooks
+    self.tell = tell
   }
 
-  var loop: EventLoop { cluster.links.loop }
-  var configuration: ConfigurationClient { ConfigurationClient(cluster: cluster, system: system) }
+  var clock: WallClock { cluster.clock }
+
+  /// Returns the nodes whose gateways do not serve an entry of the log in time. One that has died meanwhile gets no validation.
+  func lagging(_ nodes: [NodeName], behind entry: UInt64) async -> [NodeName] {
+    let deadline = ContinuousClock.now + OrderLimits.clusterTime
+    let answers = await askAll(nodes) { name in
+      while ContinuousClock.now < deadline, !Task.isCancelled {
+        let serves = try? await cluster.call(ChallengeActor.self, on: name, within: ContinuousClock.now.duration(to: deadline))
+        {
+          try await $0.serve(entry)
+        }
+        if serves == true || cluster.view.member(name)?.state.isLive != true { return true }
+        try? await Task.sleep(for: .milliseconds(50))
+      }
+      return false
+    }
+    return answers.filter { !$0.value }.map(\.key)
+  }
 
   /// - Parameter host: that the issuer calls.
   func addressRule(of issuer: ObjectKey, calling host: String) async -> AddressRule {
@@ -44,7 +63,7 @@ public struct OrderingNode: Sendable {
   func addresses(of host: String) async -> [IPAddress] {
     if let address = IPAddress(host) { return [address] }
     let (answers, sink) = AsyncStream.makeStream(of: [IPAddress].self)
-    proxy.lookUp(host) { sink.yield($0) }
+    lookUp(host) { sink.yield($0) }
     let timer = Task {
       try? await Task.sleep(for: OrderLimits.questionTime)
       sink.finish()
@@ -74,9 +93,9 @@ public struct OrderingNode: Sendable {
     var pauses = OrderLimits.polling
     repeat {
       do {
-        let reply = try await configuration.submit(change, deadline: .now + OrderLimits.clusterTime)
+        let reply = try await cluster.submit(change, deadline: .now + OrderLimits.clusterTime)
         if cluster.view.control.meetsPreconditions(of: auxiliary) || !reply.isAccepted {
-          try await configuration.reachDecided(deadline: .now + OrderLimits.clusterTime, includingAuxiliary: true)
+          try await cluster.catchUp(deadline: .now + OrderLimits.clusterTime)
         }
         let refusal = reply.findings.first { $0.severity == .error && $0.code != Finding.Code.conflict }?.reason
         guard let refusal, secret == nil else { return refusal }
@@ -85,7 +104,7 @@ public struct OrderingNode: Sendable {
         if pauses.isReset, !Task.isCancelled { tell(.bad("the state of a certificate's order cannot be stored: \(error)")) }
         try? await Task.sleep(for: pauses.next())
       }
-    } while !Task.isCancelled && cluster.view.control.roles[.certificateAuthority].holder == cluster.local.name
+    } while !Task.isCancelled && cluster.holds(.certificateAuthority)
     return nil
   }
 }

@@ -3,23 +3,25 @@ import Consensus
 import HTTPClient
 import HTTPCodec
 import Membership
+import MeshActors
 import Networking
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
+import Telemetry
 import Traffic
 import Transport
 
 /// Does for this node's gateways what their workers cannot: it calls providers and other nodes, and keeps the keys of cookies.
-public actor LoginController: LoginService {
-  public typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
+package actor LoginController: LoginService, LoginSessions, NodeComponent {
+  package typealias Dashboard = @Sendable (HTTPRequest) async -> HTTPResponse?
 
-  nonisolated let refresher: SessionRefresher
-  nonisolated let logouts: Logouts
+  private let refresher: SessionRefresher
+  private let logouts: Logouts
   private let providers: ProviderClient
   private let passwords: PasswordChecker = PasswordChecker()
-  private let cluster: ClusterRuntime
-  private let system: SocketActorSystem
+  private let cluster: any ClusterAccess
   private let served: ServedLogins
   private let desk: SharedLoginState
   private let clock: WallClock
@@ -36,46 +38,44 @@ public actor LoginController: LoginService {
   /// - Parameters:
   ///   - allowedHosts: providers that may be at any address.
   ///   - directory: where logouts are kept for the next start.
-  public init(
-    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, desk: SharedLoginState,
-    client: HTTPClient,
-    reach: ObjectReach, allowedHosts: Set<String>, directory: String, clock: WallClock,
-    warn: @escaping @Sendable (String) -> Void
+  package init(
+    cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient, reach: ObjectReach,
+    allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
   ) {
     self.cluster = cluster
-    self.system = system
+    self.served = served
     self.desk = desk
-    self.clock = clock
     self.warn = warn
-    served = snapshots.logins
+    clock = cluster.clock
     providers = ProviderClient(client: client, reach: reach, allowedHosts: allowedHosts, clock: clock)
     refresher = SessionRefresher(providers: providers, clock: clock)
-    logouts = Logouts(cluster: cluster, system: system, desk: desk, clock: clock, directory: directory)
+    logouts = Logouts(cluster: cluster, desk: desk, directory: directory)
     desk.change { [self] in $0.service = self }
   }
 
-  /// The policies that guard this node's gateways.
-  public nonisolated var localPolicies: [String] { served.state.local.sorted() }
+  package func use(_ dashboard: @escaping Dashboard) { self.dashboard = dashboard }
 
   // MARK: Upkeep
 
-  /// Follows the configuration until cancelled. Without logins it only waits for a change.
-  public func run(dashboard: @escaping Dashboard) async {
-    self.dashboard = dashboard
-    var alarm: Task<Void, Never>?
-    for await _ in served.changes.stream {
-      alarm?.cancel()
+  /// Without logins it only waits for a change.
+  package func run() async {
+    await Reconciler(cluster, wakeup: served.changes).run {
       await keepUp()
-      guard !served.state.all.isEmpty || served.state.isKeyOutdated else { continue }
-      alarm = Task { [served] in
-        if (try? await Task.sleep(for: LoginServiceLimits.upkeepInterval)) != nil { served.changes.continuation.yield() }
-      }
+      return served.state.all.isEmpty && !served.state.isKeyOutdated ? .never : .after(LoginServiceLimits.upkeepInterval)
     }
-    alarm?.cancel()
   }
 
-  /// Before another process takes over.
-  public func close() async { _ = await logouts.save() }
+  package func stop(_ phase: StopPhase) async { if case .closing = phase { _ = await logouts.save() } }
+
+  package nonisolated func problems() async -> [Problem] { desk.problems.map { Problem(.loginFailure, $0) } }
+
+  /// None on a node whose gateways have no login.
+  package nonisolated func metrics() async -> [MetricFamily] {
+    let problems = desk.facts.problems
+    let working: [([String], Double)] = served.state.local.sorted().map { ([$0], problems[$0] == nil ? 1 : 0) }
+    return working.isEmpty
+      ? [] : [.gauge("mesh_login_working", "0 while status names a problem of this login.", ["policy"], working)]
+  }
 
   private func keepUp() async {
     let state: ServedLogins.State = served.state
@@ -116,8 +116,7 @@ public actor LoginController: LoginService {
     var change: AuxiliaryChange = AuxiliaryChange()
     change.puts = [ObjectPut(key: CookieKey.recordKey, bytes: next.bytes)]
     change.preconditions[CookieKey.recordKey] = view.control.version(of: CookieKey.recordKey)
-    _ = try? await ConfigurationClient(cluster: cluster, system: system)
-      .write(change, author: "\(cluster.local.name): the key of logins", deadline: .now + LoginServiceLimits.keyTime)
+    _ = try? await cluster.write(change, author: "\(cluster.local.name): the key of logins", within: LoginServiceLimits.keyTime)
   }
 
   /// Puts the present key of a login on the desk; false where it has none. A worker node keeps the former one until it gets another.
@@ -155,18 +154,32 @@ public actor LoginController: LoginService {
     let nodes: [NodeName] = [view.raft.leader].compactMap(\.self) + cluster.nodesInReach.filter(view.isControlNode).shuffled()
     for node in nodes.prefix(CredentialLimits.askedMax) {
       do {
-        return try await RemoteCall.with(timeout: LoginServiceLimits.nodeTime) { [system] in
-          try await LoginActor.on(node, using: system).key(name)
-        }
+        return try await cluster.call(LoginActor.self, on: node, within: LoginServiceLimits.nodeTime) { try await $0.key(name) }
       } catch { reason = (error as? MeshError)?.message ?? "\(error)" }
     }
     keyTroubles[login.policy] = "this worker node has not been given the key of its cookies: \(reason)"
     return nil
   }
 
+  // MARK: Questions of other nodes
+
+  package func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<
+    LoginSession, LoginFailure
+  > {
+    await refresher.refresh(session, of: login, oidc)
+  }
+
+  package func revoke(_ logins: RevokedLogins, of policy: String, spreads: Bool) async {
+    await logouts.add(logins, of: policy, spreads: spreads)
+  }
+
+  package func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8] {
+    await logouts.set(of: policy, unless: digest)
+  }
+
   // MARK: Questions of the workers
 
-  public nonisolated func ask(
+  package nonisolated func ask(
     _ question: LoginQuestion, for login: Login, by client: LoginClient, then: @escaping @Sendable (LoginAnswer) -> Void
   ) {
     if case .password(let password, let hash) = question {
@@ -228,8 +241,8 @@ public actor LoginController: LoginService {
       control.contains(where: withGateways.contains) ? control.filter(withGateways.contains) : control
     let owners: (owner: NodeName, next: NodeName?)? = RateLimitOwners.of(Array("\(session.id.high)".utf8), among: candidates)
     for node in [owners?.owner, owners?.next].compactMap(\.self).prefix(while: { $0 != cluster.local.name }) {
-      let reply: [UInt8]? = try? await RemoteCall.with(timeout: LoginServiceLimits.ownerTime) { [system] in
-        try await LoginActor.on(node, using: system).refresh(login.policy, session.bytes)
+      let reply: [UInt8]? = try? await cluster.call(LoginActor.self, on: node, within: LoginServiceLimits.ownerTime) {
+        try await $0.refresh(login.policy, session.bytes)
       }
       if let reply { return RefreshReply.outcome(of: reply) }
     }

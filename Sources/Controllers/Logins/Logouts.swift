@@ -1,28 +1,28 @@
 import Cluster
 import Glibc
+import MeshActors
 import Networking
 import Primitives
 import Proxy
 import Traffic
-import Transport
 
 /// Spreads the logouts of all policies without the log, so that they need no quorum, and keeps them on the disk.
 ///
 /// A node tells all others of a logout at once. It also compares its sets with one peer in each round, which mends what was missed.
 actor Logouts {
-  private let cluster: ClusterRuntime
-  private let system: SocketActorSystem
+  private let cluster: any ClusterAccess
   private let desk: SharedLoginState
-  private let clock: WallClock
   private let directory: String
   private var sets: [String: RevokedLogins] = [:]
   private var unsaved: Set<String> = []
 
-  init(cluster: ClusterRuntime, system: SocketActorSystem, desk: SharedLoginState, clock: WallClock, directory: String) {
-    (self.cluster, self.system, self.desk, self.clock, self.directory) = (cluster, system, desk, clock, directory)
+  init(cluster: any ClusterAccess, desk: SharedLoginState, directory: String) {
+    self.cluster = cluster
+    self.desk = desk
+    self.directory = directory
   }
 
-  private var now: UInt64 { UInt64(max(0, clock.seconds)) }
+  private var now: UInt64 { UInt64(max(0, cluster.clock.seconds)) }
 
   /// Worker nodes talk only to control nodes.
   private var peers: [NodeName] {
@@ -54,13 +54,13 @@ actor Logouts {
   func add(_ news: RevokedLogins, of policy: String, spreads: Bool) async {
     let new: RevokedLogins = merge(news, of: policy)
     guard spreads, new.count > 0 else { return }
-    _ = await askAll(peers) { [system] in await Self.tell(new, of: policy, to: $0, system) }
+    _ = await askAll(peers) { await self.tell(new, of: policy, to: $0) }
   }
 
-  private static func tell(_ news: RevokedLogins, of policy: String, to node: NodeName, _ system: SocketActorSystem) async {
+  private nonisolated func tell(_ news: RevokedLogins, of policy: String, to node: NodeName) async {
     for message in news.messages {
-      try? await RemoteCall.with(timeout: LoginServiceLimits.nodeTime) {
-        try await LoginActor.on(node, using: system).revoke(policy, message)
+      try? await cluster.call(LoginActor.self, on: node, within: LoginServiceLimits.nodeTime) {
+        try await $0.revoke(policy, message)
       }
     }
   }
@@ -78,13 +78,13 @@ actor Logouts {
     for policy in policies {
       merge(RevokedLogins(), of: policy)
       let digest: [UInt8] = sets[policy]?.digest(at: now) ?? []
-      let reply: [UInt8]? = try? await RemoteCall.with(timeout: LoginServiceLimits.nodeTime) { [system] in
-        try await LoginActor.on(peer, using: system).revoked(policy, digest)
+      let reply: [UInt8]? = try? await cluster.call(LoginActor.self, on: peer, within: LoginServiceLimits.nodeTime) {
+        try await $0.revoked(policy, digest)
       }
       guard let reply, !reply.isEmpty else { continue }
       var theirs: RevokedLogins = RevokedLogins(bytes: Array(reply.dropFirst()))
       merge(theirs, of: policy)
-      await Self.tell(theirs.merge(sets[policy] ?? RevokedLogins(), at: now), of: policy, to: peer, system)
+      await tell(theirs.merge(sets[policy] ?? RevokedLogins(), at: now), of: policy, to: peer)
     }
   }
 

@@ -1,4 +1,5 @@
 import Dispatch
+import MeshActors
 import Networking
 import Primitives
 import Proxy

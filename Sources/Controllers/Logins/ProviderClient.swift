@@ -2,6 +2,7 @@ import Cluster
 import HTTPClient
 import HTTPCodec
 import JOSE
+import MeshActors
 import Networking
 import Primitives
 import SnapshotModel

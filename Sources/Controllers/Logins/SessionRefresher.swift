@@ -1,4 +1,5 @@
 import Cluster
+import MeshActors
 import Networking
 import Primitives
 import SnapshotModel

@@ -2,31 +2,41 @@ import Cluster
 import Consensus
 import Glibc
 import Membership
+import MeshActors
 import MeshObjects
 import Networking
 import Primitives
-import Proxy
+import Problems
+import Telemetry
 
 /// Drives this node's `AddressElection`s: feeds them rows, interfaces and packets, and carries out what they decide.
 ///
 /// It runs on the control loop, so that an address is removed and the row that says so is sent in one turn. Without a moving address
 /// it has no timer and no socket.
-public actor AddressController {
+package actor AddressController: NodeComponent {
   /// The node around the controller.
-  public struct Surroundings: Sendable {
+  package struct Surroundings: Sendable {
     /// The program of `addressHook`.
     let hook: String?
-    let reasonsNotReady: @Sendable () async -> [String]
+    let reasonNotReady: @Sendable () async -> String?
+    /// Writes this node's row, on the control loop. False when that has failed.
+    let publish: @Sendable ([AddressStance]) -> Bool
+    /// Calls back once each proxy thread has had a turn.
+    let askWorkers: @Sendable (_ done: @escaping @Sendable () -> Void) -> Void
     let tell: @Sendable (Notice) -> Void
     let acquired: @Sendable (_ address: String, _ claim: UInt64, _ reason: String) -> Void
 
-    public init(
-      hook: String?, reasonsNotReady: @escaping @Sendable () async -> [String],
+    package init(
+      hook: String?, reasonNotReady: @escaping @Sendable () async -> String?,
+      publish: @escaping @Sendable ([AddressStance]) -> Bool,
+      askWorkers: @escaping @Sendable (_ done: @escaping @Sendable () -> Void) -> Void,
       tell: @escaping @Sendable (Notice) -> Void,
       acquired: @escaping @Sendable (_ address: String, _ claim: UInt64, _ reason: String) -> Void
     ) {
       self.hook = hook
-      self.reasonsNotReady = reasonsNotReady
+      self.reasonNotReady = reasonNotReady
+      self.publish = publish
+      self.askWorkers = askWorkers
       self.tell = tell
       self.acquired = acquired
     }
@@ -55,13 +65,12 @@ public actor AddressController {
 
   private enum Mode { case waiting, running, leaving, reloading, closed }
 
-  private let cluster: ClusterRuntime
+  private let cluster: any ClusterAccess
   private let addresses: MovingAddresses
-  private let proxy: ProxyRuntime
+  private let surroundings: Surroundings
   private nonisolated let loop: EventLoop
-  public nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
-  private var surroundings: Surroundings?
   private var mode: Mode = .waiting
   private var posts: [Post] = []
   private var ports: [LinkPort.Key: LinkPort] = [:]
@@ -69,41 +78,75 @@ public actor AddressController {
   private var interfaces: [HostInterface] = []
   /// Why this host can hold no address at all.
   private var hostObstacle: String?
+  /// A capability is what keeps it from holding one.
+  private var lacksPrivileges: Bool = false
   private var reasonNotReady: String?
   private var workersAskedAt: Instant?
   private var informedAt: Instant = .distantFuture
   private var published: [AddressStance] = []
   private var timer: TimerToken?
-  private var follower: Task<Void, Never>?
   /// Run while there are moving addresses.
   private var watchers: [Task<Void, Never>] = []
 
-  public init(cluster: ClusterRuntime, addresses: MovingAddresses, proxy: ProxyRuntime, loop: EventLoop) {
+  package init(cluster: any ClusterAccess, addresses: MovingAddresses, loop: EventLoop, in surroundings: Surroundings) {
     self.cluster = cluster
     self.addresses = addresses
-    self.proxy = proxy
     self.loop = loop
+    self.surroundings = surroundings
   }
 
   // MARK: Life
 
-  /// When the node accepts on its listeners.
-  public func start(in surroundings: Surroundings) {
+  package nonisolated var startPhase: StartPhase { .accepting }
+
+  package func start() {
     guard mode == .waiting else { return }
-    (self.surroundings, mode) = (surroundings, .running)
+    mode = .running
     informedAt = EventLoop.monotonicNow() + AddressLimits.informationWait
-    follower = Task { for await _ in addresses.changes.stream { takeEntries() } }
+  }
+
+  package func run() async {
+    await Reconciler(cluster, wakeup: addresses.changes).run {
+      takeEntries()
+      return .never
+    }
+  }
+
+  package func stop(_ phase: StopPhase) async {
+    switch phase {
+    case .leaving: leave()
+    case .replacing: beginReload()
+    case .drained: await close()
+    case .replaced: endReload()
+    case .draining, .closing: break
+    }
+  }
+
+  package func problems() -> [Problem] {
+    let troubled = addresses.holdings(in: cluster.view).filter { $0.problem != nil }.map { holding in
+      Problem(
+        .movingAddress, holding.text, severity: holding.holder == nil && holding.standby.isEmpty ? .error : nil, scope: .cluster
+      )
+    }
+    guard lacksPrivileges, !posts.isEmpty else { return troubled }
+    return troubled + [
+      Problem(.missingPrivileges, "this node lacks the privileges to hold a moving address; see: mesh-node check")
+    ]
+  }
+
+  package nonisolated func metrics() async -> [MetricFamily] {
+    MovingAddressMetrics.families(addresses.holdings(in: cluster.view), on: cluster.local.name)
   }
 
   /// Hands over the addresses that another node can take. The others are kept until `close`.
-  public func leave() {
+  private func leave() {
     guard mode == .running else { return }
     mode = .leaving
     assess()
   }
 
   /// Lengthens the life of the addresses for the next process, and renews them until `endReload`.
-  public func beginReload() {
+  private func beginReload() {
     guard mode == .running else { return }
     for post in posts { act(on: post) { election, now, effects in election.beginReload(at: now, into: &effects) } }
     publish()
@@ -111,13 +154,13 @@ public actor AddressController {
   }
 
   /// Leaves the addresses to the next process.
-  public func endReload() {
+  private func endReload() {
     for post in posts { post.hook?.assumeIsolated { $0.cancel() } }
     shutDown()
   }
 
   /// Removes the addresses that are left, and returns when the hook has heard of it.
-  public func close() async {
+  private func close() async {
     for post in posts { act(on: post) { election, _, effects in election.giveUp(because: "the node stops", into: &effects) } }
     publish()
     let hooks = posts.compactMap(\.hook)
@@ -130,7 +173,6 @@ public actor AddressController {
 
   private func shutDown() {
     (mode, posts) = (.closed, [])
-    follower?.cancel()
     rest()
   }
 
@@ -153,7 +195,7 @@ public actor AddressController {
         return post
       }
       hasNew = true
-      let asksLink = surroundings?.hook == nil
+      let asksLink = surroundings.hook == nil
       return Post(
         entry, AddressElection(address: entry.address.bytes, local: cluster.local.name, asksLink: asksLink, at: loop.now))
     }
@@ -185,13 +227,13 @@ public actor AddressController {
   private func askWorkers() {
     guard workersAskedAt == nil else { return }
     workersAskedAt = EventLoop.monotonicNow()
-    proxy.afterEachWorkersTurn { self.loop.post { self.assumeIsolated { $0.workersAskedAt = nil } } }
+    surroundings.askWorkers { self.loop.post { self.assumeIsolated { $0.workersAskedAt = nil } } }
   }
 
   /// Apart from `watchHost`, which must not wait for other actors.
   private func watchNode() async {
     repeat {
-      reasonNotReady = await surroundings?.reasonsNotReady().first
+      reasonNotReady = await surroundings.reasonNotReady()
     } while (try? await Task.sleep(for: AddressLimits.surveyInterval)) != nil
   }
 
@@ -199,7 +241,8 @@ public actor AddressController {
     do throws(SystemError) {
       if routes == nil {
         routes = try RouteSocket()
-        hostObstacle = routes?.mayChangeAddresses == true ? nil : "the node lacks CAP_NET_ADMIN; see: mesh-node check"
+        lacksPrivileges = routes?.mayChangeAddresses != true
+        hostObstacle = !lacksPrivileges ? nil : "the node lacks CAP_NET_ADMIN; see: mesh-node check"
       }
       interfaces = try routes?.interfaces() ?? []
     } catch {
@@ -250,7 +293,7 @@ public actor AddressController {
       return .unable("it is the address of node \(member.name)")
     }
     do throws(InterfaceChoice.Obstacle) {
-      let own = surroundings?.hook == nil ? nil : IPAddress(local.listenHost)
+      let own = surroundings.hook == nil ? nil : IPAddress(local.listenHost)
       post.interface = try InterfaceChoice.interface(for: entry.address, named: names, among: interfaces, orThatOf: own)
     } catch { return .unable(error.reason) }
     if let obstacle = openPort(for: post) { return .unable(obstacle) }
@@ -263,13 +306,13 @@ public actor AddressController {
 
   /// Returns why it cannot be opened.
   private func openPort(for post: Post) -> String? {
-    guard surroundings?.hook == nil, let key = post.portKey, ports[key] == nil else { return nil }
+    guard surroundings.hook == nil, let key = post.portKey, ports[key] == nil else { return nil }
     do throws(SystemError) {
       ports[key] = try LinkPort(key, loop: loop) { [weak self] in self?.assumeIsolated { $0.portBecameReadable() } }
       return nil
     } catch {
-      let isDenied = error.code == EPERM || error.code == EAFNOSUPPORT
-      return isDenied ? "the node lacks CAP_NET_RAW or AF_PACKET; see: mesh-node check" : "\(error)"
+      lacksPrivileges = error.code == EPERM || error.code == EAFNOSUPPORT
+      return lacksPrivileges ? "the node lacks CAP_NET_RAW or AF_PACKET; see: mesh-node check" : "\(error)"
     }
   }
 
@@ -349,17 +392,17 @@ public actor AddressController {
         if !post.election.holds, kind == .probe { throw error }
       }
     case .acquired(let claim, let reason):
-      surroundings?.tell(.good("this node holds \(address) on \(post.interface?.name ?? "?") with claim \(claim): \(reason)"))
-      surroundings?.acquired("\(address)", claim, reason)
+      surroundings.tell(.good("this node holds \(address) on \(post.interface?.name ?? "?") with claim \(claim): \(reason)"))
+      surroundings.acquired("\(address)", claim, reason)
       callHook(.acquire, claim, for: post)
     case .released(let claim, let reason):
-      surroundings?.tell(.good("this node has given up \(address): \(reason)"))
+      surroundings.tell(.good("this node has given up \(address): \(reason)"))
       callHook(.release, claim, for: post)
     }
   }
 
   private func callHook(_ verb: AddressHook.Verb, _ claim: UInt64, for post: Post) {
-    guard let program = surroundings?.hook else { return }
+    guard let program = surroundings.hook else { return }
     let address = post.entry.address
     let hook =
       post.hook
@@ -377,7 +420,7 @@ public actor AddressController {
     guard let post = posts.first(where: { $0.entry.address == address }), post.election.holds,
       post.election.stance.claim == claim
     else {
-      if let failure { surroundings?.tell(.bad("the moving address \(address): \(failure)")) }
+      if let failure { surroundings.tell(.bad("the moving address \(address): \(failure)")) }
       return
     }
     post.hookTrouble = failure
@@ -392,12 +435,12 @@ public actor AddressController {
       if exchange(&post.toldProblem, with: stance.problem) != stance.problem, ![Self.hookRuns, ""].contains(stance.problem),
         post.situation.fitness != .leaving
       {
-        surroundings?.tell(.bad("the moving address \(post.entry.address): \(stance.problem)"))
+        surroundings.tell(.bad("the moving address \(post.entry.address): \(stance.problem)"))
       }
       return stance
     }
     guard stances != published else { return }
     // A row that could not be written is tried again with the next step.
-    if cluster.assumeIsolated({ (try? $0.publish(addresses: stances)) != nil }) { published = stances }
+    if surroundings.publish(stances) { published = stances }
   }
 }

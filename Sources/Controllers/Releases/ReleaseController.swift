@@ -1,101 +1,110 @@
 import Cluster
 import Consensus
 import Inspection
+import MeshActors
 import MeshObjects
 import Primitives
-import Transport
+import Problems
+import Telemetry
 
 /// Drives releases. Every node closes the steps of its own counts; the holder of the configuration role judges, and writes entries.
 ///
 /// It has a timer only while a release is under way.
-public actor ReleaseController {
+package actor ReleaseController: NodeComponent {
   /// An entry that the log has taken, with the revision that it made, if any.
-  public typealias Report = @Sendable (ReleaseRecord, _ revision: UInt64?) -> Void
+  package typealias Report = @Sendable (ReleaseRecord, _ revision: UInt64?) -> Void
 
-  private let cluster: ClusterRuntime
-  private let snapshots: SnapshotPublisher
-  private let configuration: ConfigurationClient
+  private let cluster: any ClusterAccess
+  private let local: LocalReleases
+  private let refreshSnapshot: @Sendable () async -> Void
   private let observer: ReleaseObserver
-  private let clock: WallClock
   private let report: Report
   /// What each release was last judged on, and the nodes that have called its service.
   private var judged: [ObjectKey: Judged] = [:]
-  private var records: (stored: [RecordKey: ObjectRecord], all: [ReleaseRecord]) = ([:], [])
+  private var judgedStep: UInt64?
+  private var decoded: (stored: [RecordKey: ObjectRecord], all: [ReleaseRecord]) = ([:], [])
   private var stopped: [ObjectKey] = []
-  private var timer: Task<Void, Never>?
-  private var isStepDue: Bool = false
-  private let wakeups: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) = AsyncStream.makeStream(
-    bufferingPolicy: .bufferingNewest(1))
+  private var openStep: UInt64?
 
   private struct Judged: Sendable {
     let versions: [RecordKey: LogIndex]
     let callers: Set<String>
   }
 
-  public init(
-    cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, clock: WallClock,
+  package init(
+    cluster: any ClusterAccess, local: LocalReleases, refreshSnapshot: @escaping @Sendable () async -> Void,
     report: @escaping Report
   ) {
-    (self.cluster, self.snapshots, self.clock, self.report) = (cluster, snapshots, clock, report)
-    configuration = ConfigurationClient(cluster: cluster, system: system)
-    observer = ReleaseObserver(cluster: cluster, system: system, clock: clock)
+    self.cluster = cluster
+    self.local = local
+    self.refreshSnapshot = refreshSnapshot
+    self.report = report
+    observer = ReleaseObserver(cluster)
   }
 
-  public func run() async {
-    let changes = cluster.changes(of: [.objects, .auxiliary, .roles])
-    let follower = Task { for await _ in changes { wakeups.continuation.yield() } }
-    wakeups.continuation.yield()
-    for await _ in wakeups.stream { await round() }
-    follower.cancel()
-    timer?.cancel()
+  /// Two loops, since a verdict that waits for other nodes must not delay the end of a step.
+  package func run() async {
+    async let closing: Void = Reconciler(cluster, on: [.objects, .auxiliary]).run { await closeStep() }
+    await Reconciler(cluster, on: [.objects, .auxiliary], holding: .configuration).run {
+      await judgeAll()
+    } resign: {
+      (judged, judgedStep) = ([:], nil)
+    }
+    await closing
   }
 
-  private func round() async {
-    let view = cluster.view
+  package func problems() -> [Problem] { ReleaseReports(records(in: cluster.view)).problems(stoppedHere: local.stopped) }
+
+  package func metrics() -> [MetricFamily] { ReleaseReports(records(in: cluster.view)).metrics }
+
+  private func records(in view: ClusterView) -> [ReleaseRecord] {
     let stored = view.control.auxiliary.mesh[ReleaseRecord.kind]
-    if stored != records.stored { records = (stored, ReleaseRecord.all(in: view.control)) }
-    let isStep = exchange(&isStepDue, with: false)
-    var due: [ReleaseRecord] = []
-    if view.heldRoles.contains(.configuration) {
-      due = records.all.filter {
-        isStep && $0.release.phase.isUnderWay || judged[$0.service]?.versions != $0.versions(in: view.control)
-      }
-    }
-    let services = view.heldRoles.contains(.configuration) ? Set(records.all.map(\.service)) : []
-    judged = judged.filter { services.contains($0.key) }
+    if stored != decoded.stored { decoded = (stored, ReleaseRecord.all(in: view.control)) }
+    return decoded.all
+  }
+
+  private func closeStep() async -> Reconciler.Next {
     // A node that serves a remembered state has a release before it has the log.
-    setTimer(
-      isNeeded: !due.isEmpty || records.all.contains(where: \.release.phase.isUnderWay) || snapshots.releases.isSplitting)
+    guard local.isSplitting || records(in: cluster.view).contains(where: \.release.phase.isUnderWay) else {
+      openStep = nil
+      return .never
+    }
+    let step = CallSeriesSteps.step(at: cluster.clock.milliseconds()).number
+    if let ended = exchange(&openStep, with: step), ended != step {
+      local.close(step: ended)
+      let now = local.stopped.map(\.service)
+      if exchange(&stopped, with: now) != now { await refreshSnapshot() }
+    }
+    return .after(timeUntil(endOf: step))
+  }
+
+  private func timeUntil(endOf step: UInt64) -> Duration {
+    let end = (step + 1) * UInt64(CallSeriesSteps.seconds * 1000)
+    return .milliseconds(Int64(clamping: end) - Int64(clamping: cluster.clock.milliseconds()))
+  }
+
+  private func judgeAll() async -> Reconciler.Next {
+    let view = cluster.view
+    let all = records(in: view)
+    let step = CallSeriesSteps.step(at: cluster.clock.milliseconds() - UInt64(ReleaseLimits.closingTime.inMilliseconds)).number
+    let isNewStep = exchange(&judgedStep, with: step) != step
+    let services = Set(all.map(\.service))
+    judged = judged.filter { services.contains($0.key) }
+    var due = all.filter {
+      isNewStep && $0.release.phase.isUnderWay || judged[$0.service]?.versions != $0.versions(in: view.control)
+    }[...]
     while !due.isEmpty {
-      let batch = Array(due.prefix(ReleaseLimits.concurrentMax))
-      due.removeFirst(batch.count)
-      _ = await askAll(batch) { await self.judge($0, in: view) }
+      _ = await askAll(Array(due.prefix(ReleaseLimits.concurrentMax))) { await self.judge($0, in: view) }
+      due = due.dropFirst(ReleaseLimits.concurrentMax)
     }
-  }
-
-  // MARK: Steps
-
-  private func setTimer(isNeeded: Bool) {
-    guard isNeeded != (timer != nil) else { return }
-    timer?.cancel()
-    timer = isNeeded ? Task { await closeSteps() } : nil
-  }
-
-  private func closeSteps() async {
-    while true {
-      let (step, elapsed) = CallSeriesSteps.step(at: clock.milliseconds())
-      do { try await Task.sleep(for: .seconds(CallSeriesSteps.seconds - elapsed)) } catch { return }
-      snapshots.releases.close(step: step)
-      let now = snapshots.releases.stopped.map(\.service)
-      if exchange(&stopped, with: now) != now { await snapshots.refresh() }
-      do { try await Task.sleep(for: ReleaseLimits.closingTime) } catch { return }
-      isStepDue = true
-      wakeups.continuation.yield()
-    }
+    let next = all.contains(where: \.release.phase.isUnderWay) ? timeUntil(endOf: step) + ReleaseLimits.closingTime : nil
+    if judged.count < all.count { return .retry(atLatest: next) }
+    return next.map { .after($0) } ?? .never
   }
 
   // MARK: Judging
 
+  /// Leaves the release out of `judged` where a write has failed.
   private func judge(_ record: ReleaseRecord, in view: ClusterView) async {
     let versions = record.versions(in: view.control)
     guard let plan = record.plan(in: view.control) else {
@@ -104,7 +113,7 @@ public actor ReleaseController {
     }
     let callers = judged.removeValue(forKey: record.service)?.callers ?? []
     let isSurvey =
-      callers.isEmpty || CallSeriesSteps.step(at: clock.milliseconds()).number % ReleaseLimits.stepsBetweenSurveys == 0
+      callers.isEmpty || CallSeriesSteps.step(at: cluster.clock.milliseconds()).number % ReleaseLimits.stepsBetweenSurveys == 0
     var decision = await observer.decide(record, plan, in: view, asking: isSurvey ? nil : callers)
     // An entry closes its steps for good, so it needs the counts of new callers, too.
     if decision.needsEntry, !isSurvey { decision = await observer.decide(record, plan, in: view) }
@@ -142,13 +151,11 @@ public actor ReleaseController {
     guard control.objects[RecordKey(record.canary)] == nil else { return }
     var change = AuxiliaryChange()
     (change.deletes, change.preconditions) = ([record.key], record.versions(in: control))
-    let isRemoved = try? await configuration.write(change, author: "the release of \(record.id)", deadline: deadline)
+    let isRemoved = try? await cluster.write(change, author: "the release of \(record.id)", within: ReleaseLimits.entryTime)
     if isRemoved != true { judged[record.service] = nil }
   }
 
   private func submit(_ change: ConfigChange) async -> ConfigReply? {
-    try? await configuration.submit(change, deadline: deadline)
+    try? await cluster.submit(change, deadline: .now + ReleaseLimits.entryTime)
   }
-
-  private var deadline: ContinuousClock.Instant { .now + ReleaseLimits.entryTime }
 }

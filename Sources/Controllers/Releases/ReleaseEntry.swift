@@ -1,5 +1,6 @@
 import Consensus
 import Inspection
+import MeshActors
 import MeshObjects
 import Primitives
 import Telemetry

@@ -2,41 +2,36 @@ import Cluster
 import Consensus
 import Inspection
 import Membership
+import MeshActors
 import MeshCompiler
 import MeshObjects
 import Primitives
 import SnapshotModel
 import Traffic
-import Transport
 
 /// Gathers the facts of a release from the cluster, and has the core decide. Any control node can, and sees what the leader sees.
 public struct ReleaseObserver: Sendable {
-  private let cluster: ClusterRuntime
-  private let fanOut: ProxyFanOut
-  private let clock: WallClock
+  private let cluster: any ClusterAccess
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem, clock: WallClock) {
-    (self.cluster, self.clock) = (cluster, clock)
-    fanOut = ProxyFanOut(cluster: cluster, system: system)
-  }
+  package init(_ cluster: any ClusterAccess) { self.cluster = cluster }
 
   /// - Parameter callers: the nodes to ask; nil: all.
   public func decide(
     _ record: ReleaseRecord, _ plan: ReleasePlan, in view: ClusterView, asking callers: Set<String>? = nil
   ) async -> ReleaseDecision {
     var facts = ReleaseDecision.Facts(
-      now: clock.milliseconds(), selector: ReleaseRecord.selector(of: record.service, in: view.control))
+      now: cluster.clock.milliseconds(), selector: ReleaseRecord.selector(of: record.service, in: view.control))
     guard record.release.phase.isUnderWay else { return ReleaseDecision(record.release, plan, facts) }
     facts.olderNodes = view.liveOlderNodes.map(\.string)
     facts.hasHealthyCandidate = Self.candidates(of: record, in: view).contains { $0.health == .healthy }
     let question = ReleaseQuestion(service: record.service, began: record.release.began, after: record.release.judged)
     let asked = view.members.filter { $0.state.isLive && callers?.contains($0.name.string) != false }.map(\.name)
-    let answers = await fanOut.ask(asked, within: ReleaseLimits.answerTime) { _, proxy in
+    let answers = await cluster.askProxies(of: asked, within: ReleaseLimits.answerTime) { _, proxy -> ReleaseReport? in
       var traffic = TrafficQuestion()
       traffic.release = question
       return try await proxy.traffic(traffic).release ?? ReleaseReport()
     }
-    for case (let node, .success(let report)) in answers { facts.reports[node.string] = report }
+    for (node, report) in answers { facts.reports[node.string] = report }
     // Nobody waits for a node that has been forgotten.
     facts.silent = Set(view.control.trust.anchors.map(\.node.string)).subtracting(facts.reports.keys)
     return ReleaseDecision(record.release, plan, facts)
@@ -61,8 +56,10 @@ public struct ReleaseObserver: Sendable {
     let isSlow = release.judges.slowness.doubt > release.judges.failures.doubt
     let question = PastRequestQuestion(
       service: record.id, isFailed: !isSlow, isSlow: isSlow ? true : nil, limit: ReleaseLimits.failedRequestsMax)
-    let answers = await fanOut.ask(view.aliveNodes, within: ReleaseLimits.answerTime) { try await $1.pastRequests(question) }
-    let kept: [PastRequest] = answers.values.flatMap { (try? $0.get())?.requests ?? [] }
+    let answers = await cluster.askProxies(of: view.aliveNodes, within: ReleaseLimits.answerTime) {
+      try await $1.pastRequests(question)
+    }
+    let kept: [PastRequest] = answers.values.flatMap(\.requests)
     let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
     return own.filter { ($0.status / 100 != 4 || $0.status == 403) && Self.isPlain($0.id) }.max { $0.began < $1.began }?.id
   }

@@ -2,124 +2,156 @@ import Border
 import Cluster
 import Consensus
 import Membership
+import MeshActors
+import Networking
 import Primitives
-import Proxy
+import Problems
 import Sites
 import SnapshotModel
 import Synchronization
+import Telemetry
 
 /// Drives this node's border thread: plans down, and on a border its observations into rows and into the log.
-public actor SiteController {
-  private let settings: BorderSettings?
-  private let cluster: ClusterRuntime
-  private let snapshots: SnapshotPublisher
-  private let identities: CertificateManager
-  private let configuration: ConfigurationClient
-  private let proxy: ProxyRuntime
-  private let storage: NodeStorage
-  private let clock: WallClock
-  private let tell: @Sendable (Notice) -> Void
+package actor SiteController: NodeComponent {
+  /// The node around the controller.
+  package struct Surroundings: Sendable {
+    let holdings: @Sendable () async -> CertificateManager.Holdings
+    let lookUp: OrderingNode.LookUp
+    let publish: @Sendable ([(key: RowKey, body: [UInt8]?)]) async throws -> Void
+    /// Returns when the workers route by these rows, or after a short time.
+    let serve: @Sendable ([RowKey]) async -> Void
+    let savedRows: [UInt8]
+    let saveRows: @Sendable ([UInt8]) -> Void
+    let tell: @Sendable (Notice) -> Void
 
-  private nonisolated let observation: Mutex<BorderObservation> = Mutex(BorderObservation())
-  private let ledgerNews: Wakeup = Wakeup()
+    package init(
+      cluster: ClusterRuntime, snapshots: SnapshotPublisher, identities: CertificateManager,
+      lookUp: @escaping OrderingNode.LookUp,
+      storage: NodeStorage, tell: @escaping @Sendable (Notice) -> Void
+    ) {
+      holdings = { await identities.holdings }
+      self.lookUp = lookUp
+      publish = { try await cluster.publish(border: $0) }
+      serve = { keys in
+        await awaitView(of: cluster, by: .now + SiteController.handoverTime) { view in
+          keys.allSatisfy { view.registry.row($0) != nil }
+        }
+        await snapshots.refresh()
+      }
+      savedRows = (try? storage.value(StoredFact.borderRows)) ?? []
+      saveRows = { storage.set(StoredFact.borderRows, $0) }
+      self.tell = tell
+    }
+  }
+
+  private let settings: BorderSettings?
+  private let cluster: any ClusterAccess
+  private let sites: LocalSites
+  private let node: Surroundings
+  private let writer: SiteRecordWriter
+
   private var planner: BorderPlanner
   private var markers: SiteMarkers
   private var rows: BorderRows = BorderRows()
   private var published: [BorderRow.Key: BorderRow] = [:]
-  private var written: [DNSLabel: SiteTrust] = [:]
-  private var unwritten: Set<DNSLabel> = []
   private var savedAt: ContinuousClock.Instant = .now
   private var pathsOffset: UInt64 = 0
   private var isFrozen: Bool = false
   private var trouble: String?
 
-  /// After a crash, the age of a site's news is too high by at most this.
+  /// After a crash, the age of a site's last update is too high by at most this.
   private static let saveInterval: Duration = .seconds(600)
-  /// These two bound the work that another site can cause by changing its news without end.
+  /// Bounds the work that another site can cause by changing its advertisement without end.
   private static let pausePerRow: Duration = .milliseconds(5)
-  private static let pausePerEntry: Duration = .milliseconds(200)
-  private static let entryTime: Duration = .seconds(5)
   /// From the start of a process until the one before it accepts no more.
   private static let handoverTime: Duration = .seconds(2)
 
-  public init(
-    as settings: BorderSettings?, cluster: ClusterRuntime, snapshots: SnapshotPublisher, identities: CertificateManager,
-    configuration: ConfigurationClient, proxy: ProxyRuntime, storage: NodeStorage, directory: String, clock: WallClock,
-    tell: @escaping @Sendable (Notice) -> Void
+  package init(
+    as settings: BorderSettings?, cluster: any ClusterAccess, sites: LocalSites, directory: String, in node: Surroundings
   ) {
-    (self.settings, self.cluster, self.snapshots, self.identities) = (settings, cluster, snapshots, identities)
-    (self.configuration, self.proxy, self.storage, self.clock, self.tell) = (configuration, proxy, storage, clock, tell)
-    (planner, markers) = (BorderPlanner(cluster.local), SiteMarkers(in: directory))
+    self.settings = settings
+    self.cluster = cluster
+    self.sites = sites
+    self.node = node
+    planner = BorderPlanner(cluster.local)
+    markers = SiteMarkers(in: directory)
+    writer = SiteRecordWriter(cluster: cluster, written: sites.changes.signal, tell: node.tell)
   }
 
-  private nonisolated var sites: LocalSites { snapshots.sites }
   private var runtime: BorderRuntime? { sites.runtime.withLock { $0 } }
   private var border: BorderSettings? { cluster.isWorker ? nil : settings }
 
-  /// For `status`.
-  public var notes: [String] {
-    let refusal: String? =
-      settings != nil && border == nil ? "a worker node cannot be a border: remove \"border\" from its cluster file" : nil
-    return [refusal, trouble].compactMap(\.self) + sites.current.problems(atMilliseconds: clock.milliseconds())
-  }
-
   /// Returns when the workers know the services that this border has saved.
-  public func start() async {
-    if settings != nil { rows = (try? BorderRows(saved: storage.value(StoredFact.borderRows) ?? [])) ?? rows }
+  package func start() async {
+    if settings != nil { rows = (try? BorderRows(saved: node.savedRows)) ?? rows }
     await step()
-    guard published.count > 1 else { return }
-    let keys: [RowKey] = published.keys.map(rowKey)
-    await awaitView(of: cluster, by: .now + Self.handoverTime) { view in keys.allSatisfy { view.registry.row($0) != nil } }
-    await snapshots.refresh()
+    if published.count > 1 { await node.serve(published.keys.map(rowKey)) }
   }
 
-  public func run() async {
-    while runtime == nil, !Task.isCancelled { await nextStep() }
-    async let members: Void = followMembers()
-    async let entries: Void = keepLedger()
-    while !Task.isCancelled { await nextStep() }
-    _ = await (members, entries)
+  /// Two loops, since an entry that waits for the voters must not delay the rows of a silent site.
+  package func run() async {
+    async let writing: Void = settings == nil ? () : writer.run()
+    await Reconciler(cluster, on: [.members, .trust], wakeup: sites.changes).run {
+      if case let count = await step(), count > 0 { try? await Task.sleep(for: Self.pausePerRow * count) }
+      if trouble != nil { return .retry(atLatest: .seconds(1)) }
+      return runtime == nil ? .never : .after(Self.saveInterval)
+    }
+    await writing
+  }
+
+  package func stop(_ phase: StopPhase) async {
+    switch phase {
+    case .leaving: leave()
+    case .replacing:
+      isFrozen = true
+      leave()
+      await writer.freeze()
+    case .draining(let deadline):
+      while ContinuousClock.now < deadline, await closeIfIdle() > 0 { try? await Task.sleep(for: .milliseconds(10)) }
+    case .drained, .closing, .replaced: break
+    }
+  }
+
+  package func problems() -> [Problem] {
+    let refusal =
+      settings != nil && border == nil ? "a worker node cannot be a border: remove \"border\" from its cluster file" : nil
+    return [refusal.map { Problem(.siteLink, $0).withoutRemedy }, trouble.map { Problem(.siteLink, $0) }].compactMap(\.self)
+      + sites.current.problems(atMilliseconds: cluster.clock.milliseconds()).map { Problem(.siteLink, $0, scope: .cluster) }
+  }
+
+  package nonisolated func metrics() async -> [MetricFamily] {
+    SiteMetrics.families(sites.current.sorted, atMilliseconds: cluster.clock.milliseconds())
   }
 
   /// After a reload: has all nodes give up the connections that the previous process still carries.
-  public func takeOverCalls() async {
+  package func takeOverCalls() async {
     guard border != nil, (try? await Task.sleep(for: Self.handoverTime)) != nil else { return }
     pathsOffset &+= 1
     sites.changes.signal()
   }
 
   /// Asks all peers to take other ways.
-  ///
-  /// - Parameter isReplaced: another process goes on with this one's rows.
-  public func leave(isReplaced: Bool) {
-    isFrozen = isReplaced
+  private func leave() {
     runtime?.leave()
     guard border != nil else { return }
     save()
-    do { if isReplaced { try markers.leave(for: sites.current.joined) } } catch {
-      tell(.bad("open calls of this process would outlast the removal of a site: \(error)"))
+    do { if isFrozen { try markers.leave(for: sites.current.joined) } } catch {
+      node.tell(.bad("open calls of this process would outlast the removal of a site: \(error)"))
     }
   }
 
   /// In a process that was replaced: ends the streams of the sites that have been removed since.
-  public func followRemovals() { for site in markers.takeRemoved() { runtime?.remove(site) } }
+  package func followRemovals() { for site in markers.takeRemoved() { runtime?.remove(site) } }
 
   /// Returns the number of streams that cross to other sites at this node. Once that is 0, the node takes no further one.
-  public func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
-
-  private func followMembers() async { for await _ in cluster.changes(of: [.members, .trust]) { sites.changes.signal() } }
-
-  private func nextStep() async {
-    await sites.changes.wait(atMost: trouble == nil ? Self.saveInterval : .seconds(1))
-    if !Task.isCancelled, case let count = await step(), count > 0 { try? await Task.sleep(for: Self.pausePerRow * count) }
-  }
+  package func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
 
   // MARK: Plans and rows
 
   /// Returns the number of rows that it has written.
   @discardableResult private func step() async -> Int {
     guard border != nil || runtime != nil || !sites.current.sites.isEmpty else { return 0 }
-    let holdings: CertificateManager.Holdings = await identities.holdings
+    let holdings: CertificateManager.Holdings = await node.holdings()
     guard !isFrozen else { return 0 }
     do {
       let siteSnapshot: SiteSnapshot = sites.current
@@ -137,9 +169,9 @@ public actor SiteController {
   private func use(_ plan: BorderPlan) throws {
     if let runtime { return runtime.use(plan) }
     let surroundings: BorderRuntime.Surroundings = BorderRuntime.Surroundings(
-      lookUp: { [proxy] in proxy.lookUp($0, $1) }, wallMilliseconds: clock.milliseconds,
+      lookUp: node.lookUp, wallMilliseconds: cluster.clock.milliseconds,
       observed: { [self] seen in
-        observation.withLock { $0 = seen }
+        writer.observation.withLock { $0 = seen }
         sites.changes.signal()
       })
     let made: BorderRuntime = try BorderRuntime(plan, in: surroundings)
@@ -148,8 +180,8 @@ public actor SiteController {
 
   private func publishRows(_ ledger: SiteRecords) async throws -> Int {
     guard let border else { return 0 }
-    let seen: BorderObservation = observation.withLock { $0 }
-    ledgerNews.signal()
+    let seen: BorderObservation = writer.observation.withLock { $0 }
+    writer.wake()
     rows.set(
       BorderStatus(
         address: border.address,
@@ -162,7 +194,7 @@ public actor SiteController {
       if status.isConnected != rows.status(of: name)?.isConnected ?? false {
         hasOtherStates = true
         let text: String = "site \(name) is " + (status.isConnected ? "connected" : "not connected any more: \(status.problem)")
-        if record.relation != .guest { tell(status.isConnected ? .good(text) : .bad(text)) }
+        if record.relation != .guest { node.tell(status.isConnected ? .good(text) : .bad(text)) }
       }
       rows.set(status, news: seen.sites[name]?.news, of: record)
     }
@@ -171,7 +203,7 @@ public actor SiteController {
     let keys: [BorderRow.Key] =
       published.keys.filter { next[$0] == nil } + next.keys.filter { published[$0] != next[$0] }.sorted(by: >)
     if hasOtherStates || next.keys != published.keys || savedAt.duration(to: .now) >= Self.saveInterval { save() }
-    if !keys.isEmpty { try await cluster.publish(border: keys.map { (rowKey($0), next[$0]?.bytes) }) }
+    if !keys.isEmpty { try await node.publish(keys.map { (rowKey($0), next[$0]?.bytes) }) }
     published = next
     return keys.count
   }
@@ -179,7 +211,7 @@ public actor SiteController {
   private func status(of site: DNSLabel, _ observed: LinkStatus, _ ledger: SiteRecords) -> LinkStatus {
     var status: LinkStatus = observed
     if status.paths != 0 { status.paths &+= pathsOffset }
-    if status.isConnected, ledger.trust[site] == nil || unwritten.contains(site) {
+    if status.isConnected, ledger.trust[site] == nil || writer.isBehind(site) {
       (status.isConnected, status.problem) = (ledger.trust[site] != nil, "its newest CAs are not in this site's log yet")
     }
     return status
@@ -191,34 +223,6 @@ public actor SiteController {
 
   private func save() {
     savedAt = .now
-    storage.set(StoredFact.borderRows, rows.saved(atMilliseconds: clock.milliseconds()))
-  }
-
-  // MARK: The log
-
-  /// Apart from the rows: an entry that waits for the voters must not delay the news of a silent site.
-  private func keepLedger() async {
-    var ledger: SiteRecords = SiteRecords()
-    while border != nil, !Task.isCancelled {
-      await ledgerNews.wait(atMost: Self.saveInterval)
-      for name in observation.withLock({ Array($0.sites.keys) }) where !isFrozen {
-        _ = ledger.update(cluster.view.control)
-        guard let record = ledger.records[name], let seen = observation.withLock({ $0.sites[name] }) else { continue }
-        if seen.news?.trust == ledger.trust[name] { written[name] = seen.news?.trust }
-        guard let change = SiteRecordUpkeep.change(of: record, seen: seen, written: written[name], ledger, cluster.secrets)
-        else {
-          if unwritten.remove(name) != nil { sites.changes.signal() }
-          continue
-        }
-        let answer: Bool? = try? await configuration.write(
-          change, author: "the border \(cluster.local.name)", deadline: .now + Self.entryTime)
-        _ = ledger.update(cluster.view.control)
-        if seen.news?.trust == ledger.trust[name] { written[name] = seen.news?.trust }
-        if answer == nil { unwritten.insert(name) }
-        if answer == true, record.isInvited { tell(.good("site \(name) has joined")) }
-        try? await Task.sleep(for: Self.pausePerEntry)
-        sites.changes.signal()
-      }
-    }
+    node.saveRows(rows.saved(atMilliseconds: cluster.clock.milliseconds()))
   }
 }

@@ -1,6 +1,7 @@
 import Border
 import Cluster
 import Consensus
+import MeshActors
 import Primitives
 import Sites
 

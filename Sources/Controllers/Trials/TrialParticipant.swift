@@ -1,12 +1,15 @@
 import Cluster
 import Consensus
+import MeshActors
 import Networking
 import Primitives
+import Problems
+import Telemetry
 import Trials
 
 /// Every node's part in a trial: it counts the steps, answers the judge, and goes back by its own clock.
-public struct TrialParticipant: Sendable {
-  private let cluster: ClusterRuntime
+package struct TrialParticipant: NodeComponent {
+  private let cluster: any ClusterAccess
   private let snapshots: SnapshotPublisher
   private let traffic: TrafficRecorder
   private let trouble: @Sendable () async -> String?
@@ -15,14 +18,57 @@ public struct TrialParticipant: Sendable {
   /// - Parameters:
   ///   - trouble: why the node is not ready.
   ///   - follow: fetches the key sets and modules that a new snapshot names.
-  public init(
-    cluster: ClusterRuntime, snapshots: SnapshotPublisher, traffic: TrafficRecorder,
+  package init(
+    cluster: any ClusterAccess, snapshots: SnapshotPublisher, traffic: TrafficRecorder,
     trouble: @escaping @Sendable () async -> String?, follow: @escaping @Sendable () async -> Void
   ) {
     (self.cluster, self.snapshots, self.traffic, self.trouble, self.follow) = (cluster, snapshots, traffic, trouble, follow)
   }
 
-  public func answer(_ question: TrialQuestion) async -> TrialAnswer {
+  private var records: TrialRecords { TrialRecords(cluster.view.control) }
+
+  package func start() async { await traffic.use(trialAnswers: { await answer($0) }) }
+
+  /// Without a trial it has no timer.
+  package func run() async {
+    var beginning: LogIndex?
+    var part: Task<Void, Never>?
+    await Reconciler(cluster, on: [.auxiliary, .objects]).run {
+      guard records.beginning != beginning else { return .never }
+      part?.cancel()
+      await part?.value
+      let current = records
+      beginning = current.beginning
+      part = current.running.map { trial in Task { await attend(trial) } }
+      return .never
+    }
+    part?.cancel()
+  }
+
+  package func problems() async -> [Problem] {
+    guard let running = records.runningStatus else { return [] }
+    let serves = await snapshots.serving?.trial == running.number
+    return [Problem(.trial, "\(running.sentence); this node \(serves ? "serves" : "does not serve") that change")]
+  }
+
+  package func metrics() async -> [MetricFamily] {
+    let last = records.statuses.last
+    let isServed = await snapshots.serving?.trial != nil
+    return [
+      .gauge(
+        "mesh_trial_running", "1 while the cluster has a trial of the configuration.", [],
+        [([], last?.phase == .running ? 1 : 0)]),
+      .gauge("mesh_trial_served", "1 while this node serves a change on trial.", [], [([], isServed ? 1 : 0)]),
+      MetricFamily(
+        name: "mesh_trials_total", help: "The cluster's trials of the configuration that have ended.", kind: .counter,
+        labelNames: ["outcome"],
+        series: [TrialStatus.Phase.promoted, .dropped, .aborted].map {
+          MetricSeries(labelValues: ["\($0)"], value: .number(Double(last?.total(of: $0) ?? 0)))
+        }),
+    ]
+  }
+
+  private func answer(_ question: TrialQuestion) async -> TrialAnswer {
     if question.isBeforeTrial { await traffic.catchUp() }
     // The ledger begins after the change is served. Read in the other order, a node that has just begun would seem to have ended.
     var answer = traffic.trialCounts.with { ledger, now in ledger.answer(to: question, at: now) }
@@ -31,7 +77,7 @@ public struct TrialParticipant: Sendable {
   }
 
   /// Takes part in a trial until it is cancelled at the trial's end.
-  public func attend(_ trial: Trial) async {
+  private func attend(_ trial: Trial) async {
     let (node, counts) = (cluster.local.name, traffic.trialCounts)
     guard trial.lives[node] == cluster.local.incarnation || trial.baseline[node] != nil else { return }
     let isTrialNode = trial.lives[node] != nil

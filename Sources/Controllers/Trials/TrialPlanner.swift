@@ -1,6 +1,7 @@
 import Cluster
 import Consensus
 import Membership
+import MeshActors
 import MeshObjects
 import Primitives
 import SnapshotModel
@@ -10,11 +11,13 @@ import Trials
 /// Makes a trial of a validated change: refuses what cannot be tried, and asks all nodes for the traffic that it concerns.
 public struct TrialPlanner: Sendable {
   private let cluster: ClusterRuntime
-  private let system: SocketActorSystem
+  private let access: ConnectedCluster
   private let snapshots: SnapshotPublisher
 
-  public init(cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher) {
-    (self.cluster, self.system, self.snapshots) = (cluster, system, snapshots)
+  public init(cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, clock: WallClock) {
+    self.cluster = cluster
+    self.snapshots = snapshots
+    access = ConnectedCluster(cluster, system: system, clock: clock)
   }
 
   /// Why a trial has to wait. An older node would neither count for it nor, as the leader, judge it.
@@ -51,7 +54,7 @@ public struct TrialPlanner: Sendable {
       rootNamespace: await snapshots.confinedFeed.rules.rootNamespace)
     let scope = reach.scope(of: changed + replaced)
     let questions = Dictionary(uniqueKeysWithValues: view.aliveNodes.map { ($0, TrialQuestion(about: scope)) })
-    let answers = await ProxyFanOut(cluster: cluster, system: system).ask(questions, under: control.rights)
+    let answers = await access.ask(questions)
     do throws(TrialSelection.Refusal) {
       return Trial(
         number: TrialRecords(control).nextNumber, seconds: seconds,

@@ -1,4 +1,5 @@
 import Membership
+import MeshActors
 import MeshObjects
 import Primitives
 import Trials

@@ -42,10 +42,12 @@ function verdict() {
   if (lost) return h('div', { class: 'verdict broken', role: 'alert' },
     h('p', { class: 'said' }, icon('broken'), h('strong', null, 'This node does not answer.'), h('span', { class: 'facts' }, 'Last heard of it ', when(lost))))
   if (!now) return h('div', { class: 'verdict' })
-  const [first, ...more] = now.problems
+  // Consequences stand right below their cause.
+  const [first, ...more] = now.problems.flatMap(problem => [problem, ...problem.consequences.map(other => ({ ...other, text: `As a result: ${other.text}`, remedy: null }))])
   if (!first) return h('div', { class: 'verdict' }, h('p', { class: 'said' }, icon('fine'), h('strong', null, 'Nothing is wrong.'),
     h('span', { class: 'facts' }, `${count(now.services, 'service')} on ${count(now.nodes, 'node')}, ${rate(now.rate)} come in, revision ${now.revision}`)))
-  const line = problem => [icon(levels[problem.level]), h('strong', { title: problem.text }, problem.text), h('span', { class: 'facts' }, lasting(problem.since))]
+  const words = problem => problem.remedy ? `${problem.text}; ${problem.remedy}` : problem.text
+  const line = problem => [icon(levels[problem.level]), h('strong', { title: words(problem) }, words(problem)), h('span', { class: 'facts' }, lasting(problem.since))]
   return h('div', { class: `verdict ${levels[first.level]}` },
     h('a', { class: 'said', href: '#' + first.link }, line(first), h('span', { class: 'see' }, 'See the cause', icon('on'))),
     more.length ? h('details', { class: 'more', open: state.local.more, ontoggle: event => keep('more', event.target.open) },

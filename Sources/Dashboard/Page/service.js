@@ -19,7 +19,7 @@ export const service = {
     if (!s) return [h('h1', { tabindex: -1 }, 'No such service'),
       h('p', { class: 'empty' }, name || 'The address names none', '. It may have been withdrawn. ', h('a', { href: to('services') }, 'All services'))]
     const failed = s.failures.filter(isFailed), slow = s.failures.filter(one => !isFailed(one))
-    const marks = changeMarks(s.changes), problems = state.now.problems.filter(problem => problem.service === s.id)
+    const marks = changeMarks(s.changes), problems = state.now.problems.filter(problem => [problem, ...problem.consequences].some(one => one.service === s.id))
     const own = read(state.got.shape).byId.get(s.id), { tone, words } = own ? condition(own, state.got.numbers) : { tone: s.level, words: 'New' }
     const refused = refusalsOf(state.got.numbers, one => one.into === s.id || one.from === s.id), calls = s.isTCP ? 'Connections' : 'Requests'
     const share = state.width < 1100 || s.isTCP ? 0.45 : 0.22

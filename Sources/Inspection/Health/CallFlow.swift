@@ -1,4 +1,5 @@
 import Primitives
+import Telemetry
 
 /// The traffic along one edge of the service graph: the calls of all nodes, added up.
 public struct CallFlow: Sendable {
@@ -64,7 +65,8 @@ public struct CallFlow: Sendable {
     guard failingSince != nil else { return false }
     let isEnough = isBusy || minute.requests >= HealthRules.requestsMin
     let (requests, failures) = isEnough ? (numbers.requests, numbers.failures) : (requests, failures)
-    return failures >= HealthRules.failuresMin && Double(failures) >= HealthRules.failedShareMin * Double(requests)
+    let share = fault?.outcome == .abandoned ? HealthRules.abandonedShareMin : HealthRules.failedShareMin
+    return failures >= HealthRules.failuresMin && Double(failures) >= share * Double(requests)
   }
 
   /// A tenth of the requests take far longer than nearly all did before.
@@ -88,6 +90,10 @@ enum HealthRules {
   static let requestsMin: UInt64 = 20
   static let failuresMin: UInt64 = 3
   static let failedShareMin = 0.02
+  /// Some callers of long polls and of slow pages always leave.
+  static let abandonedShareMin: Double = 0.5
+  /// Refusals are a problem for so long after the last one, which is known up to a step late.
+  static let refusalMilliseconds: UInt64 = 40_000
   static let slownessFactor = 5.0
   /// Nobody waits for less.
   static let slownessMillisecondsMin = 100.0

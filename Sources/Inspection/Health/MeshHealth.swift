@@ -1,105 +1,13 @@
 import Primitives
+import Problems
 import Telemetry
 
-/// The problems of the mesh, causes first. Every node comes to the same judgement of the same facts.
+/// The problems of the mesh, one for each cause. Every node comes to the same judgement of the same facts.
 public struct MeshHealth: Sendable {
-  /// One sentence of what is wrong.
-  public struct Problem: Sendable, Hashable, Codable {
-    public var level: HealthLevel
-    /// In milliseconds since 1970.
-    public var since: UInt64
-    public var text: String
-    /// The view of the dashboard that shows the cause.
-    public var link: String
-    /// `namespace/name`
-    public var service: String?
-
-    fileprivate var key: String { "\(link) \(service ?? "")" }
-  }
-
-  /// Facts that the calls do not show.
-  public struct Facts: Sendable {
-    public struct Node: Sendable {
-      public var name: String
-      public var isVoter: Bool
-      /// Since when it is dead, in milliseconds since 1970; nil: it is not.
-      public var deadSince: UInt64?
-      /// Services whose last endpoint it had, by id.
-      public var orphans: [String] = []
-      /// Why its numbers are missing.
-      public var silence: String?
-
-      public init(_ name: String, isVoter: Bool, deadSince: UInt64? = nil, orphans: [String] = [], silence: String? = nil) {
-        self.name = name
-        self.isVoter = isVoter
-        self.deadSince = deadSince
-        self.orphans = orphans
-        self.silence = silence
-      }
-    }
-    /// A destination of a route that does not exist.
-    public struct MissingDestination: Hashable, Sendable, Codable {
-      /// The id of the service that the route is for.
-      public var service: String
-      /// Such as `subset v9` or a host.
-      public var destination: String
-      /// Such as `VirtualService default/reviews`.
-      public var object: String
-      public var percent: Int
-
-      public init(service: String, destination: String, object: String, percent: Int) {
-        self.service = service
-        self.destination = destination
-        self.object = object
-        self.percent = percent
-      }
-    }
-    public struct EjectedEndpoint: Hashable, Sendable, Codable {
-      public var service: String
-      public var address: String
-
-      public init(service: String, address: String) {
-        self.service = service
-        self.address = address
-      }
-    }
-    public struct Change: Sendable {
-      public var revision: UInt64
-      public var time: UInt64
-
-      public init(revision: UInt64, time: UInt64) {
-        self.revision = revision
-        self.time = time
-      }
-    }
-
-    public var now: UInt64
-    public var nodes: [Node] = []
-    public var hostProblems: [HostProblem] = []
-    /// Too few voters live to decide anything.
-    public var isQuorumLost = false
-    /// Voters that are not among `nodes`, because they were stopped or have not been seen.
-    public var absentVoters: [String] = []
-    public var missing: [MissingDestination] = []
-    /// By the node that does not send to it.
-    public var ejected: [EjectedEndpoint: [String]] = [:]
-    /// Certificates that end soon, or have ended, each with the remedy.
-    public var certificates: [(note: String, hasEnded: Bool)] = []
-    /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
-    public var openGuards: [(object: String, reason: String)] = []
-    public var refusals: [RecentRefusal] = []
-    /// Oldest first.
-    public var changes: [Change] = []
-    /// The problems of the previous judgement. A problem without a known start keeps the start that it had there.
-    public var before: [Problem] = []
-
-    public init(now: UInt64) { self.now = now }
-  }
-
   /// In the order of the graph's services and lines.
   public private(set) var services: [HealthLevel]
   public private(set) var lines: [HealthLevel]
-  public private(set) var problems: [Problem] = []
+  public private(set) var problems: [MeshProblem] = []
 
   private let graph: MeshGraph
   private let facts: Facts
@@ -114,15 +22,23 @@ public struct MeshHealth: Sendable {
     let causes = problems.count
     judgeCalls()
     judgeRefusals(insertingAt: causes)
-    judgeCertificates()
+    judgeStoppedWorkloads()
     judgeGuards()
+    markFailingCallers()
+    problems = problems.folded()
   }
 
-  private mutating func say(_ level: HealthLevel, since: UInt64?, _ text: String, _ link: String, service: Int? = nil) {
+  private mutating func say(
+    _ code: Problem.Code, _ level: HealthLevel, since: UInt64? = nil, _ text: String, _ link: String, service: Int? = nil,
+    _ complete: (inout MeshProblem) -> Void = { _ in }
+  ) {
     if let service { services[service] = max(services[service], level) }
-    var problem = Problem(
-      level: level, since: facts.now, text: text, link: link, service: service.map { graph.services[$0].party.id })
-    problem.since = since ?? facts.before.first { $0.key == problem.key }?.since ?? facts.now
+    var problem = MeshProblem(
+      code: code, level: level, since: facts.now, text: text, remedy: code.entry.remedy, link: link,
+      service: service.map { graph.services[$0].party.id })
+    complete(&problem)
+    problem.since =
+      since ?? facts.before.lazy.flatMap { [$0] + $0.consequences }.first { $0.key == problem.key }?.since ?? facts.now
     problems.append(problem)
   }
 
@@ -141,32 +57,44 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeNodes() {
     let dead = facts.nodes.filter { $0.deadSince != nil }
-    if facts.isQuorumLost {
-      let voters = facts.nodes.filter(\.isVoter).count + facts.absentVoters.count
-      let gone = dead.filter(\.isVoter)
-      let since = gone.compactMap(\.deadSince).max()
-      let names = (gone.map(\.name) + facts.absentVoters).sorted()
-      let state = (names.count == 1 ? "is " : "are ") + (facts.absentVoters.isEmpty ? "dead" : "down")
-      say(
-        .failing, since: since,
-        names.isEmpty
-          ? "Too few voters answer, so nothing can be changed"
-          : "\(Self.list(names)) \(state): \(names.count) of \(voters) voters, so nothing can be changed",
-        "nodes")
-    }
+    if facts.isQuorumLost { judgeQuorum(without: dead.filter(\.isVoter)) }
     for node in dead where !facts.isQuorumLost || !node.isVoter {
       let alone = node.orphans.filter { id in graph.index(of: id).map { isCalled($0) } ?? false }
       let rest = alone.isEmpty ? "the others have taken over" : "\(Self.list(alone.map(Self.short))) had no other endpoint"
       say(
-        alone.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
-        Self.link("nodes", "node", node.name))
+        .nodeDown, alone.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
+        Self.link("nodes", "node", node.name)
+      ) {
+        ($0.nodes, $0.dependents) = ([node.name], Set(node.orphans))
+        $0.remedy = "start it, or if it is gone for good: mesh-node forget \(node.name)"
+      }
     }
-    for problem in facts.hostProblems { say(.atRisk, since: nil, problem.text, Self.link("nodes", "node", problem.node)) }
+    for host in facts.hostProblems {
+      let link = host.nodes.first.map { Self.link("nodes", "node", $0) } ?? "nodes"
+      say(host.problem.code, host.problem.severity >= .error ? .failing : .atRisk, host.problem.text, link) {
+        ($0.nodes, $0.remedy) = (host.nodes, host.problem.remedy)
+      }
+    }
     for node in facts.nodes {
       guard let silence = node.silence, node.deadSince == nil else { continue }
-      say(
-        .atRisk, since: nil, "The numbers of node \(node.name) are missing: \(silence)", Self.link("nodes", "node", node.name))
+      say(.nodeDown, .atRisk, "The numbers of node \(node.name) are missing: \(silence)", Self.link("nodes", "node", node.name))
+      {
+        $0.remedy = "run mesh-node check on a control node, and on \(node.name)"
+      }
     }
+  }
+
+  private mutating func judgeQuorum(without dead: [Facts.Node]) {
+    let voters = facts.nodes.filter(\.isVoter).count + facts.absentVoters.count
+    let names = (dead.map(\.name) + facts.absentVoters).sorted()
+    let state = (names.count == 1 ? "is " : "are ") + (facts.absentVoters.isEmpty ? "dead" : "down")
+    say(
+      .noQuorum, .failing, since: dead.compactMap(\.deadSince).max(),
+      names.isEmpty
+        ? "Too few voters answer, so nothing can be changed"
+        : "\(Self.list(names)) \(state): \(names.count) of \(voters) voters, so nothing can be changed",
+      "nodes"
+    ) { ($0.nodes, $0.dependents) = (names, Set(dead.flatMap(\.orphans))) }
   }
 
   private static func short(_ id: String) -> String { id.split(separator: "/").last.map(String.init) ?? id }
@@ -174,14 +102,21 @@ public struct MeshHealth: Sendable {
   /// In the last 15 minutes.
   private func isCalled(_ service: Int) -> Bool { !graph.services[service].callers.isEmpty }
 
+  /// The node whose address or name a party outside the mesh has.
+  private func node(called name: String) -> String? {
+    let label = String(name.prefix { $0 != "." })
+    return facts.addresses[name] ?? (facts.addresses.values.contains(label) ? label : nil)
+  }
+
   // MARK: Services
 
   private mutating func judgeDestinations() {
     for one in facts.missing {
       let service = graph.index(of: one.service)
       let share = one.percent < 100 ? "\(one.percent) % of its requests" : "its requests"
+      // A host that is no service is not on the map, and is reported only while requests fail for it.
       say(
-        service.map(isCalled) ?? false ? .failing : .atRisk, since: nil,
+        .missingDestination, service.map(isCalled) ?? true ? .failing : .atRisk,
         "\(Self.short(one.service)): \(one.object) sends \(share) to \(one.destination), which is not defined",
         Self.link("config", "object", one.object), service: service)
     }
@@ -189,23 +124,38 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeEndpoints() {
     for (index, service) in graph.services.enumerated() where service.party.kind == .service && service.endpointsUp == 0 {
-      // A service without endpoints and callers has not started yet, or was removed.
-      guard isCalled(index) || service.endpoints > 0 else { continue }
-      // Calls go elsewhere once a site has withdrawn its part of a service.
-      if service.endpoints == 0, service.party.isOfAnotherSite { continue }
+      let flow = service.flow
+      // A service without endpoints has not started yet, is drained or was removed. That matters only while its calls fail.
+      guard service.endpoints > 0 || isCalled(index) && flow.numbers.failures > 0 else { continue }
       // A caller without endpoints is a client that nobody can call.
       if service.callers.isEmpty, !service.calls.isEmpty { continue }
-      let flow = graph.services[index].flow
       say(
-        isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
+        .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
         "\(service.party.name) has no healthy endpoint", Self.link("service", "name", service.party.id), service: index)
     }
     for (endpoint, nodes) in facts.ejected.sorted(by: { ($0.key.service, $0.key.address) < ($1.key.service, $1.key.address) }) {
       say(
-        .atRisk, since: nil,
+        .endpointEjected, .atRisk,
         "\(Self.list(nodes.sorted())) \(nodes.count == 1 ? "sends" : "send") nothing to \(endpoint.address) of "
           + "\(Self.short(endpoint.service)) for a while: it failed too often (outlier detection)",
         Self.link("service", "name", endpoint.service), service: graph.index(of: endpoint.service))
+    }
+  }
+
+  /// A call to the address of a workload that has gone looks like one to a server outside the mesh.
+  private mutating func judgeStoppedWorkloads() {
+    for (node, stopped) in facts.stoppedServices.sorted(by: { $0.key < $1.key }) where !stopped.isEmpty {
+      let failing = problems.filter { $0.nodes == [node] && [.connect, .reset, .closed].contains($0.failure) }
+      let called = failing.compactMap { $0.service.flatMap(graph.index) }
+      let callers = called.flatMap { graph.services[$0].callers }.filter { lines[$0] == .failing }
+        .map { graph.services[graph.lines[$0].from].party.name }
+      guard !callers.isEmpty else { continue }
+      let (verb, their) = stopped.count == 1 ? ("has", "its") : ("have", "their")
+      say(
+        .workloadStopped, .failing, since: failing.map(\.since).min(),
+        "\(Self.list(stopped.map(Self.short))) on \(node) \(verb) stopped; \(their) callers are \(Self.list(Set(callers).sorted()))",
+        Self.link("nodes", "node", node)
+      ) { $0.nodes = [node] }
     }
   }
 
@@ -215,26 +165,8 @@ public struct MeshHealth: Sendable {
     let failing = graph.services.indices.filter { service in
       graph.services[service].callers.contains { lines[$0] == .failing }
     }
-    // A service that calls a failing service mostly fails because of that one.
     let causes = failing.filter { service in !graph.services[service].calls.contains { lines[$0] == .failing } }
-    for service in causes + failing.filter({ !causes.contains($0) }) {
-      services[service] = .failing
-      let party = graph.services[service].party
-      if let cause = problems.firstIndex(where: { $0.service == party.id }) {
-        // The problem that was already found for the service is the reason why it fails.
-        problems[cause].level = .failing
-        continue
-      }
-      var flow = CallFlow()
-      for line in graph.services[service].callers where lines[line] == .failing { flow.add(graph.lines[line].flow) }
-      if areRefusals(flow, at: service) { continue }
-      let change = change(before: flow.failingSince)
-      let after = change.map { ", since revision \($0.revision)" } ?? ""
-      say(
-        .failing, since: flow.failingSince,
-        "\(party.name) fails \(Self.percent(flow.numbers.failedShare)) of its requests\(after): \(Self.words(flow.fault))",
-        change.map { "config?revision=\($0.revision)" } ?? Self.link("service", "name", party.id), service: service)
-    }
+    for service in causes + failing.filter({ !causes.contains($0) }) { judgeFailures(of: service) }
     for service in graph.services.indices where services[service] == .usual {
       let slow = graph.services[service].callers.filter { lines[$0] == .atRisk }
       guard !slow.isEmpty else { continue }
@@ -242,8 +174,43 @@ public struct MeshHealth: Sendable {
       let party = graph.services[service].party
       let before = flow.usual.percentile(0.99).map { ", usually \(Self.time($0))" } ?? ""
       say(
-        .atRisk, since: nil, "\(party.name) is slow: p99 is \(Self.time(flow.p99 ?? 0))\(before)",
+        .serviceSlow, .atRisk, "\(party.name) is slow: p99 is \(Self.time(flow.p99 ?? 0))\(before)",
         Self.link("service", "name", party.id), service: service)
+    }
+  }
+
+  private mutating func judgeFailures(of service: Int) {
+    services[service] = .failing
+    let party = graph.services[service].party
+    if let cause = problems.firstIndex(where: { $0.service == party.id }) {
+      // The problem that was already found for the service is the reason why it fails.
+      problems[cause].level = .failing
+      return
+    }
+    let failing = graph.services[service].callers.filter { lines[$0] == .failing }.map { graph.lines[$0] }
+    let flow = failing.reduce(into: CallFlow()) { $0.add($1.flow) }
+    if areRefusals(flow, at: service) { return }
+    let change = change(before: flow, from: failing.map { graph.services[$0.from].party }, to: party)
+    let after = change.map { ", since revision \($0.revision)" } ?? ""
+    let words = flow.fault?.words
+    let host = party.kind == .outside ? node(called: party.name) : nil
+    say(
+      .serviceFailing, .failing, since: flow.failingSince,
+      "\(party.name) fails \(Self.percent(flow.numbers.failedShare)) of its requests\(after): \(words?.cause ?? "see its latest failures")",
+      change.map { "config?revision=\($0.revision)" } ?? Self.link("service", "name", party.id), service: service
+    ) { ($0.failure, $0.remedy, $0.nodes) = (flow.fault?.outcome.failure, words?.remedy, host.map { [$0] } ?? []) }
+  }
+
+  /// A service that calls a failing service mostly fails because of that one.
+  private mutating func markFailingCallers() {
+    for index in problems.indices where problems[index].level == .failing {
+      guard let service = problems[index].service.flatMap(graph.index) else { continue }
+      for line in graph.services[service].callers where lines[line] == .failing {
+        let caller = graph.services[graph.lines[line].from]
+        if caller.endpointsUp > 0, caller.party != graph.services[service].party {
+          problems[index].dependents.insert(caller.party.id)
+        }
+      }
     }
   }
 
@@ -258,37 +225,15 @@ public struct MeshHealth: Sendable {
     graph.index(of: party.isInMesh ? party.id : "outside/\(party.name)")
   }
 
-  /// - Parameter place: among the problems. Refusals stand before failing calls, which they often cause.
-  private mutating func judgeRefusals(insertingAt place: Int) {
-    let (findings, first) = (RefusalFinding.all(in: facts.refusals), problems.count)
-    for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
-      let service = index(of: finding.service)
-      say(
-        finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
-        service.map { Self.link("service", "name", graph.services[$0].party.id) } ?? "map", service: service)
+  /// The change with which the failures may have begun. Their start is known only to a step of 10 s.
+  private func change(before flow: CallFlow, from callers: [CallParty], to called: CallParty) -> Facts.Change? {
+    guard let moment = flow.failingSince else { return nil }
+    return facts.changes.last { change in
+      guard change.time >= moment - min(moment, 10_000), change.time <= moment + 10_000 else { return false }
+      // A change within that step may as well have ended them. The latest numbers cover at most 15 s.
+      let isEarlier = change.time <= moment || facts.now >= change.time + 15_000 && flow.latest.failures > 0
+      return isEarlier && callers.contains { change.concerns($0, called) }
     }
-    let more = findings.dropFirst(InspectionLimits.refusalProblemsMax)
-    if let level = more.first?.level {
-      say(level, since: nil, "The mesh refuses further calls; mesh-node top lists them", "map")
-    }
-    let grave = first..<(first + problems[first...].count { $0.level == .failing })
-    let moved = Array(problems[grave])
-    problems.removeSubrange(grave)
-    problems.insert(contentsOf: moved, at: place)
-    for refusal in facts.refusals where refusal.lastMinute > 0 {
-      guard let service = index(of: refusal.call.service) else { continue }
-      let (level, caller) = (RefusalFinding.level(of: refusal), graph.index(of: refusal.call.caller.id))
-      services[service] = max(services[service], level)
-      for line in graph.services[service].callers where graph.lines[line].from == caller {
-        lines[line] = max(lines[line], level)
-      }
-    }
-  }
-
-  /// The change with which something may have begun: steps are 10 s long.
-  private func change(before moment: UInt64?) -> Facts.Change? {
-    guard let moment else { return nil }
-    return facts.changes.last { $0.time >= moment - min(moment, 10_000) && $0.time <= moment + 10_000 }
   }
 
   /// Not finer than somebody wants to read, so that the sentence stays while numbers move.
@@ -302,28 +247,58 @@ public struct MeshHealth: Sendable {
       ? "\(Int(milliseconds / 100) / 10).\(Int(milliseconds / 100) % 10) s" : "\(max(1, Int(milliseconds.rounded()))) ms"
   }
 
-  private static func words(_ fault: CallFault?) -> String {
-    guard let fault else { return "see its latest failures" }
-    let known: [(ResponseFlags, String)] = [
-      (.faultInjected, "a VirtualService injects a fault"),
-      (.noClusterFound, "a route leads to a destination that is not defined"),
-      (.noHealthyUpstream, "it had no healthy endpoint"), (.upstreamOverflow, "a limit of its connectionPool is reached"),
-      (.upstreamRequestTimeout, "it takes longer than the timeout"), (.upstreamConnectionFailure, "connecting to it fails"),
-      (.upstreamConnectionTermination, "it ends connections without an answer"),
-      (.upstreamRemoteReset, "it resets requests"), (.dnsResolutionFailed, "its name cannot be resolved"),
-      (.overloadManager, "its node has reached a limit"), (.upstreamProtocolError, "its responses are not valid HTTP"),
-      (.noRouteFound, "no route matches"),
-    ]
-    return known.first { fault.flags.contains($0.0) }?.1 ?? "it answers with \(fault.status)"
+  // MARK: Refusals
+
+  /// - Parameter place: among the problems. Refusals stand before failing calls, which they often cause.
+  private mutating func judgeRefusals(insertingAt place: Int) {
+    let refusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
+      .filter { !judgeAsEffectOfStop($0) }
+    let (findings, first) = (RefusalFinding.all(in: refusals), problems.count)
+    for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
+      let service = index(of: finding.service)
+      say(
+        .callsRefused, finding.level, since: facts.now - min(facts.now, finding.age), finding.sentence,
+        service.map { Self.link("service", "name", graph.services[$0].party.id) } ?? "map", service: service
+      ) { ($0.refusal, $0.remedy) = (finding.reason, finding.remedy) }
+    }
+    if let level = findings.dropFirst(InspectionLimits.refusalProblemsMax).first?.level {
+      say(.callsRefused, level, "The mesh refuses further calls; mesh-node top lists them", "map")
+    }
+    let grave = first..<(first + problems[first...].count { $0.level == .failing })
+    let moved = Array(problems[grave])
+    problems.removeSubrange(grave)
+    problems.insert(contentsOf: moved, at: place)
+    for refusal in refusals {
+      guard let service = index(of: refusal.call.service) else { continue }
+      let (level, caller) = (RefusalFinding.level(of: refusal), graph.index(of: refusal.call.caller.id))
+      services[service] = max(services[service], level)
+      for line in graph.services[service].callers where graph.lines[line].from == caller {
+        lines[line] = max(lines[line], level)
+      }
+    }
   }
 
-  private mutating func judgeCertificates() {
-    for (note, hasEnded) in facts.certificates { say(hasEnded ? .failing : .atRisk, since: nil, note, "nodes") }
+  /// Calls go in plain text while the caller's node or the called workload is stopped. Turning off STRICT would not help, so
+  /// these refusals are no problem of their own. True for such a refusal.
+  private mutating func judgeAsEffectOfStop(_ refusal: RecentRefusal) -> Bool {
+    guard refusal.call.reason == .mutualTLSRequired, let node = facts.addresses[refusal.call.caller.name] else { return false }
+    guard let since = facts.aliveSince[node] else {
+      let text = "The applications of \(node) call without their node, and STRICT mutual TLS refuses them"
+      guard !problems.contains(where: { $0.text == text }) else { return true }
+      say(.callsRefused, .failing, text, Self.link("nodes", "node", node)) {
+        ($0.nodes, $0.refusal, $0.remedy) = ([node], .mutualTLSRequired, "start \(node)")
+      }
+      return true
+    }
+    let hasReturned =
+      since + 10_000 >= facts.now - min(facts.now, refusal.sinceLast) && since > facts.now - min(facts.now, refusal.sinceFirst)
+    // The callers' node counts the calls to a port without a workload as failures.
+    return hasReturned || refusal.call.service == .unknown
   }
 
   private mutating func judgeGuards() {
     for (object, reason) in facts.openGuards {
-      say(.failing, since: nil, "\(object): \(reason)", Self.link("config", "object", object))
+      say(.openGuard, .failing, "\(object): \(reason)", Self.link("config", "object", object))
     }
   }
 }

@@ -31,12 +31,15 @@ struct RefusalFinding {
     return isExpected || refusal.lastMinute < HealthRules.failuresMin ? .atRisk : .failing
   }
 
+  private var detail: String { refusals.min { $0.sinceLast < $1.sinceLast }?.detail ?? "" }
+  /// Envoy's form of the detail, which access logs have, too.
+  private var lacksAllowRule: Bool { detail.hasSuffix("[none]") }
+
   var sentence: String {
     let callers = MeshHealth.list(refusals.map { $0.call.caller == .unknown ? "clients" : name($0.call.caller) })
     let calls = service == .unknown ? "calls from \(callers)" : "calls from \(callers) to \(service.name)"
-    let detail = refusals.min { $0.sinceLast < $1.sinceLast }?.detail ?? ""
     return switch reason {
-    case .denied: detail.hasSuffix("[none]") ? "No ALLOW rule admits \(calls)\(remedy)" : "A policy denies \(calls) (\(detail))"
+    case .denied: lacksAllowRule ? "No ALLOW rule admits \(calls)\(command)" : "A policy denies \(calls) (\(detail))"
     case .invalidToken: "A RequestAuthentication refuses the tokens of \(calls) (\(detail))"
     case .mutualTLSRequired:
       "STRICT mutual TLS refuses plaintext \(calls); bring the callers into the mesh, or make the port PERMISSIVE"
@@ -50,8 +53,22 @@ struct RefusalFinding {
     }
   }
 
+  /// Nil where the sentence has one.
+  var remedy: String? {
+    switch reason {
+    case .mutualTLSRequired, .registryOnly: nil
+    case .denied: lacksAllowRule && !command.isEmpty ? nil : "if they are wanted, change the policy"
+    case .invalidToken: "renew the tokens, or correct the RequestAuthentication"
+    case .noRoute: "if they are wanted, add a route"
+    case .protocolError: "repair the caller, or declare the port as TCP"
+    case .rateLimited: "if they are wanted, raise the limit"
+    case .filterFailed: "start the authorizer, or correct the filter"
+    default: "mesh-node explain --latest shows a refused call"
+    }
+  }
+
   /// Empty where a caller has no identity.
-  private var remedy: String {
+  private var command: String {
     let callers = refusals.map(\.call.caller)
     guard service.isInMesh, callers.allSatisfy(\.isInMesh), callers.count <= 4 else { return "" }
     let namespace = service.namespace == "default" ? "" : " -n \(service.namespace)"

@@ -18,6 +18,12 @@ public struct DurationCounts: Hashable, Sendable {
 
   var total: UInt64 { buckets.indices.reduce(0) { $0 &+ UInt64(buckets[$1]) } }
 
+  /// - Parameter milliseconds: the bound of a bucket.
+  func count(above milliseconds: Double) -> UInt64 {
+    let first = RequestMetrics.durationScale.shownBounds.count { $0 <= milliseconds }
+    return (first..<buckets.count).reduce(0) { $0 &+ UInt64(buckets[$1]) }
+  }
+
   public mutating func add(_ other: DurationCounts) {
     for index in buckets.indices { buckets[index] &+= other.buckets[index] }
   }
@@ -58,6 +64,17 @@ public struct CallNumbers: Hashable, Sendable {
     self.failures = failures
     self.microseconds = microseconds
     self.durations = durations
+  }
+
+  /// Of requests that all had one outcome.
+  public init(_ durations: DurationCounts, ending outcome: CallOutcome, microseconds: UInt64) {
+    let failures: UInt64 =
+      switch outcome {
+      case .succeeded, .refused: 0
+      case .abandoned: durations.count(above: CallOutcome.abandonedAfterMilliseconds)
+      case .failed: durations.total
+      }
+    self.init(requests: durations.total, failures: failures, microseconds: microseconds, durations: durations)
   }
 
   public mutating func add(_ other: CallNumbers) {

@@ -1,4 +1,5 @@
 import Primitives
+import Telemetry
 
 /// Counts by name for the last 15 minutes, in steps of 10 s.
 ///
@@ -192,9 +193,23 @@ public enum CallSeriesSteps {
 public struct CallFault: Hashable, Sendable {
   public var flags: ResponseFlags
   public var status: UInt16
+  /// That of a failed gRPC call, which is below 16.
+  public var grpcStatus: UInt8?
 
-  public init(flags: ResponseFlags, status: UInt16) {
+  public init(flags: ResponseFlags, status: UInt16, grpcStatus: UInt8? = nil) {
     self.flags = flags
     self.status = status
+    self.grpcStatus = grpcStatus
   }
+
+  /// The gRPC status lies in the four bits that no flag has, where earlier versions ignore it.
+  init(packed: UInt32, status: UInt16) {
+    self.init(
+      flags: ResponseFlags(rawValue: packed & 0x0FFF_FFFF), status: status,
+      grpcStatus: packed >> 28 == 0 ? nil : UInt8(packed >> 28))
+  }
+
+  var packed: UInt32 { flags.rawValue | UInt32(grpcStatus ?? 0) << 28 }
+
+  var outcome: CallOutcome { CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) }
 }

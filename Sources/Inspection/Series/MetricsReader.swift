@@ -48,17 +48,14 @@ extension MetricsReader.Seen {
   fileprivate mutating func requests(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
     var durations = DurationCounts()
     for index in durations.buckets.indices { durations.buckets[index] = growth(index, to: cells[1 + index]) }
-    let requests = durations.total
     let time = cells[1 + RequestMetrics.buckets] &- nanoseconds
     nanoseconds = cells[1 + RequestMetrics.buckets]
-    return CallNumbers(
-      requests: requests, failures: outcome.isFailure ? requests : 0, microseconds: time / 1000,
-      durations: durations)
+    return CallNumbers(durations, ending: outcome.call, microseconds: time / 1000)
   }
 
   /// A failed connection is counted when it ends, since its outcome is not known before.
   fileprivate mutating func connections(_ outcome: RequestOutcome, _ cells: Span<UInt64>) -> CallNumbers {
     let (opened, closed) = (UInt64(growth(0, to: cells[0])), UInt64(growth(1, to: cells[1])))
-    return CallNumbers(requests: opened, failures: outcome.isFailure ? closed : 0)
+    return CallNumbers(requests: opened, failures: outcome.call.failure == nil ? 0 : closed)
   }
 }

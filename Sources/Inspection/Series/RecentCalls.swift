@@ -38,7 +38,7 @@ public struct RecentCalls: Hashable, Sendable {
       call.minute.encode(to: &writer)
       CallNumbers(requests: call.requests, failures: call.failures, durations: call.usual).encode(to: &writer)
       writer.varint(call.stepsFailing.map { $0 + 1 } ?? 0)
-      writer.uint32(call.fault?.flags.rawValue ?? 0)
+      writer.uint32(call.fault?.packed ?? 0)
       writer.uint16(call.fault?.status ?? 0)
     }
     return writer.bytes
@@ -57,7 +57,7 @@ public struct RecentCalls: Hashable, Sendable {
       (call.requests, call.failures, call.usual) = (all.requests, all.failures, all.durations)
       let failing = try reader.varint()
       call.stepsFailing = failing == 0 ? nil : failing - 1
-      let fault = CallFault(flags: ResponseFlags(rawValue: try reader.uint32()), status: try reader.uint16())
+      let fault = CallFault(packed: try reader.uint32(), status: try reader.uint16())
       call.fault = failing == 0 ? nil : fault
       calls.append(call)
     }

@@ -1,5 +1,4 @@
 import Primitives
-import Telemetry
 
 /// A caller or callee: a vertex of the service graph. Parties are told apart by namespace and name, as people do.
 public struct CallParty: Hashable, Sendable, Codable, Comparable {
@@ -24,8 +23,6 @@ public struct CallParty: Hashable, Sendable, Codable, Comparable {
   public static let nowhere = CallParty(.nowhere, namespace: "", name: "")
   /// All callers that have shown no identity. Only the nodes of the called workloads see their calls.
   public static let unknown = CallParty(.outside, namespace: "outside", name: "unknown")
-
-  var isOfAnotherSite: Bool { name.contains("@") }
 
   /// The same party in another site, `reviews@west`; nil: in this one.
   public func at(site: String?) -> CallParty {
@@ -67,23 +64,4 @@ public struct ServiceCall: Hashable, Sendable, Codable {
     self.version = version
     self.protection = protection
   }
-}
-
-extension RequestOutcome {
-  /// Whether the call failed for the caller: a 5xx response, or a gRPC status that means the same. The caller's own errors
-  /// (4xx, gRPC's NOT_FOUND) and its disconnecting are not failures.
-  public var isFailure: Bool {
-    switch requestProtocol {
-    case .tcp: !flags.isDisjoint(with: Self.failedConnections)
-    case .grpc where responseCode < 500: grpcStatus.map { Self.serversFaults.contains($0) } ?? false
-    case .http, .grpc: responseCode >= 500
-    }
-  }
-
-  /// UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
-  private static let serversFaults: Set<UInt8> = [2, 4, 13, 14, 15]
-  private static let failedConnections: ResponseFlags = [
-    .noHealthyUpstream, .upstreamConnectionFailure, .upstreamOverflow, .noRouteFound, .noClusterFound,
-    .upstreamRetryLimitExceeded, .dnsResolutionFailed,
-  ]
 }

@@ -8,7 +8,7 @@ import Primitives
 /// It runs as the node's user, or with the rights that the check names, without the node's descriptors, as the leader of a
 /// process group of its own. What it leaves behind is killed with it, at its end or when its time is over; of what it writes only
 /// the end is kept.
-final class CommandProbe: EventHandler {
+package final class CommandProbe: EventHandler {
   private final class Watch: EventHandler {
     weak var probe: CommandProbe?
     func ready(_ readiness: Readiness) { probe?.ended() }
@@ -34,12 +34,12 @@ final class CommandProbe: EventHandler {
 
   deinit { close(end) }
 
-  static func probe(_ arguments: [String], _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
+  package static func probe(_ arguments: [String], _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
     await run(arguments, rights: check.rights, limit: check.timeout, on: loop)
   }
 
   /// - Parameter input: can be read from the command's output, which is a socket. It has to fit into that socket's buffer.
-  static func run(
+  package static func run(
     _ arguments: [String], input: [UInt8]? = nil, rights: HealthCheck.Rights? = nil, limit: Duration, on loop: EventLoop
   ) async -> HealthVerdict {
     await withCheckedContinuation { continuation in
@@ -99,7 +99,7 @@ final class CommandProbe: EventHandler {
     }
   }
 
-  func ready(_ readiness: Readiness) { readOutput() }
+  package func ready(_ readiness: Readiness) { readOutput() }
 
   private func readOutput() {
     var chunk = [UInt8](repeating: 0, count: 4096)

@@ -53,7 +53,7 @@ enum HealthProbe {
 }
 
 /// What one probe found.
-enum HealthVerdict: Hashable, Sendable {
+package enum HealthVerdict: Hashable, Sendable {
   case healthy
   case unhealthy(String)
 }

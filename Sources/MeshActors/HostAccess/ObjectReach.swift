@@ -65,7 +65,7 @@ public struct ObjectReach: Sendable {
   /// - Parameters:
   ///   - namespace: of the object; nil where it is no team's.
   ///   - hosts: the cluster file allows them at any address.
-  func rule(in namespace: String?, allowing hosts: Set<String>) async -> AddressRule {
+  package func rule(in namespace: String?, allowing hosts: Set<String>) async -> AddressRule {
     await rule(isConfined: isTeam(namespace) && !allowsLocalEndpoints(in: namespace), allowing: hosts)
   }
 
@@ -74,7 +74,7 @@ public struct ObjectReach: Sendable {
   /// - Parameters:
   ///   - namespace: nil for a ClusterIssuer.
   ///   - host: that it calls.
-  func rule(ofIssuerIn namespace: String?, calling host: String) async -> AddressRule {
+  package func rule(ofIssuerIn namespace: String?, calling host: String) async -> AddressRule {
     let isFree: Bool = allowsLocalEndpoints(in: namespace)
     return await rule(isConfined: !isFree, allowing: isFree ? [host] : [])
   }

@@ -4,16 +4,16 @@ import Networking
 import Primitives
 
 /// The cluster's key for the cookies of logins, as a record of the log: sealed, and with the nodes that may know it.
-struct CookieKey: Equatable, Sendable {
+package struct CookieKey: Equatable, Sendable {
   static let kind: MeshRecords.Kind = .served("LoginKey")
-  static let recordKey: RecordKey = kind.key(name: "cookies")
+  package static let recordKey: RecordKey = kind.key(name: "cookies")
 
   let sealed: [UInt8]
   let nodes: Set<String>
 
   init(sealed: [UInt8], nodes: Set<String>) { (self.sealed, self.nodes) = (sealed, nodes) }
 
-  init?(in control: ControlState) {
+  package init?(in control: ControlState) {
     guard let record = control.auxiliary.mesh[Self.kind][Self.recordKey] else { return nil }
     var reader: ByteReader = ByteReader(record.bytes)
     guard let sealed = try? reader.lengthPrefixed(max: 256) else { return nil }
@@ -22,17 +22,17 @@ struct CookieKey: Equatable, Sendable {
     self.init(sealed: Array(sealed), nodes: nodes)
   }
 
-  var bytes: [UInt8] {
+  package var bytes: [UInt8] {
     var writer: ByteWriter = ByteWriter()
     writer.lengthPrefixed(sealed)
     for name in nodes.sorted() { writer.string(name) }
     return writer.bytes
   }
 
-  static func members(of control: ControlState) -> Set<String> { Set(control.trust.anchors.map(\.node.string)) }
+  package static func members(of control: ControlState) -> Set<String> { Set(control.trust.anchors.map(\.node.string)) }
 
   /// The record that has to follow `old`; nil where that may stay. The key changes only when one of its nodes is no member any more.
-  static func successor(of old: CookieKey?, members: Set<String>, _ seal: SecretSeal) -> CookieKey? {
+  package static func successor(of old: CookieKey?, members: Set<String>, _ seal: SecretSeal) -> CookieKey? {
     guard let old, old.nodes.isSubset(of: members), let key = seal.open(old.sealed) else {
       return CookieKey(sealed: seal.seal(secureRandom(count: AEAD.keyBytes)), nodes: members)
     }
@@ -40,7 +40,7 @@ struct CookieKey: Equatable, Sendable {
   }
 
   /// The key of one policy, which tells nothing about those of others.
-  func key(named name: String, _ seal: SecretSeal) -> [UInt8]? {
+  package func key(named name: String, _ seal: SecretSeal) -> [UInt8]? {
     seal.open(sealed).map {
       HKDF.derive(material: $0, salt: [], info: Array("mesh-node login 1 \(name)".utf8), count: AEAD.keyBytes)
     }

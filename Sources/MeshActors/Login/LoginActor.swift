@@ -9,6 +9,15 @@ import SnapshotModel
 import Traffic
 import Transport
 
+/// What `LoginActor` asks of the controller of logins.
+package protocol LoginSessions: Sendable {
+  func refreshHere(_ session: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Result<LoginSession, LoginFailure>
+  /// - Parameter spreads: returns when the nodes in reach know of them.
+  func revoke(_ logins: RevokedLogins, of policy: String, spreads: Bool) async
+  /// Empty where the asker's digest shows that it knows the same.
+  func revoked(of policy: String, unless digest: [UInt8]) async -> [UInt8]
+}
+
 /// What the gateways of a cluster share of logins: single refreshes, logouts, and for worker nodes the keys of cookies.
 ///
 /// A worker node may ask only about policies whose Secrets its gateways are given.
@@ -16,13 +25,15 @@ public distributed actor LoginActor: MeshActor {
   public static let name: String = "logins"
   public static let targets: [MeshTarget] = ActorTargets.logins
 
-  private let manager: LoginController
+  private let sessions: any LoginSessions
   private let cluster: ClusterRuntime
   private let snapshots: SnapshotPublisher
   private var catalog: SecretCatalog?
 
-  public init(manager: LoginController, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem) {
-    self.manager = manager
+  package init(
+    sessions: any LoginSessions, cluster: ClusterRuntime, snapshots: SnapshotPublisher, actorSystem: SocketActorSystem
+  ) {
+    self.sessions = sessions
     self.cluster = cluster
     self.snapshots = snapshots
     self.actorSystem = actorSystem
@@ -43,19 +54,19 @@ public distributed actor LoginActor: MeshActor {
     guard login.problem == nil, let oidc = login.oidc, let session = LoginSession(bytes: session) else {
       throw MeshError(.unavailable, "\(cluster.local.name) cannot refresh that login")
     }
-    return RefreshReply.bytes(of: await manager.refresher.refresh(session, of: login, oidc))
+    return RefreshReply.bytes(of: await sessions.refreshHere(session, of: login, oidc))
   }
 
   /// Takes `RevokedLogins`. What a worker node tells is passed on, as it talks only to control nodes.
   public distributed func revoke(_ policy: String, _ logins: [UInt8]) async throws {
     let isOfWorker: Bool = callingWorker != nil
     _ = try await permitted(policy)
-    await manager.logouts.add(RevokedLogins(bytes: logins), of: policy, spreads: isOfWorker)
+    await sessions.revoke(RevokedLogins(bytes: logins), of: policy, spreads: isOfWorker)
   }
 
   public distributed func revoked(_ policy: String, _ digest: [UInt8]) async throws -> [UInt8] {
     _ = try await permitted(policy)
-    return await manager.logouts.set(of: policy, unless: digest)
+    return await sessions.revoked(of: policy, unless: digest)
   }
 
   private var callingWorker: NodeName? { RemoteCall.peer.flatMap { cluster.peerClass(of: $0).speaksForTheLog ? nil : $0.node } }
@@ -82,8 +93,8 @@ public distributed actor LoginActor: MeshActor {
 }
 
 /// The outcome of a refresh between nodes: one byte for its kind, then the session or the reason.
-enum RefreshReply {
-  static func bytes(of outcome: SessionRefresher.Outcome) -> [UInt8] {
+package enum RefreshReply {
+  static func bytes(of outcome: Result<LoginSession, LoginFailure>) -> [UInt8] {
     switch outcome {
     case .success(let session): [0] + session.bytes
     case .failure(.refused(let reason)): [1] + reason.utf8
@@ -92,7 +103,7 @@ enum RefreshReply {
     }
   }
 
-  static func outcome(of bytes: [UInt8]) -> SessionRefresher.Outcome {
+  package static func outcome(of bytes: [UInt8]) -> Result<LoginSession, LoginFailure> {
     if bytes.first == 0, let session = LoginSession(bytes: Array(bytes.dropFirst())) { return .success(session) }
     let reason: String = String(decoding: bytes.dropFirst(), as: UTF8.self).printableStart
     return .failure(bytes.first == 1 ? .refused(reason) : bytes.first == 3 ? .misconfigured(reason) : .unavailable(reason))

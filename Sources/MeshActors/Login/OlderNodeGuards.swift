@@ -9,14 +9,14 @@ import SnapshotModel
 ///
 /// Each change of the configuration brings one AuthorizationPolicy that denies everything for each such Gateway. It is stored under a
 /// kind of its own: earlier versions read a record by its content and enforce it, and this version passes over it.
-enum OlderNodeGuards {
+package enum OlderNodeGuards {
   static let kind: String = "OlderNodeGuard"
 
   /// They are numbered from zero without a gap, and there is one as long as there is a policy.
   static func key(_ number: Int) -> RecordKey { RecordKey(group: "mesh-node.io", kind: kind, namespace: "", name: "\(number)") }
 
   /// A node that has never been heard of finds the guards when it comes.
-  static func nodes(in view: ClusterView) -> [NodeName] {
+  package static func nodes(in view: ClusterView) -> [NodeName] {
     let heard: Set<NodeName> = Set(view.registry.nodes.map(\.owner))
     return view.nodes(belowCommandVersion: MeshRecords.commandVersion).filter(heard.contains)
   }

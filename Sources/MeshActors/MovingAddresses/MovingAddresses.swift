@@ -10,12 +10,12 @@ import Synchronization
 
 /// The moving addresses of the snapshot that is served, and who holds them by the rows of the cluster.
 public final class MovingAddresses: Sendable {
-  struct Entry: Sendable {
-    let definition: MovingAddress
-    let address: IPAddress
+  package struct Entry: Sendable {
+    package let definition: MovingAddress
+    package let address: IPAddress
     /// This node's listeners there.
-    var openPorts: Int = 0
-    var portFailure: String?
+    package var openPorts: Int = 0
+    package var portFailure: String?
   }
 
   private struct State {
@@ -26,10 +26,10 @@ public final class MovingAddresses: Sendable {
 
   private let state: Mutex<State> = Mutex(State())
   private let unstoredDrain: Atomic<Bool> = Atomic(false)
-  /// Yields after each snapshot that has moving addresses or has lost them, and when `drainsWithoutQuorum` changes; for one reader.
-  let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+  /// Signalled after each snapshot that has moving addresses or has lost them, and when `drainsWithoutQuorum` changes.
+  package let changes: Wakeup = Wakeup()
 
-  var entries: [Entry] { state.withLock { $0.entries } }
+  package var entries: [Entry] { state.withLock { $0.entries } }
 
   /// This node listens at one of the addresses.
   public var isServedHere: Bool { entries.contains { $0.openPorts > 0 } }
@@ -37,7 +37,7 @@ public final class MovingAddresses: Sendable {
   /// The node was told to drain while the log could not store that. It ends when the quorum is back.
   public var drainsWithoutQuorum: Bool {
     get { unstoredDrain.load(ordering: .relaxed) }
-    set { if unstoredDrain.exchange(newValue, ordering: .relaxed) != newValue { changes.continuation.yield() } }
+    set { if unstoredDrain.exchange(newValue, ordering: .relaxed) != newValue { changes.signal() } }
   }
 
   /// Before the listeners of a snapshot are opened.
@@ -53,7 +53,7 @@ public final class MovingAddresses: Sendable {
     }
     let excess = Array(addresses.dropFirst(ElectionLimits.addressesMax))
     let before = state.withLock { exchange(&$0, with: State(entries: entries, excess: excess)) }
-    if !entries.isEmpty || !before.entries.isEmpty { changes.continuation.yield() }
+    if !entries.isEmpty || !before.entries.isEmpty { changes.signal() }
   }
 
   public func holdings(in view: ClusterView) -> [AddressHolding] {
@@ -67,9 +67,6 @@ public final class MovingAddresses: Sendable {
         return holding
       }
   }
-
-  /// For `status` and the dashboard.
-  public func notes(in view: ClusterView) -> [String] { holdings(in: view).filter { $0.problem != nil }.map(\.text) }
 
   private static func holding(_ definition: MovingAddress, among all: [AddressElection.Peer]) -> AddressHolding {
     func words(_ peer: AddressElection.Peer) -> String { "\(peer.name): \(peer.stance.problem)" }
@@ -91,20 +88,20 @@ public final class MovingAddresses: Sendable {
 }
 
 /// The stances of the nodes, as far as they are believed.
-struct AddressRows {
+package struct AddressRows {
   private let view: ClusterView
   private let rows: [(owner: NodeName, stances: [AddressStance])]
   /// The gateways that the registry shows, and so those within the grants of worker nodes.
   private let gateways: [NodeName: [WorkloadRecord]]
 
-  init(_ view: ClusterView) {
+  package init(_ view: ClusterView) {
     self.view = view
     rows = view.registry.addressStances
     gateways = view.registry.classes == nil ? [:] : Dictionary(grouping: view.gateways, by: \.node)
   }
 
   /// Whether the node's class lets it hold the address.
-  func admits(_ node: NodeName, to definition: MovingAddress) -> Bool {
+  package func admits(_ node: NodeName, to definition: MovingAddress) -> Bool {
     guard let classes = view.registry.classes, !classes.controlNodes.contains(node) else { return true }
     let locality = view.member(node)?.locality ?? ""
     return definition.interfaces(onNode: node, at: locality) != nil
@@ -112,7 +109,7 @@ struct AddressRows {
   }
 
   /// This node is among them.
-  func peers(for entry: MovingAddresses.Entry) -> [AddressElection.Peer] {
+  package func peers(for entry: MovingAddresses.Entry) -> [AddressElection.Peer] {
     let bytes = entry.address.bytes
     return rows.compactMap { owner, stances in
       guard let stance = stances.first(where: { $0.address == bytes }),

@@ -8,19 +8,19 @@ import SnapshotModel
 
 /// What one state of the log says about the accounts and certificates that the cluster orders. It needs no key, so any node reads it.
 public struct CertificateRecords: Sendable {
-  static let orders: MeshRecords.Kind = .kept("Issuance")
-  static let accounts: MeshRecords.Kind = .kept("Registration")
-  static let challenges: MeshRecords.Kind = .served("Challenges")
+  package static let orders: MeshRecords.Kind = .kept("Issuance")
+  package static let accounts: MeshRecords.Kind = .kept("Registration")
+  package static let challenges: MeshRecords.Kind = .served("Challenges")
 
-  let control: ControlState
+  package let control: ControlState
   public let plan: CertificatePlan
   /// By Certificate, also of those that are gone.
-  let issuances: [ObjectKey: Issuance]
+  package let issuances: [ObjectKey: Issuance]
 
   public init(_ control: ControlState) { self.init(control, after: nil) }
 
   /// - Parameter old: what has not changed since is not read again.
-  init(_ control: ControlState, after old: CertificateRecords?) {
+  package init(_ control: ControlState, after old: CertificateRecords?) {
     self.control = control
     let same = old.flatMap {
       $0.control.revision == control.revision && $0.control.rights.teams == control.rights.teams ? $0 : nil
@@ -55,16 +55,16 @@ public struct CertificateRecords: Sendable {
     }
   }
 
-  func version(of key: ObjectKey) -> UInt64 { control.objects[RecordKey(key)]?.version.number ?? 0 }
+  package func version(of key: ObjectKey) -> UInt64 { control.objects[RecordKey(key)]?.version.number ?? 0 }
 
   // MARK: Accounts
 
-  func registration(of issuer: ObjectKey) -> AccountRecord {
+  package func registration(of issuer: ObjectKey) -> AccountRecord {
     control.auxiliary.mesh[Self.accounts][Self.accounts.key(issuer)].map { AccountRecord(record: $0.bytes) } ?? AccountRecord()
   }
 
   /// Changes with whatever could change the account.
-  func request(of issuer: CertificatePlan.Issuer) -> String {
+  package func request(of issuer: CertificatePlan.Issuer) -> String {
     let secrets = [issuer.spec.acme?.key, issuer.spec.acme?.binding?.key].compactMap { $0.map(issuer.secret) }
     return "\(([issuer.key] + secrets).map(version))"
   }
@@ -78,7 +78,7 @@ public struct CertificateRecords: Sendable {
   // MARK: Certificates
 
   /// Nil for one that is gone or cannot be ordered. It lacks the validations of other certificates.
-  func goal(of key: ObjectKey) -> IssuanceGoal? {
+  package func goal(of key: ObjectKey) -> IssuanceGoal? {
     guard let certificate = plan.certificates[key], certificate.obstacle == nil, let issuer = plan.issuers[certificate.issuer],
       let account = issuer.spec.acme
     else { return nil }
@@ -113,7 +113,7 @@ public struct CertificateRecords: Sendable {
   }
 
   /// Why an order could not succeed now; it is not begun, since the authority counts failures.
-  func hindrance(to certificate: CertificatePlan.Certificate, in view: ClusterView) -> String? {
+  package func hindrance(to certificate: CertificatePlan.Certificate, in view: ClusterView) -> String? {
     guard let issuer = plan.issuers[certificate.issuer], let account = issuer.spec.acme else { return nil }
     let registration = currentRegistration(of: issuer)
     if registration?.url == nil { return "\(issuer.key) has no account\(registration?.problem.map { ": \($0)" } ?? " yet")" }
@@ -131,29 +131,29 @@ public struct CertificateRecords: Sendable {
 
 extension MeshRecords.Kind {
   /// In no namespace that exists, so that a team's full quota stops no renewal halfway.
-  func key(_ object: ObjectKey) -> RecordKey { key(namespace: "@\(object.namespace)", name: object.name) }
+  package func key(_ object: ObjectKey) -> RecordKey { key(namespace: "@\(object.namespace)", name: object.name) }
 }
 
 extension ObjectKey {
   /// The object that a record of the ledger is about.
-  init(_ kind: ObjectKind, of record: RecordKey) {
+  package init(_ kind: ObjectKind, of record: RecordKey) {
     self.init(kind: kind, namespace: String(record.namespace.dropFirst()), name: record.name)
   }
 }
 
 extension GatewayChallenge {
-  init(_ challenge: Issuance.Challenge, namespace: String?) {
+  package init(_ challenge: Issuance.Challenge, namespace: String?) {
     self.init(isTLS: challenge.kind == .tls, name: challenge.name, proof: challenge.proof, namespace: namespace)
   }
 }
 
 extension CertificatePlan.Certificate {
   /// A team proves names only at its own gateways: a shared one has the names of others.
-  var gatewayNamespace: String? { isOfTeam ? key.namespace : nil }
+  package var gatewayNamespace: String? { isOfTeam ? key.namespace : nil }
 }
 
 extension ClusterView {
-  func gatewayNodes(for certificate: CertificatePlan.Certificate) -> [NodeName] {
+  package func gatewayNodes(for certificate: CertificatePlan.Certificate) -> [NodeName] {
     Set(gateways.filter { certificate.gatewayNamespace ?? $0.namespace == $0.namespace }.map(\.node)).sorted()
   }
 }

@@ -3,6 +3,7 @@ import Cluster
 import Consensus
 import MeshObjects
 import Primitives
+import Problems
 
 /// How the accounts and certificates of a cluster stand, for status, metrics and notes.
 public struct CertificateReports: Sendable {
@@ -24,14 +25,19 @@ public struct CertificateReports: Sendable {
     return .status(ofAccount: registration?.url, problem: issuer.spec.obstacle ?? registration?.problem ?? standstill)
   }
 
+  /// Certificates that `status` names.
+  private static let namedMax: Int = 10
+
   /// Certificates that are missing, or whose renewal fails.
-  public var notes: [CertificateNote] {
+  public var problems: [Problem] {
     let troubled = all.filter { $0.problem != nil && ledger.plan.certificates[$0.key]?.spec.obstacle == nil }
-    var notes = troubled.prefix(OrderLimits.notesMax).map { CertificateNote(text: $0.note, hasEnded: !$0.ready) }
-    if troubled.count > notes.count {
+    var problems = troubled.prefix(Self.namedMax).map {
+      Problem(.certificateOrder, $0.note, severity: $0.ready ? .warning : .error, scope: .cluster)
+    }
+    if troubled.count > problems.count {
       let text =
-        "\(troubled.count - notes.count) more certificates are not issued or renewed; see: mesh-node certificates --acme"
-      notes.append(CertificateNote(text: text, hasEnded: false))
+        "\(troubled.count - problems.count) more certificates are not issued or renewed; see: mesh-node certificates --acme"
+      problems.append(Problem(.certificateOrder, text, severity: .warning, scope: .cluster).withoutRemedy)
     }
     let inert = view.control.auxiliary.records.keys.filter { key in
       key.group == CertManager.group && ObjectKind(rawValue: key.kind) != nil && view.control.objects[key] == nil
@@ -39,9 +45,9 @@ public struct CertificateReports: Sendable {
     if let first = inert.min() {
       let text =
         "an earlier version has stored \(first) without effect (\(inert.count) such in all): apply it again, or delete it"
-      notes.append(CertificateNote(text: text, hasEnded: false))
+      problems.append(Problem(.certificateOrder, text, severity: .warning, scope: .cluster).withoutRemedy)
     }
-    return notes
+    return problems
   }
 
   /// About the certificates for a host that are not in order.

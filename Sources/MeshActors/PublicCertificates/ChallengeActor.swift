@@ -14,7 +14,7 @@ public distributed actor ChallengeActor: MeshActor {
   private let snapshots: SnapshotPublisher
   private let secrets: SecretBorrower
 
-  init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, secrets: SecretBorrower, actorSystem: SocketActorSystem) {
+  public init(cluster: ClusterRuntime, snapshots: SnapshotPublisher, secrets: SecretBorrower, actorSystem: SocketActorSystem) {
     self.cluster = cluster
     self.snapshots = snapshots
     self.secrets = secrets
@@ -27,22 +27,6 @@ public distributed actor ChallengeActor: MeshActor {
     await snapshots.refresh()
     if await secrets.settle() { await snapshots.refresh() }
     return true
-  }
-
-  /// Returns the nodes that do not serve the entry in time. One that has died meanwhile gets no validation.
-  static func lagging(_ nodes: [NodeName], behind entry: UInt64, _ node: OrderingNode) async -> [NodeName] {
-    let deadline = ContinuousClock.now + OrderLimits.clusterTime
-    let answers = await askAll(nodes) { name in
-      while ContinuousClock.now < deadline, !Task.isCancelled {
-        let serves = try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-          try await ChallengeActor.on(name, using: node.system).serve(entry)
-        }
-        if serves == true || node.cluster.view.member(name)?.state.isLive != true { return true }
-        try? await Task.sleep(for: .milliseconds(50))
-      }
-      return false
-    }
-    return answers.filter { !$0.value }.map(\.key)
   }
 }
 

@@ -6,7 +6,7 @@ import Networking
 import Primitives
 
 /// Reads the Secrets of issuers and certificates, and words those that the cluster writes.
-struct IssuedSecrets {
+package struct IssuedSecrets {
   /// Marks what the cluster has written: the URL of the issuing authority, or one of the two words.
   private static let mark: String = "mesh-node.io/acme"
   private static let account: String = "account"
@@ -15,6 +15,11 @@ struct IssuedSecrets {
 
   let control: ControlState
   let seal: SecretSeal
+
+  package init(control: ControlState, seal: SecretSeal) {
+    self.control = control
+    self.seal = seal
+  }
 
   /// An older version would be a certificate nearer to its end, or the key of another account.
   static func outlastsRollback(_ key: RecordKey, in control: ControlState) -> Bool {
@@ -29,7 +34,7 @@ struct IssuedSecrets {
     return (object.meta, secret)
   }
 
-  func value(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer, usually name: String = "") throws
+  package func value(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer, usually name: String = "") throws
     -> [UInt8]
   {
     let (key, name) = (issuer.secret(reference), reference.key ?? name)
@@ -39,7 +44,7 @@ struct IssuedSecrets {
   }
 
   /// A MAC key, which providers hand out in either alphabet of base64.
-  func encodedKey(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer) throws -> [UInt8] {
+  package func encodedKey(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer) throws -> [UInt8] {
     let text = String(decoding: try value(reference, of: issuer), as: UTF8.self).filter { !$0.isWhitespace }
     guard let key = Base64.decode(anyForm: text), !key.isEmpty else {
       throw ACMEProblem("the value in the \(issuer.secret(reference)) is not base64: store the key as the provider shows it")
@@ -47,7 +52,7 @@ struct IssuedSecrets {
     return key
   }
 
-  func accountKey(of issuer: CertificatePlan.Issuer) throws -> PrivateKey {
+  package func accountKey(of issuer: CertificatePlan.Issuer) throws -> PrivateKey {
     guard let reference = issuer.spec.acme?.key else { throw ACMEProblem("\(issuer.key) has no privateKeySecretRef") }
     guard let key = try? PrivateKey(pem: try value(reference, of: issuer, usually: "tls.key")), key.webKey != nil else {
       throw ACMEProblem("there is no \(issuer.secret(reference)) with a key of RSA or P-256 as \(reference.key ?? "tls.key")")
@@ -56,14 +61,14 @@ struct IssuedSecrets {
   }
 
   /// The present key, where it is of the kind that is asked for.
-  func key(of certificate: CertificatePlan.Certificate) -> PrivateKey? {
+  package func key(of certificate: CertificatePlan.Certificate) -> PrivateKey? {
     open(certificate.secret)?.secret.privateKey.flatMap { try? PrivateKey(pem: $0) }.flatMap {
       $0.kind == certificate.keyKind ? $0 : nil
     }
   }
 
   /// One that cert-manager has got from an issuer of this name stays until its renewal.
-  func held(_ certificate: CertificatePlan.Certificate, from server: String) -> Issuance.Held? {
+  package func held(_ certificate: CertificatePlan.Certificate, from server: String) -> Issuance.Held? {
     guard let (meta, secret) = open(certificate.secret), let key = key(of: certificate),
       let leaf = secret.certificateChain.flatMap({ try? Certificate.parse(pem: $0) })?.first, certificate.fits(leaf, key)
     else { return nil }
@@ -73,14 +78,16 @@ struct IssuedSecrets {
     return Issuance.Held(notBefore: leaf.notBefore, notAfter: leaf.notAfter, identifier: origin == nil ? nil : identifier)
   }
 
-  func newAccountKey(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer) -> Document {
+  package func newAccountKey(_ reference: CertManager.SecretValue, of issuer: CertificatePlan.Issuer) -> Document {
     document(
       issuer.secret(reference), type: "Opaque", [reference.key ?? "tls.key": PrivateKey.generate().pem()], labels: [:],
       annotations: [Self.mark: Self.account])
   }
 
   /// - Parameter server: nil for a temporary certificate.
-  func document(of certificate: CertificatePlan.Certificate, _ chain: [Certificate], _ key: PrivateKey, from server: String?)
+  package func document(
+    of certificate: CertificatePlan.Certificate, _ chain: [Certificate], _ key: PrivateKey, from server: String?
+  )
     -> Document
   {
     let own = [
@@ -96,9 +103,9 @@ struct IssuedSecrets {
       annotations: template.annotations.merging(own) { $1 })
   }
 
-  struct Document: Sendable {
-    let key: ObjectKey
-    let source: ConfigSource
+  package struct Document: Sendable {
+    package let key: ObjectKey
+    package let source: ConfigSource
   }
 
   /// Keeps what else the Secret has, such as the `ca.crt` by which a gateway verifies clients.
@@ -122,12 +129,12 @@ struct IssuedSecrets {
 }
 
 extension CertificatePlan.Certificate {
-  var keyKind: KeyKind {
+  package var keyKind: KeyKind {
     spec.privateKey.algorithm == .rsa ? .rsa(bits: spec.privateKey.bits) : .ellipticCurve(bits: spec.privateKey.bits)
   }
 
   /// Some authorities add names, such as the one with `www`.
-  func fits(_ leaf: Networking.Certificate, _ key: PrivateKey) -> Bool {
+  package func fits(_ leaf: Networking.Certificate, _ key: PrivateKey) -> Bool {
     (try? leaf.publicKey) == key.publicKey && leaf.serverNames.isSuperset(of: spec.names)
   }
 }

@@ -123,7 +123,7 @@ extension ClusterRuntime {
   }
 
   /// This node, and the others that are alive and that it can dial.
-  nonisolated var nodesInReach: [NodeName] {
+  package nonisolated var nodesInReach: [NodeName] {
     [local.name] + view.aliveNodes.filter { $0 != local.name && links.hasAddress(of: $0) }
   }
 }

@@ -12,6 +12,12 @@ public struct ReleaseQuestion: Sendable, Codable {
   var began: UInt64
   /// The last step that the asker has.
   var after: UInt64
+
+  package init(service: ObjectKey, began: UInt64, after: UInt64) {
+    self.service = service
+    self.began = began
+    self.after = after
+  }
 }
 
 /// This node's part in releases: what its compiler splits, what its workers have counted, and where it has stopped by itself.
@@ -70,13 +76,13 @@ public final class LocalReleases: Sendable {
   }
 
   /// Takes the workers' counts as those of a step that has just ended.
-  func close(step: UInt64) {
+  package func close(step: UInt64) {
     followed.withLock { followed in
       for index in followed.indices { followed.values[index].close(step: step) }
     }
   }
 
-  var isSplitting: Bool { followed.withLock { $0.values.contains { $0.split != nil } } }
+  package var isSplitting: Bool { followed.withLock { $0.values.contains { $0.split != nil } } }
 
   /// The releases under way to whose canary this node sends nothing, by its own counts.
   public var stopped: [ReleaseRecord] {

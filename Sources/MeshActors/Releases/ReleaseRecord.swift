@@ -6,7 +6,7 @@ import Primitives
 
 /// The release of one Service as the log has it, with the objects that it follows.
 public struct ReleaseRecord: Sendable {
-  static let kind: MeshRecords.Kind = .served("Release")
+  package static let kind: MeshRecords.Kind = .served("Release")
 
   public let service: ObjectKey
   public let release: Release
@@ -27,21 +27,21 @@ public struct ReleaseRecord: Sendable {
   }
 
   /// Outside of the namespace: no quota of a team may keep a release from being taken back.
-  static func key(of service: ObjectKey) -> RecordKey { kind.key(name: "\(service.namespace)/\(service.name)") }
+  package static func key(of service: ObjectKey) -> RecordKey { kind.key(name: "\(service.namespace)/\(service.name)") }
 
-  static func service(of key: RecordKey) -> ObjectKey? {
+  package static func service(of key: RecordKey) -> ObjectKey? {
     let parts = key.name.split(separator: "/")
     return parts.count == 2 ? ObjectKey(kind: .service, namespace: String(parts[0]), name: String(parts[1])) : nil
   }
 
-  var key: RecordKey { Self.key(of: service) }
-  var put: ObjectPut { ObjectPut(key: key, bytes: release.encoded) }
+  package var key: RecordKey { Self.key(of: service) }
+  package var put: ObjectPut { ObjectPut(key: key, bytes: release.encoded) }
   public var canary: ObjectKey { ObjectKey(kind: .canary, namespace: service.namespace, name: release.canary) }
   /// `default/reviews`
   public var id: String { key.name }
 
   /// Everything in the log that a decision reads.
-  func versions(in control: ControlState) -> [RecordKey: LogIndex] {
+  package func versions(in control: ControlState) -> [RecordKey: LogIndex] {
     Dictionary(uniqueKeysWithValues: [key, RecordKey(service), RecordKey(canary)].map { ($0, control.version(of: $0)) })
   }
 
@@ -63,15 +63,15 @@ public struct ReleaseRecord: Sendable {
     control.objects[RecordKey(service)]?.spec?.selector ?? [:]
   }
 
-  var sides: ServiceRelease {
+  package var sides: ServiceRelease {
     ServiceRelease(primary: release.primary, candidate: release.phase == .succeeded ? [:] : release.candidate)
   }
 }
 
 extension ObjectRecord {
-  var spec: MeshObject.Spec? { (try? MeshObject.decode(canonical: bytes))?.spec }
+  package var spec: MeshObject.Spec? { (try? MeshObject.decode(canonical: bytes))?.spec }
 }
 
 extension MeshObject.Spec {
-  var selector: Release.Selector? { if case .service(let service) = self { service.selector } else { nil } }
+  package var selector: Release.Selector? { if case .service(let service) = self { service.selector } else { nil } }
 }

@@ -14,20 +14,20 @@ public struct SiteSnapshot: Sendable {
     public let isLive: Bool
   }
 
-  var ledger: SiteRecords = SiteRecords()
+  package var ledger: SiteRecords = SiteRecords()
   /// Those of this site.
   public internal(set) var borders: [NodeName: Border] = [:]
   public internal(set) var sites: [DNSLabel: SiteView] = [:]
   /// Only on a border.
-  var exports: [ExportedService] = []
-  var trustDomain: String = ""
+  package var exports: [ExportedService] = []
+  package var trustDomain: String = ""
   /// See `DomainRule`.
-  var takenDomains: Set<String> = []
+  package var takenDomains: Set<String> = []
 
   public var sorted: [SiteView] { sites.sorted { $0.key < $1.key }.map(\.value) }
 
   /// The sites with which this one shares a key.
-  var joined: [DNSLabel] { ledger.records.values.filter { !$0.isInvited }.map(\.name) }
+  package var joined: [DNSLabel] { ledger.records.values.filter { !$0.isInvited }.map(\.name) }
 
   /// Of the live borders that listen.
   public var addresses: [BorderAddress] {
@@ -43,8 +43,8 @@ public struct SiteSnapshot: Sendable {
 
 /// Where the publisher of snapshots, the proxy's workers and the `SiteController` meet, without waiting for each other.
 public final class LocalSites: SiteCrossing {
-  let changes: Wakeup = Wakeup()
-  let runtime: Mutex<BorderRuntime?> = Mutex(nil)
+  package let changes: Wakeup = Wakeup()
+  package let runtime: Mutex<BorderRuntime?> = Mutex(nil)
   private let stored: Mutex<SiteSnapshot> = Mutex(SiteSnapshot())
 
   public var current: SiteSnapshot { stored.withLock { $0 } }

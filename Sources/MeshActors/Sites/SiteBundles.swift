@@ -45,7 +45,7 @@ struct SiteBundles {
 
 extension SiteTrust {
   /// This site's own, without the CAs of `caCertificates`: trust is not passed on.
-  init(_ bundle: TrustBundle) {
+  package init(_ bundle: TrustBundle) {
     self.init()
     version = bundle.version
     for authority in bundle.authorities {

@@ -12,16 +12,16 @@ public struct SiteRecords: Sendable {
   private static let versionName: String = "version"
 
   public private(set) var records: [DNSLabel: SiteRecord] = [:]
-  private(set) var trust: [DNSLabel: SiteTrust] = [:]
+  package private(set) var trust: [DNSLabel: SiteTrust] = [:]
   private var storedSites: [RecordKey: ObjectRecord] = [:]
   private var storedAuthorities: [RecordKey: ObjectRecord] = [:]
 
-  init() {}
+  package init() {}
 
   public init(_ control: ControlState) { _ = update(control) }
 
   /// False where nothing has changed.
-  mutating func update(_ control: ControlState) -> Bool {
+  package mutating func update(_ control: ControlState) -> Bool {
     let mesh: MeshRecords = control.auxiliary.mesh
     guard mesh[Self.sites] != storedSites || mesh[Self.authorities] != storedAuthorities else { return false }
     (storedSites, storedAuthorities, records, trust) = (mesh[Self.sites], mesh[Self.authorities], [:], [:])
@@ -66,7 +66,7 @@ public struct SiteRecords: Sendable {
     return change
   }
 
-  func writing(_ new: SiteTrust, of site: DNSLabel) -> AuxiliaryChange {
+  package func writing(_ new: SiteTrust, of site: DNSLabel) -> AuxiliaryChange {
     var change: AuxiliaryChange = change(of: site)
     let old: Set<SiteAuthority> = trust[site]?.authorities ?? []
     change.puts = new.authorities.subtracting(old).map { ObjectPut(key: Self.key($0, of: site), bytes: $0.bytes) }

@@ -1,4 +1,5 @@
 import MeshObjects
+import Problems
 
 extension SnapshotPublisher.Serving {
   /// Listeners and servers that this node's gateways leave out, since others have their port or host.
@@ -9,10 +10,19 @@ extension SnapshotPublisher.Serving {
   /// Those of the Gateway API.
   public var unservedListeners: [Finding] { gatewayConflicts.filter { $0.path == .spec / "listeners" } }
 
-  /// The UDP ports and codings that this host keeps its gateways from, although the node is ready.
-  public var gatewayProblems: [String] {
-    unopened.filter { $0.address.hasSuffix("/udp") }.map(\.words)
-      + ResponsePolicyReport.missingLibraries(of: ResponsePolicyReport(self).policies)
+  /// Listeners and servers whose Secret is missing or unusable.
+  private var missingCertificates: [Finding] {
+    findings.filter { $0.code == Finding.Code.referenceNotFound && [.spec / "servers", .spec / "listeners"].contains($0.path) }
+  }
+
+  /// The findings that keep clients from a gateway.
+  public var gatewayFaults: [Finding] { gatewayConflicts + missingCertificates }
+
+  public var gatewayProblems: [Problem] {
+    gatewayConflicts.map { Problem(.gatewayConflict, "\($0.object): \($0.reason)") }
+      + missingCertificates.map {
+        Problem(.certificateInvalid, "\($0.object): \($0.reason)", remedy: "apply that Secret, or wait for its ACME order")
+      }
   }
 }
 

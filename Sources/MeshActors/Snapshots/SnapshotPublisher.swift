@@ -41,7 +41,7 @@ public actor SnapshotPublisher {
   private let runtime: ProxyRuntime
   private let layout: Layout
   public nonisolated var hostGrants: HostGrants { layout.hostGrants }
-  private(set) var decoded = DecodedObjects()
+  package private(set) var decoded = DecodedObjects()
   private nonisolated let guardObjects: GuardObjects = GuardObjects()
   public nonisolated var guards: GuardSurvey { GuardSurvey(cluster.view, guardObjects, layout.settings, sites.current.sorted) }
   /// The addresses that the compiler was told of.
@@ -56,7 +56,7 @@ public actor SnapshotPublisher {
   private var keySets = JWKSCache.Holdings()
   public nonisolated let keyServers = KeyServers()
   public nonisolated let movingAddresses = MovingAddresses()
-  nonisolated let logins: ServedLogins = ServedLogins()
+  package nonisolated let logins: ServedLogins = ServedLogins()
   public nonisolated let releases: LocalReleases = LocalReleases()
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public var trustedDomains: TrustedDomains? { contexts.trustedDomains }

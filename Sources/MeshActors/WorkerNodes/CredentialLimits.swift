@@ -1,4 +1,4 @@
-enum CredentialLimits {
+package enum CredentialLimits {
   /// Secrets in one request, which stays below the size of a worker node's calls. A node with more asks again.
   static let secretsMax = 64
   /// A reply ends with the Secret that passes this, and so stays below the limit of a remote call.
@@ -6,7 +6,7 @@ enum CredentialLimits {
   /// All audiences of a token together. A token travels in a header.
   static let audienceBytesMax = 4 << 10
   /// Control nodes that one request tries, and the time that each has.
-  static let askedMax = 3
+  package static let askedMax = 3
   static let callTime: Duration = .seconds(2)
   /// Between two attempts to get a Secret: at first, and once the failure lasts.
   static let retryPause: Duration = .milliseconds(100)

@@ -51,6 +51,7 @@ extension GatewayAPI {
       let served = topology.listeners.indices.filter {
         serves(topology.listeners[$0].gateway) && topology.listeners[$0].isServed
       }
+      findings += topology.listeners.filter { serves($0.gateway) }.compactMap(\.missingCertificate)
       var result: [GatewayListener] = []
       let ports = Dictionary(grouping: served) { GatewayPlace(port: openedPort($0), isUDP: topology.listeners[$0].spec.isUDP) }
         .sorted { ($0.key.port, $0.key.name) < ($1.key.port, $1.key.name) }

@@ -60,7 +60,7 @@ extension GatewayListener {
 
 extension GatewayAPI.Topology {
   /// The HTTP and HTTPS listeners of these Gateways for which a gateway opens this port.
-  fileprivate func listeners(of gateways: [ObjectKey], on port: UInt16, at site: GatewaySite) -> [ServedListener] {
+  fileprivate func listeners(of gateways: [ObjectKey], on port: UInt16, at site: GatewaySite) -> [GatewayAPI.ServedListener] {
     listeners.filter { listener in
       gateways.contains(listener.gateway) && listener.isServed && listener.spec.protocol.hasPrefix("HTTP")
         && placements[listener.gateway]?.port(listener.spec.port, at: site) == port

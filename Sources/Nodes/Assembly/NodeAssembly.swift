@@ -1,6 +1,7 @@
 import Admin
 import Cluster
 import Consensus
+import Controllers
 import FoundationEssentials
 import Glibc
 import HTTPClient
@@ -171,22 +172,22 @@ extension NodeParts {
   }
 
   func logins(
-    _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
+    _ access: ConnectedCluster, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, for proxy: ProxyRuntime,
     on loop: EventLoop
   ) -> LoginController {
     LoginController(
-      cluster: cluster, system: system, snapshots: snapshots, desk: proxy.logins,
+      cluster: access, served: snapshots.logins, desk: proxy.logins,
       client: Self.client(resolvingBy: proxy, on: loop),
-      reach: reach(cluster, snapshots), allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts", clock: clock,
+      reach: reach(cluster, snapshots), allowedHosts: Set(file.keySetHosts), directory: "\(directory)/logouts",
       warn: { [log] in log.warning($0) })
   }
 
-  func certificateOrders(of node: NodeRuntime) -> CertificateController {
+  func certificateController(of node: NodeRuntime) -> CertificateController {
     CertificateController(
       on: OrderingNode(
-        cluster: node.cluster, system: node.system, snapshots: node.snapshots, secrets: node.borrowedSecrets, proxy: node.proxy,
+        cluster: node.access, loop: node.loop, lookUp: { [proxy = node.proxy] in proxy.lookUp($0, $1) },
         http: Self.client(resolvingBy: node.proxy, on: node.loop), reach: reach(node.cluster, node.snapshots),
-        hooks: file.dnsHooks.programs, clock: clock,
+        hooks: file.dnsHooks.programs,
         tell: { [log] in log.note($0) }))
   }
 

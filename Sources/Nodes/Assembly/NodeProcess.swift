@@ -1,5 +1,6 @@
 import CLinux
 import Cluster
+import Controllers
 import FoundationEssentials
 import Glibc
 import MeshActors
@@ -85,12 +86,10 @@ public enum NodeProcess {
     options.isReload = predecessor != nil
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     ForeignPortRecord.attach(to: runtime.proxy.foreignPorts, runtime.parts)
-    await runtime.ownTraffic.use(storageTrouble: { [weak runtime] in runtime?.storageTrouble })
-    await runtime.ownTraffic.use(runtime.snapshots.crashWatch)
     try await runtime.start()
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1")
-    await runtime.startUpkeep()
+    await runtime.startComponents(.established)
     let moving = Task { await runtime.stopWhenMoved(placement) }
     runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(runtime.attention)) }
     try await serve(runtime, pending)

@@ -22,7 +22,6 @@ extension NodeRuntime: NodeControl {
       audit: parts.audit, state: adminState, control: self)
   }
 
-  nonisolated var statusNotes: [String] { get async { await StatusNotes(node: self).all() } }
   nonisolated var recentLog: String { log.latest }
 
   nonisolated func metricsText() async -> [UInt8] { await MetricsPage(node: self).beginning() }

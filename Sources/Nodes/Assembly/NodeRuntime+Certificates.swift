@@ -4,6 +4,7 @@ import Consensus
 import MeshActors
 import Networking
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
 
@@ -47,32 +48,31 @@ extension NodeRuntime {
     get async { await certificates(withOtherNodes: false).map(\.span) }
   }
 
-  /// Certificates that cannot be used, end soon, or have ended, each with the remedy.
-  func certificateNotes(at now: Int64) async -> [String] { await proxy.tlsProblems + endingCertificates(at: now).map(\.text) }
-
-  private func endingCertificates(at now: Int64) async -> [CertificateNote] {
-    await certificates.compactMap { held in
-      held.note(at: now).map { CertificateNote(text: $0, hasEnded: !held.state(at: now).isUsable) }
-    } + CertificateReports(cluster.view, at: now).notes
-  }
-
   /// Why certificates, or the clock by which they are judged, keep calls between nodes from working.
-  var certificateFaults: [String] {
+  var certificateFaults: [Problem] {
     get async {
       let holdings = await identities.holdings
       let now = parts.clock.seconds
-      var faults: [String] = []
+      let remedy = "see that the voters have a quorum, and that all hosts follow one time server"
+      var faults: [Problem] = []
       if holdings.node.hasLapsed || holdings.node.leaf?.isValid(at: now) != true {
-        faults.append("the certificate of this node is no longer valid, and the certificate authority has not renewed it yet")
+        let text = "the certificate of this node is no longer valid, and the certificate authority has not renewed it yet"
+        faults.append(Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
       }
       // A new workload that waits for its first certificate is `starting`, and keeps no other from working.
       let ofGateways = await gateways.needs.accounts.keys
       for account in Set(holdings.workloads.filter { $0.value.leaf != nil }.keys).union(ofGateways).sorted() {
-        guard let defect = CertificateDefect(of: holdings.workloads[account]?.leaf, at: now) else { continue }
-        faults.append("the certificate of service account \(account) \(defect)")
+        let leaf = holdings.workloads[account]?.leaf
+        guard let defect = CertificateDefect(of: leaf, at: now) else { continue }
+        let text = "the certificate of service account \(account) \(defect)"
+        faults.append(
+          leaf == nil
+            ? Problem(.starting, text, scope: .local) : Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
       }
       let life = holdings.node.leaf.map { $0.notAfter - $0.notBefore } ?? 0
-      if let fault = cluster.view.clockFault(certificateLife: life) { faults.append(fault) }
+      if let fault = cluster.view.clockFault(certificateLife: life) {
+        faults.append(Problem(.clockSkew, fault, severity: .notReady, scope: .local))
+      }
       return faults
     }
   }
@@ -86,24 +86,6 @@ extension NodeRuntime {
       // Only once they have stood still: a certificate and its key are not written at the same moment.
       if !changed.isEmpty, changed == seen { await snapshots.refresh() }
       seen = changed
-    }
-  }
-
-  /// Says once in the log what `status` says as long as it lasts.
-  func watchCertificates() async {
-    var said: Set<String> = []
-    while !Task.isCancelled {
-      let faults = await certificateFaults
-      let ending = await endingCertificates(at: parts.clock.seconds)
-      await ownTraffic.use(ending)
-      let notes = ending.map(\.text)
-      for note in notes where !said.contains(note) { log.warning(note) }
-      said = Set(notes)
-      // The files of Gateways are read once a minute; a fault that comes or goes shows at once.
-      for _ in 0..<30 {
-        try? await Task.sleep(for: .seconds(2))
-        guard !Task.isCancelled, await certificateFaults == faults else { break }
-      }
     }
   }
 }

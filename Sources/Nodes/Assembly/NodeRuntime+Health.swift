@@ -1,33 +1,59 @@
 import Cluster
 import Consensus
+import Controllers
 import MeshActors
+import MeshObjects
+import Networking
+import Problems
 import Proxy
 import SnapshotModel
 
 extension NodeRuntime {
-  /// The reason why this node cannot store changes, now or soon; nil without one.
-  nonisolated var storageTrouble: String? {
-    if let failure = cluster.view.failure { return failure }
-    guard let free = try? DiskSpace(at: parts.directory).availableBytes, free < DiskSpace.bytesMin else { return nil }
-    return "the disk of this node is full (\(free >> 20) MiB are free for \(parts.directory))"
+  /// All that is wrong with this node, the reasons why it is not ready first.
+  nonisolated var problems: [Problem] {
+    get async {
+      var all = await readinessProblems
+      for component in components { all += await component.problems() }
+      // The finding about the object names the real file.
+      return all.filter { !$0.text.contains(HostUse.closedFile) }
+    }
   }
 
-  /// The reasons why this node cannot carry traffic; empty when it is ready.
-  var reasonsNotReady: [String] {
+  /// This node's part of what `top`, the dashboard and `mesh_problems` show for the whole mesh.
+  nonisolated var reportedProblems: [Problem] {
     get async {
-      if isStopping { return ["the node is stopping"] }
-      if isResuming { return ["the node waits for its workloads to register again"] }
-      var reasons = snapshots.crashWatch?.reasonsNotReady ?? []
-      guard let serving = await snapshots.serving else { return reasons + ["the proxy has no snapshot yet"] }
+      let isReporter = isReporter
+      return await problems.filter { $0.isReported(byReporter: isReporter) }
+    }
+  }
+
+  /// Whether this node reports the problems that all nodes see. That needs no quorum, unlike a role.
+  nonisolated var isReporter: Bool {
+    let view = cluster.view
+    return !cluster.isWorker && view.aliveNodes.first(where: view.isControlNode) ?? node.name == node.name
+  }
+
+  var reasonsNotReady: [String] { get async { await readinessProblems.map(\.text) } }
+
+  /// Apart from the components, since a health check must not wait for them.
+  private var readinessProblems: [Problem] {
+    get async {
+      func starting(_ text: String) -> Problem { Problem(.starting, text, scope: .local) }
+      if isStopping { return [Problem(.stopping, "the node is stopping", scope: .local)] }
+      if isResuming { return [starting("the node waits for its workloads to register again")] }
+      var problems = (snapshots.crashWatch?.reasonsNotReady ?? []).map { Problem(.compilerFailure, $0) }
+      guard let serving = await snapshots.serving else { return problems + [starting("the proxy has no snapshot yet")] }
       let view = cluster.view
       if serving.snapshot.revision == 0, view.raft.leader == nil {
-        reasons.append("no configuration is known and the voters have no leader")
+        problems.append(starting("no configuration is known and the voters have no leader"))
       }
-      reasons += serving.listenerFailures
-      if let failure = view.failure { reasons.append(failure) }
-      if let reason = view.apart { reasons.append(reason) }
-      reasons += await certificateFaults
-      return reasons
+      // Earlier versions left UDP listeners closed, so another program may have such a port, and an upgrade must not stop at that.
+      problems += serving.listeners.filter { !$0.listener.isUDP }.compactMap(\.error).map {
+        Problem(.portInUse, "a listener could not be opened: \($0)")
+      }
+      if let failure = view.failure { problems.append(Problem(.diskFull, failure, severity: .notReady)) }
+      if let reason = view.apart { problems.append(Problem(.notAMember, reason)) }
+      return problems + (await certificateFaults)
     }
   }
 }

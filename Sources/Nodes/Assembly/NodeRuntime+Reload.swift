@@ -1,5 +1,6 @@
 import Admin
 import Cluster
+import Controllers
 import Glibc
 import HTTPServer
 import MeshActors
@@ -55,7 +56,7 @@ extension NodeRuntime {
       log.error("the new program did not start, going back to the running one: \(error)")
       guard await fallBack(with: descriptors, isToldToEnd) else { return false }
     }
-    await addressController.endReload()
+    await stopComponents(.replaced)
     _ = await proxy.drain(within: .zero)
     DescriptorStore.shared.relinquish()
     return true
@@ -108,9 +109,8 @@ extension NodeRuntime {
 
   /// Stops all but the proxy, and withdraws nothing. Returns copies of the stored descriptors.
   private func freeze() async -> [String: Int32] {
-    await addressController.beginReload()
+    await stopComponents(.replacing)
     isStopping = true
-    await sites.leave(isReplaced: true)
     await workloads.freeze()
     await snapshots.close()
     let descriptors = DescriptorStore.shared.freeze()

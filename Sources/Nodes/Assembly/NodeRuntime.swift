@@ -1,6 +1,7 @@
 import Admin
 import Cluster
 import Consensus
+import Controllers
 import EnvoyAPI
 import HTTPClient
 import HTTPServer
@@ -31,7 +32,6 @@ actor NodeRuntime {
   nonisolated let discovery: DiscoveryController
   nonisolated let workloads: LocalWorkloads
   nonisolated let gateways: LocalGateways
-  nonisolated let addressController: AddressController
   nonisolated let sites: SiteController
   nonisolated let identities: CertificateManager
   nonisolated let borrowedSecrets: SecretBorrower
@@ -45,7 +45,7 @@ actor NodeRuntime {
   nonisolated let xds: XDSServer
   nonisolated let modules: WasmModuleLoader
   nonisolated let startedAt = ContinuousClock.now
-  private nonisolated let lastKnown: LastKnownState
+  nonisolated let lastKnown: LastKnownState
   nonisolated let catchingUp = StartupCatchUp()
   nonisolated let kubernetes = KubernetesEndpoint()
   nonisolated let applicationMetrics: ApplicationMetricsReader
@@ -57,6 +57,8 @@ actor NodeRuntime {
 
   var servers: [LoopBound<SmallHTTPServer>] = []
   var grpcServers: [LoopBound<LocalGRPCServer>] = []
+  /// Empty before the start and after the stop, since components hold the node.
+  nonisolated let componentList: Mutex<[any NodeComponent]> = Mutex([])
   var tasks: [Task<Void, Never>] = []
   /// Ends the wait of `NodeProcess` for a signal, or for one of the three values that end the process.
   nonisolated let attention: Wakeup = Wakeup()
@@ -101,10 +103,12 @@ actor NodeRuntime {
     borrowedSecrets = SecretBorrower(
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
     keySets = parts.keySets(for: snapshots, cluster, resolvingBy: proxy, on: loop, seed: seeds.next())
-    logins = parts.logins(system, cluster, snapshots, for: proxy, on: loop)
+    let access = ConnectedCluster(cluster, system: system, clock: clock)
+    logins = parts.logins(access, cluster, snapshots, for: proxy, on: loop)
     actors =
       parts.actors(system, cluster, snapshots, ownTraffic, borrowedSecrets, keySets, borrowingFor: proxy) + [
-        LoginActor(manager: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
+        LoginActor(sessions: logins, cluster: cluster, snapshots: snapshots, actorSystem: system),
+        ChallengeActor(cluster: cluster, snapshots: snapshots, secrets: borrowedSecrets, actorSystem: system),
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
@@ -117,13 +121,13 @@ actor NodeRuntime {
     lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     identities = parts.identities(system, cluster, provingTo: links, snapshots, seed: seeds.next())
-    sites = SiteController(
-      as: node.border, cluster: cluster, snapshots: snapshots, identities: identities, configuration: configuration,
-      proxy: proxy, storage: parts.storage, directory: parts.directory, clock: clock, tell: { log.note($0) })
+    let border = SiteController.Surroundings(
+      cluster: cluster, snapshots: snapshots, identities: identities, lookUp: { [proxy] in proxy.lookUp($0, $1) },
+      storage: parts.storage, tell: { log.note($0) })
+    sites = SiteController(as: node.border, cluster: access, sites: snapshots.sites, directory: parts.directory, in: border)
     let preparation = Preparation()
     workloads = parts.workloads(system, cluster, calledBy: proxy, on: loop) { try await preparation.run() }
     gateways = parts.gateways(cluster) { try await preparation.run() }
-    addressController = AddressController(cluster: cluster, addresses: snapshots.movingAddresses, proxy: proxy, loop: loop)
     xds = XDSServer(
       workloads: workloads, identities: identities, snapshots: snapshots, traffic: ownTraffic, nodeAddress: node.address)
     preparation.set { [weak self] in try await self?.prepareWorkloads() }
@@ -149,6 +153,10 @@ actor NodeRuntime {
       guard let self else { throw MeshError(.unavailable, "the node ends") }
       return try await NodeInspection(node: services).answer(subject, question)
     }
+    componentList.withLock { [made = makeComponents()] in $0 = made }
+    await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
+    await ownTraffic.use(problems: { [weak self] in await self?.reportedProblems ?? [] })
+    await logins.use { [weak self] in await self?.dashboardBehindLogin($0) }
     KeptCalls(proxy: proxy, storage: parts.storage).restore(isResuming: parts.isResuming)
     await workloads.require(certificatesOf: identities)
     if parts.isResuming { await holdListeners() }
@@ -165,39 +173,10 @@ actor NodeRuntime {
     } catch let error as SystemError {
       throw StartFailure(error, of: node)
     }
-    tasks.append(Task { await self.identities.run() })
-    tasks.append(Task { await self.borrowedSecrets.run() })
-    tasks.append(Task { await self.logins.run { [weak self] in await self?.dashboardBehindLogin($0) } })
-    // A lower priority than the tasks that answer commands, which do not wait for this compilation.
-    tasks.append(Task(priority: .medium) { await self.followCluster() })
-    tasks.append(Task { await self.firstConfiguration.run() })
-    tasks.append(Task { await self.allocateAddresses() })
-    tasks.append(Task { for await _ in self.snapshots.keyServers.changes.stream { await self.keySets.follow(self.snapshots) } })
-    tasks.append(Task { for await source in self.proxy.missedKeySets { await self.keySets.refreshNow(source) } })
-    await ownTraffic.use(certificates: { [weak self] in await self?.certificateSpans ?? [] })
-    tasks.append(Task { await self.ownTraffic.run() })
-    tasks.append(Task { await TrialDuties(node: self).run() })
-    tasks.append(Task { await NodeReleases(node: self).run() })
-    tasks.append(Task { await self.catchingUp.run(self.configuration) })
     await kubernetes.openIfWanted(on: self)
-    tasks.append(Task { await self.watchRegistry() })
-    tasks.append(Task { await Self.returnMemory() })
-    tasks.append(Task { await self.joinSecretSynchronizer.run() })
-    tasks.append(Task { await self.watchCertificates() })
-    tasks.append(Task { await self.parts.certificateOrders(of: self).run() })
-    tasks.append(Task { await self.watchTLSFiles() })
-    tasks.append(Task { await MetricsPush(node: self).run() })
-    await sites.start()
-    tasks.append(Task { await self.sites.run() })
+    await startComponents(.joined)
     if parts.isResuming { await resume() } else { tasks.append(Task { await self.startGateways() }) }
-    await startAddressController()
-    let problems = NodeProblems(
-      cluster: cluster, snapshots: snapshots, firstConfiguration: firstConfiguration, clock: parts.clock)
-    await ownTraffic.use(nodeProblems: problems.all)
-    tasks.append(Task { await self.followGrant() })
-    if let token = options.siteToken { tasks.append(Task { await self.joinSite(by: token) }) }
-    tasks.append(Task { await self.lastKnown.run() })
-    tasks.append(Task { await self.dropLeftovers() })
+    await startComponents(.accepting)
     if let warning = OpenFiles.warning { log.warning(warning) }
     log.info(
       "node \(node.name) of cluster \(file.cluster) runs at \(node.hosts.all.joined(separator: " and ")), admin socket \(file.adminSocketPath(of: node))"
@@ -221,7 +200,7 @@ actor NodeRuntime {
     do { try await gateways.start() } catch { log.error("the gateways of this node: \(error)") }
   }
 
-  private func joinSite(by token: String) async {
+  func joinSite(by token: String) async {
     do {
       _ = try await SitePairing(node: services).join(SiteJoinRequest(token: token))
     } catch let refusal as AdminFailure where refusal.code == .conflict {
@@ -231,7 +210,7 @@ actor NodeRuntime {
     }
   }
 
-  private func followGrant() async {
+  func followGrant() async {
     for await _ in cluster.changes(of: .trust) {
       do { try await gateways.followGrant() } catch { log.error("the gateways of this node: \(error)") }
     }
@@ -250,7 +229,7 @@ actor NodeRuntime {
 
   // MARK: Following
 
-  private func followCluster() async {
+  func followCluster() async {
     var before = cluster.view
     var news = ClusterEventLog(log, node: node.name, told: parts.remembered?.revision ?? .zero)
     var newMembers = NewMembers(after: parts.remembered)
@@ -287,7 +266,7 @@ actor NodeRuntime {
   }
 
   /// Apart from `followCluster`: a write that waits for the voters must not delay the news of a dead node.
-  private func allocateAddresses() async {
+  func allocateAddresses() async {
     for await _ in allocationWakeups.stream {
       guard let serving = await snapshots.serving else { continue }
       let settle = serving.trial == nil ? discovery.settleAddresses(of:) : discovery.settleAddresses(ofRegistrationsIn:)
@@ -295,7 +274,7 @@ actor NodeRuntime {
     }
   }
 
-  private func watchRegistry() async {
+  func watchRegistry() async {
     while !Task.isCancelled {
       try? await Task.sleep(for: .seconds(5))
       allocationWakeups.continuation.yield()
@@ -308,7 +287,7 @@ actor NodeRuntime {
   }
 
   /// Returns to the system the memory that the start, a change, a handshake storm or a burst of traffic has left free.
-  private static func returnMemory() async {
+  static func returnMemory() async {
     try? await Task.sleep(for: .seconds(2))
     ProgramPages.unmap()
     Allocator.returnFreePages(keeping: 0)
@@ -324,6 +303,14 @@ actor NodeRuntime {
 
   // MARK: Stop
 
+  /// Whether the node was stopped because its host has another address.
+  func stopWhenMoved(_ placement: NodePlacement) async -> Bool {
+    guard let addresses = await placement.nextAddresses(), !isStopping else { return false }
+    log.warning("the addresses of this host have changed; the node starts again at \(addresses.joined(separator: " and "))")
+    askToLeave()
+    return true
+  }
+
   func askToLeave() { isAskedToLeave = true }
 
   func end(because reason: String) { reasonToEnd = reason }
@@ -332,19 +319,18 @@ actor NodeRuntime {
   ///
   /// - Parameter wanted: how long requests may take to finish; nil: `terminationDrainDuration`, which is 5 s in Istio.
   func stop(drain wanted: Duration?) async {
-    await addressController.leave()
+    await stopComponents(.leaving)
     isStopping = true
     let written = await snapshots.serving?.snapshot.settings.proxy.terminationDrain
     let drain = wanted ?? written ?? .seconds(5)
     let plan = DrainPlan(drain, from: .now)
-    await sites.leave(isReplaced: false)
     await gateways.leave()
     await workloads.leave(within: plan.workloads)
     await snapshots.hostCapture.stop()
     await snapshots.drain()
     if !(await proxy.drain(within: plan.clients(at: .now))) { log.warning("some requests did not finish within \(drain)") }
-    await wait(atMost: plan.clients(at: .now)) { await sites.closeIfIdle() == 0 }
-    await addressController.close()
+    await stopComponents(.draining(until: .now + plan.clients(at: .now)))
+    await stopComponents(.drained)
     // Only now, so that whoever waits for a revision waits for this node as long as it has clients.
     await snapshots.close()
     await workloads.close()
@@ -354,17 +340,15 @@ actor NodeRuntime {
     await closeStorage()
     loop.stop()
     system.shutDown()
+    componentList.withLock { $0 = [] }
   }
 
   /// Ends everything that only one process of a node may run at a time.
   func stopControlPlane() async {
     await cluster.leave()
     for task in tasks { task.cancel() }
-    await bundles.close()
     await kubernetes.close()
-    await keySets.close()
-    await logins.close()
-    await modules.close()
+    await stopComponents(.closing)
     await links.close(reason: "stopping")
     await cluster.stop()
     for server in servers { loop.post { server.value.stop() } }

@@ -21,6 +21,7 @@ final class AuditLog: AuditSink {
   private let dropped = Atomic<UInt64>(0)
   /// The dropped lines that a `left-out` line has reported.
   private let told = Atomic<UInt64>(0)
+  private let hasFailed: Atomic<Bool> = Atomic(false)
 
   init(to file: NodeLog, node: String, now: @escaping @Sendable () -> UInt64) {
     self.file = file
@@ -81,7 +82,9 @@ final class AuditLog: AuditSink {
   }
 
   private func append(_ lines: [UInt8]) {
-    guard file.appendWhole(lines) else { return drop(lines) }
+    let isWritten = file.appendWhole(lines)
+    hasFailed.store(!isWritten, ordering: .relaxed)
+    guard isWritten else { return drop(lines) }
     written.add(Self.count(lines), ordering: .relaxed)
   }
 
@@ -101,7 +104,9 @@ final class AuditLog: AuditSink {
 
   /// The reason why lines are not written.
   var trouble: String? {
-    guard isFull else { return nil }
+    guard isFull else {
+      return hasFailed.load(ordering: .relaxed) ? "the last line of the audit log could not be written" : nil
+    }
     return "the audit log has \(LogLimits.auditFileBytesMax >> 20) MiB, and takes no more decisions until it is rotated"
   }
 }

@@ -46,7 +46,7 @@ struct MetricsPage {
 
   private func read(withApplications: Bool) async -> (own: [MetricFamily], applications: [ApplicationFamily]) {
     async let applications = withApplications ? node.applicationMetrics.read(of: node) : ApplicationMetricsReader.Answer()
-    let families = await NodeMetrics(node: node).families() + LoginMetrics.families(of: node)
+    let families = await NodeMetrics(node: node).families()
     let shown = await applications
     return (families + shown.states, shown.families)
   }

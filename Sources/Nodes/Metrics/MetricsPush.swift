@@ -1,18 +1,32 @@
 import Cluster
+import Controllers
 import MeshActors
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
 import Telemetry
 
 /// Sends the node's metrics to those whom the mesh names for it (`defaultProviders.metrics`), over OTLP.
-struct MetricsPush {
-  let node: NodeRuntime
+actor MetricsPush: NodeComponent {
+  private let node: NodeRuntime
+  /// Why the last push to each receiver has failed.
+  private var failures: [TelemetryReceiver: String] = [:]
+
+  init(node: NodeRuntime) { self.node = node }
+
+  func problems() async -> [Problem] {
+    let receivers = await node.snapshots.serving?.snapshot.settings.metricReceivers ?? []
+    return receivers.compactMap { receiver in
+      failures[receiver].map {
+        Problem(.telemetryExport, "metrics for \(receiver.service.host):\(receiver.service.port) are lost: \($0)")
+      }
+    }
+  }
 
   /// Until the task is cancelled.
   func run() async {
     let started = Self.nanoseconds(node)
-    var problems: [TelemetryReceiver: String] = [:]
     while !Task.isCancelled {
       try? await Task.sleep(for: MetricsLimits.pushInterval)
       guard let snapshot = await node.snapshots.serving?.snapshot, !snapshot.settings.metricReceivers.isEmpty else { continue }
@@ -24,8 +38,8 @@ struct MetricsPush {
         ], started: started, now: Self.nanoseconds(node))
       for receiver in snapshot.settings.metricReceivers {
         let problem = await push(requests, to: receiver, in: snapshot)
-        guard problem != problems[receiver] else { continue }
-        problems[receiver] = problem
+        guard problem != failures[receiver] else { continue }
+        failures[receiver] = problem
         let name = "\(receiver.service.host):\(receiver.service.port)"
         if let problem {
           node.log.warning("metrics for \(name) are lost: \(problem)")

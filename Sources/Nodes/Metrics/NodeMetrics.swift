@@ -1,11 +1,13 @@
 import Admin
 import Cluster
 import Consensus
+import Controllers
 import HTTPCodec
 import Membership
 import MeshActors
 import Networking
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
 import Telemetry
@@ -16,16 +18,20 @@ struct NodeMetrics {
 
   func families() async -> [MetricFamily] {
     let statistics = await node.proxy.statistics()
-    let releases = NodeReleases(node: node).metrics
-    let trials = await TrialDuties(node: node).metrics()
-    let responses = await ResponsePolicyMetrics.families(of: node)
-    return own(statistics) + releases + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports) + [
-      certificates(await node.certificates), await node.ownTraffic.refusalMetric(), await udpPorts(),
-    ]
-      + trials + gossip(await node.cluster.gossipRefusals) + bundles(await node.bundles.statuses) + statistics.metrics
-      + SiteMetrics.families(node.snapshots.sites.current.sorted, atMilliseconds: node.parts.clock.milliseconds())
-      + MovingAddressMetrics.families(node.snapshots.movingAddresses.holdings(in: node.cluster.view), on: node.node.name)
-      + OrderMetrics.families(of: CertificateReports(node.cluster.view, at: node.parts.clock.seconds).all) + responses
+    var families = own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports)
+    families += await [problems(), node.ownTraffic.refusalMetric(), udpPorts()] + gossip(node.cluster.gossipRefusals)
+    for component in node.components { families += await component.metrics() }
+    return families + statistics.metrics
+  }
+
+  /// Finding those of the whole mesh takes a question to every node, so only one node has them.
+  private func problems() async -> MetricFamily {
+    let own = await node.reportedProblems.map { [$0.code.rawValue, $0.severity == .warning ? "warning" : "error"] }
+    let ofMesh = node.isReporter ? await node.adminState.problemsOfNoNode().map { [$0.code ?? "", $0.level] } : []
+    let counts = Dictionary(grouping: own + ofMesh, by: \.self).map { ($0.key, Double($0.value.count)) }
+    return .gauge(
+      "mesh_problems", "Problems that top shows. Each is counted on the node that reports it.", ["code", "level"],
+      counts.sorted { $0.0.lexicographicallyPrecedes($1.0) })
   }
 
   /// Numbers of the node itself, beside Istio's of its traffic.
@@ -33,24 +39,24 @@ struct NodeMetrics {
     let view = node.cluster.view
     let alive = view.members.filter { $0.state == .alive }.count
     return [
-      gauge("istio_build", "Version of the component.", ["component", "tag"], [(["mesh-node", MeshVersion.version], 1)]),
-      gauge(
+      .gauge("istio_build", "Version of the component.", ["component", "tag"], [(["mesh-node", MeshVersion.version], 1)]),
+      .gauge(
         "mesh_members", "Members by state, as this node sees them.", ["state"],
         MemberState.allCases.map { state in (["\(state)"], Double(view.members.filter { $0.state == state }.count)) }),
-      gauge("mesh_members_alive", "Members that are alive.", [], [([], Double(alive))]),
-      gauge("mesh_raft_term", "Term of the Raft server.", [], [([], Double(view.raft.term.number))]),
-      gauge("mesh_raft_commit_index", "Highest committed log index.", [], [([], Double(view.raft.commitIndex.number))]),
-      gauge("mesh_raft_is_leader", "1 on the Raft leader.", [], [([], view.raft.leader == node.node.name ? 1 : 0)]),
-      gauge(
+      .gauge("mesh_members_alive", "Members that are alive.", [], [([], Double(alive))]),
+      .gauge("mesh_raft_term", "Term of the Raft server.", [], [([], Double(view.raft.term.number))]),
+      .gauge("mesh_raft_commit_index", "Highest committed log index.", [], [([], Double(view.raft.commitIndex.number))]),
+      .gauge("mesh_raft_is_leader", "1 on the Raft leader.", [], [([], view.raft.leader == node.node.name ? 1 : 0)]),
+      .gauge(
         "mesh_role_epoch", "Epoch of each control role.", ["role"],
         Role.allCases.map { (["\($0)"], Double(view.control.roles[$0].epoch.number)) }),
-      gauge(
+      .gauge(
         "mesh_role_held", "1 where this node holds the role.", ["role"],
         Role.allCases.map { (["\($0)"], view.heldRoles.contains($0) ? 1 : 0) }),
-      gauge(
+      .gauge(
         "mesh_configuration_revision", "Configuration revision known to this node.", [],
         [([], Double(view.control.revision.number))]),
-      gauge(
+      .gauge(
         "mesh_proxy_connections", "Client connections open now.", ["worker"],
         statistics.connectionsByWorker.enumerated().map { (["\($0.offset)"], Double($0.element)) }),
       counter(
@@ -87,12 +93,12 @@ struct NodeMetrics {
   private func host(isReady: Bool) -> [MetricFamily] {
     let free = (try? DiskSpace(at: node.parts.directory)).map { [([String](), Double($0.availableBytes))] } ?? []
     return [
-      gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
-      gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], free),
-      gauge(
+      .gauge("mesh_node_ready", "1 while the node can carry traffic.", [], [([], isReady ? 1 : 0)]),
+      .gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], free),
+      .gauge(
         "mesh_storage_failed", "1 while the node cannot write its Raft log.", [],
         [([], node.cluster.view.failure == nil ? 0 : 1)]),
-      gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(node.parts.clock.seconds))]),
+      .gauge("mesh_time_seconds", "The node's wall clock, in Unix time.", [], [([], Double(node.parts.clock.seconds))]),
     ]
   }
 
@@ -119,16 +125,9 @@ struct NodeMetrics {
   /// Unlike other ports, these do not decide about `mesh_node_ready`.
   private func udpPorts() async -> MetricFamily {
     let ports = await node.snapshots.serving?.listeners.filter(\.listener.isUDP) ?? []
-    return gauge(
+    return .gauge(
       "mesh_udp_port_open", "1 while a gateway's UDP port is open.", ["address"],
       ports.map { (["\($0.listener.address)"], $0.error == nil ? 1 : 0) })
-  }
-
-  private func certificates(_ held: [HeldCertificate]) -> MetricFamily {
-    gauge(
-      "mesh_certificate_expiry_timestamp_seconds", "When a certificate that this node shows or trusts ends, in Unix time.",
-      ["kind", "name", "serial"],
-      held.map { (["\($0.kind)", $0.name, hexString($0.certificate.serial)], Double($0.certificate.notAfter)) })
   }
 
   private func gossip(_ refusals: GossipRefusals) -> [MetricFamily] {
@@ -143,33 +142,6 @@ struct NodeMetrics {
         kind: .counter, labelNames: ["reason"],
         series: reasons.map { MetricSeries(labelValues: [$0.0], value: .number(Double($0.1))) })
     ]
-  }
-
-  /// The state of the SPIFFE bundles that the configuration names, by URL.
-  private func bundles(_ statuses: [DocumentStatus<SPIFFEBundle>]) -> [MetricFamily] {
-    guard !statuses.isEmpty else { return [] }
-    let now = node.parts.clock.seconds
-    func series(_ value: (DocumentStatus<SPIFFEBundle>) -> Double?) -> [([String], Double)] {
-      statuses.compactMap { status in value(status).map { (["\(status.source)"], $0) } }
-    }
-    return [
-      gauge(
-        "mesh_spiffe_bundle_age_seconds", "Seconds since the SPIFFE bundle was last fetched.", ["url"],
-        series { $0.fetchedAtUnixSeconds.map { Double(max(0, now - $0)) } }),
-      gauge(
-        "mesh_spiffe_bundle_authorities", "Authorities that are trusted because of the SPIFFE bundle.", ["url"],
-        series { $0.content.map { Double($0.authorities.count) } }),
-      MetricFamily(
-        name: "mesh_spiffe_bundle_failures_total", help: "Attempts to fetch the SPIFFE bundle that failed.", kind: .counter,
-        labelNames: ["url"],
-        series: statuses.map { MetricSeries(labelValues: ["\($0.source)"], value: .number(Double($0.failures))) }),
-    ]
-  }
-
-  func gauge(_ name: String, _ help: String, _ labels: [String], _ values: [([String], Double)]) -> MetricFamily {
-    MetricFamily(
-      name: name, help: help, kind: .gauge, labelNames: labels,
-      series: values.map { MetricSeries(labelValues: $0.0, value: .number($0.1)) })
   }
 
   private func counter(_ name: String, _ help: String, _ value: UInt64) -> MetricFamily {

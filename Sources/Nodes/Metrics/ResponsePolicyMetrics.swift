@@ -1,4 +1,5 @@
 import Cluster
+import Controllers
 import MeshActors
 import Telemetry
 
@@ -12,11 +13,10 @@ enum ResponsePolicyMetrics {
     let codings: [([String], Double)] = ResponsePolicyReport.codings(of: report.policies).map {
       ([$0.name], $0.isInstalled ? 1 : 0)
     }
-    let metrics = NodeMetrics(node: node)
     return [
-      metrics.gauge(
+      MetricFamily.gauge(
         "mesh_response_policy_working", "0 while a page or a target of this policy is missing or taken.", ["policy"], policies),
-      metrics.gauge(
+      MetricFamily.gauge(
         "mesh_compression_available", "1 where this host has the library of a coding that a policy offers.", ["coding"], codings
       ),
     ].filter { !$0.series.isEmpty }

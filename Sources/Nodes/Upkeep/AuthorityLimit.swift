@@ -1,10 +1,13 @@
 import Cluster
 import Consensus
+import Controllers
 import Primitives
+import Problems
 
 /// Has the log raise its limit of CAs when they come near it. Not earlier, since nodes of earlier versions cannot follow from then on.
-struct AuthorityLimit {
+struct AuthorityLimit: NodeComponent {
   let cluster: ClusterRuntime
+  var startPhase: StartPhase { .established }
 
   /// Until cancelled.
   func run() async {
@@ -20,7 +23,9 @@ struct AuthorityLimit {
     }
   }
 
-  var note: String? {
+  func problems() async -> [Problem] { note.map { [Problem(.settings, $0)] } ?? [] }
+
+  private var note: String? {
     let view: ClusterView = cluster.view
     guard let raise = view.control.roomForAuthorities else { return nil }
     let behind: [NodeName] = view.nodesToUpgradeOrStart(forCommandVersion: raise.commandVersion)

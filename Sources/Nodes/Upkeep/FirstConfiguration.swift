@@ -1,15 +1,17 @@
 import Admin
 import Cluster
 import Consensus
+import Controllers
 import MeshActors
 import MeshObjects
 import Primitives
+import Problems
 import Telemetry
 
 /// Applies the `config` of the cluster file to a cluster that has no configuration yet, and knows why that does not come about.
 ///
 /// Only the holder of the configuration role applies it, from the files of its own host.
-actor FirstConfiguration {
+actor FirstConfiguration: NodeComponent {
   /// Signalled while this node holds the role.
   nonisolated let wakeup: Wakeup = Wakeup()
   private let file: ClusterFile
@@ -32,8 +34,13 @@ actor FirstConfiguration {
     self.audit = audit
   }
 
-  /// Nil once the cluster has any configuration, because `config` is not read after that.
-  var problem: String? { cluster.view.control.revision == .zero ? lastProblem : nil }
+  /// None once the cluster has any configuration, because `config` is not read after that.
+  func problems() -> [Problem] {
+    let view = cluster.view
+    guard view.control.revision == .zero, let lastProblem else { return [] }
+    let isApplying = view.control.roles[.configuration].holder ?? view.aliveNodes.min() == cluster.local.name
+    return [Problem(.firstConfiguration, lastProblem, scope: isApplying ? .node : .local)]
+  }
 
   /// Until the cluster has a configuration, or has answered this node's.
   func run() async {

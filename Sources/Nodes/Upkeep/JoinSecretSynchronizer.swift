@@ -1,5 +1,6 @@
 import Cluster
 import Consensus
+import Controllers
 import MeshActors
 import Primitives
 import Transport
@@ -7,7 +8,7 @@ import Transport
 /// Obtains the cluster's present join secret: after a join by token, after a rotation, or when the node was away during one.
 ///
 /// Members of earlier versions give a node that joined with a token only the key of the Secrets.
-struct JoinSecretSynchronizer: Sendable {
+struct JoinSecretSynchronizer: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
   let configuration: ConfigurationClient

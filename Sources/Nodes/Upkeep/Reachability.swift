@@ -1,21 +1,25 @@
 import Admin
 import Cluster
+import Controllers
 import Membership
 import MeshActors
 import Primitives
+import Problems
 import Transport
 
 /// Has other members try this node's mesh port, and words what all nodes have found.
-struct Reachability {
+struct Reachability: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
+  let log: NodeLog
+  var startPhase: StartPhase { .established }
 
   /// While nobody has answered, or somebody could not connect.
   private static let retryInterval: Duration = .seconds(3)
   /// A firewall seldom changes under a running node, and `check` asks at once.
   private static let interval: Duration = .seconds(300)
 
-  func run(_ log: NodeLog) async {
+  func run() async {
     let actor = ReachabilityActor(cluster: cluster, actorSystem: system)
     // The system holds it weakly.
     defer { withExtendedLifetime(actor) {} }
@@ -44,11 +48,12 @@ struct Reachability {
   }
 
   /// One for each live node that says it is not reached.
-  var notes: [String] {
+  func problems() async -> [Problem] {
     let view = cluster.view
     return view.registry.nodes.filter { !$0.row.unreachableFrom.isEmpty }.compactMap { node in
       guard let member = view.member(node.owner), member.state.isLive else { return nil }
-      return problem(of: node.owner, at: member.address.host, from: node.row.unreachableFrom)
+      return Problem(
+        .nodeUnreachable, problem(of: node.owner, at: member.address.host, from: node.row.unreachableFrom), scope: .cluster)
     }
   }
 

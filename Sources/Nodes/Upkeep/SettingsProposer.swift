@@ -1,13 +1,16 @@
 import Cluster
 import Consensus
+import Controllers
 import Primitives
+import Problems
 
 /// Puts the settings of this node's cluster file into the log, once after each start.
-struct SettingsProposer {
+struct SettingsProposer: NodeComponent {
   let cluster: ClusterRuntime
   let file: ClusterFile
   let storage: NodeStorage
   let log: NodeLog
+  var startPhase: StartPhase { .established }
 
   func run() async {
     var reader = ByteReader((try? storage.value(StoredFact.fileSettings)) ?? [])
@@ -46,8 +49,10 @@ struct SettingsProposer {
     storage.set(StoredFact.fileSettings, writer.bytes)
   }
 
+  func problems() async -> [Problem] { note.map { [Problem(.settings, $0)] } ?? [] }
+
   /// Where the file says one thing and other nodes may go by another.
-  var note: String? {
+  private var note: String? {
     let view = cluster.view
     let decided = view.control.settings
     let waiting = decided.change(toward: file.settings, last: nil)

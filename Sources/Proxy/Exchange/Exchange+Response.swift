@@ -60,6 +60,7 @@ extension Exchange: UpstreamObserver {
     cancelTimers(keepingTotal: true)
     judge(response)
     info.status = UInt16(clamping: response.status)
+    if attempt.endpoint?.side != nil { attempt.uncountedStatus = info.status }
     info.details = "via_upstream"
     info.upstreamLocalAddress = !worker.state.isLogging ? "" : upstream.localAddressText
     editResponse(&response)
@@ -357,7 +358,7 @@ extension Exchange: UpstreamObserver {
     guard let clusterState = routing.clusterState, let ticket = attempt.ticket, attempt.isCounted else { return }
     clusterState.balancer.report(
       status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: now)
-    countForRelease(status: status)
+    if phase != .responding { countForRelease(status: status) }
   }
 
   func uncount(wakingOthers: Bool = true) {
@@ -366,6 +367,7 @@ extension Exchange: UpstreamObserver {
       if wakingOthers { worker.connectionQueues.wakeNext(of: limits.load) }
     }
     guard attempt.isCounted, let clusterState = routing.clusterState else { return }
+    if attempt.uncountedStatus != 0 { countResponseForRelease() }
     attempt.isCounted = false
     clusterState.load.endRequest()
     if attempt.isRetryCounted { clusterState.load.endRetry() }

@@ -56,6 +56,8 @@ extension Exchange {
     /// The attempt is counted in the cluster's load, and as a retry.
     var isCounted = false
     var isRetryCounted = false
+    /// During a release, the status of a response that is being passed on; else 0.
+    var uncountedStatus: UInt16 = 0
     /// Set where it leaves the mesh for a service that has policies.
     var egress: EgressAdmission?
     /// Where it waits for a connection.

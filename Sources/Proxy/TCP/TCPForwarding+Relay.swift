@@ -41,6 +41,8 @@ extension TCPForwarding {
     case .serverFailed:
       flags.insert(.upstreamRemoteReset)
       if isFlow { flowFailed() }
+      // The connection was counted when it opened, since it may last for days.
+      if let side = endpoint?.side { cluster?.release?.count(side, isFailed: true) }
     }
     finish()
   }

@@ -293,13 +293,15 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard phase == .connecting else { return }
     cancel(&timer)
     if (server as? UpstreamTunnel)?.wasCutOff == true { tried.removeLast(min(1, tried.count)) }
+    // The endpoint is well, and must stay in service for the other callers of this node.
+    let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     server?.close(abortively: true)
     server = nil
     worker.counters.upstreamConnectFailures += 1
     lastFailure = failure
     if case .tls(let reason) = failure { transportFailure = reason }
     if failure == .dns { flags.insert(.dnsResolutionFailed) }
-    settle(.connectFailed)
+    settle(result, isFailed: true)
     if ticket != nil, attempts < ProxyLimits.connectAttempts {
       countFailedAttemptAtWorkload()
       leaveWorkload()
@@ -310,11 +312,11 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     refuse(refusal ?? .connectFailed)
   }
 
-  private func settle(_ result: HostResult) {
+  private func settle(_ result: HostResult, isFailed: Bool) {
     guard let ticket, let clusterState else { return }
     clusterState.balancer.report(result, ticket, now: now)
-    if let side = endpoint?.side { cluster?.release?.count(side, isFailed: result == .connectFailed) }
-    if result == .connectFailed { release() }
+    if let side = endpoint?.side { cluster?.release?.count(side, isFailed: isFailed) }
+    if isFailed { release() }
   }
 
   /// Gives back what the current try holds, and its connection.
@@ -355,7 +357,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     guard phase == .connecting else { return }
     cancel(&timer)
     worker.counters.shookHandsUpstream(resumed: (end as? SocketEnd)?.isResumed)
-    settle(.response(status: 200))
+    settle(.response(status: 200), isFailed: false)
     if state !== worker.state, let reason = reasonToEnd(in: worker.state) {
       termination = reason
       return refuse(.denied)

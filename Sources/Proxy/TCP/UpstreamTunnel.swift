@@ -20,6 +20,8 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
   private var failure: Int32 = 0
   /// The node was reached, but the stream or its connection ended without an answer, as at a reload: another one may do.
   private(set) var wasCutOff = false
+  /// A policy of the workload has refused this caller.
+  private(set) var wasDenied: Bool = false
   let addressText: String
 
   init(_ head: RequestHead, to address: SocketAddress, for observer: any TCPConnectObserver) {
@@ -54,6 +56,7 @@ final class UpstreamTunnel: TCPEnd, UpstreamObserver {
       upstream?.cancel()
       upstream = nil
       failure = ECONNREFUSED
+      wasDenied = head.status == 401 || head.status == 403
       return waiting?.connectFailed(.refused) ?? ()
     }
     waiting?.connected(self)

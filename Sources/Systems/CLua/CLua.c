@@ -108,6 +108,10 @@ static void leave_library(clua_state *state) {
   if ((uintptr_t)__builtin_frame_address(0) < state->run.stack_floor) clua_abandon(&state->run, CLUA_STACK_LIMIT);
 }
 
+static const char INSTRUCTION_LIMIT[] = "the script exceeded its instruction limit";
+
+bool clua_is_overrun(const char *error) { return error == INSTRUCTION_LIMIT || error == CLUA_TIME_LIMIT; }
+
 static void enter_library(clua_state *state) {
   atomic_signal_fence(memory_order_seq_cst);
   if (state->thread) state->thread->interruptible = &state->run;
@@ -176,7 +180,7 @@ static void check_budget(lua_State *lua, void *event) {
   clua_state *state = state_of(lua);
   leave_library(state);
   state->instructions -= state->hook_interval;
-  if (state->instructions < 0) clua_abandon(&state->run, "the script exceeded its instruction limit");
+  if (state->instructions < 0) clua_abandon(&state->run, INSTRUCTION_LIMIT);
   int64_t overrun = now() - state->slice_end;
   if (overrun > 0) {
     if (overrun > state->limits.slice_nanoseconds) watch_closely(state);

@@ -1,3 +1,6 @@
+import Primitives
+import Telemetry
+
 /// One request as one node saw it, or one opaque connection.
 ///
 /// Nodes tell them each other: whatever is added later is optional.
@@ -127,10 +130,11 @@ extension PastRequest {
   /// When it ended, as `began`.
   public var ended: UInt64 { began &+ duration }
 
-  /// Requests that were refused, or came to nothing.
+  /// Calls that have not succeeded, and those that were answered with the caller's own error.
   public var hasFailed: Bool {
-    guard `protocol` != "tcp" else { return has("UF", "UH", "UO", "NR", "NC", "UC", "DF") }
-    return status >= 400 || status == 0 || (grpcStatus ?? 0) != 0
+    let isOpaque = `protocol` == "tcp"
+    return CallOutcome(status: status, grpcStatus: grpcStatus, flags: ResponseFlags(shortNames: flags), isOpaque: isOpaque)
+      != .succeeded || !isOpaque && (status >= 400 || (grpcStatus ?? 0) != 0)
   }
 
   /// One of these response flags stands for how it ended.

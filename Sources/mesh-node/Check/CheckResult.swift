@@ -1,7 +1,9 @@
+import Problems
+
 /// One line of `mesh-node check`.
 struct CheckResult: Encodable {
   enum Area: String, Encodable, CaseIterable {
-    case kernel, rights, node, ports, peers, firewall, dns, clock, certificates, identities, resources
+    case kernel, rights, node, ports, peers, firewall, dns, clock, certificates, identities, resources, mesh
   }
 
   enum Outcome: String, Encodable { case ok, skipped, warning, error }
@@ -12,6 +14,8 @@ struct CheckResult: Encodable {
   /// Why it matters.
   var consequence: String?
   var remedy: String?
+  /// Where the finding is one of the problems that `top` and `mesh_problems` have.
+  var code: String?
 
   static func ok(_ area: Area, _ finding: String) -> CheckResult { CheckResult(area: area, outcome: .ok, finding: finding) }
 
@@ -25,6 +29,12 @@ struct CheckResult: Encodable {
 
   static func error(_ area: Area, _ finding: String, why: String, fix: String?) -> CheckResult {
     CheckResult(area: area, outcome: .error, finding: finding, consequence: why, remedy: fix)
+  }
+
+  func coded(_ code: Problem.Code) -> CheckResult {
+    var result = self
+    result.code = code.rawValue
+    return result
   }
 
   /// The results by area, and their sum.

@@ -1,6 +1,7 @@
 import Admin
 import Cluster
 import Nodes
+import Problems
 
 /// Checks of what the cluster needs from a running node: that it can be called, and that it holds the join secret.
 enum ClusterChecks {
@@ -10,8 +11,10 @@ enum ClusterChecks {
     // Earlier versions do not have the route.
     let found = try? client.call(AdminAPI.reachability)
     if let problem = found?.problem {
-      results.removeAll { $0.finding.hasPrefix("\(client.node) cannot be reached from") }
-      results.append(.error(.peers, problem, why: "the other nodes take its workloads for healthy", fix: nil))
+      results.removeAll { $0.code == Problem.Code.nodeUnreachable.rawValue && $0.finding == problem }
+      results.append(
+        CheckResult.error(.peers, problem, why: "the other nodes take its workloads for healthy", fix: nil).coded(
+          .nodeUnreachable))
     } else if let nodes = found?.reachedFrom, !nodes.isEmpty {
       results.append(.ok(.peers, "this node is reached from \(nodes.joined(separator: ", "))"))
     }

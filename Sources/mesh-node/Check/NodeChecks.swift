@@ -2,6 +2,7 @@ import Admin
 import MeshObjects
 import Nodes
 import Primitives
+import Problems
 
 /// Checks of a running node, by the answers of its admin socket.
 enum NodeChecks {
@@ -11,7 +12,9 @@ enum NodeChecks {
   static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
     let status = try client.call(AdminAPI.status)
     // To such a node all others look dead, and the remedies for that would do harm.
-    if status.notes.contains(where: { $0.hasPrefix("this node is no member") }) { return [readiness(status)] + notes(status) }
+    if ProblemChecks.problems(of: status).contains(where: { $0.code == .notAMember }) {
+      return [readiness(status)] + ProblemChecks.ofNode(status)
+    }
     let awaited = status.waitingFor ?? []
     let others = try client.call(AdminAPI.members, query: "unseen=true").filter {
       !$0.isLocal && ($0.state != MemberInfo.unseen || awaited.contains($0.name))
@@ -22,14 +25,15 @@ enum NodeChecks {
     let mask = capabilityMask(client)
     var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
     results += movingAddresses(status, capabilities: mask)
-    results += notes(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
+    results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results += membership(others) + versions(of: others, comparedTo: status.version, client)
-    return ClusterChecks.added(to: results, client, status) + NetworkChecks.reachability(of: peers, ports, severity: .error)
+    return ProblemChecks.addingMesh(to: ClusterChecks.added(to: results, client, status), client, status)
+      + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
 
   private static func readiness(_ status: NodeStatus) -> CheckResult {
     if status.ready { return .ok(.node, "node \(status.node) is ready and serves revision \(status.servedRevision)") }
-    return .error(.node, "node \(status.node) is not ready", why: "it may not carry traffic", fix: "see the warnings below")
+    return .error(.node, "node \(status.node) is not ready", why: "it may not carry traffic", fix: "see the findings below")
   }
 
   private static func leader(_ status: NodeStatus) -> CheckResult {
@@ -89,7 +93,7 @@ enum NodeChecks {
     (status.movingAddresses ?? []).compactMap { holding in
       if let own = holding.obstacles.first(where: { $0.hasPrefix("\(status.node): ") }) {
         let needed = netAdminCapability | netRawCapability
-        let lacksRights = own.contains("CAP_NET")
+        let lacksRights = status.problems?.contains { $0.code == .missingPrivileges } ?? own.contains("CAP_NET")
         let grant = mask.map { $0 & needed == needed } == true ? "" : "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW and "
         return .warning(
           lacksRights ? .rights : .node, "\(holding.address) cannot move to \(own)",
@@ -115,18 +119,11 @@ enum NodeChecks {
       fix: "run it as the package does, with AmbientCapabilities=CAP_NET_ADMIN")
   }
 
-  /// The node's notes have their own reasons and remedies.
-  private static func notes(_ status: NodeStatus) -> [CheckResult] {
-    let warnings = status.notes.map {
-      CheckResult.warning($0.hasPrefix("the clock of") ? .clock : $0.hasPrefix("gossip by UDP") ? .peers : .node, $0)
-    }
-    guard status.members.alive > 1, !warnings.contains(where: { $0.area == .clock }) else { return warnings }
-    return warnings + [.ok(.clock, "the clocks of the linked nodes agree with this one")]
-  }
-
   private static func guards(_ status: NodeStatus) -> [CheckResult] {
     (status.openGuards ?? []).map {
-      .error(.node, $0, why: "callers that it is meant to keep out get in", fix: "apply what replaces it, then remove it")
+      CheckResult.error(
+        .node, $0, why: "callers that it is meant to keep out get in", fix: "apply what replaces it, then remove it"
+      ).coded(.openGuard)
     }
   }
 
@@ -140,10 +137,11 @@ enum NodeChecks {
 
   private static func membership(_ members: [MemberInfo]) -> [CheckResult] {
     members.filter { $0.state != "alive" && $0.state != MemberInfo.unseen }.map { member in
-      .warning(
+      CheckResult.warning(
         .peers, "the state of \(member.name) is '\(member.shownState)'",
         why: member.state == "left" ? "its workloads get no requests" : "its workloads are called only when no others are left",
-        fix: "run mesh-node check there; when it is gone for good: mesh-node forget \(member.name)")
+        fix: "run mesh-node check there; when it is gone for good: mesh-node forget \(member.name)"
+      ).coded(.nodeDown)
     }
   }
 

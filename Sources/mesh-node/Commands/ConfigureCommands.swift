@@ -188,14 +188,14 @@ func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] 
       "\(change.kind.lowercased())/\(change.name)"
       + (["default", ""].contains(change.namespace) ? "" : " in \(change.namespace)")
     let colour: Terminal.Style =
-      switch change.action {
-      case "created": .green
-      case "configured": .cyan
-      case "deleted": .red
+      switch change.knownAction {
+      case .created: .green
+      case .configured: .cyan
+      case .deleted: .red
       default: .dim
       }
     let line = "\(Terminal.clean(subject)) \(Terminal.styled(change.action + (dryRun ? " (dry run)" : ""), colour))"
-    if change.action == "skipped" {
+    if change.knownAction == .skipped {
       lines.append(line + ": " + Terminal.clean(change.detail ?? ""))
       continue
     }

@@ -100,7 +100,7 @@ extension Command {
     discussion: """
       The node gets no new requests, and hands its roles and its vote to other nodes. The command returns when they have
       moved. The node stays a member, and stays drained across restarts until you run mesh-node undrain. Without NODE, this
-      host's node is drained.
+      host's node is drained. Calls to a workload's own address go on.
 
       The number of voters stays odd. So while one of three nodes is drained, only the leader votes. For a short restart, use
       mesh-node stop instead, which keeps all three votes.

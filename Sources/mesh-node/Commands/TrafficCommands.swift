@@ -92,9 +92,7 @@ struct TrafficSelection {
 }
 
 private func topLines(_ info: TrafficInfo) -> [String] {
-  var lines = info.problems.map { problem in
-    "\(Terminal.state(problem.level)): \(Terminal.clean(problem.message)) (since \(problem.since))"
-  }
+  var lines = info.problems.flatMap(problemLines)
   let refused = refusalLines(info.refusals)
   if lines.isEmpty {
     lines = [refused.isEmpty ? "Nothing is wrong." : "No problem now, but the mesh has refused calls earlier."]
@@ -113,6 +111,15 @@ private func topLines(_ info: TrafficInfo) -> [String] {
     (place(edge.state, edge.requestsPerSecond), edge.sourceNamespace, edge.source, edge.destination)
   }
   return lines + refused + [""] + table.lines + [""] + edgeLines(info.edges.sorted { edgeRank($0) < edgeRank($1) })
+}
+
+/// A cause with its remedy, and below it the first of its consequences.
+private func problemLines(_ problem: ProblemInfo) -> [String] {
+  let remedy = problem.remedy.map { "; \($0)" } ?? ""
+  let (shown, all) = (3, problem.consequences ?? [])
+  return ["\(Terminal.state(problem.level)): \(Terminal.clean(problem.message + remedy)) (since \(problem.since))"]
+    + all.prefix(shown).map { "  as a result: \(Terminal.clean($0.message))" }
+    + (all.count > shown ? ["  and \(all.count - shown) more, which -o json lists"] : [])
 }
 
 /// Where a row stands: first what needs somebody, then what is busy. Numbers that move a little move no rows.

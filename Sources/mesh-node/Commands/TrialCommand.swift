@@ -146,7 +146,9 @@ extension TrialInfo {
     if isRunning { return [progressLine] }
     let outcome = "\(Terminal.styled(phase, revision == nil ? .red : .green)): \(Terminal.clean(reason))"
     guard let revision else {
-      let hint = reason.contains("failed or were refused") ? "; for the failed requests: mesh-node explain --latest" : ""
+      let hint =
+        blamesRequests ?? reason.contains("failed or were refused")
+        ? "; for the failed requests: mesh-node explain --latest" : ""
       return [outcome, "the configuration is unchanged\(hint)"]
     }
     let late = (lagging ?? []).joined(separator: ", ")

@@ -141,7 +141,7 @@ final class DemoSession {
     let command = "mesh-node apply -f \(NextCommands.quoted(folder))"
     do {
       let edited = try client.apply(ConfigSources.read([folder]), isDryRun: true).changes.contains { change in
-        ["created", "configured"].contains(change.action)
+        [.created, .configured].contains(change.knownAction)
           && (change.name != DemoGateway.name || demo.plan.gatewayPort == demo.plan.writtenPort)
       }
       return edited ? "\(folder) differs from the configuration in force; to use the files, run: \(command)" : nil

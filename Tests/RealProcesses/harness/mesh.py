@@ -86,6 +86,8 @@ class Mesh:
     def spawn(self, name, arguments, **options):
         log = open(f"{self.directory}/{name}.log", "ab")
         process = subprocess.Popen(arguments, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory, **options)
+        if (earlier := self.processes.get(name)) and earlier.poll() is None:
+            self.processes[f"{name}-{earlier.pid}"] = earlier
         self.processes[name] = process
         return process
 

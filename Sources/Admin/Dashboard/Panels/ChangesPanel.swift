@@ -77,7 +77,7 @@ struct ChangesPanel {
       return ChangeAnswer(
         revision: report.revision, served: report.serving, missing: report.shortfalls, after: report.elapsedMilliseconds)
     }
-    let changed = report.changes.filter { $0.action != "unchanged" }
+    let changed = report.changes.filter { $0.knownAction != .unchanged }
     return ChangeAnswer(
       diffs: changed.prefix(DashboardLimits.differencesMax).map(ShownDifference.init),
       more: max(0, changed.count - DashboardLimits.differencesMax),

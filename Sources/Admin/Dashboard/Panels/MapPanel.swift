@@ -5,6 +5,7 @@ import Inspection
 import Membership
 import MeshActors
 import Primitives
+import Problems
 import Telemetry
 
 /// The state of the mesh, for the line on top of each view.
@@ -15,6 +16,20 @@ struct MeshNow: Encodable {
     var text: String
     var link: String
     var service: String?
+    var code: String
+    var remedy: String?
+    var consequences: [Problem]
+
+    init(_ problem: MeshProblem) {
+      level = problem.level.rawValue
+      since = problem.since
+      text = problem.text
+      link = problem.link
+      service = problem.service
+      code = problem.code.rawValue
+      remedy = problem.remedy
+      consequences = problem.consequences.map(Problem.init)
+    }
   }
 
   var node: String
@@ -44,10 +59,7 @@ struct MapPanel {
     return MeshNow(
       node: node.name.string, cluster: node.settings.cluster.string, revision: view.control.revision.number,
       shape: overview.shape,
-      problems: overview.health.problems.map { problem in
-        MeshNow.Problem(
-          level: problem.level.rawValue, since: problem.since, text: problem.text, link: problem.link, service: problem.service)
-      },
+      problems: overview.health.problems.map(MeshNow.Problem.init),
       services: overview.graph.services.count { $0.party.kind == .service },
       nodes: view.members.count { $0.state != .left }, rate: DashboardTable.short(overview.graph.incomingRate),
       isReadOnly: isReadOnly, trial: TrialHandlers(node: node).news)

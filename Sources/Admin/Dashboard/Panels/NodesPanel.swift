@@ -50,6 +50,7 @@ struct HostsView: Encodable {
   var members: [Member]
   var certificates: [Certificate]
   var events: Events
+  var sites: SitesInfo
 }
 
 /// Shows the nodes, their certificates, and the events of members and roles.
@@ -81,7 +82,7 @@ struct NodesPanel {
     spans[node.name] = await node.control.certificates.map(\.span)
     return HostsView(
       time: now, revision: view.control.revision.number, members: members, certificates: Self.certificates(spans),
-      events: HostsView.Events(from: story.first?.time ?? now, list: story))
+      events: HostsView.Events(from: story.first?.time ?? now, list: story), sites: await SiteDirectory(node: node).sites())
   }
 
   /// Each node's own, and the authorities once.

@@ -5,7 +5,7 @@ public struct DocumentSource: Hashable, Comparable, Sendable, CustomStringConver
   /// The document's URL as it is written, or the issuer whose key set it is.
   public let name: String
   /// The URL that is requested first.
-  let url: HTTPURL
+  package let url: HTTPURL
   /// There is another document at `url`, which says where this one is.
   let isDiscovered: Bool
   /// Set where the same name means another document in each namespace.

@@ -4,6 +4,7 @@ import HTTPClient
 import Membership
 import Networking
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
 import Transport
@@ -55,15 +56,15 @@ public actor WasmModuleLoader {
 
   public var isLoading: Bool { tasks.keys.contains { loaded[$0] == nil } }
 
-  /// A sentence for each module that is not ready.
-  public var problems: [String] {
-    tasks.keys.compactMap { source -> String? in
+  /// One for each module that is not ready.
+  public var problems: [Problem] {
+    tasks.keys.compactMap { source -> Problem? in
       switch loaded[source] {
-      case nil: "the module \(source.shownURL) is being loaded"
-      case .failure(let error)?: "the module \(source.shownURL) is not loaded: \(error)"
+      case nil: Problem(.loading, "the module \(source.shownURL) is being loaded")
+      case .failure(let error)?: Problem(.moduleLoad, "the module \(source.shownURL) is not loaded: \(error)")
       case .success?: nil
       }
-    }.sorted()
+    }.sorted { $0.text < $1.text }
   }
 
   func part(_ key: String, at offset: Int) -> ModulePart { part(of: tasks.keys.first { $0.key == key }, at: offset) }

@@ -19,7 +19,7 @@ public struct ReportedCall: Sendable {
     (self.side, self.status, self.flags) = (side, status, flags)
     let bucket = RequestMetrics.durationScale.shownBounds.count { $0 < duration.inSeconds * 1000 }
     numbers = CallNumbers(
-      requests: 1, failures: status >= 500 ? 1 : 0, microseconds: UInt64(clamping: duration.nanosecondsClamped / 1000),
-      durations: DurationCounts([UInt64](repeating: 0, count: bucket) + [1]))
+      DurationCounts([UInt64](repeating: 0, count: bucket) + [1]), ending: CallOutcome(status: status, flags: flags),
+      microseconds: UInt64(clamping: duration.nanosecondsClamped / 1000))
   }
 }

@@ -4,6 +4,7 @@ import Inspection
 import Membership
 import Networking
 import Primitives
+import Problems
 import Transport
 
 /// The traffic of all nodes at one moment.
@@ -17,10 +18,9 @@ public struct MeshTraffic: Sendable {
   public var ejected: [MeshHealth.Facts.EjectedEndpoint: [String]] = [:]
   public var missingDestinations: Set<MeshHealth.Facts.MissingDestination> = []
   public var refusals: [RecentRefusal] = []
-  public var certificateNotes: Set<CertificateNote> = []
-  public var storageTroubles: [NodeName: String] = [:]
-  /// `TrafficReport.problems`
-  public var problems: [NodeName: [String]] = [:]
+  public var problems: [NodeName: [Problem]] = [:]
+  /// `TrafficReport.stoppedServices`
+  public var stoppedServices: [NodeName: [String]] = [:]
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
@@ -33,9 +33,8 @@ public struct MeshTraffic: Sendable {
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
     refusals += report.refusals ?? []
-    certificateNotes.formUnion(report.certificateNotes ?? [])
-    storageTroubles[node] = report.storageTrouble
-    problems[node] = report.problems
+    if case let all = report.allProblems, !all.isEmpty { problems[node] = all }
+    if let stopped = report.stoppedServices, !stopped.isEmpty { stoppedServices[node] = stopped }
   }
 
   fileprivate mutating func add(_ sum: TrafficSum, _ tables: [[ServiceCall?]], receivedAt received: UInt64) {

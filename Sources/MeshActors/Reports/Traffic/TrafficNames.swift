@@ -33,8 +33,22 @@ struct TrafficNames {
       target.workload.isEmpty ? .unknown : target.principal.isEmpty ? .none : .mutualTLS
     return .sent(
       ServiceCall(
-        party(labels.source), to: called(labels.service).at(site: otherSite(of: target)), version: target.version,
+        party(labels.source),
+        to: called(labels.service).at(site: target.workload.isEmpty ? site(serving: labels.service) : otherSite(of: target)),
+        version: target.version,
         protection: protection))
+  }
+
+  /// For calls that failed before an endpoint was chosen. Nil where the service is this site's own.
+  private func site(serving labels: ServiceLabels) -> String? {
+    guard let snapshot, labels.isRegistered, let index = snapshot.firstService(where: { $0.host == labels.host }) else {
+      return nil
+    }
+    let sites = Set(
+      snapshot.workloads.lazy.filter { $0.service == labels.name && $0.namespace == labels.namespace }.map(\.site))
+    let others = sites.compactMap { $0?.string }
+    if snapshot.services[index].origin == .serviceImport { return others.count == 1 ? others[0] : "clusterset" }
+    return sites.count == 1 ? others.first : nil
   }
 
   private func otherSite(of labels: WorkloadLabels) -> String? {

@@ -2,6 +2,7 @@ import Cluster
 import Inspection
 import Networking
 import Primitives
+import Problems
 import Proxy
 import SnapshotModel
 import Telemetry
@@ -19,18 +20,16 @@ public actor TrafficRecorder {
   /// By worker, the flows by their numbers.
   private var workers: [(reader: MetricsReader, flows: [TrafficNames.Flow])] = []
   private var refusals = RefusalHistory()
-  nonisolated let trialCounts: TrialCounts = TrialCounts()
+  package nonisolated let trialCounts: TrialCounts = TrialCounts()
   private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
   /// Cached for one revision and one state of the registry.
   private var missing: (state: SIMD2<UInt64>, found: [MeshHealth.Facts.MissingDestination])?
-  private var certificateNotes: [CertificateNote] = []
+  private var stopped: StoppedServices = StoppedServices()
   private var certificates: @Sendable () async -> [CertificateSpan] = { [] }
-  private var crashWatch: CrashWatch?
-  private var nodeProblems: @Sendable () async -> [String] = { [] }
-  private var storageTrouble: @Sendable () -> String? = { nil }
+  private var problems: @Sendable () async -> [Problem] = { [] }
 
   public init(proxy: ProxyRuntime, capture: HostCapture, clock: WallClock) {
     self.proxy = proxy
@@ -55,12 +54,9 @@ public actor TrafficRecorder {
   // MARK: Told by the node
 
   public func note(_ events: [ClusterEvent]) { record.add(events) }
-  public func use(_ notes: [CertificateNote]) { certificateNotes = notes }
   public func use(certificates: @escaping @Sendable () async -> [CertificateSpan]) { self.certificates = certificates }
-  public func use(_ crashWatch: CrashWatch?) { self.crashWatch = crashWatch }
-  public func use(nodeProblems: @escaping @Sendable () async -> [String]) { self.nodeProblems = nodeProblems }
+  public func use(problems: @escaping @Sendable () async -> [Problem]) { self.problems = problems }
   public func use(trialAnswers: @escaping @Sendable (TrialQuestion) async -> TrialAnswer) { self.trialAnswers = trialAnswers }
-  public func use(storageTrouble: @escaping @Sendable () -> String?) { self.storageTrouble = storageTrouble }
 
   /// Counts calls that did not pass this node's workers.
   public func count(_ reported: [ReportedCall]) {
@@ -78,7 +74,7 @@ public actor TrafficRecorder {
   // MARK: Reading
 
   /// Takes all that the workers have counted until now.
-  func catchUp() async {
+  package func catchUp() async {
     readAt = nil
     await read()
     await readRefusals()
@@ -104,6 +100,7 @@ public actor TrafficRecorder {
     let isLate = elapsed > Self.lateness
     if isLate { advance(to: step) }
     let names = TrafficNames(snapshot: proxy.snapshot)
+    if let snapshot = names.snapshot { stopped.follow(snapshot, at: clock.milliseconds()) }
     for (worker, reading) in readings.enumerated() {
       if worker == workers.count { workers.append((MetricsReader(), [])) }
       let changes = workers[worker].reader.changes(in: reading)
@@ -129,7 +126,9 @@ public actor TrafficRecorder {
   private func add(_ change: MetricsReader.Change, _ flow: TrafficNames.Flow) {
     switch flow {
     case .sent(let call):
-      let fault = CallFault(flags: change.outcome.flags, status: change.outcome.responseCode)
+      let fault = CallFault(
+        flags: change.outcome.flags, status: change.outcome.responseCode,
+        grpcStatus: change.outcome.grpcStatus.flatMap { $0 < 16 ? $0 : nil })
       calls.add(change.numbers, to: call, fault: change.numbers.failures > 0 ? fault : nil)
     case .received(let workload, let anonymous):
       received.add(change.numbers, to: workload)
@@ -150,17 +149,12 @@ public actor TrafficRecorder {
     return refusals.metric
   }
 
-  /// One script may fail at every workload, with another error on each worker; `status` has them all.
-  private static let problemsMax = 5
-
   func report(_ question: TrafficQuestion) async -> TrafficReport {
     var report = TrafficReport()
     let wantsReceived = question.workloads.map { !$0.isEmpty } ?? question.recent
     if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent {
-      let problems =
-        await (crashWatch?.reasonsNotReady ?? []) + nodeProblems() + proxy.filterProblems() + proxy.logins.problems
-      report.problems = Array(problems.prefix(Self.problemsMax))
+      report.report(await problems())
       addRecent(to: &report, question)
     }
     if question.recent || question.refusals == true {
@@ -187,8 +181,7 @@ public actor TrafficRecorder {
         service: "\(service.namespace)/\(service.name)", address: AddressForm.hostPort(endpoint.address, endpoint.port))
     }
     report.missing = recent.calls.contains { $0.fault?.flags.contains(.noClusterFound) == true } ? missingDestinations() : []
-    report.certificateNotes = certificateNotes
-    report.storageTrouble = storageTrouble()
+    report.stoppedServices = stopped.latest
     report.time = clock.milliseconds()
     let known = question.knownEvents ?? 0
     report.events = record.events(after: known >> 20 == began ? known & 0xF_FFFF : 0)

@@ -1,4 +1,5 @@
 import Inspection
+import Problems
 import Trials
 
 /// A query for a node's traffic. Parts that are not wanted cost nothing.
@@ -37,12 +38,15 @@ public struct TrafficReport: Sendable, Codable {
   public var missing: [MeshHealth.Facts.MissingDestination]?
   public var refusals: [RecentRefusal]?
   public var trial: TrialAnswer?
-  /// Certificates that end soon.
+  /// Nil from earlier versions and through their relays. Those have only the sentences of the next three fields.
+  public var codedProblems: [Problem]?
   public var certificateNotes: [CertificateNote]?
   /// The reason why the node cannot store changes.
   public var storageTrouble: String?
-  /// Filters that fail there, a safe start, a compiler that is stuck.
+  /// The other problems.
   public var problems: [String]?
+  /// The ids of the services whose last workload there has stopped lately.
+  public var stoppedServices: [String]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
   /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.

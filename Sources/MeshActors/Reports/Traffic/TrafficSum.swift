@@ -86,11 +86,12 @@ struct NodeTraffic: Sendable {
 extension TrafficReport {
   /// Nil for a node that is well.
   fileprivate var troubles: TrafficReport? {
-    let counts: [Int?] = [ejected?.count, missing?.count, certificateNotes?.count, problems?.count, storageTrouble?.count]
+    let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
     var kept: TrafficReport = TrafficReport()
     (kept.ejected, kept.missing, kept.certificateNotes) = (ejected, missing, certificateNotes)
     (kept.problems, kept.storageTrouble) = (problems, storageTrouble)
+    (kept.codedProblems, kept.stoppedServices) = (codedProblems, stoppedServices)
     return kept
   }
 }

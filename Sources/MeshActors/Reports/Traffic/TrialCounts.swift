@@ -7,10 +7,10 @@ import Telemetry
 import Trials
 
 /// This node's `TrialCounters`, which `TrafficRecorder` writes when it reads the workers' counts. No request touches it.
-final class TrialCounts: Sendable {
+package final class TrialCounts: Sendable {
   private let ledger: Mutex<TrialCounters> = Mutex(TrialCounters())
 
-  func with<Result: Sendable>(_ body: (inout TrialCounters, Instant) -> Result) -> Result {
+  package func with<Result: Sendable>(_ body: (inout TrialCounters, Instant) -> Result) -> Result {
     ledger.withLock { body(&$0, EventLoop.monotonicNow()) }
   }
 

@@ -92,6 +92,8 @@ final class Exports {
     }
   }
 
+  var failingReceivers: [String] { all.filter { $1.isFailing && worker.state.tells($0) }.map(\.value.subject.receiver) }
+
   /// Drops the oldest batch of whoever has most, until there is room.
   func makeRoom() {
     while all.values.reduce(0, { $0 + $1.waitingBytes }) > TelemetryLimits.exportBytesMax {

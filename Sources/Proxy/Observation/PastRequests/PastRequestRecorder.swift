@@ -36,7 +36,9 @@ struct PastRequestRecorder {
 
   @inline(never) func keepOrTell(isTraced: Bool) {
     let took = now.nanoseconds &- exchange.info.began.nanoseconds
-    let isFailed = exchange.info.status >= 400 || exchange.info.status == 0 || exchange.grpc?.status ?? 0 != 0
+    let isFailed =
+      exchange.info.status >= 400 || exchange.grpc?.status ?? 0 != 0
+      || CallOutcome(status: exchange.info.status, flags: exchange.info.flags) != .succeeded
     if worker.kept.isTapped { tellTaps(took, isFailed: isFailed) }
     guard exchange.head.headers.contains(.requestID) else { return }
     let place = exchange.routing.cluster ?? -1 - (exchange.peers.inbound?.localWorkload ?? 0)

@@ -5,8 +5,8 @@ import Synchronization
 
 struct LuaError: Error, CustomStringConvertible {
   let description: String
-
-  var isOverrun: Bool { description.hasSuffix("its instruction limit") || description.hasSuffix("its time limit") }
+  /// The script ran too long.
+  var isOverrun: Bool = false
 }
 
 /// An interpreter with `LuaPrelude` loaded. It exchanges lists of strings with the host. Confined to one thread.
@@ -69,7 +69,10 @@ package final class LuaState {
     let strings = CStrings(arguments)
     let error = withExtendedLifetime(strings) { clua_call(state, strings.list) }
     results = nil
-    if let error { throw LuaError(description: String(String(cString: error).prefix(FilterLimits.nameBytes))) }
+    if let error {
+      throw LuaError(
+        description: String(String(cString: error).prefix(FilterLimits.nameBytes)), isOverrun: clua_is_overrun(error))
+    }
   }
 
   private func callHost(_ arguments: clua_strings) -> clua_strings {

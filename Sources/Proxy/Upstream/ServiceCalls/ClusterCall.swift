@@ -286,7 +286,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     guard let ticket else { return }
     clusterState.balancer.report(
       status == 0 ? .localOriginFailure : .response(status: UInt16(clamping: status)), ticket, now: worker.loop.now)
-    countForRelease(isFailed: status == 0 || status >= 500)
+    countForRelease(isFailed: CallOutcome.failsRelease(status: UInt16(clamping: status)))
   }
 
   private func countForRelease(isFailed: Bool) {

@@ -45,4 +45,7 @@ void clua_free(clua_state *state);
 /// Returns NULL, or an error message that is valid until the next call. The thread needs a signal stack.
 const char *_Nullable clua_call(clua_state *state, clua_strings arguments);
 
+/// Whether an error of `clua_call` is that the script ran too long.
+bool clua_is_overrun(const char *error);
+
 #pragma clang assume_nonnull end

@@ -1,0 +1,56 @@
+import Inspection
+import MeshActors
+import MeshObjects
+import Problems
+import Telemetry
+
+/// The releases of a cluster in `status` and in the metrics.
+struct ReleaseReports {
+  private let records: [ReleaseRecord]
+
+  init(_ records: [ReleaseRecord]) { self.records = records }
+
+  /// Releases under way, and failed ones whose selector the Service still has.
+  func problems(stoppedHere: [ReleaseRecord]) -> [Problem] {
+    let open = records.filter {
+      $0.release.phase.isUnderWay || $0.release.phase == .failed && $0.release.written != $0.release.primary
+    }
+    let states = open.map { record -> String in
+      let release = record.release
+      // The sentence of a weight is as old as the weight.
+      let state =
+        release.phase == .progressing
+        ? "\(record.id) is being released: \(release.names.candidate) gets \(release.weight) %" : record.sentence
+      let remedy = release.remedy(forSelector: release.written).map { "; \($0)" } ?? ""
+      return "\(state)\(remedy); see: mesh-node rollout status \(record.service.name) -n \(record.service.namespace)"
+    }
+    let stops = stoppedHere.map {
+      "this node sends \($0.release.names.candidate) of \($0.id) no requests: too many of its own have failed there"
+    }
+    return (states + stops).map { Problem(.release, $0) }
+  }
+
+  var metrics: [MetricFamily] {
+    guard !records.isEmpty else { return [] }
+    let labels = ["namespace", "service"]
+    func values(_ record: ReleaseRecord) -> [String] { [record.service.namespace, record.service.name] }
+    return [
+      .gauge(
+        "mesh_release_phase", "1 for the phase of a Service's latest release.", labels + ["phase"],
+        records.flatMap { record in
+          Release.Phase.allCases.map { (values(record) + [$0.rawValue], record.release.phase == $0 ? 1 : 0) }
+        }),
+      .gauge(
+        "mesh_release_weight", "Percent of the requests that go to the canary.", labels,
+        records.map { (values($0), Double($0.release.weight)) }),
+    ]
+  }
+}
+
+extension ReleaseRecord {
+  package var sentence: String {
+    let weight = release.phase.isUnderWay ? " at \(release.weight) %" : ""
+    let reason = release.message.isEmpty ? "" : ": \(release.message)"
+    return "the release of \(id) to \(release.names.candidate) is \(release.phase.rawValue)\(weight)\(reason)"
+  }
+}

@@ -1,0 +1,100 @@
+import Problems
+
+extension MeshHealth {
+  /// Facts that the calls do not show.
+  public struct Facts: Sendable {
+    public struct Node: Sendable {
+      public var name: String
+      public var isVoter: Bool
+      /// Since when it is dead, in milliseconds since 1970; nil: it is not.
+      public var deadSince: UInt64?
+      /// Services whose last endpoint it had, by id.
+      public var orphans: [String] = []
+      /// Why its numbers are missing.
+      public var silence: String?
+
+      public init(_ name: String, isVoter: Bool, deadSince: UInt64? = nil, orphans: [String] = [], silence: String? = nil) {
+        self.name = name
+        self.isVoter = isVoter
+        self.deadSince = deadSince
+        self.orphans = orphans
+        self.silence = silence
+      }
+    }
+    /// A destination of a route that does not exist.
+    public struct MissingDestination: Hashable, Sendable, Codable {
+      /// The id of the service that the route is for.
+      public var service: String
+      /// Such as `subset v9` or a host.
+      public var destination: String
+      /// Such as `VirtualService default/reviews`.
+      public var object: String
+      public var percent: Int
+
+      public init(service: String, destination: String, object: String, percent: Int) {
+        self.service = service
+        self.destination = destination
+        self.object = object
+        self.percent = percent
+      }
+    }
+    public struct EjectedEndpoint: Hashable, Sendable, Codable {
+      public var service: String
+      public var address: String
+
+      public init(service: String, address: String) {
+        self.service = service
+        self.address = address
+      }
+    }
+    public struct Change: Sendable {
+      public var revision: UInt64
+      public var time: UInt64
+      public var concerns: @Sendable (_ caller: CallParty, _ called: CallParty) -> Bool
+
+      public init(
+        revision: UInt64, time: UInt64, concerns: @escaping @Sendable (CallParty, CallParty) -> Bool = { _, _ in true }
+      ) {
+        self.revision = revision
+        self.time = time
+        self.concerns = concerns
+      }
+    }
+    /// A problem that nodes have reported, or that concerns their hosts.
+    public struct HostProblem: Hashable, Sendable {
+      public var nodes: [String]
+      public var problem: Problem
+
+      public init(_ problem: Problem, at nodes: [String]) {
+        self.problem = problem
+        self.nodes = nodes
+      }
+    }
+
+    public var now: UInt64
+    public var nodes: [Node] = []
+    public var hostProblems: [HostProblem] = []
+    /// Too few voters live to decide anything.
+    public var isQuorumLost = false
+    /// Voters that are not among `nodes`, because they were stopped or have not been seen.
+    public var absentVoters: [String] = []
+    public var missing: [MissingDestination] = []
+    /// By the node that does not send to it.
+    public var ejected: [EjectedEndpoint: [String]] = [:]
+    /// The node that has each address.
+    public var addresses: [String: String] = [:]
+    /// When each live node became so, in milliseconds since 1970.
+    public var aliveSince: [String: UInt64] = [:]
+    /// By node, the ids of the services whose last workload there has stopped lately.
+    public var stoppedServices: [String: [String]] = [:]
+    /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
+    public var openGuards: [(object: String, reason: String)] = []
+    public var refusals: [RecentRefusal] = []
+    /// Oldest first.
+    public var changes: [Change] = []
+    /// The problems of the previous judgement. A problem without a known start keeps the start that it had there.
+    public var before: [MeshProblem] = []
+
+    public init(now: UInt64) { self.now = now }
+  }
+}

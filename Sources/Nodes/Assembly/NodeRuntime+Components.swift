@@ -1,0 +1,113 @@
+import Admin
+import Cluster
+import Controllers
+import EnvoyAPI
+import MeshActors
+import Networking
+import Primitives
+import Proxy
+import Synchronization
+import Telemetry
+import Trials
+
+extension NodeRuntime {
+  nonisolated var components: [any NodeComponent] { componentList.withLock { $0 } }
+  nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
+  nonisolated var reachability: Reachability { Reachability(cluster: cluster, system: system, log: log) }
+
+  /// All that the node does in the background. Within a phase, components start in this order.
+  func makeComponents() -> [any NodeComponent] {
+    [
+      ClusterProblems(node: self),
+      BackgroundJob { await self.identities.run() },
+      BackgroundJob { await self.borrowedSecrets.run() },
+      logins,
+      BackgroundJob { await self.followCluster() },
+      firstConfiguration,
+      BackgroundJob { await self.allocateAddresses() },
+      FetchedDocuments(node: self),
+      ProxyProblems(node: self),
+      BackgroundJob { await self.ownTraffic.run() },
+      trialParticipant,
+      TrialController(cluster: access, report: reportTrial),
+      releaseController,
+      BackgroundJob { await self.catchingUp.run(self.configuration) },
+      BackgroundJob { await self.watchRegistry() },
+      BackgroundJob { await Self.returnMemory() },
+      joinSecretSynchronizer,
+      CertificateWatch(node: self),
+      parts.certificateController(of: self),
+      BackgroundJob { await self.watchTLSFiles() },
+      MetricsPush(node: self),
+      HostSetupProblems(node: self),
+      sites,
+      addressController,
+      BackgroundJob(.accepting) { await self.followGrant() },
+      BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },
+      BackgroundJob(.accepting) { await self.lastKnown.run() },
+      BackgroundJob(.accepting) { await self.dropLeftovers() },
+      BackgroundJob(.established) { await StartupLog(node: self).run() },
+      SettingsProposer(cluster: cluster, file: file, storage: parts.storage, log: log),
+      AuthorityLimit(cluster: cluster),
+      BackgroundJob(.established) { await self.removeDeadNodes() },
+      BackgroundJob(.established) {
+        await InitialHardening(file: self.file, storage: self.parts.storage).run(in: self.cluster)
+      },
+      reachability,
+      BackgroundJob(.established) { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) },
+    ]
+  }
+
+  func startComponents(_ phase: StartPhase) async {
+    for component in components where component.startPhase == phase {
+      await component.start()
+      // A lower priority than the tasks that answer commands, which do not wait for a compilation.
+      tasks.append(Task(priority: .medium) { await component.run() })
+    }
+  }
+
+  func stopComponents(_ phase: StopPhase) async { for component in components.reversed() { await component.stop(phase) } }
+
+  private nonisolated func removeDeadNodes() async {
+    await DeadNodeRemoval(node: services, fileSettings: file.settings) { [log] in log.warning($0) }.run()
+  }
+
+  private var trialParticipant: TrialParticipant {
+    TrialParticipant(
+      cluster: access, snapshots: snapshots, traffic: ownTraffic, trouble: { [weak self] in await self?.reasonsNotReady.first },
+      follow: { [keySets, modules, snapshots] in
+        await keySets.follow(snapshots)
+        await modules.want(snapshots.modules)
+      })
+  }
+
+  private var reportTrial: TrialController.Report {
+    { [log, audit = parts.audit] status, promotion in
+      if promotion == nil { log.warning(status.sentence) } else { log.info(status.sentence) }
+      let tellAuthor: @Sendable (inout AuditLine) -> Void = { $0.add("reported_user", status.author) }
+      audit?.note(promotion == nil ? "drop" : "promote", of: status, tellAuthor)
+      if let promotion { audit?.note(promotion.change, promotion.reply, tellAuthor) }
+    }
+  }
+
+  private var releaseController: ReleaseController {
+    ReleaseController(
+      cluster: access, local: snapshots.releases, refreshSnapshot: { [snapshots] in await snapshots.refresh() },
+      report: { [log, audit = parts.audit] record, revision in
+        log.info(record.sentence)
+        audit?.note(record, revision: revision) { _ in }
+      })
+  }
+
+  private var addressController: AddressController {
+    let surroundings = AddressController.Surroundings(
+      hook: file.addressHook.map { file.resolved($0) }, reasonNotReady: { [weak self] in await self?.reasonsNotReady.first },
+      publish: { [cluster] stances in cluster.assumeIsolated { (try? $0.publish(addresses: stances)) != nil } },
+      askWorkers: { [proxy] in proxy.afterEachWorkersTurn($0) }, tell: { [log] in log.note($0) },
+      acquired: { [ownTraffic, clock = parts.clock, name = node.name] address, claim, reason in
+        let event = ClusterEvent.role(address, to: name.string, epoch: claim, because: reason, at: clock.milliseconds())
+        Task { await ownTraffic.note([event]) }
+      })
+    return AddressController(cluster: access, addresses: snapshots.movingAddresses, loop: loop, in: surroundings)
+  }
+}

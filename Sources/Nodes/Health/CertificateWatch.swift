@@ -1,0 +1,53 @@
+import Admin
+import Cluster
+import Controllers
+import MeshActors
+import Networking
+import Primitives
+import Problems
+import SnapshotModel
+import Telemetry
+
+/// Watches the ends of the certificates that this node shows or trusts.
+actor CertificateWatch: NodeComponent {
+  private static let logInterval: Duration = .seconds(60)
+  /// A gateway may have a thousand certificates to parse, and `top` asks every second.
+  private static let memorySeconds: Int64 = 2
+
+  private let node: NodeRuntime
+  private var known: (revision: UInt64?, at: Int64, problems: [Problem])?
+
+  init(node: NodeRuntime) { self.node = node }
+
+  /// Says once in the log what `status` says as long as it lasts.
+  func run() async {
+    var said: Set<String> = []
+    await Reconciler(node.access).run {
+      let texts = await (problems() + CertificateReports(node.cluster.view, at: node.parts.clock.seconds).problems).map(\.text)
+      for text in texts where !said.contains(text) { node.log.warning(text) }
+      said = Set(texts)
+      return .after(Self.logInterval)
+    }
+  }
+
+  func problems() async -> [Problem] {
+    let (revision, now) = (await node.snapshots.serving?.snapshot.revision, node.parts.clock.seconds)
+    if let known, known.revision == revision, (0..<Self.memorySeconds).contains(now - known.at) { return known.problems }
+    let problems = await node.certificates.compactMap { held in
+      held.note(at: now).map { Problem(held.state(at: now).isUsable ? .certificateExpiring : .certificateInvalid, $0) }
+    }
+    known = (revision, now, problems)
+    return problems
+  }
+
+  func metrics() async -> [MetricFamily] {
+    let ends = await node.certificates.map {
+      (["\($0.kind)", $0.name, hexString($0.certificate.serial)], Double($0.certificate.notAfter))
+    }
+    return [
+      .gauge(
+        "mesh_certificate_expiry_timestamp_seconds", "When a certificate that this node shows or trusts ends, in Unix time.",
+        ["kind", "name", "serial"], ends)
+    ]
+  }
+}

@@ -1,0 +1,104 @@
+import Cluster
+import Consensus
+import Controllers
+import Membership
+import MeshActors
+import Primitives
+import Problems
+import Transport
+
+/// What is wrong between this node and the others.
+struct ClusterProblems: NodeComponent {
+  let node: NodeRuntime
+
+  private static let noticeableGraceSeconds: Int64 = 3
+
+  func problems() async -> [Problem] {
+    let view = node.cluster.view
+    return await ofQuorum(view) + ofMembers(view) + ofGossip(view) + ofCredentials(view)
+  }
+
+  private func ofQuorum(_ view: ClusterView) async -> [Problem] {
+    if let waiting = StartupLog.waitForFounders(in: view) {
+      let refusals = await node.linkLog.refusals(among: view.awaitedFounders)
+      return ([waiting] + refusals).map { Problem(.starting, $0, severity: .info) }
+    }
+    var problems: [Problem] = []
+    if !view.quorum.isReachable, view.exclusion == nil {
+      problems.append(Problem(.noQuorum, view.noQuorum.message, scope: .local).withoutRemedy)
+    }
+    if let trouble = await node.identities.trouble {
+      problems.append(
+        Problem(.certificateInvalid, trouble, severity: .warning, scope: view.quorum.isReachable ? .node : .local))
+    }
+    return problems
+  }
+
+  private func ofMembers(_ view: ClusterView) -> [Problem] {
+    var problems = view.clockLeads.sorted { $0.key < $1.key }.map { name, seconds in
+      Problem(
+        .clockSkew,
+        "the clock of \(name) is \(abs(seconds)) s \(seconds > 0 ? "ahead of" : "behind") this node's; "
+          + "certificates may be refused: let both follow one time server", scope: .local)
+    }
+    for member in view.members where view.control.posture(of: member.name) == .draining {
+      let text = "\(member.name) drains: it gets no new requests; to put it back into service: mesh-node undrain \(member.name)"
+      problems.append(Problem(.draining, text))
+    }
+    if let note = view.onlyVoterNote { problems.append(Problem(.singleVoter, note, scope: .local)) }
+    for member in view.members where member.state.isLive && member.hosts.reached(from: node.node.hosts) == nil {
+      let text = "\(member.name) and this node have no address family in common: give one of them a secondAddress"
+      problems.append(Problem(.nodeUnreachable, text, severity: .warning))
+    }
+    return problems
+  }
+
+  private func ofGossip(_ view: ClusterView) async -> [Problem] {
+    var problems: [Problem] = []
+    if case let lagging = await node.outOfStep.map(\.string), !lagging.isEmpty {
+      let text = "registries out of step: \(lagging.joined(separator: ", "))"
+      problems.append(
+        Problem(.gossipFailure, text, remedy: "check that TCP and UDP \(node.file.ports.link) are open between the hosts"))
+    }
+    if case let unreached = await node.cluster.unreachedByUDP.map(\.string).sorted(), !unreached.isEmpty {
+      let text =
+        "gossip by UDP gets no answer from \(unreached.joined(separator: ", ")), so updates spread slowly: "
+        + "open UDP \(node.file.ports.link) between the hosts, in both directions"
+      problems.append(Problem(.gossipFailure, text))
+    }
+    // Probes of nodes that are down raise the score, too.
+    if view.localHealthScore > 0, view.members.count > 1, view.members.allSatisfy({ $0.state == .alive }) {
+      let text =
+        "gossip probes of this node went unanswered lately (health score \(view.localHealthScore)), "
+        + "so it waits longer before it suspects others"
+      problems.append(Problem(.busy, text))
+    }
+    if case let seconds = await node.cluster.gracePeriod.components.seconds, seconds >= Self.noticeableGraceSeconds {
+      let text =
+        "this node or its peers are short of CPU: failures are noticed, and new workloads known, about \(seconds) s later"
+      problems.append(Problem(.busy, text))
+    }
+    return problems
+  }
+
+  private func ofCredentials(_ view: ClusterView) async -> [Problem] {
+    let cluster = node.cluster
+    var problems = await (node.gateways.notes + node.borrowedSecrets.notes).map { Problem(.credentialsMissing, $0) }
+    if !cluster.secrets.isShared, !cluster.isWorker {
+      let text = "no member has given this node the key of the Secrets yet: what needs a Secret is not served"
+      problems.append(Problem(.credentialsMissing, text, remedy: "start a control node that has it"))
+    }
+    if cluster.joinSecrets.joinSecret == nil, cluster.secrets.isShared {
+      let text =
+        "no member has given this node the join secret, without which the Secrets of a backup cannot be restored; "
+        + "upgrade and start a node that has it, or make a new one: mesh-node rotate-join-secret"
+      problems.append(Problem(.credentialsMissing, text))
+    }
+    let others = view.nodesWithAnotherSecret(than: view.control.identity?.secret.check ?? cluster.secrets.check).map(\.string)
+    if !others.isEmpty {
+      let text = "the join secret of \(others.joined(separator: ", ")) is another one: the file has to be the same on all hosts"
+      problems.append(Problem(.credentialsMissing, text, scope: .cluster))
+    }
+    return problems
+  }
+}

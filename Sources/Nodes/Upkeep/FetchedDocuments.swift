@@ -1,0 +1,68 @@
+import Cluster
+import Controllers
+import MeshActors
+import Problems
+import Proxy
+import SnapshotModel
+import Telemetry
+
+/// The key sets, SPIFFE bundles and modules that the node fetches for its configuration.
+struct FetchedDocuments: NodeComponent {
+  let node: NodeRuntime
+
+  func run() async {
+    async let missed: Void = refreshMissedKeySets()
+    for await _ in node.snapshots.keyServers.changes.stream { await node.keySets.follow(node.snapshots) }
+    await missed
+  }
+
+  private func refreshMissedKeySets() async {
+    for await source in node.proxy.missedKeySets { await node.keySets.refreshNow(source) }
+  }
+
+  func stop(_ phase: StopPhase) async {
+    guard case .closing = phase else { return }
+    await node.bundles.close()
+    await node.keySets.close()
+    await node.modules.close()
+  }
+
+  func problems() async -> [Problem] {
+    await Self.problems(.spiffeBundleFetch, "SPIFFE bundle", node.bundles.statuses)
+      + Self.problems(.keySetFetch, "key set", node.keySets.statuses) + node.modules.problems
+  }
+
+  func metrics() async -> [MetricFamily] { bundles(await node.bundles.statuses) }
+
+  /// Calls go on with the last good copy.
+  private static func problems<Content>(_ code: Problem.Code, _ name: String, _ statuses: [DocumentStatus<Content>])
+    -> [Problem]
+  {
+    statuses.compactMap { status in
+      status.trouble.map {
+        Problem(code, "the \(name) of \(status.source): \($0)", severity: status.content == nil ? .error : .warning)
+      }
+    }
+  }
+
+  /// The state of the SPIFFE bundles that the configuration names, by URL.
+  private func bundles(_ statuses: [DocumentStatus<SPIFFEBundle>]) -> [MetricFamily] {
+    guard !statuses.isEmpty else { return [] }
+    let now = node.parts.clock.seconds
+    func series(_ value: (DocumentStatus<SPIFFEBundle>) -> Double?) -> [([String], Double)] {
+      statuses.compactMap { status in value(status).map { (["\(status.source)"], $0) } }
+    }
+    return [
+      .gauge(
+        "mesh_spiffe_bundle_age_seconds", "Seconds since the SPIFFE bundle was last fetched.", ["url"],
+        series { $0.fetchedAtUnixSeconds.map { Double(max(0, now - $0)) } }),
+      .gauge(
+        "mesh_spiffe_bundle_authorities", "Authorities that are trusted because of the SPIFFE bundle.", ["url"],
+        series { $0.content.map { Double($0.authorities.count) } }),
+      MetricFamily(
+        name: "mesh_spiffe_bundle_failures_total", help: "Attempts to fetch the SPIFFE bundle that failed.", kind: .counter,
+        labelNames: ["url"],
+        series: statuses.map { MetricSeries(labelValues: ["\($0.source)"], value: .number(Double($0.failures))) }),
+    ]
+  }
+}

@@ -1,0 +1,204 @@
+extension Problem.Code {
+  package struct Entry {
+    /// The usual one.
+    package let severity: Problem.Severity
+    /// For the troubleshooting page, in Markdown.
+    package let meaning: String
+    package let advice: String
+    /// Stands behind the sentences of this code. Nil where those say what to do.
+    package let remedy: String?
+
+    fileprivate init(_ severity: Problem.Severity, _ meaning: String, advice: String, remedy: String? = nil) {
+      self.severity = severity
+      self.meaning = meaning
+      self.advice = advice
+      self.remedy = remedy
+    }
+  }
+
+  package var entry: Entry {
+    switch self {
+    case .notAMember:
+      Entry(
+        .notReady, "The cluster refuses this node, or the node has begun a cluster of its own.",
+        advice:
+          "Follow the message. A node that was forgotten comes back with `mesh-node token create` and `mesh-node start --token`."
+      )
+    case .noQuorum:
+      Entry(
+        .error, "Too few voters run, so nothing can be changed. Routing goes on.",
+        advice:
+          "Start the missing voters. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
+        remedy: "start the missing voters")
+    case .nodeDown:
+      Entry(
+        .warning, "A node is dead, stopped, or does not answer.",
+        advice: "Start it. If it is gone for good, run `mesh-node forget NODE`.")
+    case .singleVoter:
+      Entry(
+        .warning, "A drain has left only one voter.", advice: "Finish the maintenance and run `mesh-node undrain`.",
+        remedy: "end the drain with mesh-node undrain")
+    case .nodeUnreachable:
+      Entry(
+        .error, "Other nodes cannot connect to the mesh port of a node.",
+        advice:
+          "Open TCP 15008 to that node. If it is behind NAT, give it a routable address or make it [a guest](sites.md#a-guest)."
+      )
+    case .gossipFailure:
+      Entry(
+        .warning, "Gossip gets no answer, or the registries of two nodes differ.",
+        advice: "Open UDP 15010 in both directions. Until then, nodes detect failures later.")
+    case .clockSkew:
+      Entry(
+        .warning, "The clock of a host differs from the others, so certificates may be refused.",
+        advice: "Let all hosts follow one time server.")
+    case .diskFull:
+      Entry(
+        .error, "The node cannot store changes.", advice: "Free space in the data directory. The node recovers by itself.",
+        remedy: "free space in the data directory")
+    case .hostSetup:
+      Entry(
+        .warning, "The host lacks something: open files, a library, or access to a directory.",
+        advice: "Follow the message, and restart the node after raising a limit.")
+    case .portInUse:
+      Entry(
+        .notReady, "A listener cannot be opened.",
+        advice: "Find the program that has the port with `ss -tulpn`, and stop it. The node keeps retrying.",
+        remedy: "stop the program that has the port (ss -tulpn)")
+    case .compilerFailure:
+      Entry(
+        .notReady, "The node has crashed or is stuck on a change, and may be leaving objects out.",
+        advice:
+          "Change or delete the named object, or roll back. See [the safe start](../reliability.md#crashes-and-the-safe-start)."
+      )
+    case .firstConfiguration:
+      Entry(
+        .warning, "The `config` of the cluster file cannot be applied to a new cluster.",
+        advice: "Copy or correct the files, or run `mesh-node apply -f PATH`.")
+    case .credentialsMissing:
+      Entry(
+        .warning, "The node lacks the join secret, the key of the Secrets, or a grant.",
+        advice: "Follow the message. A lost join secret is replaced by `mesh-node rotate-join-secret`.")
+    case .certificateInvalid:
+      Entry(
+        .error, "A certificate has expired, is not valid yet, or is missing.",
+        advice: "Replace a gateway's certificate. The nodes renew their own once they have a quorum.")
+    case .certificateExpiring: Entry(.warning, "A certificate ends soon.", advice: "Replace it as the message says.")
+    case .certificateOrder:
+      Entry(
+        .error, "An ACME certificate is not issued or not renewed.",
+        advice:
+          "Read the authority's answer in `mesh-node certificates --acme`, and correct the issuer, the DNS or the gateway.",
+        remedy: "correct the issuer or its server; see mesh-node certificates --acme")
+    case .tlsFiles:
+      Entry(
+        .error, "A certificate, key or CA file that an object names cannot be used.",
+        advice: "Put the file on every host that needs it. The node reads it again by itself.",
+        remedy: "put a readable certificate and key there, or correct the path")
+    case .keySetFetch:
+      Entry(
+        .error, "The JWKS of a RequestAuthentication cannot be fetched. Without an earlier copy, all tokens are refused.",
+        advice: "Correct the `jwksUri`, or repair its server.", remedy: "correct the jwksUri, or repair its server")
+    case .spiffeBundleFetch:
+      Entry(
+        .error, "The bundle of a federated trust domain cannot be fetched.",
+        advice: "Correct the `spiffeBundleUrl`, or repair its server.",
+        remedy: "correct the spiffeBundleUrl, or repair its server")
+    case .moduleLoad:
+      Entry(
+        .error, "The module of a WebAssembly plug-in cannot be loaded.",
+        advice: "Correct the plug-in's `url` or checksum, or repair its server.",
+        remedy: "correct the url of the plug-in, or repair its server")
+    case .filterFailure:
+      Entry(
+        .error, "A script or plug-in fails.", advice: "Correct or delete the named object.",
+        remedy: "correct or delete that object")
+    case .loginFailure:
+      Entry(
+        .error, "A SecurityPolicy cannot log users in.", advice: "Correct the policy or its Secret, or repair the provider.",
+        remedy: "correct the policy or its Secret, or repair its provider")
+    case .openGuard:
+      Entry(
+        .error, "An object that is meant to restrict access does not.",
+        advice: "Follow the message. See [guards with gaps](../reference/access-control.md#guards-with-gaps).")
+    case .gatewayConflict:
+      Entry(
+        .error, "A listener of a Gateway is left out, because another one has its port or host.",
+        advice: "Give one of them another port or host.", remedy: "change or delete one of the two")
+    case .movingAddress:
+      Entry(
+        .warning, "No node holds a moving address, or its holder has trouble.",
+        advice: "Run `mesh-node check` on the nodes with that gateway.",
+        remedy: "see mesh-node gateway list and mesh-node check")
+    case .siteLink:
+      Entry(
+        .warning, "Another site is silent or refuses this one, or a border has trouble.",
+        advice: "Start the borders of both sites, and open their ports. `mesh-node sites` shows each link.",
+        remedy: "check the borders of both sites; see mesh-node sites")
+    case .telemetryExport:
+      Entry(
+        .warning, "A receiver of traces, logs or metrics takes nothing.",
+        advice: "Start the receiver, or correct its extension provider.",
+        remedy: "start the receiver, or correct its provider in the mesh's settings")
+    case .auditLog:
+      Entry(
+        .warning, "The audit log is full or cannot be written.", advice: "Rotate the file, or free its disk.",
+        remedy: "rotate the file, or free its disk")
+    case .noEndpoint:
+      Entry(
+        .error, "A service has no healthy endpoint.",
+        advice: "Start a workload of it. `mesh-node services` says why a health check fails.",
+        remedy: "start a workload, or repair its health check; see mesh-node services")
+    case .workloadStopped:
+      Entry(
+        .error, "A workload has stopped, and others still call its address.",
+        advice: "Start it again. Changing mutual TLS does not help.", remedy: "start it again")
+    case .missingDestination:
+      Entry(
+        .error, "A route leads to a host or subset that is not defined.",
+        advice: "Add the Service, ServiceEntry or subset, or correct the route.", remedy: "define it, or correct the route")
+    case .endpointEjected:
+      Entry(
+        .warning, "Outlier detection keeps requests from an endpoint.",
+        advice: "Repair the workload. It gets requests again after the ejection time.", remedy: "repair that workload")
+    case .serviceFailing:
+      Entry(
+        .error, "At least 2 % of the calls to a service [fail](../reference/monitoring.md#failed-calls).",
+        advice: "Follow the message. `mesh-node explain --latest` shows the latest failed request.")
+    case .serviceSlow:
+      Entry(
+        .warning, "A tenth of the requests to a service take five times as long as nearly all did before.",
+        advice: "Find the slow requests with `mesh-node tap`, and pass their ids to `explain`.",
+        remedy: "find the slow requests with mesh-node tap")
+    case .callsRefused:
+      Entry(
+        .error,
+        "The mesh refuses calls, because of a policy, a limit or a missing route. For clients of a gateway and for rate limits it is a warning.",
+        advice: "If the calls are wanted, change what the message names.")
+    case .starting:
+      Entry(.notReady, "The node is starting, or waits for the other voters.", advice: "Wait, or start the named nodes.")
+    case .stopping: Entry(.notReady, "The node is stopping.", advice: "Nothing.")
+    case .draining: Entry(.info, "A node is drained.", advice: "Run `mesh-node undrain` when it should serve again.")
+    case .loading:
+      Entry(
+        .info, "A workload has not been healthy yet, or a module is being loaded.", advice: "Wait, or correct the health check."
+      )
+    case .busy:
+      Entry(.info, "Nodes are short of CPU, or lose probes, and detect failures later.", advice: "Give the hosts more CPU.")
+    case .trial: Entry(.info, "A change is on trial.", advice: "Wait for the verdict.")
+    case .release: Entry(.info, "A canary release is under way or has failed.", advice: "See `mesh-node rollout status`.")
+    case .configuration:
+      Entry(
+        .info, "A part of the configuration has no effect, or an application can be reached past its policies.",
+        advice: "See `mesh-node analyze`.")
+    case .settings:
+      Entry(
+        .info, "The cluster file differs from what is in force, or a feature waits for an upgrade.",
+        advice: "Follow the message.")
+    case .missingPrivileges:
+      Entry(.info, "The node lacks the capabilities for a moving address.", advice: "See `mesh-node check`.")
+    case .other:
+      Entry(.warning, "A node of another version has reported a problem without a known code.", advice: "Follow the message.")
+    }
+  }
+}

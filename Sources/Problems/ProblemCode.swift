@@ -1,0 +1,56 @@
+extension Problem {
+  /// The kind of a problem. Programs decide by it, since the sentences may change.
+  public enum Code: String, Sendable, Codable, CaseIterable {
+    case notAMember = "not_a_member"
+    case noQuorum = "no_quorum"
+    case nodeDown = "node_down"
+    case singleVoter = "single_voter"
+    case nodeUnreachable = "node_unreachable"
+    case gossipFailure = "gossip_failure"
+    case clockSkew = "clock_skew"
+    case diskFull = "disk_full"
+    case hostSetup = "host_setup"
+    case portInUse = "port_in_use"
+    case compilerFailure = "compiler_failure"
+    case firstConfiguration = "first_configuration"
+    case credentialsMissing = "credentials_missing"
+    case certificateInvalid = "certificate_invalid"
+    case certificateExpiring = "certificate_expiring"
+    case certificateOrder = "certificate_order"
+    case tlsFiles = "tls_files"
+    case keySetFetch = "key_set_fetch"
+    case spiffeBundleFetch = "spiffe_bundle_fetch"
+    case moduleLoad = "module_load"
+    case filterFailure = "filter_failure"
+    case loginFailure = "login_failure"
+    case openGuard = "open_guard"
+    case gatewayConflict = "gateway_conflict"
+    case movingAddress = "moving_address"
+    case siteLink = "site_link"
+    case telemetryExport = "telemetry_export"
+    case auditLog = "audit_log"
+    case noEndpoint = "no_endpoint"
+    case workloadStopped = "workload_stopped"
+    case missingDestination = "missing_destination"
+    case endpointEjected = "endpoint_ejected"
+    case serviceFailing = "service_failing"
+    case serviceSlow = "service_slow"
+    case callsRefused = "calls_refused"
+    case starting
+    case stopping
+    case draining
+    case loading
+    case busy
+    case trial
+    case release
+    case configuration
+    case settings
+    case missingPrivileges = "missing_privileges"
+    case other
+
+    /// A later version may have further ones.
+    public init(from decoder: any Decoder) throws {
+      self = Code(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .other
+    }
+  }
+}

@@ -1,0 +1,95 @@
+import Primitives
+
+/// Whether a call has succeeded, and why not. `top`, the dashboard, `explain`, releases and trials all go by it.
+public enum CallOutcome: Hashable, Sendable {
+  /// Also an answer such as 404, which is the caller's own error.
+  case succeeded
+  /// A policy, a limit or the application has not let the caller in, or nothing serves the method or route.
+  case refused
+  /// The caller left before any response.
+  case abandoned
+  case failed(Failure)
+
+  public enum Failure: Hashable, Sendable {
+    case injected, missingDestination, noEndpoint, overflow, timeout, connect, closed, reset, dns, overload, invalidResponse,
+      noRoute
+    /// After the head of the response.
+    case brokenOff, stalled
+    case status(UInt16)
+    case grpcStatus(UInt8)
+  }
+
+  /// A caller that leaves sooner has probably changed its mind. One that leaves later has probably given up.
+  public static let abandonedAfterMilliseconds: Double = 500
+
+  /// - Parameters:
+  ///   - status: 0 where no response was sent.
+  ///   - isOpaque: the call is a connection or a flow, and has no status.
+  public init(status: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = [], isOpaque: Bool = false) {
+    if isOpaque {
+      self = flags.isDisjoint(with: Self.ofConnections) ? .succeeded : .failed(Self.cause(in: flags) ?? .connect)
+    } else if status >= 500 {
+      self = .failed(Self.cause(in: flags) ?? .status(status))
+    } else if status == 0 {
+      self = Self.cause(in: flags).map { .failed($0) } ?? .abandoned
+    } else if let grpcStatus, Self.serverErrors.contains(grpcStatus) {
+      self = .failed(Self.cause(in: flags) ?? .grpcStatus(grpcStatus))
+    } else if !flags.isDisjoint(with: [.upstreamConnectionTermination, .upstreamRemoteReset, .upstreamProtocolError]) {
+      self = .failed(.brokenOff)
+    } else if !flags.isDisjoint(with: [.upstreamRequestTimeout, .streamIdleTimeout]), status != 408, status != 101 {
+      self = .failed(.stalled)
+    } else if status == 401 || status == 403 || status == 429 || !flags.isDisjoint(with: [.noRouteFound, .rateLimited]) {
+      self = .refused
+    } else {
+      self = grpcStatus.map(Self.refusals.contains) == true ? .refused : .succeeded
+    }
+  }
+
+  public var failure: Failure? { if case .failed(let failure) = self { failure } else { nil } }
+
+  /// Whether an attempt counts against a version in a release. A version that hangs fails in no other way where callers have timeouts.
+  /// Nor may one be promoted that the policies deny, or that lacks a method; an application's usual refusals are the same at both sides.
+  public static func failsRelease(status: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = []) -> Bool {
+    switch CallOutcome(status: status, grpcStatus: grpcStatus, flags: flags) {
+    case .succeeded: false
+    case .refused: status == 403 || grpcStatus == 7 || grpcStatus == 12
+    case .abandoned, .failed: true
+    }
+  }
+
+  /// gRPC's UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE and DATA_LOSS.
+  private static let serverErrors: Set<UInt8> = [2, 4, 13, 14, 15]
+  /// gRPC's PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED and UNAUTHENTICATED.
+  private static let refusals: Set<UInt8> = [7, 8, 12, 16]
+
+  private static let ofConnections: ResponseFlags = [
+    .noHealthyUpstream, .upstreamConnectionFailure, .upstreamOverflow, .noRouteFound, .noClusterFound,
+    .upstreamRetryLimitExceeded, .dnsResolutionFailed, .upstreamRemoteReset,
+  ]
+
+  private static func cause(in flags: ResponseFlags) -> Failure? {
+    flags.isEmpty ? nil : causes.first { flags.contains($0.flag) }?.failure
+  }
+
+  private static let causes: [(flag: ResponseFlags, failure: Failure)] = [
+    (.faultInjected, .injected), (.noClusterFound, .missingDestination), (.noHealthyUpstream, .noEndpoint),
+    (.upstreamOverflow, .overflow), (.upstreamRequestTimeout, .timeout), (.dnsResolutionFailed, .dns),
+    (.upstreamConnectionFailure, .connect), (.upstreamConnectionTermination, .closed), (.upstreamRemoteReset, .reset),
+    (.overloadManager, .overload), (.upstreamProtocolError, .invalidResponse), (.noRouteFound, .noRoute),
+  ]
+}
+
+extension RequestOutcome {
+  public var call: CallOutcome {
+    CallOutcome(status: responseCode, grpcStatus: grpcStatus, flags: flags, isOpaque: requestProtocol == .tcp)
+  }
+}
+
+extension ResponseFlags {
+  /// From short names with commas between them.
+  public init(shortNames text: String) {
+    let names = Set(text.split(separator: ",").map(String.init))
+    self.init(
+      rawValue: Self.shortNames.enumerated().reduce(0) { names.contains("\($1.element)") ? $0 | 1 << UInt32($1.offset) : $0 })
+  }
+}

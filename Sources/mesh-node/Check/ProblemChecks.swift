@@ -1,0 +1,45 @@
+import Admin
+import Problems
+
+/// The problems that the node and the mesh know of, as lines of `check`.
+enum ProblemChecks {
+  /// A node of an earlier version has only sentences.
+  static func problems(of status: NodeStatus) -> [Problem] {
+    let beginnings: [(String, Problem.Code)] = [
+      ("this node is no member", .notAMember), ("the clock of", .clockSkew), ("gossip by UDP", .gossipFailure),
+      ("\(status.node) cannot be reached from", .nodeUnreachable),
+    ]
+    return status.problems
+      ?? status.notes.map { note in Problem(beginnings.first { note.hasPrefix($0.0) }?.1 ?? .other, note, severity: .warning) }
+  }
+
+  /// Only what makes calls fail at this node fails the check. Ports and guards have checks of their own.
+  static func ofNode(_ status: NodeStatus) -> [CheckResult] {
+    let results = problems(of: status).filter { ![.openGuard, .missingPrivileges].contains($0.code) }.map { problem in
+      let fails = problem.severity >= .error && problem.scope == .node && problem.code != .portInUse
+      return CheckResult(
+        area: area(of: problem.code), outcome: fails ? .error : .warning, finding: problem.text, remedy: problem.remedy
+      ).coded(problem.code)
+    }
+    guard status.members.alive > 1, !results.contains(where: { $0.area == .clock }) else { return results }
+    return results + [.ok(.clock, "the clocks of the linked nodes agree with this one")]
+  }
+
+  /// Adds what `top` shows and `results` lack, as warnings: a script that checks this host must not fail for another.
+  static func addingMesh(to results: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
+    // A worker node reads no reports of others.
+    guard status.nodeClass != "worker", let problems = try? client.call(AdminAPI.traffic).problems else { return results }
+    let foundHere = Set([Problem.Code.noQuorum, .nodeDown, .singleVoter, .openGuard].map(\.rawValue))
+    let lacking = problems.filter { problem in
+      guard let code = problem.code else { return false }
+      return !results.contains { $0.code == code && (foundHere.contains(code) || problem.message.hasSuffix($0.finding)) }
+    }
+    let isSkewed = lacking.contains { $0.code == Problem.Code.clockSkew.rawValue }
+    return results.filter { !isSkewed || $0.area != .clock || $0.outcome != .ok }
+      + lacking.map { CheckResult(area: .mesh, outcome: .warning, finding: $0.message, remedy: $0.remedy, code: $0.code) }
+  }
+
+  private static func area(of code: Problem.Code) -> CheckResult.Area {
+    code == .clockSkew ? .clock : code == .gossipFailure ? .peers : .node
+  }
+}

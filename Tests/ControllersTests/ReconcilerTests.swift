@@ -1,0 +1,48 @@
+import Cluster
+import Consensus
+import Primitives
+import Synchronization
+import Testing
+
+@testable import Controllers
+
+@Suite struct ReconcilerTests {
+  final class Events: Sendable {
+    private let stored = Mutex<[String]>([])
+    var all: [String] { stored.withLock { $0 } }
+    func add(_ event: String) { stored.withLock { $0.append(event) } }
+  }
+
+  @Test func `rounds run while the role is held, and its loss is told once`() async throws {
+    let (cluster, events) = (try FakeCluster(holding: []), Events())
+    let job = BackgroundJob {
+      await Reconciler(cluster, on: .objects, holding: .configuration).run {
+        events.add("round")
+        return .never
+      } resign: {
+        events.add("resign")
+      }
+    }
+    try await running(job) {
+      cluster.hold([.configuration])
+      try await eventually("a round") { !events.all.isEmpty }
+      cluster.hold([])
+      try await eventually("the resignation") { events.all.last == "resign" }
+      try cluster.apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
+      cluster.hold([.configuration])
+      try await eventually("a further round") { events.all.last == "round" }
+      #expect(events.all.first == "round" && events.all.count { $0 == "resign" } == 1)
+    }
+  }
+
+  @Test func `a failed round is repeated, at the latest when it asks`() async throws {
+    let (cluster, events) = (try FakeCluster(), Events())
+    let job = BackgroundJob {
+      await Reconciler(cluster, backoff: Backoff(from: .seconds(3_600), upTo: .seconds(3_600))).run {
+        events.add("round")
+        return events.all.count < 3 ? .retry(atLatest: .milliseconds(1)) : .never
+      }
+    }
+    try await running(job) { try await eventually("three rounds") { events.all.count == 3 } }
+  }
+}

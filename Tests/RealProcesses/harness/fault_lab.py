@@ -1,0 +1,220 @@
+"""A small mesh under light traffic in which things can be broken, and the four views that say what is wrong with it."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import http.client
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import socketserver
+import struct
+import subprocess
+import tempfile
+import threading
+import urllib.parse
+from collections.abc import Callable, Iterator, Mapping
+
+from mesh import Mesh, eventually
+from objects import GATEWAY, GATEWAY_PORT, document
+
+APP_PORT: int = 9001
+OK: bytes = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok"
+TO_APP: dict = {"route": [{"destination": {"host": "app"}}]}
+Behaviour = Callable[[socket.socket], None]
+
+
+def answering(response: bytes) -> Behaviour:
+    return lambda connection: connection.sendall(response)
+
+
+def with_status(status: int, body: str = "", kind: str = "text/plain") -> Behaviour:
+    return answering(f"HTTP/1.1 {status} -\r\ncontent-type: {kind}\r\ncontent-length: {len(body)}\r\n\r\n{body}".encode())
+
+
+def route(*rules: dict) -> dict:
+    return document("VirtualService", "app", {"hosts": ["*"], "gateways": ["edge"], "http": list(rules)})
+
+
+class Server(socketserver.ThreadingTCPServer):
+    """Does what `behaviour` says each time that a client has sent something."""
+
+    allow_reuse_address = True
+    daemon_threads = True
+
+    def __init__(self, address: tuple[str, int], behaviour: Behaviour) -> None:
+        self.behaviour: Behaviour = behaviour
+        self.clients: set[socket.socket] = set()
+        super().__init__(address, None)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, connection: socket.socket, _: object) -> None:
+        self.clients.add(connection)
+        with contextlib.suppress(OSError):
+            while connection.recv(65536):
+                self.behaviour(connection)
+        self.clients.discard(connection)
+
+    def stop(self) -> None:
+        self.shutdown()
+        self.server_close()
+        for client in list(self.clients):
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
+
+
+@functools.cache
+def clock_library() -> str:
+    path = f"{tempfile.gettempdir()}/mesh-shifted-clock-{os.getpid()}.so"
+    source = pathlib.Path(__file__).parents[1] / "apps/shifted_clock.c"
+    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-O2", "-o", path, source], check=True)
+    return path
+
+
+class FaultLab(Mesh):
+    """The gateway of n1 and the workload `web` call `app`, which runs on the last node."""
+
+    def __init__(self, program: str, nodes: int) -> None:
+        super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
+        self.address: str = self.addresses["n1"]
+        self.last: str = f"n{nodes}"
+        self.asked: str = "n1"
+        self.prefixes: dict[str, list[str]] = {}
+        self.servers: list[Server] = []
+        self.ended: threading.Event = threading.Event()
+        self.call: Callable[[], object] = self.through_gateway
+        self.passed: int = 0
+        self.configure(keySetHosts=[self.address], moduleHosts=[self.address])
+
+    def __exit__(self, *error: object) -> None:
+        self.ended.set()
+        self.kill(*self.processes)
+        for server in self.servers:
+            server.stop()
+        super().__exit__(*error)
+
+    def configure(self, first_node: Mapping[str, object] = {}, **keys: object) -> None:
+        path = pathlib.Path(self.cluster_file)
+        file = {**json.loads(path.read_text()), **keys}
+        file["nodes"][0].update(first_node)
+        path.write_text(json.dumps(file))
+
+    def prefix(self, node: str) -> list[str]:
+        return self.prefixes.get(node, [])
+
+    def stop(self, name: str, by: signal.Signals = signal.SIGTERM) -> None:
+        self.processes[name].send_signal(by)
+        self.processes[name].wait()
+
+    def serve(self, port: int, behaviour: Behaviour | None = None, node: str = "n1") -> Server:
+        self.servers.append(Server((self.addresses[node], port), behaviour or answering(OK)))
+        return self.servers[-1]
+
+    def open(self) -> None:
+        """Returns when calls pass."""
+        self.start()
+        self.app: Server = self.serve(APP_PORT, node=self.last)
+        self.run("app", APP_PORT, [], self.last)
+        self.apply(GATEWAY, route(TO_APP))
+        self.await_healthy("app")
+        threading.Thread(target=self.make_calls, daemon=True).start()
+        eventually(lambda: self.passed, "a call passes", 120)
+
+    def await_healthy(self, name: str, endpoints: int = 1) -> None:
+        def healthy() -> int:
+            return sum(one["health"] == "healthy" for service in self.json("services") if service["name"] == name for one in service["endpoints"])
+
+        eventually(lambda: healthy() >= endpoints, f"{name} is healthy", 120)
+
+    # Clocks
+
+    def shifted(self, name: str, seconds: int = 0) -> list[str]:
+        """What stands before a command whose wall clock `shift` can set."""
+        self.shift(name, seconds)
+        return ["env", f"LD_PRELOAD={clock_library()}", f"SHIFTED_CLOCK={self.directory}/{name}.clock"]
+
+    def shift(self, name: str, seconds: int) -> None:
+        with os.fdopen(os.open(f"{self.directory}/{name}.clock", os.O_RDWR | os.O_CREAT), "wb") as file:
+            file.write(struct.pack("q", seconds))
+
+    def certificate(self, days_ago: int = 0, days: int = 90) -> dict[str, str]:
+        key, chain = f"{self.directory}/tls.key", f"{self.directory}/tls.crt"
+        subprocess.run([*self.shifted("openssl", -86400 * days_ago), "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+                        "-nodes", "-subj", "/CN=a.test", "-days", str(days), "-keyout", key, "-out", chain], check=True, capture_output=True)
+        return {"tls.key": pathlib.Path(key).read_text(), "tls.crt": pathlib.Path(chain).read_text()}
+
+    # Calls
+
+    def make_calls(self) -> None:
+        def one() -> None:
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                self.passed += self.call() == 200
+
+        while not self.ended.wait(0.2):
+            threading.Thread(target=one, daemon=True).start()
+
+    def through_gateway(self, path: str = "/", headers: Mapping[str, str] = {}, timeout: float = 30) -> int:
+        return self.get((self.address, GATEWAY_PORT), path, headers, timeout)
+
+    def from_web(self, url: str) -> None:
+        """From now on the workload `web` calls this URL instead."""
+        said = pathlib.Path(self.directory, "proxy")
+        self.spawn("web", self.command_line("n1", "run", "--service", "web")
+                   + ["--", "sh", "-c", f"echo $http_proxy > {said}; while kill -0 $PPID; do sleep 1; done"])
+        proxy = urllib.parse.urlsplit(eventually(lambda: said.exists() and said.read_text().strip(), "web has a proxy", 120))
+        self.call = lambda: self.get((proxy.hostname, proxy.port), url)
+
+    @staticmethod
+    def get(address: tuple[str, int], target: str, headers: Mapping[str, str] = {}, timeout: float = 30) -> int:
+        with contextlib.closing(http.client.HTTPConnection(*address, timeout=timeout)) as connection:
+            connection.request("GET", target, headers=dict(headers))
+            response = connection.getresponse()
+            response.read()
+            return response.status
+
+    @contextlib.contextmanager
+    def behaving(self, behaviour: Behaviour) -> Iterator[None]:
+        self.app.behaviour = behaviour
+        yield
+        self.app.behaviour = answering(OK)
+
+    @contextlib.contextmanager
+    def routed(self, *rules: dict) -> Iterator[None]:
+        self.apply(route(*rules))
+        yield
+        self.apply(route(TO_APP))
+
+    # Views
+
+    def top(self) -> str:
+        return self.command("top", "--once", node=self.asked, check=False)
+
+    def codes(self) -> dict[str, list[str]]:
+        """By view. `check` also has notes that are no problems."""
+        listed = self.json("top", node=self.asked)["problems"]
+        checks = json.loads(self.attempt("check", "-o", "json", node=self.asked).stdout)
+        return {
+            "top": [problem["code"] for problem in listed], "check": [line["code"] for line in checks if "code" in line],
+            "dashboard": [problem["code"] for problem in self.dashboard()["problems"]], "metric": self.metric_codes(),
+        }
+
+    def metric_codes(self) -> list[str]:
+        codes = []
+        for node in self.addresses:
+            with contextlib.suppress(OSError):
+                codes += re.findall(r'^mesh_problems\{code="(\w+)"', self.metrics(node), re.MULTILINE)
+        return codes
+
+    def dashboard(self) -> dict:
+        url = urllib.parse.urlsplit(self.json("dashboard", node=self.asked)["url"])
+        with contextlib.closing(http.client.HTTPConnection(url.hostname, url.port, timeout=60)) as connection:
+            connection.request("POST", "/api/session", json.dumps(url.fragment.rpartition("=")[2]), {"content-type": "application/json"})
+            response = connection.getresponse()
+            session = {"cookie": response.getheader("set-cookie").partition(";")[0], "x-mesh-session": json.load(response)["key"]}
+            connection.request("GET", "/api/now", headers=session)
+            return json.load(connection.getresponse())
