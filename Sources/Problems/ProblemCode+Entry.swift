@@ -125,6 +125,11 @@ extension Problem.Code {
       Entry(
         .error, "A listener of a Gateway is left out, because another one has its port or host.",
         advice: "Give one of them another port or host.", remedy: "change or delete one of the two")
+    case .gatewayClosed:
+      Entry(
+        .warning,
+        "No running gateway serves a Gateway, or a VirtualService names a Gateway that does not exist. It is an error when the nodes that served it are dead.",
+        advice: "Start a node with that gateway, or correct what `mesh-node analyze` reports.")
     case .movingAddress:
       Entry(
         .warning, "No node holds a moving address, or its holder has trouble.",
@@ -167,7 +172,8 @@ extension Problem.Code {
         advice: "Follow the message. `mesh-node explain --latest` shows the latest failed request.")
     case .serviceSlow:
       Entry(
-        .warning, "A tenth of the requests to a service take five times as long as nearly all did before.",
+        .warning,
+        "A tenth of the requests to a service take five times as long as nearly all did before, or requests [get no response](../reference/monitoring.md#failed-calls).",
         advice: "Find the slow requests with `mesh-node tap`, and pass their ids to `explain`.",
         remedy: "find the slow requests with mesh-node tap")
     case .callsRefused:

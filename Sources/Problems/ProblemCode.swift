@@ -25,6 +25,7 @@ extension Problem {
     case loginFailure = "login_failure"
     case openGuard = "open_guard"
     case gatewayConflict = "gateway_conflict"
+    case gatewayClosed = "gateway_closed"
     case movingAddress = "moving_address"
     case siteLink = "site_link"
     case telemetryExport = "telemetry_export"

@@ -251,6 +251,11 @@ public final class ProxyRuntime: Sendable {
     return serving.activity[index].count
   }
 
+  /// The services that leave several of this node's requests without a response, as `namespace/name`.
+  public func unansweringServices() async -> [String] {
+    UnansweredRequests.frequent(await collect { UnansweredRequests.services(of: $0) }.joined())
+  }
+
   /// Calls `done` once every worker has had a turn. No task is between, so a busy pool does not delay it.
   public func afterEachWorkersTurn(_ done: @escaping @Sendable () -> Void) {
     let left = Atomic<Int>(workers.count)

@@ -209,6 +209,7 @@ final class Counter: Sendable {
       var published = rows.makeAsyncIterator()
       let first = await published.next()
       #expect(first?.map(\.phase) == [.unable] && attempts.value > 1)
+      #expect(await controller.problems().contains { $0.code == .movingAddress && $0.severity == .error })
       await controller.stop(.leaving)
       #expect(await published.next() != first)
       await controller.stop(.drained)

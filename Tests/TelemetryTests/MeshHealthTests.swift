@@ -135,6 +135,30 @@ import Testing
     }
   }
 
+  @Test func `an earlier revision is not blamed while a later one may be the cause`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 100, failures: 100, steps: 0)
+    mesh.facts.changes = [.init(revision: 13, time: Self.now - 1), .init(revision: 14, time: Self.now + 4_000)]
+    #expect(mesh.health.problems.map { $0.text.contains("since revision") } == [false])
+  }
+
+  @Test func `failures that began during a trial have its end among their remedies`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 100, failures: 100)
+    for (began, isNamed) in [(Self.now - 35_000, true), (Self.now - 5_000, false)] {
+      mesh.facts.trialBegan = began
+      #expect(mesh.health.problems.first?.remedy?.contains("trial abort") == isNamed)
+    }
+  }
+
+  @Test(arguments: [(2, [Problem.Code.serviceSlow]), (15, [])])
+  func `waiting requests are a problem unless the service is known to answer late`(bucket: Int, codes: [Problem.Code]) {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 2, bucket: bucket)
+    mesh.facts.unanswering = ["default/ratings"]
+    #expect(mesh.health.problems.map(\.code) == codes)
+  }
+
   @Test func `a service that was withdrawn is no problem while no call fails`() {
     var mesh = Mesh()
     mesh.call("reviews", "ratings", 10)

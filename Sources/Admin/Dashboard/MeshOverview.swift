@@ -4,10 +4,12 @@ import Controllers
 import Inspection
 import Membership
 import MeshActors
+import MeshObjects
 import Networking
 import Primitives
 import Proxy
 import SnapshotModel
+import Trials
 
 /// The whole mesh at a moment, as the dashboard and the terminal show it.
 struct MeshOverview: Sendable {
@@ -38,6 +40,7 @@ actor OverviewCache {
   private let snapshots: SnapshotPublisher
   private let clock: WallClock
   private var guards: (revisions: SIMD3<UInt64>, open: [OpenGuard]) = (.zero, [])
+  private var gateways: (of: Known, closed: [ClosedGateway])?
   private var last: (state: State, overview: MeshOverview)?
   private var endpoints: (of: Known, endpoints: ServiceEndpoints)?
 
@@ -58,7 +61,9 @@ actor OverviewCache {
     if let last, last.state == state { return last.overview }
     let endpoints = endpoints(known, snapshot, view)
     let graph = MeshGraph(endpoints.services, traffic.calls, after: last?.state.known == known ? last?.overview.graph : nil)
-    let facts = facts(traffic, view, endpoints)
+    var facts = facts(traffic, view, endpoints)
+    facts.closedGateways = closedGateways(known, view)
+    facts.absentServices = snapshot.map(Self.absentServices) ?? [:]
     let overview = MeshOverview(
       traffic: traffic, endpoints: endpoints, graph: graph, health: MeshHealth(graph, facts), shape: graph.shape)
     last = (state, overview)
@@ -71,6 +76,19 @@ actor OverviewCache {
     let revisions = SIMD3(snapshot?.revision ?? 0, snapshot?.registryVersion ?? 0, auxiliary.revision.number)
     if revisions != guards.revisions {
       guards = (revisions, await snapshots.openGuards(beside: auxiliary, snapshots.guards.gaps))
+    }
+  }
+
+  private func closedGateways(_ state: Known, _ view: ClusterView) -> [MeshHealth.Facts.ClosedGateway] {
+    if gateways?.of != state { gateways = (state, snapshots.guards.closedGateways(in: view)) }
+    return (gateways?.closed ?? []).map {
+      MeshHealth.Facts.ClosedGateway(object: "\($0.object)", reason: $0.reason, remedy: $0.remedy, deadNodes: $0.deadNodes)
+    }
+  }
+
+  private static func absentServices(in snapshot: MeshSnapshot) -> [String: String] {
+    snapshot.names.unclaimed.keys.reduce(into: [:]) { found, host in
+      found[host] = MeshNames.service(ofHost: host, domain: snapshot.settings.domain).map { "\($0.namespace)/\($0.name)" }
     }
   }
 
@@ -100,6 +118,8 @@ actor OverviewCache {
     facts.openGuards = guards.open.map { ($0.object, $0.reason) }
     facts.refusals = traffic.refusals
     facts.ejected = traffic.ejected
+    facts.unanswering = traffic.unanswering
+    facts.trialBegan = TrialRecords(view.control).runningStatus?.began
     for member in view.members {
       for address in member.hosts.all { facts.addresses[address] = member.name.string }
       guard member.state.isLive else { continue }

@@ -42,7 +42,7 @@ package actor CertificateController: NodeComponent {
     for step in steps.values { step.cancel() }
   }
 
-  package func problems() -> [Problem] {
+  package func problems() async -> [Problem] {
     let (view, now) = (node.cluster.view, node.clock.seconds)
     if let known, known.revision == view.control.storeRevision, (0..<OrderLimits.problemMemory).contains(now - known.at) {
       return known.problems

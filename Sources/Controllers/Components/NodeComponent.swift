@@ -3,6 +3,8 @@ import Telemetry
 
 /// A part of a node that works in the background. The node has one list of them, which it starts, stops, and asks for problems
 /// and metrics.
+///
+/// Declare these functions `async` in an actor, too. Otherwise a call on the concrete type reaches the default below.
 package protocol NodeComponent: Sendable {
   var startPhase: StartPhase { get }
   /// Returns before the next component of the list starts.

@@ -99,7 +99,7 @@ package actor AddressController: NodeComponent {
 
   package nonisolated var startPhase: StartPhase { .accepting }
 
-  package func start() {
+  package func start() async {
     guard mode == .waiting else { return }
     mode = .running
     informedAt = EventLoop.monotonicNow() + AddressLimits.informationWait
@@ -122,7 +122,7 @@ package actor AddressController: NodeComponent {
     }
   }
 
-  package func problems() -> [Problem] {
+  package func problems() async -> [Problem] {
     let troubled = addresses.holdings(in: cluster.view).filter { $0.problem != nil }.map { holding in
       Problem(
         .movingAddress, holding.text, severity: holding.holder == nil && holding.standby.isEmpty ? .error : nil, scope: .cluster

@@ -53,9 +53,9 @@ package actor ReleaseController: NodeComponent {
     await closing
   }
 
-  package func problems() -> [Problem] { ReleaseReports(records(in: cluster.view)).problems(stoppedHere: local.stopped) }
+  package func problems() async -> [Problem] { ReleaseReports(records(in: cluster.view)).problems(stoppedHere: local.stopped) }
 
-  package func metrics() -> [MetricFamily] { ReleaseReports(records(in: cluster.view)).metrics }
+  package func metrics() async -> [MetricFamily] { ReleaseReports(records(in: cluster.view)).metrics }
 
   private func records(in view: ClusterView) -> [ReleaseRecord] {
     let stored = view.control.auxiliary.mesh[ReleaseRecord.kind]

@@ -112,7 +112,7 @@ package actor SiteController: NodeComponent {
     }
   }
 
-  package func problems() -> [Problem] {
+  package func problems() async -> [Problem] {
     let refusal =
       settings != nil && border == nil ? "a worker node cannot be a border: remove \"border\" from its cluster file" : nil
     return [refusal.map { Problem(.siteLink, $0).withoutRemedy }, trouble.map { Problem(.siteLink, $0) }].compactMap(\.self)

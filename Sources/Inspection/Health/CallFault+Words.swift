@@ -13,9 +13,15 @@ extension CallFault {
     case .noEndpoint: ("it had no healthy endpoint", "start a workload that the route selects")
     case .overflow: ("a limit of its connectionPool is reached", "raise the limit in its DestinationRule")
     case .timeout: ("it takes longer than the timeout", "repair the application, or raise the route's timeout")
-    case .connect: ("connecting to it fails", "start the application, and check its address, port and TLS settings")
+    case .connect:
+      (
+        "connecting to it fails",
+        "start the application; if it runs, check its port and TLS settings, and test the firewall with mesh-node check on its node"
+      )
     case .closed: ("it ends connections without an answer", repair)
-    case .reset: (status == 0 ? "it resets connections" : "it resets requests", repair)
+    case .reset where status == 0:
+      ("its connections are reset", "repair the application, or raise the idleTimeout of its DestinationRule")
+    case .reset: ("it resets requests", repair)
     case .dns: ("its name cannot be resolved", "correct the name, or repair the name server")
     case .overload: ("its node has reached a limit", "raise the limits in the cluster file, or add a node")
     case .invalidResponse: ("its responses are not valid HTTP", "declare the port as TCP, or repair the application")

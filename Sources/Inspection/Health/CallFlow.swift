@@ -58,14 +58,25 @@ public struct CallFlow: Sendable {
 
   // MARK: Judged
 
-  public var level: HealthLevel { isFailing ? .failing : isSlow ? .atRisk : .usual }
+  public var level: HealthLevel { isFailing ? .failing : isSlow || isOftenAbandoned ? .atRisk : .usual }
 
   /// By what is shown, or where that is next to nothing, by 15 minutes: a single failure of a quiet service is none.
   var isFailing: Bool {
+    fails(fault?.outcome == .abandoned ? HealthRules.abandonedShareOfError : HealthRules.failedShareMin)
+  }
+
+  var isOftenAbandoned: Bool { fault?.outcome == .abandoned && fails(HealthRules.abandonedShareMin) }
+
+  /// Its responses have taken as long as a request that hangs, as those of long polls do.
+  var answersLate: Bool {
+    let bound = Double(CallOutcome.unansweredAfterSeconds * 1000)
+    return usual.count(above: bound) > 0 || minute.durations.count(above: bound) > minute.failures
+  }
+
+  private func fails(_ share: Double) -> Bool {
     guard failingSince != nil else { return false }
     let isEnough = isBusy || minute.requests >= HealthRules.requestsMin
     let (requests, failures) = isEnough ? (numbers.requests, numbers.failures) : (requests, failures)
-    let share = fault?.outcome == .abandoned ? HealthRules.abandonedShareMin : HealthRules.failedShareMin
     return failures >= HealthRules.failuresMin && Double(failures) >= share * Double(requests)
   }
 
@@ -90,8 +101,9 @@ enum HealthRules {
   static let requestsMin: UInt64 = 20
   static let failuresMin: UInt64 = 3
   static let failedShareMin = 0.02
-  /// Some callers of long polls and of slow pages always leave.
-  static let abandonedShareMin: Double = 0.5
+  /// Some callers of long polls and of slow pages always leave, so it is only a warning until nearly all do.
+  static let abandonedShareMin: Double = 0.05
+  static let abandonedShareOfError: Double = 0.9
   /// Refusals are a problem for so long after the last one, which is known up to a step late.
   static let refusalMilliseconds: UInt64 = 40_000
   static let slownessFactor = 5.0

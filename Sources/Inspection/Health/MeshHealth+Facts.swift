@@ -60,6 +60,20 @@ extension MeshHealth {
         self.concerns = concerns
       }
     }
+    public struct ClosedGateway: Sendable {
+      public var object: String
+      public var reason: String
+      public var remedy: String
+      /// Those that would serve it.
+      public var deadNodes: [String]
+
+      public init(object: String, reason: String, remedy: String, deadNodes: [String]) {
+        self.object = object
+        self.reason = reason
+        self.remedy = remedy
+        self.deadNodes = deadNodes
+      }
+    }
     /// A problem that nodes have reported, or that concerns their hosts.
     public struct HostProblem: Hashable, Sendable {
       public var nodes: [String]
@@ -89,6 +103,13 @@ extension MeshHealth {
     public var stoppedServices: [String: [String]] = [:]
     /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
     public var openGuards: [(object: String, reason: String)] = []
+    public var closedGateways: [ClosedGateway] = []
+    /// By host, the ids of the services that have no object and whose workloads have all gone.
+    public var absentServices: [String: String] = [:]
+    /// The ids of the services that leave requests without a response.
+    public var unanswering: Set<String> = []
+    /// Of the trial that runs, in milliseconds since 1970.
+    public var trialBegan: UInt64?
     public var refusals: [RecentRefusal] = []
     /// Oldest first.
     public var changes: [Change] = []

@@ -17,14 +17,17 @@ public struct MeshHealth: Sendable {
     lines = graph.lines.map(\.flow.level)
     services = graph.services.map { _ in .usual }
     judgeNodes()
+    judgeGateways()
     judgeDestinations()
     judgeEndpoints()
     let causes = problems.count
     judgeCalls()
+    judgeSlowServices()
     judgeRefusals(insertingAt: causes)
     judgeStoppedWorkloads()
     judgeGuards()
     markFailingCallers()
+    suspectTrial()
     problems = problems.folded()
   }
 
@@ -60,7 +63,11 @@ public struct MeshHealth: Sendable {
     if facts.isQuorumLost { judgeQuorum(without: dead.filter(\.isVoter)) }
     for node in dead where !facts.isQuorumLost || !node.isVoter {
       let alone = node.orphans.filter { id in graph.index(of: id).map { isCalled($0) } ?? false }
-      let rest = alone.isEmpty ? "the others have taken over" : "\(Self.list(alone.map(Self.short))) had no other endpoint"
+      let closed = facts.closedGateways.filter { $0.deadNodes.contains(node.name) }.map(\.object)
+      let lost = alone.map(Self.short) + closed
+      let rest =
+        lost.isEmpty
+        ? "the others have taken over" : "\(Self.list(lost)) had no other \(alone.isEmpty ? "gateway" : "endpoint")"
       say(
         .nodeDown, alone.isEmpty ? .atRisk : .failing, since: node.deadSince, "Node \(node.name) is dead; \(rest)",
         Self.link("nodes", "node", node.name)
@@ -97,6 +104,19 @@ public struct MeshHealth: Sendable {
     ) { ($0.nodes, $0.dependents) = (names, Set(dead.flatMap(\.orphans))) }
   }
 
+  private var stoppedNodes: [String] { facts.hostProblems.filter { $0.problem.code == .nodeDown }.flatMap(\.nodes) }
+
+  private mutating func judgeGateways() {
+    // A stopped node has withdrawn its gateways, so nobody knows which those were.
+    let suspects = graph.services.contains { $0.party.kind == .gateway && $0.endpointsUp > 0 } ? [] : stoppedNodes
+    for closed in facts.closedGateways {
+      say(
+        .gatewayClosed, closed.deadNodes.isEmpty ? .atRisk : .failing, "\(closed.object): \(closed.reason)",
+        Self.link("config", "object", closed.object)
+      ) { ($0.nodes, $0.remedy) = (closed.deadNodes + suspects, closed.remedy) }
+    }
+  }
+
   private static func short(_ id: String) -> String { id.split(separator: "/").last.map(String.init) ?? id }
 
   /// In the last 15 minutes.
@@ -112,6 +132,10 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeDestinations() {
     for one in facts.missing {
+      if let id = facts.absentServices[one.destination] {
+        sayAbsent(id)
+        continue
+      }
       let service = graph.index(of: one.service)
       let share = one.percent < 100 ? "\(one.percent) % of its requests" : "its requests"
       // A host that is no service is not on the map, and is reported only while requests fail for it.
@@ -120,6 +144,24 @@ public struct MeshHealth: Sendable {
         "\(Self.short(one.service)): \(one.object) sends \(share) to \(one.destination), which is not defined",
         Self.link("config", "object", one.object), service: service)
     }
+  }
+
+  /// Without an object, a service is gone with its last workload, and calls fail as for an unknown name.
+  private mutating func sayAbsent(_ id: String, calledAs service: Int? = nil) {
+    let text = "\(Self.short(id)) has no workload any more"
+    guard !problems.contains(where: { $0.text == text }) else { return }
+    let hosts = facts.stoppedServices.filter { $0.value.contains(id) }.keys.sorted()
+    let nodes = hosts.isEmpty ? stoppedNodes : hosts
+    say(.noEndpoint, .failing, text, Self.link("services", "name", id), service: service) {
+      ($0.nodes, $0.remedy) = (nodes, hosts.isEmpty ? "start it again" : "start it again on \(Self.list(hosts))")
+    }
+  }
+
+  /// The ids of the services that callers may mean by a name such as `db` or `db.shop`.
+  private static func services(called name: String, by callers: [CallParty]) -> [String] {
+    let labels = name.split(separator: ".")
+    let namespaces = labels.count > 1 ? [String(labels[1])] : callers.map(\.namespace)
+    return namespaces.map { "\($0)/\(labels.first ?? "")" }
   }
 
   private mutating func judgeEndpoints() {
@@ -167,16 +209,29 @@ public struct MeshHealth: Sendable {
     }
     let causes = failing.filter { service in !graph.services[service].calls.contains { lines[$0] == .failing } }
     for service in causes + failing.filter({ !causes.contains($0) }) { judgeFailures(of: service) }
+  }
+
+  private mutating func judgeSlowServices() {
     for service in graph.services.indices where services[service] == .usual {
-      let slow = graph.services[service].callers.filter { lines[$0] == .atRisk }
-      guard !slow.isEmpty else { continue }
-      let flow = slow.reduce(into: CallFlow()) { $0.add(graph.lines[$1].flow) }
+      guard let (cause, remedy) = slowness(of: graph.services[service]) else { continue }
       let party = graph.services[service].party
-      let before = flow.usual.percentile(0.99).map { ", usually \(Self.time($0))" } ?? ""
-      say(
-        .serviceSlow, .atRisk, "\(party.name) is slow: p99 is \(Self.time(flow.p99 ?? 0))\(before)",
-        Self.link("service", "name", party.id), service: service)
+      say(.serviceSlow, .atRisk, "\(party.name) is slow: \(cause)", Self.link("service", "name", party.id), service: service) {
+        $0.remedy = remedy ?? $0.remedy
+      }
     }
+  }
+
+  private func slowness(of service: MeshGraph.Service) -> (cause: String, remedy: String?)? {
+    let repair = "unless they are long polls, repair the application, and give its route a timeout"
+    if !facts.unanswering.isEmpty, facts.unanswering.contains(service.party.id), !service.flow.answersLate {
+      return ("requests have had no response for \(CallOutcome.unansweredAfterSeconds) s", repair)
+    }
+    let slow = service.callers.filter { lines[$0] == .atRisk }
+    guard !slow.isEmpty else { return nil }
+    let flow = slow.reduce(into: CallFlow()) { $0.add(graph.lines[$1].flow) }
+    if flow.isOftenAbandoned { return ("callers give up on \(Self.percent(flow.numbers.failedShare)) of its requests", repair) }
+    let before = flow.usual.percentile(0.99).map { ", usually \(Self.time($0))" } ?? ""
+    return ("p99 is \(Self.time(flow.p99 ?? 0))\(before)", nil)
   }
 
   private mutating func judgeFailures(of service: Int) {
@@ -190,7 +245,14 @@ public struct MeshHealth: Sendable {
     let failing = graph.services[service].callers.filter { lines[$0] == .failing }.map { graph.lines[$0] }
     let flow = failing.reduce(into: CallFlow()) { $0.add($1.flow) }
     if areRefusals(flow, at: service) { return }
-    let change = change(before: flow, from: failing.map { graph.services[$0.from].party }, to: party)
+    let callers = failing.map { graph.services[$0.from].party }
+    if flow.fault?.outcome.failure == .dns, party.kind == .outside {
+      let meant = Self.services(called: party.name, by: callers)
+      if let id = meant.first(where: facts.absentServices.values.contains) { return sayAbsent(id, calledAs: service) }
+      // The service is back, and calls to this name reach it.
+      if meant.compactMap(graph.index).contains(where: { graph.services[$0].party.kind == .service }) { return }
+    }
+    let change = change(before: flow, from: callers, to: party)
     let after = change.map { ", since revision \($0.revision)" } ?? ""
     let words = flow.fault?.words
     let host = party.kind == .outside ? node(called: party.name) : nil
@@ -228,11 +290,19 @@ public struct MeshHealth: Sendable {
   /// The change with which the failures may have begun. Their start is known only to a step of 10 s.
   private func change(before flow: CallFlow, from callers: [CallParty], to called: CallParty) -> Facts.Change? {
     guard let moment = flow.failingSince else { return nil }
-    return facts.changes.last { change in
-      guard change.time >= moment - min(moment, 10_000), change.time <= moment + 10_000 else { return false }
-      // A change within that step may as well have ended them. The latest numbers cover at most 15 s.
-      let isEarlier = change.time <= moment || facts.now >= change.time + 15_000 && flow.latest.failures > 0
-      return isEarlier && callers.contains { change.concerns($0, called) }
+    let latest = facts.changes.last { change in
+      (moment - min(moment, 10_000)...moment + 10_000).contains(change.time) && callers.contains { change.concerns($0, called) }
+    }
+    // A change within that step may as well have ended them. The latest numbers cover at most 15 s.
+    return latest.flatMap { $0.time <= moment || facts.now >= $0.time + 15_000 && flow.latest.failures > 0 ? $0 : nil }
+  }
+
+  private mutating func suspectTrial() {
+    guard let began = facts.trialBegan else { return }
+    for index in problems.indices where [.callsRefused, .serviceFailing, .missingDestination].contains(problems[index].code) {
+      guard problems[index].since + 10_000 >= began else { continue }
+      let abort = "if the change on trial is the cause: mesh-node trial abort"
+      problems[index].remedy = problems[index].remedy.map { "\($0); \(abort)" } ?? abort
     }
   }
 

@@ -36,7 +36,8 @@ public struct MeshProblem: Sendable, Hashable {
     switch code {
     case .notAMember: return [.noQuorum, .nodeDown, .gossipFailure, .certificateInvalid].contains(other.code) || isOutOfReach
     case .noQuorum where other.code == .nodeDown: return isAtSameNode
-    case .noQuorum, .nodeDown: return isAtSameNode && (isOutOfReach || other.refusal != nil || other.code == .workloadStopped)
+    case .noQuorum, .nodeDown:
+      return isAtSameNode && (isOutOfReach || other.refusal != nil || [.workloadStopped, .gatewayClosed].contains(other.code))
     case .workloadStopped: return isAtSameNode && isOutOfReach
     case .clockSkew: return isAtSameNode && [.certificateInvalid, .certificateExpiring].contains(other.code)
     case .diskFull: return isAtSameNode && other.code == .auditLog

@@ -24,6 +24,14 @@ public struct GuardSurvey: Sendable {
   /// Those that leave something unprotected.
   public var gaps: [GuardGap] { GuardCoverage(objects, settings: settings).all.filter { $0.effect != .remark } }
 
+  public func closedGateways(in view: ClusterView) -> [ClosedGateway] {
+    let places = view.gateways.map {
+      ClosedGateway.Place(
+        GatewaySite($0, hosts: $0.nodeAddresses), node: $0.node.string, isLive: view.member($0.node)?.state.isLive == true)
+    }
+    return ClosedGateway.all(among: objects, at: places, settings)
+  }
+
   public var facts: LiveGuardFacts { LiveGuardFacts(settings, objects) }
 
   public var pathEvasions: [(key: ObjectKey, evasion: PathEvasion)] {

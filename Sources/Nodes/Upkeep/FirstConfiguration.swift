@@ -35,7 +35,7 @@ actor FirstConfiguration: NodeComponent {
   }
 
   /// None once the cluster has any configuration, because `config` is not read after that.
-  func problems() -> [Problem] {
+  func problems() async -> [Problem] {
     let view = cluster.view
     guard view.control.revision == .zero, let lastProblem else { return [] }
     let isApplying = view.control.roles[.configuration].holder ?? view.aliveNodes.min() == cluster.local.name

@@ -63,6 +63,7 @@ protocol ClientConnection: AnyObject {
   var evictableSince: Instant? { get }
   /// Requests that have begun and are not answered whole.
   var requestsUnderWay: Int { get }
+  var exchanges: [Exchange] { get }
   /// It carries datagrams.
   var isFlow: Bool { get }
   /// The listener goes: what is under way is finished, and the client told to connect elsewhere.

@@ -456,6 +456,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   }
 
   var requestsUnderWay: Int { phase == .exchange || phase == .tunnel ? 1 : 0 }
+  var exchanges: [Exchange] { exchange.map { [$0] } ?? [] }
 
   // MARK: Memory
 

@@ -52,6 +52,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   var evictableSince: Instant? { requests.isEmpty && caller.port.listener.kind != .meshInbound ? idleSince : nil }
 
   var requestsUnderWay: Int { requests.count }
+  var exchanges: [Exchange] { requests.map(\.exchange) }
 
   func process() { flush() }
   func flush() { carrier?.flush() }

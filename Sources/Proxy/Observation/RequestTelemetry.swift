@@ -72,9 +72,10 @@ struct RequestTelemetry {
     let counted = tags.isEmpty ? flow : tagged(flow, isServer: hop.reporter != .source, attributes)
     let security: ConnectionSecurity =
       hop.reporter == .source ? .unknown : hop.isSecure ? .mutualTLS : .none
-    let outcome = RequestOutcome(
+    var outcome = RequestOutcome(
       requestProtocol: finished.isGRPC ? .grpc : .http, responseCode: finished.status, grpcStatus: finished.grpcStatus,
       flags: finished.flags, security: security)
+    outcome.isCutShort = finished.isCutShort
     metrics.record(
       counted, outcome, duration: finished.duration, requestBytes: finished.requestBytes, responseBytes: finished.responseBytes)
     if finished.isGRPC {
@@ -275,4 +276,5 @@ struct FinishedRequest {
   var responseMessages: UInt64
   /// Set for a sampled request.
   var traceID: TraceID? = nil
+  var isCutShort: Bool = false
 }

@@ -5,6 +5,7 @@ extension ClientConnection {
   /// Connections that do not tell are not closed to make room.
   var evictableSince: Instant? { nil }
   var requestsUnderWay: Int { 0 }
+  var exchanges: [Exchange] { [] }
   var isFlow: Bool { false }
 }
 

@@ -2,7 +2,7 @@ import Primitives
 
 /// Whether a call has succeeded, and why not. `top`, the dashboard, `explain`, releases and trials all go by it.
 public enum CallOutcome: Hashable, Sendable {
-  /// Also an answer such as 404, which is the caller's own error.
+  /// Also the caller's own errors, such as a 404 or an upload that it has cancelled.
   case succeeded
   /// A policy, a limit or the application has not let the caller in, or nothing serves the method or route.
   case refused
@@ -21,6 +21,8 @@ public enum CallOutcome: Hashable, Sendable {
 
   /// A caller that leaves sooner has probably changed its mind. One that leaves later has probably given up.
   public static let abandonedAfterMilliseconds: Double = 500
+  /// A request that has waited so long probably hangs. It is a bound of the histogram of durations.
+  public static let unansweredAfterSeconds: Int = 10
 
   /// - Parameters:
   ///   - status: 0 where no response was sent.
@@ -81,7 +83,8 @@ public enum CallOutcome: Hashable, Sendable {
 
 extension RequestOutcome {
   public var call: CallOutcome {
-    CallOutcome(status: responseCode, grpcStatus: grpcStatus, flags: flags, isOpaque: requestProtocol == .tcp)
+    if isCutShort { return .succeeded }
+    return CallOutcome(status: responseCode, grpcStatus: grpcStatus, flags: flags, isOpaque: requestProtocol == .tcp)
   }
 }
 

@@ -129,6 +129,8 @@ public struct RequestOutcome: Hashable, Sendable {
   public var grpcStatus: UInt8?
   public var flags: ResponseFlags
   public var security: ConnectionSecurity
+  /// The client left before it had sent the whole request. No label shows this.
+  public var isCutShort: Bool = false
 
   public init(
     requestProtocol: RequestProtocol, responseCode: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = [],

@@ -49,6 +49,8 @@ class Server(socketserver.ThreadingTCPServer):
 
     def __init__(self, address: tuple[str, int], behaviour: Behaviour) -> None:
         self.behaviour: Behaviour = behaviour
+        # Reads the connection itself.
+        self.takes_over: Behaviour | None = None
         self.clients: set[socket.socket] = set()
         super().__init__(address, None)
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -56,6 +58,8 @@ class Server(socketserver.ThreadingTCPServer):
     def finish_request(self, connection: socket.socket, _: object) -> None:
         self.clients.add(connection)
         with contextlib.suppress(OSError):
+            if self.takes_over:
+                self.takes_over(connection)
             while connection.recv(65536):
                 self.behaviour(connection)
         self.clients.discard(connection)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import importlib.util
+import itertools
 import json
 import os
 import pathlib
@@ -13,6 +14,7 @@ import signal
 import socket
 import struct
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 
@@ -25,7 +27,6 @@ Steps = Iterator[None]
 AT_APP: dict = {"matchLabels": {"app": "app"}}
 AT_GATEWAY: dict = {"matchLabels": {"istio": "ingressgateway"}}
 KEYS: str = json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "a", "x": "A" * 43}]})
-GRPC_STATUS: bytes = b"HTTP/1.1 200 OK\r\ncontent-type: application/grpc\r\ngrpc-status: %d\r\ncontent-length: 0\r\n\r\n"
 HALF: bytes = b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf"
 
 
@@ -122,18 +123,45 @@ def application_hangs_until_its_callers_give_up(lab: FaultLab) -> Steps:
         yield
 
 
+@fault("service_slow", "app is slow: requests have had no response", "repair the application")
+def application_hangs_and_its_callers_wait(lab: FaultLab) -> Steps:
+    lab.call = lambda: lab.through_gateway(timeout=600)
+    repaired = threading.Event()
+    with lab.behaving(lambda connection: (repaired.wait(), connection.sendall(OK))):
+        yield
+    repaired.set()
+
+
+@fault("service_slow", "app is slow: callers give up on", "repair the application")
+def one_path_hangs_until_its_callers_give_up(lab: FaultLab) -> Steps:
+    lab.call = lambda: lab.through_gateway(timeout=2)
+    turns = itertools.cycle((OK, OK, b""))
+    with lab.behaving(lambda connection: connection.sendall(next(turns))):
+        yield
+    lab.call = lab.through_gateway
+
+
 @fault("service_failing", "api fails .*: it answers with the gRPC status 14", "repair the application")
 def application_is_unavailable_by_grpc(lab: FaultLab) -> Steps:
-    api = lab.serve(9002, answering(GRPC_STATUS % 14))
-    lab.run("api", 9002, [], "n1", ["--protocol", "http"])
+    from http2_peer import HTTP2Peer
+
+    status = ["14"]
+
+    def answer(connection: socket.socket) -> None:
+        peer = HTTP2Peer(connection, is_client=False)
+        for stream, _, _ in peer.messages():
+            peer.send(stream, [(":status", "200"), ("content-type", "application/grpc"), ("grpc-status", status[0])])
+
+    lab.serve(9002).takes_over = answer
+    lab.run("api", 9002, [], "n1", ["--protocol", "http2"])
     lab.await_healthy("api")
     lab.apply(route({"route": [{"destination": {"host": "api"}}]}))
     lab.call = lambda: lab.through_gateway(headers={"content-type": "application/grpc"})
     yield
-    api.behaviour = answering(GRPC_STATUS % 0)
+    status[0] = "0"
 
 
-@fault("service_failing", "db fails .*: it resets connections", "repair the application")
+@fault("service_failing", "db fails .*: its connections are reset", "repair the application")
 def database_resets_connections(lab: FaultLab) -> Steps:
     database = lab.serve(9002)
     lab.run("db", 9002, [], "n1", ["--protocol", "tcp"])
@@ -151,6 +179,23 @@ def application_dies(lab: FaultLab) -> Steps:
     lab.app.stop()
     yield
     lab.serve(APP_PORT)
+
+
+@fault("no_endpoint", "app has no workload any more", "start it again on n1")
+def only_workload_of_a_route_stops(lab: FaultLab) -> Steps:
+    lab.top()
+    lab.stop("run-app-n1")
+    yield
+    lab.run("app", APP_PORT, [], "n1")
+
+
+@fault("no_endpoint", "app has no workload any more", "start it again on n1")
+def only_workload_of_a_name_stops(lab: FaultLab) -> Steps:
+    lab.from_web(f"http://app:{APP_PORT}/")
+    lab.top()
+    lab.stop("run-app-n1")
+    yield
+    lab.run("app", APP_PORT, [], "n1")
 
 
 @fault("endpoint_ejected", "sends nothing to .*:9002 of app", "repair that workload")
@@ -202,6 +247,26 @@ def route_names_an_unknown_subset(lab: FaultLab) -> Steps:
 def route_names_a_misspelt_host(lab: FaultLab) -> Steps:
     with lab.routed({"route": [{"destination": {"host": "ap"}}]}):
         yield
+
+
+@fault("missing_destination", "sends its requests to port 81 of app", "correct the route")
+def route_names_a_wrong_port(lab: FaultLab) -> Steps:
+    with lab.routed({"route": [{"destination": {"host": "app", "port": {"number": 81}}}]}):
+        yield
+
+
+@fault("gateway_closed", "its Gateway default/edge does not exist", "apply that Gateway")
+def gateway_is_deleted(lab: FaultLab) -> Steps:
+    lab.delete(GATEWAY)
+    yield
+    lab.apply(GATEWAY)
+
+
+@fault("gateway_closed", "default/edge: no running gateway serves it", "a gateway that it may select")
+def gateway_has_a_wrong_selector(lab: FaultLab) -> Steps:
+    lab.apply({**GATEWAY, "spec": {**GATEWAY["spec"], "selector": {"istio": "ingress"}}})
+    yield
+    lab.apply(GATEWAY)
 
 
 @fault("service_failing", "app fails .*: a VirtualService injects a fault", "remove the fault")
@@ -495,6 +560,14 @@ def node_dies(lab: FaultLab) -> Steps:
     lab.kill("n3")
     yield
     lab.restart("n3")
+
+
+@fault("node_down", "error: Node n1 is dead; Gateway default/edge had no other gateway", "start it", nodes=3)
+def only_node_with_a_gateway_dies(lab: FaultLab) -> Steps:
+    lab.asked = "n2"
+    lab.kill("n1")
+    yield
+    lab.restart("n1")
 
 
 @fault("node_down", "Node n2 is stopped", "start it", nodes=3)

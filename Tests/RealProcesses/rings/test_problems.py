@@ -5,15 +5,16 @@ import contextlib
 import http.client
 import os
 import re
+import socket
 import time
 
 import namespaces
 import needs
 import pytest
-from fault_lab import APP_PORT, FaultLab, clock_library, with_status
+from fault_lab import APP_PORT, FaultLab, answering, clock_library, with_status
 from faults import FAULTS
 from mesh import eventually
-from objects import document
+from objects import GATEWAY_PORT, document
 
 AT_ONCE = 14
 # Of the notes that only `status` and `check` have.
@@ -112,6 +113,25 @@ def test_a_rolling_restart_a_drain_and_a_scan_raise_no_error(mesh_node, ready):
         lab.app.behaviour = second.behaviour = with_status(404)
         assert {lab.through_gateway(f"/scan/{number}") for number in range(200)} == {404}
         slowly(lambda: is_silent(lab), "all views are silent", lab)
+
+
+def test_cancelled_uploads_are_no_failures_of_the_service(mesh_node, ready):
+    def counted():
+        return re.findall(r'^istio_requests_total{reporter="source".*response_flags="DC".* (\d+)$', lab.metrics("n1"), re.MULTILINE)
+
+    with FaultLab(mesh_node, 1) as lab:
+        lab.open()
+        lab.ended.set()
+        lab.app.behaviour = answering(b"")
+        with contextlib.ExitStack() as clients:
+            for body in [b"part"] * 40 + [b"all of it"]:
+                client = clients.enter_context(socket.create_connection((lab.address, GATEWAY_PORT)))
+                client.sendall(b"POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\n" + body)
+            began = time.monotonic()
+            eventually(lambda: lab.json("status")["requests"]["active"] >= 41 and time.monotonic() > began + 1, "they have waited", 120)
+        eventually(lambda: len(counted()) == 1 and int(counted()[0]) >= 41, "Istio's metrics have them in one series", 120)
+        eventually(lambda: any(service["requestsPerSecond"] > 0.5 for service in lab.json("top")["services"]), "top has them", 120)
+        assert not lab.json("top")["problems"]
 
 
 def test_a_denied_caller_takes_no_endpoint_from_the_others(mesh_node, ready):

@@ -46,7 +46,7 @@ extension ServiceRule {
     switch route.action {
     case .forward(let destinations):
       split = destinations.map { destination in
-        let (subset, host) = destination.target
+        let (_, subset, host) = destination.target
         return Part(
           version: subset.isEmpty ? String(host.prefix { $0 != "." }) : subset, percent: destination.percent(of: destinations),
           missing: destination.cluster == nil)
@@ -113,9 +113,9 @@ extension ServiceRule {
 
 extension WeightedDestination {
   /// From `outbound|9080|v1|reviews.default.svc.cluster.local`, whether there is such a cluster or not.
-  var target: (subset: String, host: String) {
+  var target: (port: String, subset: String, host: String) {
     let parts = clusterName.split(separator: "|", omittingEmptySubsequences: false).map(String.init)
-    return (parts.count > 3 ? parts[2] : "", parts.last ?? "")
+    return parts.count > 3 ? (parts[1], parts[2], parts[3]) : ("", "", parts.last ?? "")
   }
 
   /// This destination's share of a route's requests. A single destination gets all, whatever its weight.

@@ -21,6 +21,7 @@ public struct MeshTraffic: Sendable {
   public var problems: [NodeName: [Problem]] = [:]
   /// `TrafficReport.stoppedServices`
   public var stoppedServices: [NodeName: [String]] = [:]
+  public var unanswering: Set<String> = []
   /// Seconds by which the wall clocks of the nodes that have just answered are ahead of this one's.
   public var clockLeads: [NodeName: Int64] = [:]
   /// Live members whose numbers are missing, each with the reason.
@@ -33,6 +34,7 @@ public struct MeshTraffic: Sendable {
     for endpoint in report.ejected ?? [] { ejected[endpoint, default: []].append(node.string) }
     missingDestinations.formUnion(report.missing ?? [])
     refusals += report.refusals ?? []
+    unanswering.formUnion(report.unanswering ?? [])
     if case let all = report.allProblems, !all.isEmpty { problems[node] = all }
     if let stopped = report.stoppedServices, !stopped.isEmpty { stoppedServices[node] = stopped }
   }

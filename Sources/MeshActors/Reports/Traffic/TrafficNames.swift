@@ -85,12 +85,12 @@ extension MeshSnapshot {
     for route in tables.lazy.flatMap(\.ports).flatMap(\.virtualHosts).flatMap(\.routes) {
       guard let origin = route.origin, case .forward(let destinations) = route.action else { continue }
       for destination in destinations where destination.cluster == nil {
-        let (subset, host) = destination.target
+        let (port, subset, host) = destination.target
         let service = services.first { $0.host == host }
         found.insert(
           MeshHealth.Facts.MissingDestination(
             service: service.map { "\($0.namespace)/\($0.name)" } ?? host,
-            destination: subset.isEmpty || service == nil ? host : "subset \(subset)",
+            destination: service == nil ? host : subset.isEmpty ? "port \(port) of \(host)" : "subset \(subset)",
             object: "\(origin.kind) \(origin.namespace)/\(origin.name)",
             percent: destination.percent(of: destinations)))
       }

@@ -92,6 +92,8 @@ public actor TrafficRecorder {
     reading = nil
   }
   private static let pause: Duration = .milliseconds(500)
+  /// More than somebody reads in `top`.
+  private static let unansweringMax: Int = 16
 
   private func readWorkers() async {
     let readings = await proxy.metricsReadings()
@@ -155,6 +157,7 @@ public actor TrafficRecorder {
     if question.recent || question.history != nil || wantsReceived { await read() }
     if question.recent {
       report.report(await problems())
+      report.unanswering = Array(await proxy.unansweringServices().prefix(Self.unansweringMax))
       addRecent(to: &report, question)
     }
     if question.recent || question.refusals == true {

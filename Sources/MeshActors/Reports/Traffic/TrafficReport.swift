@@ -47,6 +47,8 @@ public struct TrafficReport: Sendable, Codable {
   public var problems: [String]?
   /// The ids of the services whose last workload there has stopped lately.
   public var stoppedServices: [String]?
+  /// The ids of the services that leave its requests without a response.
+  public var unanswering: [String]?
   /// The node's wall clock, in milliseconds since 1970.
   public var time: UInt64?
   /// Packed: calls to the service and calls of it; of the whole mesh what comes in by gateways, and all.

@@ -86,12 +86,12 @@ struct NodeTraffic: Sendable {
 extension TrafficReport {
   /// Nil for a node that is well.
   fileprivate var troubles: TrafficReport? {
-    let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count]
+    let counts: [Int?] = [ejected?.count, missing?.count, allProblems.count, stoppedServices?.count, unanswering?.count]
     guard counts.contains(where: { $0 ?? 0 > 0 }) else { return nil }
     var kept: TrafficReport = TrafficReport()
     (kept.ejected, kept.missing, kept.certificateNotes) = (ejected, missing, certificateNotes)
     (kept.problems, kept.storageTrouble) = (problems, storageTrouble)
-    (kept.codedProblems, kept.stoppedServices) = (codedProblems, stoppedServices)
+    (kept.codedProblems, kept.stoppedServices, kept.unanswering) = (codedProblems, stoppedServices, unanswering)
     return kept
   }
 }
