@@ -159,6 +159,16 @@ import Testing
     #expect(mesh.health.problems.map(\.code) == codes)
   }
 
+  @Test func `a service that has gone is one problem, whenever its calls have failed`() {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 10, failures: 10, fault: CallFault(flags: .noHealthyUpstream, status: 503))
+    (mesh.services[2].endpointsUp, mesh.services[2].endpoints) = (0, 0)
+    let host = "ratings.default.svc.cluster.local"
+    mesh.facts.absentServices = [host: "default/ratings"]
+    mesh.facts.missing = [.init(service: host, destination: host, object: "VirtualService default/ratings", percent: 100)]
+    #expect(mesh.health.problems.map(\.text) == ["ratings has no workload any more"])
+  }
+
   @Test func `a service that was withdrawn is no problem while no call fails`() {
     var mesh = Mesh()
     mesh.call("reviews", "ratings", 10)

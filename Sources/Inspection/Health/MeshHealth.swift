@@ -154,6 +154,8 @@ public struct MeshHealth: Sendable {
     let nodes = hosts.isEmpty ? stoppedNodes : hosts
     say(.noEndpoint, .failing, text, Self.link("services", "name", id), service: service) {
       ($0.nodes, $0.remedy) = (nodes, hosts.isEmpty ? "start it again" : "start it again on \(Self.list(hosts))")
+      // Calls may have failed while its last workload was leaving.
+      $0.dependents = [id]
     }
   }
 
