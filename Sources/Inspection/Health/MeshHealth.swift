@@ -148,8 +148,8 @@ public struct MeshHealth: Sendable {
 
   /// Without an object, a service is gone with its last workload, and calls fail as for an unknown name.
   private mutating func sayAbsent(_ id: String, calledAs service: Int? = nil) {
+    guard !problems.contains(where: { $0.code == .noEndpoint && $0.dependents.contains(id) }) else { return }
     let text = "\(Self.short(id)) has no workload any more"
-    guard !problems.contains(where: { $0.text == text }) else { return }
     let hosts = facts.stoppedServices.filter { $0.value.contains(id) }.keys.sorted()
     let nodes = hosts.isEmpty ? stoppedNodes : hosts
     say(.noEndpoint, .failing, text, Self.link("services", "name", id), service: service) {
@@ -162,6 +162,7 @@ public struct MeshHealth: Sendable {
   /// The ids of the services that callers may mean by a name such as `db` or `db.shop`.
   private static func services(called name: String, by callers: [CallParty]) -> [String] {
     let labels = name.split(separator: ".")
+    guard labels.count <= 2 || labels[2] == "svc" else { return [] }
     let namespaces = labels.count > 1 ? [String(labels[1])] : callers.map(\.namespace)
     return namespaces.map { "\($0)/\(labels.first ?? "")" }
   }
@@ -251,8 +252,9 @@ public struct MeshHealth: Sendable {
     if flow.fault?.outcome.failure == .dns, party.kind == .outside {
       let meant = Self.services(called: party.name, by: callers)
       if let id = meant.first(where: facts.absentServices.values.contains) { return sayAbsent(id, calledAs: service) }
-      // The service is back, and calls to this name reach it.
-      if meant.compactMap(graph.index).contains(where: { graph.services[$0].party.kind == .service }) { return }
+      // Calls to a port that the service lacks fail in the same way, and go on failing.
+      let isBack = meant.compactMap(graph.index).contains { graph.services[$0].party.kind == .service }
+      if isBack, flow.latest.failures == 0 { return }
     }
     let change = change(before: flow, from: callers, to: party)
     let after = change.map { ", since revision \($0.revision)" } ?? ""

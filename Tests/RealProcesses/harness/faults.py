@@ -471,6 +471,13 @@ def outside_name_cannot_be_resolved(lab: FaultLab) -> Steps:
     lab.apply(outside("a.invalid", 9003, resolution="STATIC", endpoints=[{"address": lab.address}]))
 
 
+@fault("service_failing", "app fails .*: its name cannot be resolved", "correct the name")
+def caller_uses_a_port_that_the_service_lacks(lab: FaultLab) -> Steps:
+    lab.from_web("http://app:81/")
+    yield
+    lab.call = lab.through_gateway
+
+
 @fault("site_link", "site west is silent", "check the borders", is_open=False)
 def other_site_is_down(lab: FaultLab) -> Steps:
     lab.configure({"border": f"{lab.address}:15443"}, cluster="east", trustDomain="east.example")
