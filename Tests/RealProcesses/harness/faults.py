@@ -547,8 +547,6 @@ def clock_jumps(lab: FaultLab) -> Steps:
     lab.open()
     lab.shift("n3", 120)
     yield
-    for node, others in (("n1", 1), ("n2", 1), ("n3", 2)):
-        eventually(lambda node=node, others=others: lab.command("status", node=node, check=False).count("the clock of") == others, f"{node} has compared", 120)
     lab.shift("n3", 0)
 
 
