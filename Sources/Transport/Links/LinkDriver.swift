@@ -161,6 +161,8 @@ final class LinkDriver: LinkOwner {
       }
     }
     announceJoin(of: peer, on: link)
+    // A clock that is set back before the next tick would otherwise leave this comparison standing.
+    noticeClockChange()
     compareClocks(node, lead: peer.clockLead(afterHandshakeOf: EventLoop.monotonicNow() - link.beganAt))
     guard let existing = peers[node]?.link, let known = existing.peer else {
       adopt(link, peer, isFirst: true)
