@@ -1,5 +1,6 @@
 import Primitives
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -79,6 +80,31 @@ import Testing
     ahead.withLock { $0 = 0 }
     _ = try await near.log.first { if case .clockDiffers(_, 0) = $0 { true } else { nil } }
     #expect(!near.log.all.contains { if case .down = $0 { true } else { false } })
+    await near.stop()
+    await far.stop()
+  }
+
+  @Test("a clock that is wrong for a moment leaves no warning, whichever reading it spoils", arguments: 0..<4, 1...2)
+  func briefJump(_ first: Int, _ count: Int) async throws {
+    let readings = Mutex(0)
+    let near = try LinkNode("a", try Credentials("a").link())
+    let far = try LinkNode(
+      "b", try Credentials("b").link(),
+      clockAhead: {
+        readings.withLock { done in
+          defer { done += 1 }
+          return (first..<first + count).contains(done) ? 3_600 : 0
+        }
+      })
+    near.network.setPeers([far.name: far.address])
+    far.network.learn(near.name, at: near.address)
+    _ = try await near.log.up("b")
+    try await eventually("readings after the jump") { readings.withLock { $0 } > first + count + 1 }
+    for log in [near.log, far.log] {
+      try await eventually("that the clocks agree") {
+        log.all.compactMap { if case .clockDiffers(_, let lead) = $0 { lead } else { nil } }.last ?? 0 == 0
+      }
+    }
     await near.stop()
     await far.stop()
   }

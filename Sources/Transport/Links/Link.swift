@@ -89,6 +89,8 @@ final class Link: EventHandler, TurnHandler {
   }
 
   var isOutbound: Bool { dialled != nil }
+  /// The present time by the wall clock as it was set when this link began.
+  var wallSeconds: UInt64? { local.wallSeconds() }
   var isEstablished: Bool { phase == .established }
   /// Whether this side has not yet told the peer that it is welcome, so the attempt can be dropped unseen.
   var isEarly: Bool { phase == .connecting || phase == .securing }

@@ -109,9 +109,17 @@ extension LinkDriver {
 
   /// Spread in time, or all nodes that renew together would dial together.
   func scheduleReplacement(_ node: NodeName, within range: ClosedRange<Duration>) {
-    loop.schedule(after: random.duration(in: range)) { [weak self] in
-      guard let self, peers[node]?.link != nil else { return }
-      dial(node, isReplacement: true)
+    let delay = random.duration(in: range)
+    if let due = peers[node]?.replacementAt, due <= loop.now + delay { return }
+    let token = loop.schedule(after: delay) { [weak self] in
+      guard let self, peers[node] != nil else { return }
+      with(node) { $0.replacementAt = nil }
+      if peers[node]?.link != nil { dial(node, isReplacement: true) }
+    }
+    with(node) { peer in
+      loop.cancel(peer.replacement)
+      peer.replacement = token
+      peer.replacementAt = loop.now + delay
     }
   }
 }

@@ -9,7 +9,7 @@ final class LinkDriver: LinkOwner {
   let readBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 65_536, alignment: 16)
   let local: LocalNode
   private let versions: ProtocolRange
-  private let wallSeconds: @Sendable () -> Int64
+  let wallSeconds: @Sendable () -> Int64
   var security: LinkSecurity
   let shared: SharedLinks
   let events: @Sendable (LinkEvent) -> Void
@@ -30,8 +30,6 @@ final class LinkDriver: LinkOwner {
   var random = SeededGenerator(seed: secureRandom(count: 8).reduce(0) { $0 << 8 | UInt64($1) })
   private var nextTick = Instant.zero
   private var isTicking = false
-  /// The wall clock less the time since boot, in seconds, when the peers' clocks were compared with it.
-  private var clockOffset: Int64?
   var isClosing = false
   private var closed: (() -> Void)?
 
@@ -44,6 +42,8 @@ final class LinkDriver: LinkOwner {
     var dial: Link?
     var redial = TimerToken.none
     var redialAt: Instant?
+    var replacement: TimerToken = .none
+    var replacementAt: Instant?
     var failures = 0
     var lastFailure = ""
     var incarnation: UInt64 = 0
@@ -101,7 +101,7 @@ final class LinkDriver: LinkOwner {
       node: local, authorities: security.credentials.authorities.map(\.der), joinSecret: security.credentials.joinSecret,
       otherSecrets: security.credentials.otherSecrets, dialled: dialled, isReplacement: isReplacement, versions: versions,
       token: isTokenRetired ? nil : security.credentials.token,
-      wallSeconds: { [wallSeconds] in UInt64(max(0, wallSeconds())) }, clusterID: clusterID)
+      wallSeconds: clockOfNewLink(), clusterID: clusterID)
     if let judge = shared.handlers.withLock({ $0.token }) { handshake.judgeToken = judge }
     handshake.membership = memberKeys.map { ($0, security.credentials.bundle) }
     return handshake
@@ -161,9 +161,6 @@ final class LinkDriver: LinkOwner {
       }
     }
     announceJoin(of: peer, on: link)
-    // A clock that is set back before the next tick would otherwise leave this comparison standing.
-    noticeClockChange()
-    compareClocks(node, lead: peer.clockLead(afterHandshakeOf: EventLoop.monotonicNow() - link.beganAt))
     guard let existing = peers[node]?.link, let known = existing.peer else {
       adopt(link, peer, isFirst: true)
       return
@@ -204,6 +201,7 @@ final class LinkDriver: LinkOwner {
   /// Makes the link the one that carries new frames.
   private func adopt(_ link: Link, _ peer: LinkHandshake.Peer, isFirst: Bool) {
     let node = peer.node
+    compareClocks(node, lead: peer.clockLead(afterHandshakeOf: EventLoop.monotonicNow() - link.beganAt))
     let waiting = isFirst ? shared.current(node) : nil
     let outbox = waiting ?? shared.makeOutbox(node, isCurrent: true, wake: wakeHandler)
     link.outbox = outbox
@@ -295,7 +293,6 @@ final class LinkDriver: LinkOwner {
   private func startTicking() {
     guard !isTicking else { return }
     isTicking = true
-    clockOffset = clockOffset ?? presentClockOffset
     nextTick = loop.now + LinkLimits.keepaliveInterval
     loop.schedule(after: LinkLimits.keepaliveInterval) { [weak self] in self?.tick() }
   }
@@ -306,7 +303,7 @@ final class LinkDriver: LinkOwner {
     let stalled = loop.now - nextTick > LinkLimits.keepaliveInterval
     let unixSeconds = Int64(time(nil))
     let allowed: Duration = gracePeriod()
-    noticeClockChange()
+    replaceLinksOfEarlierClock()
     for (node, peer) in peers where peer.link != nil || !peer.retired.isEmpty {
       if let link = peer.link, link.isEstablished { offerToClose(link, with: node) }
       for link in [peer.link].compactMap({ $0 }) + peer.retired where link.isEstablished {
@@ -318,25 +315,6 @@ final class LinkDriver: LinkOwner {
       }
     }
     if !peers.values.allSatisfy({ $0.link == nil && $0.retired.isEmpty && $0.dial == nil }) { startTicking() }
-  }
-
-  /// Clocks are compared as links are opened. A node that sets its own opens them anew, so that all peers compare again.
-  private func noticeClockChange() {
-    let offset = presentClockOffset
-    guard let before = clockOffset, abs(offset - before) > LinkLimits.clockToleranceSeconds else { return }
-    clockOffset = offset
-    replaceLinks()
-  }
-
-  private var presentClockOffset: Int64 { wallSeconds() - Int64(clamping: loop.now.nanoseconds / 1_000_000_000) }
-
-  private func compareClocks(_ node: NodeName, lead: Int64?) {
-    let differs = lead.map { $0.magnitude > UInt64(LinkLimits.clockToleranceSeconds) } ?? false
-    let differed = with(node) { peer in
-      defer { peer.clockDiffers = differs }
-      return peer.clockDiffers
-    }
-    if differs || differed { events(.clockDiffers(node, seconds: differs ? lead ?? 0 : 0)) }
   }
 
   private func complaint(about link: Link, _ unixSeconds: Int64, _ gracePeriod: Duration) -> Link.End? {
@@ -352,16 +330,15 @@ final class LinkDriver: LinkOwner {
     guard new.credentials.identity.chain.first != former else { return }
     // Peers end a link when the certificate that it began with expires.
     let left: Duration = .seconds(max(0, (former?.notAfter ?? 0) - wallSeconds()))
-    guard unusedTime != nil, left / 4 > LinkLimits.replacementSpread else { return replaceLinks() }
+    guard unusedTime != nil, left / 4 > LinkLimits.replacementSpread else { return replaceLinks { _, _ in true } }
     for node in peers.keys.sorted() where shared.address(node) != nil && peers[node]?.link != nil {
       scheduleRenewal(node, within: min(LinkLimits.renewalSpread, left / 4))
     }
   }
 
-  private func replaceLinks(where isWanted: (LinkHandshake.Peer) -> Bool = { _ in true }) {
-    let nodes: [NodeName] = peers.keys.sorted().filter {
-      shared.address($0) != nil && (peers[$0]?.link?.peer).map(isWanted) == true
-    }
+  func replaceLinks(where isWanted: (PeerLinks, Link) -> Bool) {
+    let wanted = peers.filter { node, peer in peer.link.map { isWanted(peer, $0) } == true && shared.address(node) != nil }
+    let nodes: [NodeName] = wanted.keys.sorted()
     let spread: Duration = LinkLimits.replacementSpread * max(1, nodes.count / LinkLimits.replacementsPerSpread)
     for node in nodes { scheduleReplacement(node, within: .zero...spread) }
   }
@@ -370,7 +347,7 @@ final class LinkDriver: LinkOwner {
     guard clusterID != cluster else { return }
     clusterID = cluster
     // A peer that did not know it either when the link was made says it on the next one.
-    replaceLinks { $0.clusterID == nil }
+    replaceLinks { _, link in link.peer?.clusterID == nil }
     for peer in peers.values {
       for link in [peer.link].compactMap({ $0 }) + peer.retired where link.peer?.clusterID.map({ $0 != cluster }) == true {
         link.close(.goodbye("it belongs to another cluster of this name"))

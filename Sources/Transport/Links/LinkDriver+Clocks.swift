@@ -1,0 +1,29 @@
+import Networking
+import Primitives
+
+/// Two nodes compare their wall clocks as they open a link. A node whose clock is set opens its links anew.
+extension LinkDriver {
+  /// Reads the wall clock once and counts on from there, so that a link shows later by which clock it was opened.
+  func clockOfNewLink() -> () -> UInt64? {
+    let (seconds, readAt) = (wallSeconds(), EventLoop.monotonicNow())
+    return { UInt64(max(0, seconds + (EventLoop.monotonicNow() - readAt).components.seconds)) }
+  }
+
+  /// Looks at the links and not for a jump: a jump may be over before it is seen, and a replacement may lose against another link.
+  func replaceLinksOfEarlierClock() {
+    let present = max(0, wallSeconds())
+    replaceLinks { peer, link in
+      guard peer.dial == nil, peer.replacementAt == nil, let seconds = link.wallSeconds else { return false }
+      return abs(Int64(clamping: seconds) - present) > LinkLimits.clockToleranceSeconds
+    }
+  }
+
+  func compareClocks(_ node: NodeName, lead: Int64?) {
+    let differs = lead.map { $0.magnitude > UInt64(LinkLimits.clockToleranceSeconds) } ?? false
+    let differed = with(node) { peer in
+      defer { peer.clockDiffers = differs }
+      return peer.clockDiffers
+    }
+    if differs || differed { events(.clockDiffers(node, seconds: differs ? lead ?? 0 : 0)) }
+  }
+}
