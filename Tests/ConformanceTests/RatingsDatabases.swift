@@ -41,10 +41,9 @@ final class RatingsDatabase: Sendable {
     }
   }
 
-  func stop() {
-    shutdown(descriptor, Int32(SHUT_RDWR))
-    close(descriptor)
-  }
+  /// Ends the thread, which holds the server.
+  func stop() { shutdown(descriptor, Int32(SHUT_RDWR)) }
+  deinit { close(descriptor) }
 
   private func read(_ client: Int32, _ count: Int) throws -> [UInt8] {
     var bytes: [UInt8] = []

@@ -109,7 +109,9 @@ final class TestServer: Sendable {
     port = listener.address.port ?? 0
     descriptor = dup(listener.descriptor)
     _ = fcntl(descriptor, F_SETFL, 0)
-    DispatchQueue(label: "server").async { [descriptor] in
+    // The thread has a descriptor of its own: the number of a closed one may belong to another test's server by now.
+    DispatchQueue(label: "server").async { [descriptor = dup(descriptor)] in
+      defer { close(descriptor) }
       while true {
         let connection = Glibc.accept(descriptor, nil, nil)
         guard connection >= 0 else { return }
@@ -135,7 +137,11 @@ final class TestServer: Sendable {
   }
 
   func stop() { shutdown(descriptor, Int32(SHUT_RDWR)) }
-  deinit { close(descriptor) }
+
+  deinit {
+    stop()
+    close(descriptor)
+  }
 
   private static func accept(_ descriptor: Int32, _ context: TLSContext?, _ serve: (Connection) -> Void) {
     defer { close(descriptor) }

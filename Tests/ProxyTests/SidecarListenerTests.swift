@@ -214,8 +214,9 @@ private final class UnixServer {
     listener = try Listener(on: .unix(path: path))
     let descriptor = dup(listener.descriptor)
     _ = fcntl(descriptor, F_SETFL, 0)
-    self.descriptor = descriptor
+    self.descriptor = dup(descriptor)
     Origin.thread {
+      defer { close(descriptor) }
       while true {
         let client = accept(descriptor, nil, nil)
         guard client >= 0 else { return }
