@@ -141,6 +141,10 @@ public enum ProxyLimits {
   /// How long a connection that is idle when its listener closes may still bring a request: busy clients learn by
   /// `connection: close` in this time that they have to connect elsewhere.
   static let drainIdle: Duration = .seconds(1)
+  /// How long an opaque connection without an idle limit is silent before its ends get TCP keepalives.
+  static let idleBeforeKeepAlive: Duration = .seconds(30)
+  /// Between those keepalives. Linux gives up after nine, so the connection survives a network that is away for nine minutes.
+  static let idleKeepAliveSeconds: Int32 = 60
   /// How long connections of a listener that is gone last at most (Istio's `drainDuration`).
   static let drainOfListener: Duration = .seconds(45)
   /// Pause of `accept` when the process is out of descriptors.

@@ -43,8 +43,8 @@ public struct ConnectionPoolPolicy: Sendable, Hashable {
   public var maxRequestsPerConnection: Int?
   public var maxRetries: Int?
   public var idleTimeout: Duration
-  /// Opaque connections: time without a byte in either direction.
-  public var tcpIdleTimeout: Duration = .seconds(3600)
+  /// Opaque connections: time without a byte in either direction; zero for no limit.
+  public var tcpIdleTimeout: Duration = .zero
   /// Opaque connections: time after which they are ended, busy or not.
   public var maxConnectionDuration: Duration?
   public var keepAlive: TCPKeepAlive?

@@ -220,6 +220,8 @@ extension HTTP2DownstreamConnection: HTTP2Events {
 }
 
 extension HTTP2DownstreamConnection: HTTP2CarrierOwner {
+  func startKeepAlive() { if let carrier, !carrier.isClosed { DefaultKeepAlive.start(onIdle: carrier.descriptor) } }
+
   func carrierReceived(_ carrier: HTTP2Carrier) {}
 
   func carrier(_ carrier: HTTP2Carrier, lost reason: HTTP2CarrierEnd) { ended() }

@@ -210,6 +210,8 @@ final class TunnelEnd: TCPEnd {
 
   func flush() { client?.flush() }
 
+  func startKeepAlive() { (client as? HTTP2Downstream)?.connection.startKeepAlive() }
+
   func endWriting() -> Bool {
     hasEndedWriting = true
     client?.end(trailers: nil)

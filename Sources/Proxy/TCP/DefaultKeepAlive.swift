@@ -10,6 +10,10 @@ enum DefaultKeepAlive {
     return cl_set_keep_alive(descriptor, seconds, interval, 0) >= 0
   }
 
+  static func start(onIdle descriptor: Int32) {
+    start(on: descriptor, after: ProxyLimits.idleKeepAliveSeconds, interval: ProxyLimits.idleKeepAliveSeconds)
+  }
+
   static func start(onHalfClosed descriptor: Int32) {
     start(on: descriptor, after: ProxyLimits.halfCloseKeepAliveSeconds, interval: ProxyLimits.halfCloseKeepAliveSeconds)
   }

@@ -32,6 +32,8 @@ protocol TCPEnd: AnyObject {
   /// Nothing more is written; reading goes on. False when that cannot be said yet: asked again once writable.
   func endWriting() -> Bool
   func close(abortively: Bool)
+  /// Lets the kernel end the connection when the other host has gone.
+  func startKeepAlive()
   /// The socket, where bytes may move inside the kernel; nil where they have to be looked at.
   var plainDescriptor: Int32? { get }
   /// The other side's address, for logs.
@@ -43,6 +45,7 @@ extension TCPEnd {
   var awaitsAnswer: Bool { false }
   var greeting: [UInt8] { [] }
   func greetingIsOut() {}
+  func startKeepAlive() {}
 }
 
 /// Told that an end may be read or written again. Spurious calls are allowed.
@@ -187,6 +190,8 @@ final class SocketEnd: TCPEnd, EventHandler {
   func write(_ bytes: UnsafeRawBufferPointer) -> IOResult { stream.write(bytes) }
 
   func flush() {}
+
+  func startKeepAlive() { if phase == .open { DefaultKeepAlive.start(onIdle: stream.descriptor) } }
 
   func endWriting() -> Bool { stream.endWriting() }
 

@@ -36,8 +36,7 @@ extension TCPForwarding {
   }
 
   private var idleLimit: Duration? {
-    if isFlow { return nil }
-    let limit = patchedIdleLimit ?? limit(\.tcpIdleTimeout) ?? .seconds(3600)
+    let limit = patchedIdleLimit ?? limit(\.tcpIdleTimeout) ?? .zero
     return limit > .zero ? limit : nil
   }
 
@@ -61,12 +60,16 @@ extension TCPForwarding {
   }
 
   func armIdleTimer() {
-    guard let idleLimit else { return }
-    timer = worker.loop.schedule(at: lastMoved + idleLimit, self)
+    if !isFlow { timer = worker.loop.schedule(at: lastMoved + (idleLimit ?? ProxyLimits.idleBeforeKeepAlive), self) }
   }
 
+  /// Without a limit, the kernel finds out whether both ends are still there. Short connections are spared the system calls.
   private func checkIdle() {
-    guard let idleLimit, now - lastMoved >= idleLimit else { return armIdleTimer() }
+    guard now - lastMoved >= idleLimit ?? ProxyLimits.idleBeforeKeepAlive else { return armIdleTimer() }
+    guard idleLimit != nil else {
+      client.startKeepAlive()
+      return server?.startKeepAlive() ?? ()
+    }
     termination = "idle_timeout"
     close()
   }

@@ -91,6 +91,7 @@ final class HeldEnd: TCPEnd, TCPEndObserver, TimerHandler {
   func peekHello() -> ClientHello.Outcome? { socket?.peekHello() ?? .notTLS }
   func refuse(_ refusal: TunnelRefusal) {}
   func flush() {}
+  func startKeepAlive() { socket?.startKeepAlive() }
   var hasMore: Bool { socket?.hasMore ?? false }
   var plainDescriptor: Int32? { socket?.plainDescriptor }
   var addressText: String { syn.source.description }
