@@ -38,6 +38,12 @@ public struct AttachedUnit: Hashable, Sendable {
   /// Those of this host.
   public static var all: [AttachedUnit] { OptionsFile.names(in: optionsDirectory).compactMap { try? AttachedUnit($0) } }
 
+  /// The one whose slice this is.
+  public static func owning(_ group: ControlGroup) -> AttachedUnit? {
+    guard group.components.last?.contains("mesh_") == true else { return nil }
+    return all.first { $0.optionsFile.captures(group.description) }
+  }
+
   /// With its suffix.
   public var unit: String { kind == .service ? service : name }
   /// The default of `--service`.

@@ -74,6 +74,9 @@ public struct Exclusions: Hashable, Sendable {
     self.inbound = try Exclusion.parse(inbound)
   }
 
+  /// The address blocks whose calls are not captured.
+  public var inboundBlocks: [String] { inbound.compactMap { if case .addresses(let block) = $0 { "\(block)" } else { nil } } }
+
   /// The ports at which connections from other hosts are captured. An application on loopback stays out of their reach.
   public func capturedPorts(of ports: [UInt16], listeningAt address: IPAddress) -> [UInt16] {
     address.isLoopback ? [] : Set(ports).filter { !inbound.contains(.port($0)) }.sorted()
@@ -84,9 +87,9 @@ public struct Exclusions: Hashable, Sendable {
 public struct HostCaptureSettings: Hashable, Sendable {
   public let selector: ProcessSelector
   public let inboundPorts: [UInt16]
-  let exclusions: Exclusions
+  public let exclusions: Exclusions
   /// Without a node its traffic is refused, instead of going direct.
-  let failsClosed: Bool
+  public let failsClosed: Bool
 
   public init(selector: ProcessSelector, inboundPorts: [UInt16], exclusions: Exclusions, failsClosed: Bool) {
     self.selector = selector

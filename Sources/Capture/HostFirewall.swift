@@ -33,8 +33,7 @@ public final class HostFirewall {
   /// Replaces all tables in one transaction, which disturbs no connection.
   ///
   /// - Parameter keepingRefusals: those in the base table stay, for workloads that have not registered again.
-  public func load(_ workloads: [CapturedWorkload], keepingRefusals: Bool) throws(CaptureError) {
-    let rules = HostRules(workloads)
+  public func load(_ rules: HostRules, keepingRefusals: Bool) throws(CaptureError) {
     let (base, owned) = (rules.baseTable, rules.ownedTables(named: ownedName))
     do {
       try nftables.load(owned, after: keepingRefusals ? base.definition : base.replacement)

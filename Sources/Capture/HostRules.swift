@@ -23,6 +23,14 @@ public struct CapturedWorkload: Hashable, Sendable {
   }
 }
 
+/// Ports of an attached unit that does not run, which other hosts must not reach, whoever listens there.
+public struct ClosedPorts: Hashable, Sendable {
+  let numbers: [UInt16]
+  let exclusions: Exclusions
+
+  public init(_ numbers: [UInt16], _ exclusions: Exclusions) { (self.numbers, self.exclusions) = (numbers, exclusions) }
+}
+
 /// The nftables tables of host mode.
 public struct HostRules: Sendable {
   /// On loopback: TPROXY delivers inbound connections here.
@@ -31,8 +39,12 @@ public struct HostRules: Sendable {
   public static let ownedTablePrefix = "mesh_capture_"
 
   private let workloads: [CapturedWorkload]
+  private let closedPorts: [ClosedPorts]
+  private let hasLeftovers: Bool
 
-  public init(_ workloads: [CapturedWorkload]) {
+  /// - Parameter hasLeftovers: connections of workloads that were detached still pass the node.
+  public init(_ workloads: [CapturedWorkload], closing closedPorts: [ClosedPorts] = [], hasLeftovers: Bool = false) {
+    (self.closedPorts, self.hasLeftovers) = (closedPorts, hasLeftovers)
     // The first match decides: a group before those that contain it, and groups before users.
     func rank(_ workload: CapturedWorkload) -> (Int, UInt16) {
       (-(workload.settings.selector.controlGroup?.components.count ?? 0), workload.outboundPort)
@@ -47,9 +59,9 @@ public struct HostRules: Sendable {
       workloads.map { .init(numbers: $0.settings.inboundPorts, exclusions: $0.settings.exclusions) }, v4: Self.inboundPort,
       v6: Self.inboundPort)
     let hooked = [
-      Chain("outbound", .redirect, HoldRules.refusals + selection + ["jump outbound_ports"]),
+      Chain("outbound", .redirect, workloads.isEmpty ? [] : HoldRules.refusals + selection + ["jump outbound_ports"]),
       inbound.prerouting,
-      Chain("strict", .input, workloads.flatMap(Self.refusePlainText)),
+      Chain("strict", .input, inboundRefusals),
       Chain("replies", .reroute, inbound.output + markReplies),
     ]
     let table = PacketTable(
@@ -82,7 +94,7 @@ public struct HostRules: Sendable {
       // Never matches. When the host's last NAT rule goes, the kernel stops translating open connections.
       Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
       Chain("outbound", .output, ["ct state established,related accept"] + Rule.acceptLoopback + virtual + selection),
-      Chain("inbound", .input, workloads.flatMap(Self.refusePlainText)),
+      Chain("inbound", .input, inboundRefusals),
       // After a running node has reinjected the connections that TPROXY missed.
       Chain("closed_inbound", .beforeDelivery, inbound),
     ]
@@ -100,9 +112,16 @@ public struct HostRules: Sendable {
   /// A client of an outbound port or an egress listener speaks as its workload, so no other process may connect there.
   private var outboundPortGuard: Chain {
     let ports = Rule.set(workloads.map(\.outboundPort))
-    let outbound = ["ip daddr 127.0.0.1", "ip6 daddr ::1"].map { "\($0) tcp dport \(ports)" }
+    let outbound = (workloads.isEmpty ? [] : ["ip daddr 127.0.0.1", "ip6 daddr ::1"]).map { "\($0) tcp dport \(ports)" }
     let egress = workloads.flatMap(\.egressListeners).compactMap(Rule.match(listener:))
     return Chain("outbound_ports", nil, (outbound + egress).map { "\($0) \(Rule.reset)" })
+  }
+
+  private var inboundRefusals: [String] {
+    workloads.flatMap(Self.refusePlainText)
+      + closedPorts.flatMap {
+        Rule.inbound(to: $0.numbers, $0.exclusions, ["ct state new \(Rule.newConnection) \(Rule.reset)"])
+      }
   }
 
   private static func refusePlainText(_ workload: CapturedWorkload) -> [String] {
@@ -110,7 +129,7 @@ public struct HostRules: Sendable {
   }
 
   private var markReplies: [String] {
-    guard workloads.contains(where: { !$0.settings.inboundPorts.isEmpty }) else { return [] }
+    guard hasLeftovers || workloads.contains(where: { !$0.settings.inboundPorts.isEmpty }) else { return [] }
     return Rule.markReplies(to: TransparentProxy.mark)
   }
 }

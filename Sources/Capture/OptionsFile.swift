@@ -25,4 +25,16 @@ public struct OptionsFile: Sendable {
     func value(_ option: String) -> String? { words.last { $0.hasPrefix(option) }.map { String($0.dropFirst(option.count)) } }
     return value("--service=").map { (value("--namespace=") ?? "default", $0) }
   }
+
+  /// The name of a unit's workload, which is the last argument of its withdrawal.
+  public var workload: String? {
+    let line = SystemFile.text(path)?.split(separator: "\n").first { $0.hasPrefix("WITHDRAW_OPTIONS=") }
+    return line?.split(separator: "'").dropLast().last.map(String.init)
+  }
+
+  /// The names of slices have backslashes, which the file has escaped twice.
+  func captures(_ group: String) -> Bool {
+    let wanted = "'--cgroup=\(group.drop { $0 == "/" })'".filter { $0 != "\\" }
+    return SystemFile.text(path)?.filter { $0 != "\\" }.contains(wanted) == true
+  }
 }

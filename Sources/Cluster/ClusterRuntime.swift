@@ -159,7 +159,7 @@ public actor ClusterRuntime {
 
   public func publish(addresses: [AddressStance]) throws { try core.registry.publish(addresses: addresses) }
 
-  public func publish(border rows: [(key: RowKey, body: [UInt8]?)]) throws { try core.registry.publish(border: rows) }
+  public func publish(opaque rows: [(key: RowKey, body: [UInt8]?)]) throws { try core.registry.publish(opaque: rows) }
 
   public func withdraw(namespace: DNSLabel, name: DNSLabel) throws { try core.withdraw(namespace: namespace, name: name) }
 

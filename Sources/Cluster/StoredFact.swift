@@ -26,6 +26,7 @@ public enum StoredFact {
   /// The gateways that were added by command, as JSON.
   public static let gateways = "gateways"
   /// On a border: its rows about other sites, for a start while those are silent.
+  public static let attachedUnits: String = "attached-units"
   public static let borderRows: String = "border-rows"
 
   public static func bytes(_ number: UInt64) -> [UInt8] {

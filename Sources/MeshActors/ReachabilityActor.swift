@@ -16,9 +16,10 @@ public distributed actor ReachabilityActor: MeshActor {
   private static let probesMax = 8
 
   private let cluster: ClusterRuntime
+  private let doubted: @Sendable () -> Void
 
-  public init(cluster: ClusterRuntime, actorSystem: SocketActorSystem) {
-    self.cluster = cluster
+  public init(cluster: ClusterRuntime, doubted: @escaping @Sendable () -> Void, actorSystem: SocketActorSystem) {
+    (self.cluster, self.doubted) = (cluster, doubted)
     self.actorSystem = actorSystem
   }
 
@@ -30,6 +31,9 @@ public distributed actor ReachabilityActor: MeshActor {
     else { throw MeshError(.unavailable, "\(cluster.local.name) knows no address of the caller") }
     return await ConnectProbe.probe(address, within: Self.connectTimeout, on: cluster.links.loop) == .healthy
   }
+
+  /// The caller's proxy could not connect to this node. Other members then try, so one node's word takes nobody out of service.
+  public distributed func doubt() async throws { doubted() }
 
   /// A worker node could announce the address of any host, so it is probed only at the address of its link. Nil for other nodes.
   private func provenHost(of member: Member) throws -> String? {
@@ -71,6 +75,10 @@ extension ActorTargets {
     // connectBack(); waits for the network.
     MeshTarget("$s10MeshActors17ReachabilityActorC11connectBackSbyYaKFTE", order: .concurrent) { (actor: ReachabilityActor) in
       try await actor.connectBack()
-    }
+    },
+    // doubt()
+    MeshTarget("$s10MeshActors17ReachabilityActorC5doubtyyYaKFTE", order: .concurrent) { (actor: ReachabilityActor) in
+      try await actor.doubt()
+    },
   ]
 }

@@ -62,7 +62,7 @@ struct EndpointCompiler {
       let record = workload.record
       let target = record.isNodeGateway ? nil : Self.target(of: entry, port: port, in: record)
       guard let place = target.map({ workload.places[$0] }) ?? workload.gatewayPlace(for: entry, port: port) else { return nil }
-      var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health)
+      var endpoint = Endpoint(place, weight: max(1, record.weight), health: record.health(inService: entry.service.name))
       if record.site == nil, entry.release?.side(of: record, behind: entry.service.name) == .canary { endpoint.side = .canary }
       return Labelled(endpoint: endpoint, labels: record.labels, site: record.site)
     }
@@ -75,7 +75,7 @@ struct EndpointCompiler {
     switch entry.source {
     case .workloads(let selector):
       if let release = entry.release { return release.side(of: record, behind: entry.service.name) != nil }
-      return record.isSelected(by: selector, isNamed: isNamed)
+      return record.checkedServices[entry.service.name] != nil || record.isSelected(by: selector, isNamed: isNamed)
     case .entry(let written): return written.workloadSelector.map { !$0.isEmpty && Labels.match($0, record.labels) } ?? false
     case .alias: return isNamed
     }

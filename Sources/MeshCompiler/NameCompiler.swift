@@ -91,7 +91,8 @@ private struct InstanceCompiler: Sendable {
       var instance = ServiceInstance(
         hostname: namesakes[record.name] == 1 ? record.name : Self.label(record.name, on: record.node),
         address: ServiceInstance.capturedAddress(among: [record.address, record.meshAddress]) ?? [],
-        isReady: record.health == .healthy || written.publishesNotReadyAddresses, ports: Dictionary(ports) { first, _ in first }
+        isReady: record.health(inService: entry.service.name) == .healthy || written.publishesNotReadyAddresses,
+        ports: Dictionary(ports) { first, _ in first }
       )
       instance.workload = (record.name, record.key)
       let isAlone = neighbours[record.address] == 1 && ServiceInstance.capturedAddress(among: [record.address]) != nil

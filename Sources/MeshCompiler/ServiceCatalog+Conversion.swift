@@ -20,6 +20,7 @@ extension ServiceCatalog {
       compiled.isHeadless = service.isHeadless
       compiled.isDualStack = service.wantsIPv6
       compiled.isExternal = service.externalName != nil
+      compiled.endpointWait = EndpointWait.time(in: stored.object.meta)
       let release = service.externalName == nil ? release : nil
       let selector = release?.primary ?? service.selector
       return [

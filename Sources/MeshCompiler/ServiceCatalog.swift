@@ -126,7 +126,7 @@ struct ServiceCatalog {
   /// Services that a workload stands behind, in their order.
   func services(of record: WorkloadRecord) -> [Int] {
     var found: Set<Int> = []
-    if let name = record.service {
+    for name in record.serviceNames {
       let named = byName[WorkloadStore.ServiceName(namespace: record.namespace, name: name)] ?? []
       for index in named where EndpointCompiler.selects(entries[index], record) { found.insert(index) }
     }

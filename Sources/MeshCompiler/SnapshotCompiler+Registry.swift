@@ -52,6 +52,14 @@ extension SnapshotCompiler {
     for index in keys.indices.sorted(by: { keys[$0] < keys[$1] }) { put(new[index], key: keys[index]) }
   }
 
+  /// By team.
+  public var quotaFactors: [String: Int] {
+    Dictionary(
+      uniqueKeysWithValues: settings.teams.map {
+        ($0, TeamQuota(of: objects[ObjectKey(kind: .namespace, namespace: "", name: $0)]?.stored.object).factor)
+      })
+  }
+
   /// Names outside the mesh whose addresses are endpoints of what is compiled.
   public var namesToResolve: [String] { pool.namesToResolve }
 
@@ -78,7 +86,7 @@ extension SnapshotCompiler {
     if let name = record.importedName {
       return changedServices.formUnion([name.id(in: ExportedService.domain), name.id(in: settings.domain)])
     }
-    if let name = record.service {
+    for name in record.serviceNames {
       changedServiceNames.insert(WorkloadStore.ServiceName(namespace: record.namespace, name: name))
     }
     if DefaultGatewayService.isBackend(record) { changedServiceNames.insert(DefaultGatewayService.name) }

@@ -68,7 +68,7 @@ extension WorkloadRecord {
     guard !isGateway, numbers.contains(where: { $0 != 0 }) else { return nil }
     return ExportedService.Workload(
       name: name, node: node, serviceAccount: serviceAccount, labels: labels, locality: locality.description, weight: weight,
-      health: health, ports: numbers)
+      health: health(inService: entry.service.name), ports: numbers)
   }
 }
 

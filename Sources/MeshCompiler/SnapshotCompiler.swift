@@ -227,6 +227,13 @@ public struct SnapshotCompiler: Sendable {
     pool.workloads.record(key).map { access.policies(of: $0, as: service) } ?? AccessPolicies()
   }
 
+  /// Whether some caller would be refused by a port of a workload that does not run.
+  public func restrictsAccess(to record: WorkloadRecord, port: UInt16) -> Bool {
+    ([nil] + pool.catalog.services(of: record)).map { access.policies(of: record, as: $0) }.contains {
+      $0.mutualTLS.holds(forPort: port) || !$0.requests.isEmpty || !$0.connections.isEmpty
+    }
+  }
+
   /// The patches of the workload `<namespace>/<name>@<node>`, whatever node that is.
   public func patches(ofWorkload key: String) -> WorkloadPatches? {
     pool.workloads.record(key).flatMap { routePatches.patches(of: $0, [], objects, pool.catalog) }

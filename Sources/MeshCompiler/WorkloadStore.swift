@@ -27,7 +27,7 @@ struct WorkloadStore {
         mesh.nodeTakesUDP = record.nodeTakesUDP
         mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
-          key: EndpointCompiler.key("\(record.keyPlace)/\(record.namespace)/\(record.name):\(port.port)"), address: address,
+          key: record.endpointKey(port: port.port), address: address,
           port: port.port, workload: index, isLocal: isLocal && own == nil, mesh: mesh, locality: record.locality)
       }
     }
@@ -185,7 +185,7 @@ struct WorkloadStore {
 
   private mutating func addToIndexes(_ record: WorkloadRecord, _ index: WorkloadIndex) {
     if let name = record.importedName { return byImport[name, default: []].append(index) }
-    if let service = record.service {
+    for service in record.serviceNames {
       byService[ServiceName(namespace: record.namespace, name: service), default: []].append(index)
     }
     for (key, value) in record.labels {
@@ -200,7 +200,7 @@ struct WorkloadStore {
       if list?.isEmpty == true { list = nil }
     }
     if let name = record.importedName { return take(&byImport[name]) }
-    if let service = record.service { take(&byService[ServiceName(namespace: record.namespace, name: service)]) }
+    for service in record.serviceNames { take(&byService[ServiceName(namespace: record.namespace, name: service)]) }
     for (key, value) in record.labels { take(&byLabel[LabelValue(namespace: record.namespace, key: key, value: value)]) }
     take(&byAddress[record.address])
   }
@@ -246,6 +246,9 @@ extension WorkloadRecord {
   /// `<namespace>/<workload name>@<node>`
   public var key: String { "\(namespace)/\(name)@\(keyPlace)" }
 
+  /// `Endpoint.key` of one of its ports.
+  public func endpointKey(port: UInt16) -> UInt64 { EndpointCompiler.key("\(keyPlace)/\(namespace)/\(name):\(port)") }
+
   fileprivate var keyPlace: String { WorkloadFacts.keyPlace(node, site: site?.name, service: service) }
 
   /// The service of a workload of another site.
@@ -268,8 +271,10 @@ extension WorkloadFacts {
     )
     (service, site) = (record.service, record.site?.name)
     isGateway = record.isGateway && record.site == nil
-    nodeAddresses = record.nodeAddresses
+    (nodeAddresses, floatingAddresses) = (record.nodeAddresses, record.floatingAddresses)
     // With any other address, a node could attract the whole mesh's calls to a host that is not its own.
-    if nodeAddresses.contains(record.address), !record.isNodeGateway { hostPorts = record.ports }
+    if nodeAddresses.contains(record.address) || floatingAddresses.contains(record.address), !record.isNodeGateway {
+      hostPorts = record.ports
+    }
   }
 }

@@ -135,6 +135,23 @@ extension Problem.Code {
         .warning, "No node holds a moving address, or its holder has trouble.",
         advice: "Run `mesh-node check` on the nodes with that gateway.",
         remedy: "see mesh-node gateway list and mesh-node check")
+    case .floatingAddress:
+      Entry(
+        .warning, "Several hosts have a floating address at once, or one has too many.",
+        advice: "See why keepalived or Pacemaker on those hosts do not hear each other. Calls go to the host that got it last.",
+        remedy: "remove it from the host that should not have it")
+    case .strangerOnPort:
+      Entry(
+        .error, "An attached unit is stopped, and a program outside the mesh listens on its port.",
+        advice:
+          "`sudo mesh-node check` names the program. Stop it and start the unit. To keep it, run `mesh-node detach UNIT`.",
+        remedy: "stop that program and start the unit, or detach the unit")
+    case .replacedProcess:
+      Entry(
+        .warning, "A process from before a reload has connections, and does not learn of changed policies.",
+        advice:
+          "It ends by itself within 15 minutes, and cuts its connections. Restart its clients at a time of your choice, or end it with `kill`.",
+        remedy: "restart its clients before then, or end it now with kill")
     case .siteLink:
       Entry(
         .warning, "Another site is silent or refuses this one, or a border has trouble.",

@@ -145,6 +145,13 @@ public enum ProxyLimits {
   static let idleBeforeKeepAlive: Duration = .seconds(30)
   /// Between those keepalives. Linux gives up after nine, so the connection survives a network that is away for nine minutes.
   static let idleKeepAliveSeconds: Int32 = 60
+  /// From these ages on, a workload that is withdrawn is not waited for on account of an opaque connection, or of a response.
+  static let lastingConnection: Duration = .seconds(5)
+  static let lastingResponse: Duration = .seconds(60)
+  /// Calls that wait for an endpoint of one port of a service: 100 a second through a restart of 40 s.
+  static let endpointWaitersMax: Int = 4_096
+  /// Between two tries of such a call. It also spreads them for the application that has just started.
+  static let endpointWaitInterval: Duration = .milliseconds(200)
   /// How long connections of a listener that is gone last at most (Istio's `drainDuration`).
   static let drainOfListener: Duration = .seconds(45)
   /// Pause of `accept` when the process is out of descriptors.

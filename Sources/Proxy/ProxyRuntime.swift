@@ -18,6 +18,7 @@ public final class ProxyRuntime: Sendable {
   public let budgets = RateLimitBudgets()
   public let logins: SharedLoginState = SharedLoginState()
   public let foreignPorts = ForeignPorts()
+  public let unreachedNodes: UnreachedNodes = UnreachedNodes()
   private let filterStores = FilterStores()
   private let book = Mutex(Book())
   /// In Unix time.
@@ -54,7 +55,7 @@ public final class ProxyRuntime: Sendable {
         seed: seed &+ UInt64(index))
       worker.tokens.onMissingKey = { sink.yield($0) }
       worker.filters.stores = filterStores
-      worker.sharedLogins = logins
+      (worker.sharedLogins, worker.unreachedNodes) = (logins, unreachedNodes)
       let bound = LoopBound(worker, on: loop)
       try loop.start()
       loop.post {
@@ -250,6 +251,12 @@ public final class ProxyRuntime: Sendable {
     guard let serving = book.withLock({ $0.serving }), let index = serving.localWorkload(key: workload) else { return 0 }
     return serving.activity[index].count
   }
+
+  /// Those of `requestsUnderWay` that are unlikely to end soon.
+  public func lastingCalls(to workload: String) async -> Int { await collect { $0.lastingCalls(to: workload) }.reduce(0, +) }
+
+  /// The connections that detached workloads still have.
+  public func leftoverConnections() async -> Int { await collect { $0.leftoverConnections }.reduce(0, +) }
 
   /// The services that leave several of this node's requests without a response, as `namespace/name`.
   public func unansweringServices() async -> [String] {

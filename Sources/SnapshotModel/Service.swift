@@ -22,6 +22,8 @@ public struct Service: Sendable, Hashable {
   public var isHeadless = false
   /// Whether an allocated address comes with one of IPv6.
   public var isDualStack = false
+  /// How long new calls wait while no endpoint takes them.
+  public var endpointWait: Duration?
 
   public enum Origin: Sendable, Hashable {
     case kubernetesService, serviceEntry

@@ -16,6 +16,10 @@ public struct WorkloadRecord: Sendable, Hashable {
   public var meshPort: UInt16
   /// The addresses of the owning node: one, or one of each family.
   public var nodeAddresses: [String] = []
+  /// The floating addresses that the owning node holds.
+  public var floatingAddresses: [String] = []
+  /// Further services that it belongs to, each with whether its check passes.
+  public var checkedServices: [String: Bool] = [:]
   /// False where the owning node runs a version without UDP.
   public var nodeTakesUDP = true
   public var ports: [Port]
@@ -103,6 +107,7 @@ public struct WorkloadFacts: Sendable, Hashable {
   public var labels: [String: String]
   /// One, or one of each family.
   public var nodeAddresses: [String] = []
+  public var floatingAddresses: [String] = []
   /// The ports at which the application listens on those addresses.
   public var hostPorts: [WorkloadRecord.Port] = []
   /// The service named at registration.

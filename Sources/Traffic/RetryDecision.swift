@@ -136,7 +136,7 @@ public enum RetryDecision: Hashable, Sendable {
 
 extension AttemptOutcome {
   /// Class one: the application cannot have seen the request.
-  var isUnsent: Bool {
+  public var isUnsent: Bool {
     switch self {
     case .connectFailed, .notProcessed, .reset(isRequestSent: false): true
     case .reset, .perTryTimeout, .overflow, .response: false

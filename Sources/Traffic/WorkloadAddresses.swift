@@ -26,7 +26,7 @@ public final class WorkloadAddresses: Sendable {
     var workloads: [Place: [Target]] = [:]
     for (index, facts) in snapshot.workloads.enumerated() {
       let ports = facts.hostPorts.isEmpty ? PublishedPorts.all(in: facts.labels) : facts.hostPorts.map { ($0.port, $0.port) }
-      for address in facts.nodeAddresses {
+      for address in facts.nodeAddresses + facts.floatingAddresses {
         for (outer, inner) in ports { workloads[Place(address: address, port: outer), default: []].append((index, inner)) }
       }
     }

@@ -161,6 +161,8 @@ public final class WasmInstance {
     return function.hasResult ? UInt32(truncatingIfNeeded: values.0.0) : nil
   }
 
+  public var memoryBytes: Int { exportedMemory.map { api.memorySize(context, $0) } ?? 0 }
+
   /// A range of the module's memory, valid until the next call; nil when it is out of bounds.
   public func memory(at address: UInt32, count: Int) -> UnsafeMutableRawBufferPointer? {
     guard let exportedMemory, Int(address) + count <= api.memorySize(context, exportedMemory),

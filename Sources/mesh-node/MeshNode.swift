@@ -11,12 +11,12 @@ struct MeshNode {
   /// In the order of the help.
   static let commands: [Command] = [
     .demo, .bootstrap, .join, .initialize, .start, .stop, .reload, .check,
-    .run, .exec, .adopt, .attach, .detach, .withdraw, .grantUser,
+    .run, .exec, .adopt, .attach, .detach, .withdraw, .floatingAddress, .grantUser,
     .dashboard, .members, .roles, .sites, .status, .services, .workloads, .top, .edges, .tap, .explain, .describe, .config,
     .apply, .get, .edit, .delete, .analyze, .export, .history, .rollback, .trial, .kubeconfig,
     .rollout, .gateway, .expose, .site,
     .allow, .policy, .secret, .certificates, .authority, .harden, .rotateGossipKey, .rotateJoinSecret,
-    .token, .grant, .drain, .undrain, .leave, .forget, .backup, .restore, .recoverQuorum,
+    .token, .grant, .drain, .undrain, .maintenance, .cleanFirewall, .leave, .forget, .backup, .restore, .recoverQuorum,
     .diagnose, .version, .completion,
   ]
 

@@ -56,7 +56,10 @@ import Transport
   }
 
   @Test func `the targets of ReachabilityActor are the calls it takes`() async throws {
-    let recorded = try await ReachabilityActor.recordTargets { actor in _ = try? await actor.connectBack() }
+    let recorded = try await ReachabilityActor.recordTargets { actor in
+      _ = try? await actor.connectBack()
+      try? await actor.doubt()
+    }
     #expect(Set(recorded) == signatures(ReachabilityActor.targets))
   }
 

@@ -141,7 +141,7 @@ import Testing
     let routes = names(
       #/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)"/#, in: "Sources/Admin/API/AdminAPI.swift")
     #expect(routes.count > 20)
-    let declared = names(#/static let (\w+) = Route</#, in: "Sources/Admin/API/AdminAPI.swift")
+    let declared = names(#/static let (\w+)(?: =|:) Route</#, in: "Sources/Admin/API/AdminAPI.swift")
     #expect(
       declared == names(#/AdminAPI\.(\w+)/#, in: "Sources/Admin/Server/AdminHandler+All.swift"), "a route has one handler")
     let socket = Self.contents(of: "docs/reference/admin-socket.md")

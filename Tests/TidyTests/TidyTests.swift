@@ -196,6 +196,7 @@ import Testing
       [
         "Primitives", "HTTPCodec", "MeshObjects", "Networking", "Cluster", "Admin", "Nodes", "BookinfoConfiguration",
         "SnapshotModel", "EnvoyAPI", "CLinux", "Glibc", "Capture", "Synchronization", "FoundationEssentials", "Sites",
+        "Dispatch",
         "Problems",
       ]
     ),

@@ -29,6 +29,18 @@ import Testing
 
   // MARK: Suggestions
 
+  @Test func `members of one service may make any call at all its ports`() throws {
+    let calls = [Self.call("details", "POST", "/raft"), Self.call("productpage")]
+    let it = PolicySuggestion(calls) {
+      ["app": $0.app]
+    } memberPorts: {
+      $0.caller == Self.principal("details") ? [2379] : nil
+    }
+    let rules = try #require(it.policies.first?.rules)
+    #expect(rules.map(\.principals) == ["productpage", "details"].map { ["cluster.local/ns/default/sa/\($0)"] })
+    #expect(rules[1].operations == [PolicySuggestion.Operation(port: 2379), PolicySuggestion.Operation(port: 9080)])
+  }
+
   @Test func `callers that do the same share a rule`() {
     let it = Self.suggestion([
       Self.call("productpage", count: 3), Self.call("reviews", count: 2), Self.call("admin", "DELETE"),

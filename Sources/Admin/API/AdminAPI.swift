@@ -62,6 +62,7 @@ public enum AdminAPI {
   public static let forgetService = Route<ForgetServiceRequest, Reply>("POST", "/v1/services/forget", .administer)
   public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .register)
   public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .register)
+  public static let detach: Route<[String: String], Reply> = Route("POST", "/v1/workloads/detach", .administer)
   public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .register)
   public static let gateways = Route<NoBody, [GatewayInfo]>("GET", "/v1/gateways", .read)
   public static let addGateway = Route<GatewayDefinition, GatewayReply>("POST", "/v1/gateways/add", .administer)
@@ -99,6 +100,7 @@ public enum AdminAPI {
   /// A workload with a private network hands its sockets to this process alone.
   public static let process = Route<NoBody, NodeProcessInfo>("GET", "/v1/process", .register)
   public static let reload = Route<ReloadRequest, ReloadReply>("POST", "/v1/reload", .administer)
+  public static let followReload: Route<ReplacedReport, ReplacedUpdate> = Route("POST", "/v1/reload/follow", .administer)
   /// The page changes the configuration only for a client that may administer.
   public static let openDashboard = Route<NoBody, DashboardAccess>("POST", "/v1/dashboard", .read)
   public static let kubernetesAccess = Route<KubernetesAccessRequest, KubernetesAccess>(

@@ -1,4 +1,5 @@
 import Cluster
+import MeshActors
 import Networking
 import Primitives
 import Proxy
@@ -16,15 +17,8 @@ struct ExplainLookup {
 
   /// As the proxy resolves a name outside the mesh; nil where no answer has come in time.
   func addresses(ofOutside name: String) async -> [IPAddress]? {
-    let (answers, sink) = AsyncStream<[IPAddress]>.makeStream()
-    let limit = Task {
-      try? await Task.sleep(for: Self.answerTime)
-      sink.finish()
-    }
-    defer { limit.cancel() }
-    node.proxy.lookUp(name) { sink.yield($0) }
-    for await answer in answers { return answer.map(\.unmapped) }
-    return nil
+    await lookUpAddresses(of: name, by: { [proxy = node.proxy] in proxy.lookUp($0, $1) }, within: Self.answerTime)?.map(
+      \.unmapped)
   }
 
   /// As a captured application resolves a name: by the hosts file, by the mesh's DNS, and at last by the host's name servers.

@@ -103,6 +103,12 @@ struct OutboundExplainer {
     } else if target.isOpaque {
       closeIfAbsent(at: called.address, &explanation)
     }
+    let names = [host, "\(host).\(snapshot.workloads[sender.workload].namespace)"]
+    if let stopped = snapshot.names.unclaimed.keys.first(where: { full in
+      full == host || names.contains { full.hasPrefix("\($0).svc.") }
+    }) {
+      explanation.add(address: "\(stopped) has no workloads at present, so it is no service now: start it again")
+    }
     // No name server is asked where the answer cannot lead to a workload.
     if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port),
       let address = await lookup.addresses(ofOutside: zone.externalName(of: host) ?? host)?.first

@@ -1,5 +1,8 @@
 /// `mesh-node allow`'s question.
 public struct AllowRequest: Codable, Sendable, Hashable {
+  /// The target that stands for all workloads of the namespace.
+  public static let everywhere: String = "*"
+
   /// Applications, `namespace/serviceaccount` or SPIFFE ids.
   public var callers: [String]
   /// An application, a workload or a service.

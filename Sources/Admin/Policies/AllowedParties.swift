@@ -1,17 +1,30 @@
+import Inspection
 import Primitives
 import SnapshotModel
 
 /// The application that `allow` writes a policy for.
 struct AllowTarget {
   let namespace: String
-  let label: (key: String, value: String)
+  /// Nil for the whole namespace.
+  let label: (key: String, value: String)?
   /// Never empty.
   let workloads: [WorkloadFacts]
   /// The ports on which those are called through services.
   let ports: Set<UInt16>
 
-  /// - Parameter text: `db` or `shop/db`.
+  var name: String { label?.value ?? "namespace \(namespace)" }
+  var policyName: String { CallerPolicy.name(for: label?.value) }
+
+  /// - Parameter text: `db`, `shop/db`, or `AllowRequest.everywhere`.
   init(_ text: String, in defaultNamespace: String, _ snapshot: MeshSnapshot) throws(AdminFailure) {
+    if text == AllowRequest.everywhere {
+      (namespace, label, ports) = (defaultNamespace, nil, [])
+      workloads = snapshot.workloads.ofThisSite.filter {
+        $0.namespace == defaultNamespace && !$0.isGateway && $0.service != nil
+      }
+      guard workloads.isEmpty else { return }
+      throw AdminFailure(code: .notFound, message: "no service runs in namespace \(defaultNamespace); name another with -n")
+    }
     let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
     let (namespace, name) = parts.count == 2 ? (parts[0], parts[1]) : (defaultNamespace, text)
     let found = snapshot.workloads(named: name, in: namespace)

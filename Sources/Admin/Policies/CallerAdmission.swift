@@ -57,20 +57,21 @@ struct CallerAdmission {
   }
 
   private static func title(_ target: AllowTarget) -> String {
-    "AuthorizationPolicy \(target.namespace)/\(CallerPolicy.name(for: target.label.value))"
+    "AuthorizationPolicy \(target.namespace)/\(target.policyName)"
   }
 
   private func stored(for target: AllowTarget, in control: ControlState) throws -> CallerPolicy {
     var policy = CallerPolicy(namespace: target.namespace, selecting: target.label)
     let kind = ObjectKind.authorizationPolicy
     let key = RecordKey(
-      group: kind.group, kind: kind.rawValue, namespace: target.namespace, name: CallerPolicy.name(for: target.label.value))
+      group: kind.group, kind: kind.rawValue, namespace: target.namespace, name: target.policyName)
     guard let stored = control.objects[key] else { return policy }
     guard policy.adopt(try JSONValue(parsing: stored.bytes, limits: Self.policyLimits)) else {
+      let selected = target.label.map { "\($0.key)=\($0.value)" } ?? "the namespace"
       throw AdminFailure(
         code: .invalid,
         message:
-          "\(Self.title(target)) exists, and is no ALLOW policy that selects just \(target.label.key)=\(target.label.value): "
+          "\(Self.title(target)) exists, and is no ALLOW policy that selects just \(selected): "
           + "change it with mesh-node edit, or store it under another name")
     }
     return policy
@@ -96,14 +97,22 @@ struct CallerAdmission {
   private static func notes(on access: AccessChange, _ request: AllowRequest, _ target: AllowTarget, _ identities: Set<String>)
     -> [String]
   {
-    let name = target.label.value
-    func call(from caller: String, port: UInt16) -> RecordedCall {
-      RecordedCall(from: caller, to: (target.namespace, target.workloads[0].name, name), port: port, protocol: "tcp")
+    let name = target.name
+    func call(from caller: String, port: UInt16, to workload: WorkloadFacts? = nil) -> RecordedCall {
+      let called = workload ?? target.workloads[0]
+      return RecordedCall(
+        from: caller, to: (target.namespace, called.name, target.label?.value ?? called.app), port: port, protocol: "tcp")
+    }
+    func isOpen(_ workload: WorkloadFacts) -> Bool {
+      access.before.policies(for: call(from: "", port: 0, to: workload)).allSatisfy { $0.requests.allow == nil }
     }
     var notes: [String] = []
-    if access.before.policies(for: call(from: "", port: 0)).allSatisfy({ $0.requests.allow == nil }) {
+    let open =
+      target.label == nil
+      ? Set(target.workloads.filter(isOpen).map(\.canonicalService)).sorted() : isOpen(target.workloads[0]) ? [name] : []
+    if !open.isEmpty {
       notes.append(
-        "this is the first ALLOW policy of \(name): it shuts out every caller that it does not name, also gateways and clients "
+        "this is the first ALLOW policy of \(MeshHealth.list(open)): it shuts out every caller that it does not name, also gateways and clients "
           + "outside the mesh" + (request.ports.isEmpty ? "" : ", and closes the other ports"))
     }
     let ports = request.ports.isEmpty ? target.ports.sorted() : request.ports
@@ -126,12 +135,12 @@ struct CallerAdmission {
     var notes = shared.map { "\($0.reason); \(SharedAccount.hint)" }
     for port in request.ports where !request.remove && !target.ports.isEmpty && !target.ports.contains(port) {
       let known = target.ports.sorted().map { "\($0)" }.joined(separator: ", ")
-      notes.append("no service of \(target.label.value) leads to port \(port); its workloads listen on \(known)")
+      notes.append("no service of \(target.name) leads to port \(port); its workloads listen on \(known)")
     }
     if !policy.hasRules {
       notes.append(
         "the policy admits nobody now; to remove it: mesh-node delete authorizationpolicy "
-          + "\(CallerPolicy.name(for: target.label.value)) -n \(target.namespace)")
+          + "\(target.policyName) -n \(target.namespace)")
     }
     return notes
   }

@@ -67,6 +67,7 @@ extension AdminHandler {
       try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).register($0.request, $0.exchange)
     },
     AdminHandler(AdminAPI.withdraw) { try await WorkloadRegistrar(node: $0.node, grantee: $0.grantee).withdraw($1) },
+    AdminHandler(AdminAPI.detach) { try await WorkloadRegistrar(node: $0.node, grantee: nil).detach($1) },
     AdminHandler(AdminAPI.gateways) { GatewayDirectory(node: $0.node).list() },
     AdminHandler(AdminAPI.addGateway) { try await GatewayDirectory(node: $0.node).add($1) }.audited(as: "add-gateway"),
     AdminHandler(AdminAPI.removeGateway) { try await GatewayDirectory(node: $0.node).remove($1) }.audited(as: "remove-gateway"),
@@ -113,8 +114,9 @@ extension AdminHandler {
     AdminHandler(AdminAPI.process) { NodeProcessInfo(process: getpid(), resuming: await $0.node.control.isResuming) },
     AdminHandler(AdminAPI.reload) { call, request in
       let successor = try await call.node.control.prepareReload(drainSeconds: request.drainSeconds)
-      return ReloadReply(previousProcess: getpid(), process: successor)
+      return ReloadReply(previousProcess: getpid(), process: successor, keepsConnections: true)
     }.followed { await $0.control.beginReload() },
+    AdminHandler(AdminAPI.followReload) { try await ReplacedProcessFeed(node: $0.node).answer($1, from: $0.exchange.peer) },
     AdminHandler(AdminAPI.openDashboard) {
       try DashboardServer(node: $0.node).access(for: $0.client, isReadOnly: !$0.permissions.contains(.administer))
     },

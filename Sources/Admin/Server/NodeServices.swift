@@ -19,6 +19,7 @@ public final class NodeServices: Sendable {
   let configuration: ConfigurationClient
   let serving: RevisionPropagation
   let xds: XDSServer
+  let ownTraffic: TrafficRecorder
   let meshTraffic: TrafficCollection
   let authority: NodeAuthority
   let secretFiles: JoinSecretFiles
@@ -32,7 +33,8 @@ public final class NodeServices: Sendable {
     settings: NodeSettings, cluster: ClusterRuntime, system: SocketActorSystem, links: LinkNetwork, proxy: ProxyRuntime,
     snapshots: SnapshotPublisher, workloads: LocalWorkloads, gateways: LocalGateways, configuration: ConfigurationClient,
     serving: RevisionPropagation,
-    xds: XDSServer, meshTraffic: TrafficCollection, authority: NodeAuthority, secretFiles: JoinSecretFiles,
+    xds: XDSServer, ownTraffic: TrafficRecorder, meshTraffic: TrafficCollection, authority: NodeAuthority,
+    secretFiles: JoinSecretFiles,
     catchingUp: StartupCatchUp, clock: WallClock, audit: (any AuditSink)?, state: AdminState, control: any NodeControl
   ) {
     self.settings = settings
@@ -46,6 +48,7 @@ public final class NodeServices: Sendable {
     self.configuration = configuration
     self.serving = serving
     self.xds = xds
+    self.ownTraffic = ownTraffic
     self.meshTraffic = meshTraffic
     self.authority = authority
     self.secretFiles = secretFiles

@@ -102,6 +102,21 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var allow: [String]?
   /// nil from nodes that cannot be hardened.
   public var hardened: Bool?
+  /// The oldest first.
+  public var replacedProcesses: [ReplacedProcessInfo]?
+  /// By floating address, the node that holds it.
+  public var floatingAddresses: [String: String]?
+  /// The attached units of this host that do not run.
+  public var stoppedUnits: [StoppedUnitInfo]?
+  /// The connections that detached workloads still have through this node.
+  public var leftoverConnections: Int?
+}
+
+public struct StoppedUnitInfo: Codable, Sendable, Hashable {
+  public var unit: String
+  public var ports: [UInt16]
+  /// Other hosts are refused there.
+  public var closedPorts: [UInt16]
 }
 
 public struct ConsensusInfo: Codable, Sendable, Hashable {

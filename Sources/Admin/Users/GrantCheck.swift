@@ -55,7 +55,7 @@ struct GrantCheck {
   func grant(for workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> WorkloadGrant {
     var needed = WorkloadGrant(for: workload, of: name, isCaptured: capture != nil)
     // The node sends requests there, so it must not be made to call another user's program, or itself.
-    let own = workload.ports.map(\.port) + (workload.metrics.map { [$0.port] } ?? [])
+    let own = workload.ports.map(\.port) + [workload.metrics?.port, workload.healthCheck.port].compactMap(\.self)
     var called = capture == .ownNetwork ? [] : own.map { (workload.address, $0) }
     if case .envoySidecar(let port, _)? = workload.xdsRole { called.append((nodeAddresses[0], port)) }
     var ports = Set(workload.forwards.map(\.port).filter(isReserved))
@@ -87,6 +87,7 @@ struct GrantCheck {
     if case .command = workload.healthCheck.method {
       return ("a command that the node runs", "ask by --health-path or --health-grpc")
     }
+    if !workload.serviceChecks.isEmpty { return ("further services", "leave out --service-check, or use sudo") }
     if workload.healthCheck.period < GrantLimits.healthPeriodMin {
       return ("so many health checks", "use a --health-period of \(Int(GrantLimits.healthPeriodMin.inMilliseconds))ms or more")
     }

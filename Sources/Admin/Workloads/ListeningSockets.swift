@@ -2,17 +2,17 @@ import Glibc
 import Networking
 
 /// The ports on which programs of this host take connections or datagrams, as the kernel lists them.
-struct ListeningSockets {
+package struct ListeningSockets {
   /// The users that listen at each address.
   private var listeners: [SocketAddress: Set<uid_t>] = [:]
-  var addresses: Set<SocketAddress> { Set(listeners.keys) }
+  package var addresses: Set<SocketAddress> { Set(listeners.keys) }
   /// The users that listen, by port.
   private(set) var owners: [UInt16: Set<uid_t>] = [:]
   /// The users that take datagrams from anybody at each address.
   private var receivers: [SocketAddress: Set<uid_t>] = [:]
 
   /// TCP only.
-  static var ofThisHost: ListeningSockets {
+  package static var ofThisHost: ListeningSockets {
     var sockets = ListeningSockets()
     for path in lists { sockets.add(lines(of: path, listenersOnly: true)) }
     return sockets

@@ -113,11 +113,20 @@ struct WorkloadRegistrar {
       message: "there is no WorkloadGroup \(request.namespace)/\(name): apply one, or register without --group")
   }
 
-  func withdraw(_ body: [String: String]) async throws -> [String: String] {
+  private static func key(in body: [String: String], to verb: String) throws -> WorkloadKey {
     guard let name = body["workload"].flatMap({ try? DNSLabel($0) }),
       let namespace = try? DNSLabel(body["namespace"] ?? "default")
-    else { throw AdminFailure(code: .invalid, message: "name the workload to withdraw") }
-    let key = WorkloadKey(namespace: namespace, name: name)
+    else { throw AdminFailure(code: .invalid, message: "name the workload to \(verb)") }
+    return WorkloadKey(namespace: namespace, name: name)
+  }
+
+  func detach(_ body: [String: String]) async throws -> [String: String] {
+    await node.snapshots.detach(try Self.key(in: body, to: "detach"))
+    return ["message": "its open connections will run out"]
+  }
+
+  func withdraw(_ body: [String: String]) async throws -> [String: String] {
+    let key = try Self.key(in: body, to: "withdraw")
     if let grantee, await node.workloads.users(of: key)?.registrar != grantee.user {
       throw node.refuse(
         DeniedAct(

@@ -25,7 +25,9 @@ extension WorkloadRequest {
     let options: [(name: String, isGiven: Bool)] = [
       ("--service-port", servicePort != nil), ("--port-name", portName != nil), ("--protocol", self.protocol != "http"),
       ("--health-path", healthPath != nil), ("--health-grpc", healthGRPC != nil),
-      ("--health-listening", healthListening == true),
+      ("--health-listening", healthListening == true), ("--health-port", healthPort != nil),
+      ("--service-check", serviceChecks?.isEmpty == false),
+      ("--end-connections", labels[FailoverLabels.endsConnections] != nil),
       ("a WorkloadGroup with ports", otherPorts?.isEmpty == false),
     ]
     return options.first(where: \.isGiven)?.name
@@ -89,6 +91,7 @@ extension WorkloadRegistration {
       }
       metrics = place
     }
+    serviceChecks = try Self.serviceChecks(of: request)
     locality = request.locality
     otherPorts = (request.otherPorts ?? [:]).sorted { $0.key < $1.key }.map { name, number in
       WorkloadRow.Port(
@@ -98,6 +101,33 @@ extension WorkloadRegistration {
 }
 
 extension WorkloadRegistration {
+  private static func serviceChecks(of request: WorkloadRequest) throws -> [ServiceCheck] {
+    let written = (request.serviceChecks ?? [:]).sorted { $0.key < $1.key }
+    if let key = request.labels.keys.first(where: FailoverLabels.isResult) {
+      throw AdminFailure(code: .invalid, message: "the label \(key) holds the result of a check: use --service-check")
+    }
+    guard written.count <= WorkloadLimits.serviceChecksMax else {
+      throw AdminFailure(
+        code: .invalid, message: "a workload has at most \(WorkloadLimits.serviceChecksMax) of --service-check")
+    }
+    return try written.map { name, text in
+      guard let service = try? DNSLabel(name), text.contains("/"),
+        let place = MetricsPath(text, port: request.healthPort ?? request.port)
+      else {
+        throw AdminFailure(
+          code: .invalid, message: "--service-check is SERVICE=PORT/PATH, like db=8008/primary, not '\(name)=\(text)'")
+      }
+      guard name != request.service else {
+        throw AdminFailure(
+          code: .invalid,
+          message:
+            "--service-check \(name) names the workload's own service; give --service another name, which stands for all members"
+        )
+      }
+      return ServiceCheck(service: service, port: place.port, path: place.path)
+    }
+  }
+
   /// Takes the application's own network over, where it has one; its address is what this node calls that.
   mutating func join(_ name: String?) throws -> PrivateNetwork? {
     guard let name else { return nil }
@@ -164,6 +194,10 @@ extension HealthCheck {
     } else {
       self.init(request.healthGRPC.map { .grpc(service: $0) } ?? request.healthPath.map { .http(path: $0) } ?? .tcp)
     }
+    guard request.healthPort != 0, request.healthPort == nil || request.healthCommand == nil else {
+      throw AdminFailure(code: .invalid, message: "--health-port is a port from 1 to 65535, and not for --health-exec")
+    }
+    port = request.healthPort
     func duration(_ seconds: Double?, _ fallback: Duration) throws -> Duration {
       guard let seconds else { return fallback }
       guard seconds >= 0.01, seconds <= 86_400 else {

@@ -14,7 +14,8 @@ extension WorkloadRequest {
     }
     let texts: [(what: String, values: [String?])] = [
       ("a label", named.flatMap { [$0.key, $0.value] }), ("the locality", [locality]),
-      ("the name of a port", [portName] + (otherPorts ?? [:]).keys.sorted()), ("the health check", [healthPath, healthGRPC]),
+      ("the name of a port", [portName] + (otherPorts ?? [:]).keys.sorted()),
+      ("the health check", [healthPath, healthGRPC] + (serviceChecks ?? [:]).values.sorted()),
       ("the place of the metrics", [metrics]), ("the host of a forward", (forwards ?? []).map(\.host)),
     ]
     for (what, values) in texts {

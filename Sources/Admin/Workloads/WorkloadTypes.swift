@@ -56,6 +56,10 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var healthCommand: [String]?
   /// The check only looks for a listening socket.
   public var healthListening: Bool?
+  /// The port that the check asks at, where that is not the first.
+  public var healthPort: UInt16?
+  /// By further service, the HTTP check that decides whether the workload belongs to it: `PORT/PATH` or `/PATH`.
+  public var serviceChecks: [String: String]?
   /// A WorkloadGroup of the namespace, whose template and probe fill in the fields that the request leaves open.
   public var group: String?
   /// `region/zone/subzone`; the node's when nil.

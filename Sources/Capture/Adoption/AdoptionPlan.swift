@@ -35,6 +35,8 @@ public struct AdoptionPlan: Encodable, Sendable {
   /// In the order in which they are to run: servers before their callers.
   public var steps: [Step] = []
   public var skipped: [Skipped] = []
+  /// Addresses that this host has, or may get, besides its node's.
+  public var floatingAddresses: [String] = []
   /// About the whole host.
   public var warnings: [String] = []
 }

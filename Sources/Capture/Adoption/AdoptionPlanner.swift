@@ -36,6 +36,10 @@ public struct AdoptionPlanner {
     }
     plan.steps = steps.sorted { (Self.rank($0), $0.program) < (Self.rank($1), $1.program) }
     plan.warnings = survey.gaps
+    plan.floatingAddresses = survey.floatingAddresses.map { "\($0)" }.sorted()
+    plan.warnings += plan.floatingAddresses.map {
+      "calls to \($0) pass the mesh by, and STRICT will refuse them; to let them follow its holder: mesh-node floating-address add \($0)"
+    }
     if !survey.guards.isEmpty, !steps.isEmpty {
       plan.warnings.append(
         "\(Self.list(survey.guards)) may refuse calls of and to these programs at once; adopt all hosts before STRICT and policies"

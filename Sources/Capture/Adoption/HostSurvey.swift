@@ -68,6 +68,8 @@ public struct HostSurvey: Sendable {
   /// Of this host's interfaces, and of all nodes.
   public var ownAddresses: Set<IPAddress> = []
   public var meshAddresses: Set<IPAddress> = []
+  /// Further addresses of the node's interface, and those of keepalived, that no allowed range covers.
+  public var floatingAddresses: Set<IPAddress> = []
   /// The ports that the kernel chooses from for a program that names none.
   public var ephemeralPorts: ClosedRange<UInt16> = 32_768...60_999
   public var workloads: [Workload] = []

@@ -34,6 +34,11 @@ struct KnownSoftware {
   /// These call nobody, unless they are replicas.
   var isDataStore: Bool { isOne(of: "postgresql postgres mariadb mysql mysqld mongod mongodb") || keepsDataInMemory }
 
+  /// Their clients have a list of members, and try the next one when a connection fails. They take a proxy's 503 for an answer.
+  var isClustered: Bool {
+    isOne(of: "etcd patroni consul vault nomad zookeeper elasticsearch opensearch cassandra cockroach minio clickhouse")
+  }
+
   var keepsDataInMemory: Bool { isOne(of: "redis valkey memcached") && !stem.contains("exporter") }
 
   /// These serve as soon as they listen, and may pass a probe on to their servers as a call of their own.
@@ -55,12 +60,13 @@ struct KnownSoftware {
   func protocolName(of port: UInt16) -> String? {
     if Self.opaquePorts.contains(port) || port == 9000 && isOne(of: "php") { return "tcp" }
     if Self.tlsPorts.contains(port) { return "tls" }
-    return isDataStore && !stem.contains("exporter") ? "tcp" : nil
+    return (isDataStore || isClustered) && !stem.contains("exporter") ? "tcp" : nil
   }
 
-  /// FTP, SSH, mail, DNS, LDAP, databases, message brokers, AJP, ZooKeeper and Erlang's distribution.
+  /// FTP, SSH, mail, DNS, LDAP, databases, message brokers, AJP, ZooKeeper, etcd and Erlang's distribution.
   private static let opaquePorts: Set<UInt16> = [
-    21, 22, 25, 53, 110, 143, 389, 587, 1433, 1521, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 6432, 8009, 9042, 9092, 11_211,
+    21, 22, 25, 53, 110, 143, 389, 587, 1433, 1521, 1883, 2181, 2379, 2380, 3306, 4222, 5432, 5672, 6379, 6432, 8009, 9042,
+    9092, 11_211,
     25_672,
     26_379, 27_017, 61_613, 61_616,
   ]

@@ -75,9 +75,9 @@ final class RegistryDriver: TimerHandler, TurnHandler {
     }
   }
 
-  func publish(border rows: [(key: RowKey, body: [UInt8]?)]) throws(PublishError) {
+  func publish(opaque rows: [(key: RowKey, body: [UInt8]?)]) throws(PublishError) {
     try attempt { (registry, now, effects) throws(PublishError) in
-      try registry.publish(border: rows, sign: sign, at: now, into: &effects)
+      try registry.publish(opaque: rows, sign: sign, at: now, into: &effects)
     }
   }
 

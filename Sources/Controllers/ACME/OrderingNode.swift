@@ -62,15 +62,7 @@ package struct OrderingNode: Sendable {
 
   func addresses(of host: String) async -> [IPAddress] {
     if let address = IPAddress(host) { return [address] }
-    let (answers, sink) = AsyncStream.makeStream(of: [IPAddress].self)
-    lookUp(host) { sink.yield($0) }
-    let timer = Task {
-      try? await Task.sleep(for: OrderLimits.questionTime)
-      sink.finish()
-    }
-    defer { timer.cancel() }
-    for await answer in answers { return answer }
-    return []
+    return await lookUpAddresses(of: host, by: lookUp, within: OrderLimits.questionTime) ?? []
   }
 
   /// Writes records, and perhaps a Secret, in one entry, unless one of them has changed since `control`: a former holder of the role

@@ -31,7 +31,7 @@ package actor SiteController: NodeComponent {
     ) {
       holdings = { await identities.holdings }
       self.lookUp = lookUp
-      publish = { try await cluster.publish(border: $0) }
+      publish = { try await cluster.publish(opaque: $0) }
       serve = { keys in
         await awaitView(of: cluster, by: .now + SiteController.handoverTime) { view in
           keys.allSatisfy { view.registry.row($0) != nil }
@@ -55,6 +55,7 @@ package actor SiteController: NodeComponent {
   private var rows: BorderRows = BorderRows()
   private var published: [BorderRow.Key: BorderRow] = [:]
   private var savedAt: ContinuousClock.Instant = .now
+  private var plannedKeys: [DNSLabel: [UInt8]] = [:]
   private var pathsOffset: UInt64 = 0
   private var isFrozen: Bool = false
   private var trouble: String?
@@ -133,15 +134,17 @@ package actor SiteController: NodeComponent {
   /// Asks all peers to take other ways.
   private func leave() {
     runtime?.leave()
-    guard border != nil else { return }
-    save()
-    do { if isFrozen { try markers.leave(for: sites.current.joined) } } catch {
-      node.tell(.bad("open calls of this process would outlast the removal of a site: \(error)"))
-    }
+    if border != nil { save() }
   }
 
-  /// In a process that was replaced: ends the streams of the sites that have been removed since.
-  package func followRemovals() { for site in markers.takeRemoved() { runtime?.remove(site) } }
+  /// In a process that was replaced: ends the streams of the sites that have been removed since, or paired anew.
+  package func endRemovedSites(openingKeysWith secrets: SecretSeal) {
+    let records = sites.current.ledger.records
+    for (name, key) in plannedKeys where records[name].flatMap({ secrets.open($0.sealedKey) }) != key {
+      plannedKeys[name] = nil
+      runtime?.remove(name)
+    }
+  }
 
   /// Returns the number of streams that cross to other sites at this node. Once that is 0, the node takes no further one.
   package func closeIfIdle() async -> Int { await runtime?.closeIfIdle() ?? 0 }
@@ -167,6 +170,7 @@ package actor SiteController: NodeComponent {
   }
 
   private func use(_ plan: BorderPlan) throws {
+    plannedKeys = plan.peers.compactMapValues(\.key)
     if let runtime { return runtime.use(plan) }
     let surroundings: BorderRuntime.Surroundings = BorderRuntime.Surroundings(
       lookUp: node.lookUp, wallMilliseconds: cluster.clock.milliseconds,

@@ -78,8 +78,11 @@ extension MeshHealth {
     public struct HostProblem: Hashable, Sendable {
       public var nodes: [String]
       public var problem: Problem
+      /// In milliseconds, where it is known how long it has lasted.
+      public var age: UInt64?
 
-      public init(_ problem: Problem, at nodes: [String]) {
+      public init(_ problem: Problem, at nodes: [String], age: UInt64? = nil) {
+        self.age = age
         self.problem = problem
         self.nodes = nodes
       }

@@ -78,7 +78,8 @@ public struct MeshHealth: Sendable {
     }
     for host in facts.hostProblems {
       let link = host.nodes.first.map { Self.link("nodes", "node", $0) } ?? "nodes"
-      say(host.problem.code, host.problem.severity >= .error ? .failing : .atRisk, host.problem.text, link) {
+      let since = host.age.map { facts.now - min(facts.now, $0) }
+      say(host.problem.code, host.problem.severity >= .error ? .failing : .atRisk, since: since, host.problem.text, link) {
         ($0.nodes, $0.remedy) = (host.nodes, host.problem.remedy)
       }
     }
@@ -358,7 +359,7 @@ public struct MeshHealth: Sendable {
     guard refusal.call.reason == .mutualTLSRequired, let node = facts.addresses[refusal.call.caller.name] else { return false }
     guard let since = facts.aliveSince[node] else {
       let text = "The applications of \(node) call without their node, and STRICT mutual TLS refuses them"
-      guard !problems.contains(where: { $0.text == text }) else { return true }
+      guard !problems.contains(where: { $0.refusal == .mutualTLSRequired && $0.nodes == [node] }) else { return true }
       say(.callsRefused, .failing, text, Self.link("nodes", "node", node)) {
         ($0.nodes, $0.refusal, $0.remedy) = ([node], .mutualTLSRequired, "start \(node)")
       }

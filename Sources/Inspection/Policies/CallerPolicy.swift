@@ -8,22 +8,28 @@ public struct CallerPolicy: Sendable {
   private var spec: [String: JSONValue]
   private var rules: [JSONValue]
 
-  public static func name(for application: String) -> String { "allow-\(PolicySuggestion.objectName(application))" }
+  public static func name(for application: String?) -> String {
+    "allow-\(application.map(PolicySuggestion.objectName) ?? "everywhere")"
+  }
 
   /// A policy without rules, which admits nobody.
-  public init(namespace: String, selecting label: (key: String, value: String)) {
+  ///
+  /// - Parameter label: nil for all workloads of the namespace.
+  public init(namespace: String, selecting label: (key: String, value: String)?) {
     object = [
       "apiVersion": .string("security.istio.io/v1"), "kind": .string("AuthorizationPolicy"),
-      "metadata": .object(["name": .string(Self.name(for: label.value)), "namespace": .string(namespace)]),
+      "metadata": .object(["name": .string(Self.name(for: label?.value)), "namespace": .string(namespace)]),
     ]
-    spec = ["action": .string("ALLOW"), "selector": .object(["matchLabels": .object([label.key: .string(label.value)])])]
+    spec = ["action": .string("ALLOW")]
+    spec["selector"] = label.map { .object(["matchLabels": .object([$0.key: .string($0.value)])]) }
     rules = []
   }
 
   /// Continues a stored policy. False where that has another action or selector, so that a rule in it would mean something else.
   public mutating func adopt(_ stored: JSONValue) -> Bool {
     guard case .object(let fields) = stored, case .object(let written)? = fields["spec"],
-      written["action"] ?? .string("ALLOW") == spec["action"], written["selector"] == spec["selector"]
+      written["action"] ?? .string("ALLOW") == spec["action"], written["selector"] == spec["selector"],
+      written["targetRef"] == nil, written["targetRefs"] == nil
     else { return false }
     (object, spec, rules) = (fields, written, written["rules"]?.array ?? [])
     return true

@@ -36,7 +36,11 @@ public struct PolicySuggestion: Hashable, Sendable {
   /// - Parameters:
   ///   - calls: the calls of the whole mesh. Calls that a policy has refused are left out.
   ///   - selector: the label by which a workload is found.
-  public init(_ calls: [RecordedCall], selector: (RecordedCall) -> [String: String]?) {
+  ///   - memberPorts: for a call between the members of one service, all ports of the called one; otherwise nil.
+  public init(
+    _ calls: [RecordedCall], selector: (RecordedCall) -> [String: String]?,
+    memberPorts: (RecordedCall) -> [UInt16]? = { _ in nil }
+  ) {
     var groups: [Target: [RecordedCall]] = [:]
     for call in calls where call.count > call.refused {
       if call.isGateway {
@@ -50,7 +54,7 @@ public struct PolicySuggestion: Hashable, Sendable {
     policies = groups.sorted { $0.key < $1.key }.map { target, calls in
       Policy(
         namespace: target.namespace, name: "\(Self.objectName(target.value))-callers", selector: [target.label: target.value],
-        rules: Self.rules(calls))
+        rules: Self.rules(calls.filter { memberPorts($0) == nil }) + Self.rules(ofMembers: calls, memberPorts))
     }
   }
 
@@ -68,6 +72,18 @@ public struct PolicySuggestion: Hashable, Sendable {
   }
 
   // MARK: Rules
+
+  /// The calls by which members elect a leader or recover are not seen in calm times, so they get all ports without limits.
+  private static func rules(ofMembers all: [RecordedCall], _ memberPorts: (RecordedCall) -> [UInt16]?) -> [Rule] {
+    let calls = all.filter { memberPorts($0) != nil }
+    guard let last = calls.map(\.last).max() else { return [] }
+    return [
+      Rule(
+        principals: Set(calls.map { $0.caller.replacing("spiffe://", with: "", maxReplacements: 1) }).sorted(),
+        operations: Set(calls.flatMap { [$0.port] + (memberPorts($0) ?? []) }).sorted().map { Operation(port: $0) },
+        calls: calls.reduce(0) { $0 &+ $1.count &- $1.refused }, last: last)
+    ]
+  }
 
   /// Callers that do the same share a rule, but for those without an identity. Connections have rules of their own: one with a word on
   /// requests admits none.

@@ -211,7 +211,7 @@ private struct CauseWords {
       let target = parts.count == 4 ? "\(parts[3]), port \(parts[1])" : "a destination"
       return (
         .missingSubset, "\(rule) sends it to \(target), which the mesh does not know.",
-        "Correct the destination in the rule: mesh-node services lists what there is."
+        "If that service has stopped, start it. Otherwise correct the destination in the rule: mesh-node services lists what there is."
       )
     }
     if request.has("UH") {

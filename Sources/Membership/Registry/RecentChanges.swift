@@ -49,7 +49,9 @@ extension Registry {
     (owners[name]?.rows.keys.filter { $0.kind == .workload } ?? []).sorted()
   }
 
-  public var borderKeys: [RowKey] { ownerNames.flatMap { owners[$0]?.rows.keys.filter { $0.kind == .border } ?? [] } }
+  public func keys(of kind: RowKind) -> [RowKey] {
+    ownerNames.flatMap { owners[$0]?.rows.keys.filter { $0.kind == kind } ?? [] }
+  }
 
   /// Port of mutual TLS of an owner.
   public func meshPort(of name: NodeName) -> UInt16 {

@@ -32,15 +32,15 @@ extension Registry {
     push([try write(.addresses(addresses), key: .addresses(owner), sign: sign, at: now)], into: &effects)
   }
 
-  /// Publishes rows of this node's border in one push; nil withdraws one. The rows before a refused one stay published.
+  /// Publishes rows that the registry does not interpret, in one push; nil withdraws one. The rows before a refused one stay published.
   public mutating func publish(
-    border rows: [(key: RowKey, body: [UInt8]?)], sign: Sign, at now: Instant, into effects: inout [Effect]
+    opaque rows: [(key: RowKey, body: [UInt8]?)], sign: Sign, at now: Instant, into effects: inout [Effect]
   ) throws(PublishError) {
     guard owners[owner]?.node != nil else { throw .nodeRowMissing }
     var written: [Written] = []
     defer { push(written, into: &effects) }
     for (key, body) in rows {
-      guard key.owner == owner, key.kind == .border else { throw .invalid(key) }
+      guard key.owner == owner, key.kind == .border || key.kind == .floatingAddress else { throw .invalid(key) }
       let content: Row.Content = body.map(Row.Content.opaque) ?? .tombstone(deletedAtMilliseconds: 0)
       if row(key)?.content != content { written.append(try write(content, key: key, sign: sign, at: now)) }
     }

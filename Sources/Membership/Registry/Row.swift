@@ -32,6 +32,8 @@ public struct RowKind: RawRepresentable, Hashable, Comparable, Sendable {
   public static let addresses = RowKind(rawValue: 3)
   /// What a border knows of other sites. The registry carries these rows as `opaque`.
   public static let border: RowKind = RowKind(rawValue: 4)
+  /// A further address that the owner's host has now, as the row's name. Carried as `opaque`.
+  public static let floatingAddress: RowKind = RowKind(rawValue: 5)
 
   public static func < (a: RowKind, b: RowKind) -> Bool { a.rawValue < b.rawValue }
 }

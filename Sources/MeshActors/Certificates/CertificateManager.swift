@@ -233,12 +233,14 @@ public actor CertificateManager {
     return domains.others.contains(identity.id.trustDomain)
   }
 
+  public func trustBundle(in control: ControlState) -> TrustBundle? {
+    try? control.trustBundle(
+      of: cluster.local.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)
+  }
+
   private func renewTrust() async {
     let control = cluster.view.control
-    guard
-      let next = try? control.trustBundle(
-        of: cluster.local.name, own: authority.certificate, trustDomain: authority.trustDomain, operatorRoots: operatorRoots)
-    else {
+    guard let next = trustBundle(in: control) else {
       return complain("trust", "the trust bundle of revision \(control.trust.version) cannot be used")
     }
     troubles.end("trust")

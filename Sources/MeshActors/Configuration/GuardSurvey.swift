@@ -91,13 +91,15 @@ extension ReferenceRules.Settings {
       } else {
         workloads?.insert(workload)
       }
-      let host = "\(placed.row.service).\(placed.row.namespace).svc.\(domain)"
+      let hosts = ([placed.row.service.string] + FailoverLabels.results(in: labels).keys).map {
+        "\($0).\(placed.row.namespace).svc.\(domain)"
+      }
       let hasUsualPorts = placed.row.isGateway && placed.row.ports.isEmpty && GatewayLabels.isDefault(labels)
       for port in hasUsualPorts
         ? GatewayDefinition.defaultPorts.map(\.port) : placed.row.ports.map({ $0.servicePort ?? $0.port })
       {
-        registeredHosts.insert(host)
-        registeredPorts[host, default: []].insert(port)
+        registeredHosts.formUnion(hosts)
+        for host in hosts { registeredPorts[host, default: []].insert(port) }
       }
     }
   }

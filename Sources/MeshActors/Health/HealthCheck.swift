@@ -25,6 +25,8 @@ public struct HealthCheck: Sendable, Hashable {
   }
 
   public var method: Method
+  /// Where to ask; nil: at the workload's first port.
+  public var port: UInt16?
   /// Whose rights a command has; nil: the node's.
   public var rights: Rights?
   /// Before the first question.

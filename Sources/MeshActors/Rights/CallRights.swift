@@ -56,6 +56,7 @@ public enum CallRights {
     "RateLimitActor.giveBack(_:)": Rule(control, "recall a loan of a rate limit"),
     "RateLimitActor.note(_:)": Rule(control, "report on a rate limit as its owner"),
     "ReachabilityActor.connectBack()": Rule(members, "ask for a probe of its mesh port"),
+    "ReachabilityActor.doubt()": Rule(members, "ask for a new survey of this node's mesh port"),
     "JoinSecretActor.share()": Rule(admittedControl, "get the join secret"),
     "JoinSecretActor.present(knowing:)": Rule(admittedControl, "get the join secret"),
     "JoinSecretActor.prepare(_:)": Rule(control, "replace the join secret"),

@@ -34,6 +34,7 @@ public distributed actor ProxyActor: MeshActor {
     // Until its key set is there, a new rule refuses valid tokens.
     await keySets.follow(publisher)
     if await keySets.settle() { await publisher.refresh() }
+    try await publisher.replaced.awaitServing(revision: revision)
     return served
   }
 

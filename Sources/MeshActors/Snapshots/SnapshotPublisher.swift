@@ -15,30 +15,10 @@ import Traffic
 
 /// Keeps this node's data plane true to the cluster: compiles what is known into a snapshot and has the workers serve it.
 public actor SnapshotPublisher {
-  /// The snapshot that the workers serve, and the outcome of publishing it.
-  public struct Serving: Sendable {
-    public var snapshot: MeshSnapshot
-    public var listeners: [ListenerStatus]
-    /// All of the mesh: their keys are fetched ahead of time.
-    public var tokenRules: [TokenRule]
-    /// The parts of the configuration that have no effect on this node.
-    public var findings: [Finding]
-    /// Objects of the log that are not in force, each with the reason.
-    public var notEnforced: [String]
-    var openGuards: [OpenGuard]
-    /// Ports that could not be opened; they are tried again until they can.
-    public var unopened: [UnopenedPort]
-    /// Ports of applications that other hosts reach only through this node.
-    public var capturedPorts: [UInt16]
-    public var isHardened = false
-    /// The number of the trial whose change is in the snapshot.
-    public var trial: UInt64?
-  }
-
   public typealias Report = @Sendable (_ unopened: [UnopenedPort], _ open: Set<String>) -> Void
 
   private let cluster: ClusterRuntime
-  private let runtime: ProxyRuntime
+  let runtime: ProxyRuntime
   private let layout: Layout
   public nonisolated var hostGrants: HostGrants { layout.hostGrants }
   package private(set) var decoded = DecodedObjects()
@@ -49,11 +29,16 @@ public actor SnapshotPublisher {
   private var workloadFeed: WorkloadFeed
   private var nodes: NodeDirectory
   /// Keeps what it compiled last, so that a change costs what it touches.
-  private var compiler: SnapshotCompiler
-  private var contexts: WorkloadContexts = WorkloadContexts()
+  private(set) var compiler: SnapshotCompiler
+  private(set) var contexts: WorkloadContexts = WorkloadContexts()
   private var siteFeed: SiteFeed
+  private var endingsFeed: EndingsFeed = EndingsFeed()
+  /// Set in a process that was replaced, where it takes the place of the cluster's state.
+  private var followed: FollowedState?
+  public nonisolated let replaced: ReplacedProcesses
+  public nonisolated let attachedUnits: AttachedUnits
   public nonisolated let sites: LocalSites = LocalSites()
-  private var keySets = JWKSCache.Holdings()
+  private(set) var keySets = JWKSCache.Holdings()
   public nonisolated let keyServers = KeyServers()
   public nonisolated let movingAddresses = MovingAddresses()
   package nonisolated let logins: ServedLogins = ServedLogins()
@@ -105,8 +90,10 @@ public actor SnapshotPublisher {
 
   public init(
     cluster: ClusterRuntime, runtime: ProxyRuntime, layout: Layout, remembered: ControlState?, hostCapture: HostCapture,
-    clock: WallClock, crashWatch: CrashWatch? = nil, report: @escaping Report = { _, _ in }
+    replaced: ReplacedProcesses, attachedUnits: AttachedUnits, clock: WallClock, crashWatch: CrashWatch? = nil,
+    report: @escaping Report = { _, _ in }
   ) {
+    (self.replaced, self.attachedUnits) = (replaced, attachedUnits)
     self.crashWatch = crashWatch
     safeFeed = SafeFeed(crashWatch?.safeStart)
     trialFeed = TrialFeed(cluster.local)
@@ -127,14 +114,6 @@ public actor SnapshotPublisher {
 
   /// The revision the workers serve.
   public var servedRevision: UInt64 { served?.snapshot.revision ?? 0 }
-
-  nonisolated func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
-    await runtime.pastRequests(question)
-  }
-  nonisolated func tap(_ question: TapQuestion) async -> TapReport { await runtime.tap(question) }
-
-  /// How dry-run policies would have decided here.
-  nonisolated func dryRunCounts() async -> [DryRunCount] { await runtime.dryRunCounts() }
 
   /// Returns when the workers serve the revision or a later one; the revision they serve.
   public func awaitServing(revision: UInt64) async throws -> UInt64 {
@@ -234,46 +213,6 @@ public actor SnapshotPublisher {
 
   private func nextRound() async { await withCheckedContinuation { roundWaiters.append($0) } }
 
-  /// The access policies of a workload of any node.
-  ///
-  /// - Parameter service: that is called, an index into the snapshot's services.
-  public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
-    compiler.access(toWorkload: key, as: service)
-  }
-
-  /// The limits of the whole mesh for requests to a workload of any node.
-  public func patches(ofWorkload key: String) -> WorkloadPatches? { compiler.patches(ofWorkload: key) }
-
-  public var exports: [ExportedService] { compiler.exports }
-
-  /// The trust domains that a new site, or a new name of this one, cannot have.
-  public var takenDomains: Set<String> { contexts.takenDomains }
-
-  /// Whether the workers accept a trust domain as the cluster's own; with `isShown`, whether all their certificates are of it.
-  public func serves(trustDomain name: String, isShown: Bool) async -> Bool {
-    let own: CertificateManager.Holdings? = contexts.holdings
-    await refresh()
-    guard let own, own.trust.aliases.union([own.trust.trustDomain]).contains(name) else { return false }
-    return !isShown || own.workloads.values.allSatisfy { $0.chain.isEmpty || $0.id.trustDomain == name }
-  }
-
-  /// The modules of all plug-ins in the configuration that is served.
-  public var modules: Set<ModuleSource> { compiler.modules }
-
-  /// The fetched key sets, and those of the trust domains that a rule names.
-  public var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
-    keySets.sets.merging(trustedDomains?.keySets(for: compiler.tokenRules.map(\.keys)) ?? [:]) { fetched, _ in fetched }
-  }
-
-  /// The access policies as they would be with these objects added.
-  public func accessPreview(with objects: [StoredObject]) -> AccessPreview { compiler.accessPreview(with: objects) }
-
-  public func accessPreview(with objects: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
-    compiler.accessPreview(with: objects, without: gone)
-  }
-
-  public func recordedCalls() async -> CallReport { await runtime.recordedCalls() }
-
   /// No listener is opened before `openListeners`.
   public func holdListeners() { isHolding = true }
 
@@ -294,6 +233,20 @@ public actor SnapshotPublisher {
     reopening?.cancel()
     await roundEnds()
     crashWatch?.close()
+  }
+
+  /// Lets the open connections of a workload run out once its registration has ended, and its ports stay open.
+  public func detach(_ key: WorkloadKey) async {
+    endingsFeed.detach("\(key)@\(cluster.local.name)")
+    await refresh()
+  }
+
+  /// In a process that was replaced: judges the open connections by what the node's present process knows. Calls must not overlap.
+  public func follow(_ present: FollowedState, trusting trust: TrustBundle?) async {
+    (followed, isDraining) = (present, true)
+    if let trust, trust != contexts.holdings?.trust { contexts.holdings?.trust = trust }
+    endingsFeed.adopt(present.endings)
+    await publish()
   }
 
   private func roundEnds() async {
@@ -318,15 +271,18 @@ public actor SnapshotPublisher {
     let hostCaptures = hostCaptures
     let view = cluster.view
     let control = controlToServe(view)
+    let crashWatch = followed == nil ? crashWatch : nil
     trialFeed.follow(control, at: EventLoop.monotonicNow())
     crashWatch?.roundBegan(with: control, isTrial: trialFeed.served != nil)
     let domains: WorkloadDomains = WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain)
     compiler.use(trustDomain: domains.current, aliases: domains.others)
     if siteFeed.follow(control) { contexts.sites = siteFeed.bundles }
-    feed(control, view.control.rights)
+    feed(control, (followed?.control ?? view.control).rights)
     HostRoots.inForce = confinedFeed.rules.roots
     confinement.withLock { [rules = confinedFeed.rules] in $0 = rules }
     feed(view)
+    for key in followed?.workloads.map(registeredKeys.subtracting) ?? [] { compiler.removeWorkload(key) }
+    endingsFeed.follow(registered: followed.map { $0.workloads ?? registeredKeys } ?? registeredKeys)
     compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
     compiler.use(keyLocations: keyServers.locations)
     let (compiled, findings) = compiler.compile(revision: control.revision.number, registryVersion: view.registryVersion)
@@ -340,19 +296,24 @@ public actor SnapshotPublisher {
       snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
       forwards: forwards, captures: captures, hostCaptures: hostCaptures)
     movingAddresses.expect(compiler.movingAddresses)
-    let result = await runtime.publish(
-      ProxyState(
-        snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities,
-        keySets: allKeySets, options: layout.options(for: snapshot.settings),
-        challenges: CertificateRecords.gatewayChallenges(in: control),
-        transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
-        confinement: confinedFeed.rules, portUsers: confinedFeed.rules.isHardened ? portUsers : nil))
+    var state = ProxyState(
+      snapshot: snapshot, listeners: isDraining || isHolding ? [] : plan.listeners, identities: identities,
+      keySets: allKeySets, options: layout.options(for: snapshot.settings),
+      challenges: CertificateRecords.gatewayChallenges(in: control),
+      transparentWorkloads: Set(hostCaptures.filter { !$0.value.inboundPorts.isEmpty }.keys.map(\.description)),
+      confinement: confinedFeed.rules, portUsers: confinedFeed.rules.isHardened ? portUsers : nil)
+    state.endings = endingsFeed.endings
+    state.filterMemoryShares = compiler.quotaFactors.mapValues { $0 * FilterMemory.teamBytes }
+    let result = await runtime.publish(state)
     runtime.watch(names: compiler.namesToResolve) { [weak self] in
       Task { await self?.refresh() }
     }
     let listeners = result.listeners + (isDraining ? [] : plan.refused)
     // Rules lead only to listeners that are open.
-    if !result.listeners.isEmpty { await hostCapture.apply(hostCaptures, snapshot, listeners) }
+    let stopped = result.listeners.isEmpty ? [] : stoppedUnits(besides: hostCaptures, snapshot, listeners)
+    if !result.listeners.isEmpty {
+      await hostCapture.apply(hostCaptures, snapshot, listeners, closing: stopped.compactMap(\.closed))
+    }
     let failed = listeners.compactMap { UnopenedPort($0, snapshot) }
     let unopened = failed + displaced
     if unopened != served?.unopened ?? [] {
@@ -364,13 +325,36 @@ public actor SnapshotPublisher {
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
       notEnforced: decoded.notEnforced, openGuards: decoded.openGuards, unopened: unopened,
       capturedPorts: hostCaptures.values.flatMap(\.inboundPorts), isHardened: confinedFeed.rules.isHardened,
-      trial: trialFeed.served)
+      trial: trialFeed.served, stoppedUnits: stopped.map(\.unit),
+      floatingHolders: endingsFeed.floating.byAddress.mapValues { $0[0].node.string },
+      followed: FollowedState(control, secrets: secrets, endings: state.endings, workloads: registeredKeys))
     crashWatch?.roundEnded(leftOut: safeFeed.leftOut)
     keyServers.use(compiler.keyServers)
     sites.use(known)
     publications.continuation.yield()
-    await cluster.report(revisionServed: snapshot.revision)
+    if followed == nil { await cluster.report(revisionServed: snapshot.revision) }
     markServed(view.registry)
+  }
+
+  private var secrets: SecretSeal { followed?.secrets ?? cluster.secrets }
+  private var registeredKeys: Set<String> { Set(outboundPorts.keys.map { "\($0)@\(cluster.local.name)" }) }
+
+  private func stoppedUnits(
+    besides captures: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus]
+  ) -> [(unit: StoppedUnit, closed: ClosedPorts?)] {
+    let (node, detached) = (cluster.local.name, endingsFeed.endings.detached)
+    let running = (captures.isEmpty ? [] : snapshot.localWorkloads).map { snapshot.workloads[$0.workload] }.compactMap {
+      facts in
+      WorkloadKey(facts).flatMap { captures[$0] }.map { (facts: facts, settings: $0) }
+    }
+    return attachedUnits.stopped(besides: running) { detached.contains($0.workload(on: node).key) }.map { record in
+      let taken =
+        captures.values.flatMap(\.inboundPorts) + listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
+      let ports = record.ports.filter { !taken.contains($0) }
+      let closed = ports.filter { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: $0) }
+      let exclusions = closed.isEmpty ? nil : try? Exclusions(outbound: [], inbound: record.excluded)
+      return (StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed), exclusions.map { ClosedPorts(closed, $0) })
+    }
   }
 
   private var portUsers: PortUsers {
@@ -391,6 +375,7 @@ public actor SnapshotPublisher {
 
   /// The cluster's state; the remembered one until the log has caught up with it.
   private func controlToServe(_ view: ClusterView) -> ControlState {
+    if let followed { return followed.control }
     guard let old = remembered else { return view.control }
     if view.control.applied.index >= old.applied.index {
       remembered = nil
@@ -409,7 +394,7 @@ public actor SnapshotPublisher {
       allocated = control.addresses
       compiler.use(allocated: changes.allocated.mapValues { "\($0)" }, freed: changes.freed)
     }
-    let stored = safeFeed.change(to: control, &decoded, secrets: cluster.secrets)
+    let stored = safeFeed.change(to: control, &decoded, secrets: secrets)
     if case .everything = stored { compiler.use(stored: safeFeed.storedBesideLogins) }
     guardObjects.take(stored, at: control.revision)
     switch confinedFeed.confine(trialFeed.overlay(stored, on: decoded), under: rights) {
@@ -423,15 +408,18 @@ public actor SnapshotPublisher {
   /// Gives the compiler the workloads that have changed; false when there are none.
   @discardableResult private func feed(_ view: ClusterView) -> Bool {
     nodes.update(view)
+    if followed == nil { endingsFeed.followAddresses(view) }
     let surroundings = WorkloadFeed.Surroundings(
-      live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts,
+      live: nodes.live, addresses: nodes.addresses, hosts: nodes.hosts, floating: endingsFeed.floating.byHolder,
       outboundPorts: outboundPorts, uncertified: contexts.holdings?.uncertified ?? [])
     let hasOtherSites: Bool = siteFeed.follow(view, controlToServe(view))
     if hasOtherSites { compiler.use(imports: siteFeed.imports) }
-    switch workloadFeed.change(to: view.registry, in: surroundings) {
+    let change = workloadFeed.change(to: view.registry, in: surroundings)
+    let hasOtherEndings = followed == nil && endingsFeed.take(change, view)
+    switch change {
     case .everything(let records): compiler.replace(workloads: records)
     case .some(let gone, let put):
-      if gone.isEmpty, put.isEmpty { return hasOtherSites }
+      if gone.isEmpty, put.isEmpty { return hasOtherSites || hasOtherEndings }
       for key in gone { compiler.removeWorkload(key) }
       for record in put { compiler.put(record) }
     }

@@ -26,5 +26,6 @@ extension WorkloadRecord {
       },
       locality: Locality(parsing: row.locality), weight: row.weight, health: health, isGateway: row.isGateway,
       outboundPort: outboundPort)
+    checkedServices = FailoverLabels.results(in: labels).filter { (try? DNSLabel($0.key)) != nil }
   }
 }

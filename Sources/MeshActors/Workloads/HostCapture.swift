@@ -18,6 +18,10 @@ public actor HostCapture {
 
   private var firewall: HostFirewall?
   private var wanted: [CapturedWorkload] = []
+  private var closedPorts: [ClosedPorts] = []
+  /// Whether connections of detached workloads still need the rules that translate and route their packets.
+  private let hasLeftovers: @Sendable () async -> Bool
+  private var keepsLeftovers: Bool = false
   private var loaded: Loaded?
   private var failure: String?
   private var listenerErrors: [UInt16: SystemError] = [:]
@@ -31,9 +35,15 @@ public actor HostCapture {
     var workloads: [CapturedWorkload]
     var groupIDs: [UInt64?]
     var isTakingOver: Bool
+    var closedPorts: [ClosedPorts]
+    var hasLeftovers: Bool
   }
 
-  public init(node: NodeName, incarnation: UInt64, directory: String, warn: @escaping @Sendable (String) -> Void) {
+  public init(
+    node: NodeName, incarnation: UInt64, directory: String, hasLeftovers: @escaping @Sendable () async -> Bool,
+    warn: @escaping @Sendable (String) -> Void
+  ) {
+    self.hasLeftovers = hasLeftovers
     self.node = node
     self.incarnation = incarnation
     self.warn = warn
@@ -43,8 +53,13 @@ public actor HostCapture {
   }
 
   /// Follows a snapshot that the workers serve.
-  func apply(_ settings: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus]) {
-    guard !settings.isEmpty || !awaitedPorts.isEmpty || repairs != nil else { return }
+  func apply(
+    _ settings: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus],
+    closing closed: [ClosedPorts]
+  ) async {
+    guard !settings.isEmpty || !closed.isEmpty || !awaitedPorts.isEmpty || repairs != nil else { return }
+    keepsLeftovers = await hasLeftovers()
+    closedPorts = closed
     wanted = snapshot.localWorkloads.compactMap { local in
       let facts = snapshot.workloads[local.workload]
       guard let own = WorkloadKey(facts).flatMap({ settings[$0] }), let port = local.outboundPort else { return nil }
@@ -83,7 +98,7 @@ public actor HostCapture {
     return firewall?.takeStrictResets() ?? []
   }
 
-  /// The node stops for good: applications go direct from here on, as far as the base table lets them.
+  /// Lets go of this process's rules. Without a successor, applications go direct from here on, as far as the base table lets them.
   public func stop() {
     isStopped = true
     repairs?.cancel()
@@ -100,6 +115,7 @@ public actor HostCapture {
           loaded = nil
         }
       }
+      if keepsLeftovers { keepsLeftovers = await hasLeftovers() }
       reconcile()
     }
   }
@@ -108,12 +124,15 @@ public actor HostCapture {
     guard !isStopped, !DescriptorStore.shared.isFrozen else { return }
     awaitedPorts = ContinuousClock.now < takeoverDeadline ? awaitedPorts.subtracting(wanted.map(\.outboundPort)) : []
     let groupIDs = wanted.map(\.settings.selector.controlGroup?.id)
-    var next = Loaded(workloads: wanted, groupIDs: groupIDs, isTakingOver: !awaitedPorts.isEmpty)
+    // During a takeover, the units that seem to have stopped are about to register again.
+    var next = Loaded(
+      workloads: wanted, groupIDs: groupIDs, isTakingOver: !awaitedPorts.isEmpty,
+      closedPorts: awaitedPorts.isEmpty ? closedPorts : [], hasLeftovers: keepsLeftovers)
     for index in wanted.indices where wanted[index].settings.selector.controlGroup != nil && groupIDs[index] == nil {
       next.workloads[index].hasProcesses = false
     }
     do {
-      if !wanted.isEmpty {
+      if !wanted.isEmpty || !next.closedPorts.isEmpty || keepsLeftovers && !next.isTakingOver {
         if next != loaded { try load(next) }
       } else if !next.isTakingOver {
         try clear()
@@ -136,7 +155,8 @@ public actor HostCapture {
       warn("\(error)")
     }
     let didHold = firewall.holdsSYNs
-    try firewall.load(next.workloads, keepingRefusals: next.isTakingOver)
+    try firewall.load(
+      HostRules(next.workloads, closing: next.closedPorts, hasLeftovers: next.hasLeftovers), keepingRefusals: next.isTakingOver)
     if didHold, !firewall.holdsSYNs {
       warn(
         "capture: this kernel cannot queue packets, so `connect` to a closed port succeeds: modprobe -a nft_queue nfnetlink_queue"

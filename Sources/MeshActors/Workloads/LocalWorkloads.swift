@@ -21,6 +21,8 @@ public actor LocalWorkloads {
     var sink: EventSink
     var watch: Task<Void, Never>?
     var failedCheck: FailedCheck?
+    /// Of `registration.serviceChecks`.
+    var passing: Set<ServiceCheck> = []
   }
 
   /// Times of the health check; a healthy workload is published at once, an unhealthy one taken out soon.
@@ -56,6 +58,8 @@ public actor LocalWorkloads {
   private let propagation: EndpointPropagation
   /// Requests that a workload has not answered yet.
   private let underWay: @Sendable (WorkloadKey) -> Int
+  /// Those of them that are unlikely to end soon.
+  private let lasting: @Sendable (WorkloadKey) async -> Int
   /// Called after every change, before the registration is answered: opens the outbound listener, gets the certificate.
   private let prepare: @Sendable () async throws -> Void
   private var entries: [WorkloadKey: Entry] = [:]
@@ -70,7 +74,8 @@ public actor LocalWorkloads {
   public init(
     cluster: ClusterRuntime, loop: EventLoop, ports: OutboundPorts, remember: @escaping Remember, timing: Timing = Timing(),
     wallMilliseconds: @escaping @Sendable () -> UInt64, propagation: EndpointPropagation,
-    underWay: @escaping @Sendable (WorkloadKey) -> Int, prepare: @escaping @Sendable () async throws -> Void
+    underWay: @escaping @Sendable (WorkloadKey) -> Int, lasting: @escaping @Sendable (WorkloadKey) async -> Int,
+    prepare: @escaping @Sendable () async throws -> Void
   ) {
     self.cluster = cluster
     self.loop = loop
@@ -79,7 +84,7 @@ public actor LocalWorkloads {
     self.timing = timing
     self.wallMilliseconds = wallMilliseconds
     self.propagation = propagation
-    self.underWay = underWay
+    (self.underWay, self.lasting) = (underWay, lasting)
     self.prepare = prepare
   }
 
@@ -152,6 +157,7 @@ public actor LocalWorkloads {
   public func register(_ registration: WorkloadRegistration, sink: @escaping EventSink) async throws -> UInt64 {
     try cluster.checkGrant(namespace: registration.namespace, account: registration.serviceAccount)
     if ports.isNew, registration.outboundPort == nil { try? await Task.sleep(until: startedAt + timing.homecoming) }
+    let passing = await passingChecks(of: registration)
     await formerEnds(registration.key)
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
     guard entries[registration.key] == nil else {
@@ -174,7 +180,8 @@ public actor LocalWorkloads {
     let isStillHealthy = registration.outboundPort != nil && previous.health[registration.key] == .healthy
     let health: WorkloadHealth = registration.isWithdrawn ? .leaving : isStillHealthy ? .healthy : .starting
     entries[registration.key] = Entry(
-      registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink
+      registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink,
+      passing: passing
     )
     version &+= 1
     do {
@@ -193,7 +200,7 @@ public actor LocalWorkloads {
     sink(.registered(outboundAddress: told ?? outboundAddresses[0], outboundPort: port))
     if health != .starting { sink(health == .leaving ? .withdrawn : .healthy) }
     previous.health[registration.key] = nil
-    entries[registration.key]?.watch = Task { if health != .leaving { await self.watch(registration.key, token: token) } }
+    entries[registration.key]?.watch = Task { if health != .leaving { await self.watchAll(registration, token: token) } }
     return token
   }
 
@@ -240,8 +247,10 @@ public actor LocalWorkloads {
     let end = min(deadline, .now + timing.finishing)
     var quietSince = ContinuousClock.now
     while ContinuousClock.now < end, quietSince.duration(to: .now) < timing.quiet {
-      if keys.contains(where: { underWay($0) > 0 }) { quietSince = .now }
-      try? await Task.sleep(for: .milliseconds(5))
+      let busy = keys.filter { underWay($0) > 0 }
+      for key in busy where await lasting(key) < underWay(key) { quietSince = .now }
+      // Counting those that last looks at every connection.
+      try? await Task.sleep(for: .milliseconds(busy.isEmpty ? 5 : 20))
     }
   }
 
@@ -307,6 +316,39 @@ public actor LocalWorkloads {
     }
   }
 
+  /// An application that has run all along stays in its services: a wrong first result would end their connections.
+  private func passingChecks(of registration: WorkloadRegistration) async -> Set<ServiceCheck> {
+    guard registration.outboundPort != nil else { return [] }
+    let key = RowKey.workload(cluster.local.name, namespace: registration.namespace, name: registration.name)
+    let before = cluster.view.registry.workload(key, live: [])?.row.labels ?? []
+    var passing = Set(registration.serviceChecks.filter { before.contains($0.label(isPassing: true)) })
+    for check in registration.serviceChecks where !passing.contains(check) && !before.contains(check.label(isPassing: false)) {
+      if await check.probe(registration, on: loop) == .healthy { passing.insert(check) }
+    }
+    return passing
+  }
+
+  private func watchAll(_ registration: WorkloadRegistration, token: UInt64) async {
+    guard !registration.serviceChecks.isEmpty else { return await watch(registration.key, token: token) }
+    await withDiscardingTaskGroup { group in
+      for check in registration.serviceChecks {
+        let isPassing = entries[registration.key]?.passing.contains(check) == true
+        group.addTask { [loop] in
+          await check.watch(registration, isPassing: isPassing, on: loop) {
+            await self.note(check, isPassing: $0, registration.key, token)
+          }
+        }
+      }
+      await watch(registration.key, token: token)
+    }
+  }
+
+  private func note(_ check: ServiceCheck, isPassing: Bool, _ key: WorkloadKey, _ token: UInt64) async {
+    guard entries[key]?.token == token else { return }
+    if isPassing { entries[key]?.passing.insert(check) } else { entries[key]?.passing.remove(check) }
+    try? await publish(key)
+  }
+
   private func watch(_ key: WorkloadKey, token: UInt64) async {
     var tally = HealthTally()
     if let delay = entries[key]?.registration.healthCheck.initialDelay { try? await Task.sleep(for: delay) }
@@ -315,8 +357,8 @@ public actor LocalWorkloads {
       await awaitCertificate(key, token: token)
       guard !Task.isCancelled, let entry = entries[key], entry.token == token else { return }
       let registration = entry.registration
-      let address = registration.port.flatMap { SocketAddress(endpoint: registration.address, port: $0.port) }
       let check = registration.healthCheck
+      let address = (check.port ?? registration.port?.port).flatMap { SocketAddress(endpoint: registration.address, port: $0) }
       let verdict = await HealthProbe.probe(address, check, on: loop)
       guard !Task.isCancelled, entries[key]?.token == token else { return }
       var failed: FailedCheck?
@@ -353,7 +395,9 @@ public actor LocalWorkloads {
     try await cluster.publish(
       workload: WorkloadRow(
         name: registration.name, namespace: registration.namespace, service: registration.service,
-        serviceAccount: registration.serviceAccount, labels: registration.labels, address: registration.address,
+        serviceAccount: registration.serviceAccount,
+        labels: registration.labels + registration.serviceChecks.map { $0.label(isPassing: entry.passing.contains($0)) },
+        address: registration.address,
         ports: registration.ports,
         locality: registration.locality ?? cluster.local.locality, weight: registration.weight, health: entry.health,
         isGateway: registration.isGateway, createdAtMilliseconds: entry.createdAt))

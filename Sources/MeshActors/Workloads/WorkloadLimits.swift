@@ -1,5 +1,7 @@
 /// Bounds of the workloads of a node.
 public enum WorkloadLimits {
+  /// Each asks once a second, and takes one of the labels of the workload's row. Patroni has four kinds of member.
+  public static let serviceChecksMax: Int = 8
   /// Workloads one node fronts: each has a listener for every worker.
   static let workloadsMax = 1_000
   /// Workloads of one user who has only a grant: a tenth of the node's.

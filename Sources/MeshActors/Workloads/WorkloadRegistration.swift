@@ -17,6 +17,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var port: WorkloadRow.Port?
   public var weight: UInt32
   public var healthCheck: HealthCheck
+  public var serviceChecks: [ServiceCheck] = []
   /// The outbound port the application was told before, if any.
   public var outboundPort: UInt16?
   /// The address that it was told with the port.

@@ -1,14 +1,19 @@
+import SnapshotModel
+
 /// The objects that a safe start leaves out altogether, as far as others are attached to them.
 package struct MissingTargets {
   private var keys: Set<ObjectKey> = []
   /// The labels by which policies select each Gateway among them.
   private var gateways: [ObjectKey: [String: String]] = [:]
+  /// Of the VirtualServices among them.
+  private var routeNames: Set<String> = []
 
   /// - Parameter served: with the earlier versions that stand in.
   package init(leftOut: [MeshObject], served: [StoredObject]) {
     let present: [ObjectKey: MeshObject] = Dictionary(served.map { ($0.key, $0.object) }) { first, _ in first }
     let absent: [MeshObject] = leftOut.filter { present[$0.key] == nil }
     keys = Set(absent.map(\.key))
+    for case .virtualService(let service) in absent.map(\.spec) { routeNames.formUnion(service.http.map(\.name)) }
     // A Gateway is not served without its class, and lacks the hosts of a ListenerSet.
     var incomplete: [MeshObject] = present.values.filter { $0.classKey.map(keys.contains) == true }
     for object in absent {
@@ -22,12 +27,24 @@ package struct MissingTargets {
     }
   }
 
+  /// A delegate's routes are named `root-delegate`, and those of the Gateway API `namespace.name.number`.
+  private func isMissing(route name: String?) -> Bool {
+    guard let name, !name.isEmpty else { return false }
+    return routeNames.contains { !$0.isEmpty && (name == $0 || name.hasPrefix("\($0)-") || name.hasSuffix("-\($0)")) }
+      || keys.contains { [.httpRoute, .grpcRoute].contains($0.kind) && name.hasPrefix("\($0.namespace).\($0.name).") }
+  }
+
   /// Whether a policy or route is attached to one of them.
   package func concern(_ object: MeshObject) -> Bool {
     let namespace: String = object.key.namespace
     func isMissing(group: String, kind: String, in namespace: String, name: String) -> Bool {
       guard let kind = ObjectKind(group: group == "core" ? "" : group, documentKind: kind) else { return false }
       return keys.contains(ObjectKey(kind: kind, namespace: kind.isNamespaced ? namespace : "", name: name))
+    }
+    if case .envoyFilter(let filter) = object.spec,
+      filter.patches.contains(where: { self.isMissing(route: $0.match.routes.route) })
+    {
+      return true
     }
     guard let target = object.guardTarget else {
       let parents = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.parents ?? []

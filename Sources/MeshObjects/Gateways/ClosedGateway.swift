@@ -34,9 +34,8 @@ public struct ClosedGateway: Sendable, Hashable {
     }
     // One with addresses may be served at a moving address, which has a problem of its own.
     let ofAPI = scene.placements.compactMap { placement in
-      closed(placement.gateway, at: places) {
-        !placement.addresses.isEmpty || placement.isServed(by: $0, hasOwnGateways: false)
-      }
+      let serving = placement.serving(among: places.map(\.site))
+      return closed(placement.gateway, at: places) { !placement.addresses.isEmpty || serving.contains($0) }
     }
     return (ofIstio + ofAPI + scene.all(.virtualService).compactMap { orphaned($0, in: scene) }).sorted {
       $0.object < $1.object

@@ -4,7 +4,7 @@ public struct TeamQuota: Sendable {
   public static let annotation = "mesh-node.io/quota-factor"
   private static let factorMax = 16
 
-  private let factor: Int
+  public let factor: Int
 
   /// - Parameter namespace: the Namespace object, where there is one.
   public init(of namespace: MeshObject?) {

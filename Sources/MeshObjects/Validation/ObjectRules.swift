@@ -10,6 +10,7 @@ enum ObjectRules {
     }
     if kind.group.hasSuffix("istio.io") { checkAnnotations(kind, meta, into: &report) }
     CertificateAnnotations(meta, spec).check(into: &report)
+    EndpointWait.check(kind, meta, into: &report)
     switch spec {
     case .virtualService(let value): VirtualServiceRules.check(value, namespace: meta.namespace, into: &report)
     case .destinationRule(let value): DestinationRuleRules.check(value, namespace: meta.namespace, into: &report)
@@ -20,6 +21,7 @@ enum ObjectRules {
     case .configMap(let value):
       MeshConfiguration.check(value, meta: meta, into: &report)
       RateLimitConfiguration.check(value, into: &report)
+      FloatingAddresses.check(value, meta: meta, into: &report)
       GatewayAPI.Infrastructure.checkClassDefaults(meta, into: &report)
     case .sidecar(let value): SidecarRules.check(value, into: &report)
     case .workloadEntry(let value): ServiceEntryRules.check(value, into: &report)

@@ -106,9 +106,20 @@ extension NodeParts {
 
   func snapshots(_ layout: SnapshotPublisher.Layout, for proxy: ProxyRuntime, _ cluster: ClusterRuntime) -> SnapshotPublisher {
     let ports = PortLog(log)
-    let capture = HostCapture(node: node.name, incarnation: incarnation, directory: directory) { [log] in log.warning($0) }
+    let replaced = ReplacedProcesses()
+    let capture = HostCapture(
+      node: node.name, incarnation: incarnation, directory: directory,
+      hasLeftovers: { await proxy.leftoverConnections() > 0 || !replaced.all.isEmpty },
+      warn: { [log] in log.warning($0) })
+    let stored = (try? storage.value(StoredFact.attachedUnits)).flatMap {
+      try? JSONDecoder().decode([AttachedRecord].self, from: Data($0))
+    }
+    let attached = AttachedUnits(remembered: stored ?? []) { [storage] records in
+      storage.set(StoredFact.attachedUnits, records.isEmpty ? nil : (try? JSONEncoder().encode(records)).map { Array($0) })
+    }
     return SnapshotPublisher(
-      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture, clock: clock,
+      cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, hostCapture: capture, replaced: replaced,
+      attachedUnits: attached, clock: clock,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },
       report: { ports.note($0, open: $1) })
   }
@@ -240,6 +251,7 @@ extension NodeParts {
         }
       }, wallMilliseconds: clock.milliseconds, propagation: EndpointPropagation(cluster: cluster, system: system),
       underWay: { [name = node.name] key in proxy.requestsUnderWay(to: "\(key.namespace)/\(key.name)@\(name)") },
+      lasting: { [name = node.name] key in await proxy.lastingCalls(to: "\(key)@\(name)") },
       prepare: prepare)
   }
 

@@ -1,3 +1,4 @@
+import Admin
 import CLinux
 import Cluster
 import Controllers
@@ -54,20 +55,20 @@ public struct Departed: Error, CustomStringConvertible {
 public enum NodeProcess {
   /// Stops a node that is started again at once: `RestartKillSignal` of its unit.
   public static let restartSignal = SIGUSR1
-  /// While a replaced process finishes its connections.
-  private static let pollInterval: Duration = .milliseconds(200)
   /// The control loop tells of signals at once. This is for a loop that hangs.
   private static let signalInterval: Duration = .seconds(3)
 
   /// Returns the signals that have arrived since it was last called.
   public typealias PendingSignals = @Sendable () -> [Int32]
+  /// Sends a report to the node's admin socket, and waits for the reply for at most that long.
+  public typealias AskSuccessor = @Sendable (ReplacedReport, _ timeout: Duration) async throws -> ReplacedUpdate
 
   /// Runs until a signal, `mesh-node leave` or `mesh-node reload`. A second signal ends it at once.
   ///
   /// - Parameter signals: a descriptor that becomes readable when `pending` has something.
   public static func run(
     file: ClusterFile, node: ClusterFile.Node, options: StartOptions, replacing predecessor: Predecessor?,
-    signals: Int32, pending: @escaping PendingSignals
+    askSuccessor: @escaping AskSuccessor, signals: Int32, pending: @escaping PendingSignals
   ) async throws {
     Allocator.limitArenas(workers: options.workers)
     let log = try NodeLog(node: node.name.string, path: options.logFile)
@@ -87,12 +88,13 @@ public enum NodeProcess {
     let runtime = try await NodeRuntime(file: file, node: node, options: options, log: log)
     ForeignPortRecord.attach(to: runtime.proxy.foreignPorts, runtime.parts)
     try await runtime.start()
+    if let process = predecessor?.process { runtime.snapshots.replaced.expect(process, at: EventLoop.monotonicNow()) }
     await predecessor?.dismiss()
     ServiceManager.notify("READY=1")
     await runtime.startComponents(.established)
     let moving = Task { await runtime.stopWhenMoved(placement) }
     runtime.loop.post { _ = try? runtime.loop.register(signals, SignalWatch(runtime.attention)) }
-    try await serve(runtime, pending)
+    try await serve(runtime, askSuccessor, pending)
     moving.cancel()
     log.info("stopped")
     if let reason = await runtime.reasonToEnd { throw StartFailure(reason) }
@@ -100,7 +102,9 @@ public enum NodeProcess {
     if await moving.value, !DescriptorStore.shared.isFrozen { try NodePlacement.startAgain(options.reloadCommand) }
   }
 
-  private static func serve(_ runtime: NodeRuntime, _ pending: @escaping PendingSignals) async throws {
+  private static func serve(_ runtime: NodeRuntime, _ askSuccessor: @escaping AskSuccessor, _ pending: @escaping PendingSignals)
+    async throws
+  {
     while await !runtime.isAskedToLeave, await runtime.reasonToEnd == nil {
       if let signal = pending().first(where: isEnd) {
         if signal == restartSignal {
@@ -116,7 +120,8 @@ public enum NodeProcess {
           _ = await runtime.proxy.drain(within: ReloadLimits.restartDrain)
           return await runtime.stopProxy()
         }
-        return await finishConnections(of: runtime, within: drain, pending)
+        await ReplacedProcess(runtime, drain: drain, ask: askSuccessor).serve { pending().contains(where: isEnd) }
+        return await runtime.stopProxy()
       }
       await runtime.attention.wait(atMost: signalInterval)
     }
@@ -133,23 +138,9 @@ public enum NodeProcess {
         try? await Task.sleep(for: .milliseconds(50))
       }
     }
+    if let warning = CutOffApplications(await runtime.workloads.registrations).warning { runtime.log.warning(warning) }
     await runtime.stop(drain: runtime.options.drain)
     second.cancel()
-  }
-
-  /// A signal cuts it short: systemd starts no process while an old one runs.
-  private static func finishConnections(of runtime: NodeRuntime, within limit: Duration, _ pending: PendingSignals) async {
-    let deadline = ContinuousClock.now + limit
-    var open: Int
-    repeat {
-      try? await Task.sleep(for: pollInterval)
-      await runtime.sites.followRemovals()
-      open = await runtime.proxy.openConnections()
-      // The clients of this process may still need its links.
-      if open == 0 { open = await runtime.sites.closeIfIdle() }
-    } while open > 0 && ContinuousClock.now < deadline && !pending().contains(where: isEnd)
-    runtime.log.info("the replaced process \(getpid()) ends with \(open) open connections")
-    await runtime.stopProxy()
   }
 
   private static func isEnd(_ signal: Int32) -> Bool { [SIGTERM, SIGINT, restartSignal].contains(signal) }

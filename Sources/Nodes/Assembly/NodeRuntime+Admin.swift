@@ -17,7 +17,7 @@ extension NodeRuntime: NodeControl {
     return NodeServices(
       settings: settings, cluster: cluster, system: system, links: links, proxy: proxy, snapshots: snapshots,
       workloads: workloads, gateways: gateways, configuration: configuration, serving: serving, xds: xds,
-      meshTraffic: meshTraffic,
+      ownTraffic: ownTraffic, meshTraffic: meshTraffic,
       authority: parts.authority, secretFiles: parts.secretFiles, catchingUp: catchingUp, clock: parts.clock,
       audit: parts.audit, state: adminState, control: self)
   }

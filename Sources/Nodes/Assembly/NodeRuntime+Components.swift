@@ -13,7 +13,9 @@ import Trials
 extension NodeRuntime {
   nonisolated var components: [any NodeComponent] { componentList.withLock { $0 } }
   nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
-  nonisolated var reachability: Reachability { Reachability(cluster: cluster, system: system, log: log) }
+  nonisolated var reachability: Reachability {
+    Reachability(cluster: cluster, system: system, log: log, unreached: proxy.unreachedNodes) { await self.isStopping }
+  }
 
   /// All that the node does in the background. Within a phase, components start in this order.
   func makeComponents() -> [any NodeComponent] {
@@ -42,6 +44,11 @@ extension NodeRuntime {
       HostSetupProblems(node: self),
       sites,
       addressController,
+      FloatingAddressController(cluster: access, hostAddresses: ClusterFile.addressesOfThisHost) { [cluster] in
+        try await cluster.publish(opaque: $0)
+      },
+      ReplacedProcessWatch(replaced: snapshots.replaced),
+      StoppedUnitWatch(snapshots: snapshots),
       BackgroundJob(.accepting) { await self.followGrant() },
       BackgroundJob(.accepting) { if let token = self.options.siteToken { await self.joinSite(by: token) } },
       BackgroundJob(.accepting) { await self.lastKnown.run() },

@@ -12,8 +12,8 @@ import Proxy
 enum ReloadState {
   case idle
   case preparing
-  case prepared(Successor, drain: Duration)
-  case begun(Successor, drain: Duration)
+  case prepared(Successor, drain: Duration?)
+  case begun(Successor, drain: Duration?)
 }
 
 /// Replacing a node's process while its workloads keep running.
@@ -22,8 +22,7 @@ extension NodeRuntime {
 
   /// Starts the program that is installed now. When that fails, nothing has changed.
   func prepareReload(drainSeconds: Double?) async throws -> pid_t {
-    let seconds = drainSeconds ?? ReloadLimits.drain.inSeconds
-    guard (0...ReloadLimits.drainMax.inSeconds).contains(seconds) else {
+    guard (0...ReloadLimits.drainMax.inSeconds).contains(drainSeconds ?? 0) else {
       throw AdminFailure(code: .invalid, message: "the drain time of a reload is between 0s and 24h")
     }
     guard case .idle = reload, !isStopping, !isResuming else {
@@ -35,7 +34,7 @@ extension NodeRuntime {
     reload = .preparing
     do {
       let successor = try await Successor(program: program, of: parts)
-      reload = .prepared(successor, drain: .seconds(seconds))
+      reload = .prepared(successor, drain: drainSeconds.map { .seconds($0) })
       return successor.process
     } catch {
       reload = .idle
@@ -57,6 +56,7 @@ extension NodeRuntime {
       guard await fallBack(with: descriptors, isToldToEnd) else { return false }
     }
     await stopComponents(.replaced)
+    await snapshots.hostCapture.stop()
     _ = await proxy.drain(within: .zero)
     DescriptorStore.shared.relinquish()
     return true

@@ -25,13 +25,15 @@ extension ClusterFile {
   }
 
   /// IP addresses of this host's interfaces.
-  public static func addressesOfThisHost() -> Set<String> {
+  public static func addressesOfThisHost() -> Set<String> { Set(addressesByInterface().map(\.address)) }
+
+  public static func addressesByInterface() -> [(interface: String, address: String)] {
     var first: UnsafeMutablePointer<ifaddrs>?
     guard getifaddrs(&first) == 0 else { return [] }
     defer { freeifaddrs(first) }
-    var addresses: Set<String> = []
+    var addresses: [(interface: String, address: String)] = []
     for entry in sequence(first: first, next: { $0?.pointee.ifa_next }) {
-      guard let address = entry?.pointee.ifa_addr else { continue }
+      guard let address = entry?.pointee.ifa_addr, let name = entry?.pointee.ifa_name else { continue }
       let raw = UnsafeRawPointer(address)
       let bytes: [UInt8] =
         switch Int32(address.pointee.sa_family) {
@@ -39,7 +41,7 @@ extension ClusterFile {
         case AF_INET6: withUnsafeBytes(of: raw.loadUnaligned(as: sockaddr_in6.self).sin6_addr) { Array($0) }
         default: []
         }
-      if let text = AddressForm.text(of: bytes) { addresses.insert(text) }
+      if let text = AddressForm.text(of: bytes) { addresses.append((String(cString: name), text)) }
     }
     return addresses
   }

@@ -21,7 +21,8 @@ struct NodeMetrics {
     var families = own(statistics) + host(isReady: await node.reasonsNotReady.isEmpty) + exports(statistics.exports)
     families += await [problems(), node.ownTraffic.refusalMetric(), udpPorts()] + gossip(node.cluster.gossipRefusals)
     for component in node.components { families += await component.metrics() }
-    return families + statistics.metrics
+    let replaced = node.snapshots.replaced.counters
+    return families + (replaced.isEmpty ? statistics.metrics : MetricFamily.merged([statistics.metrics, replaced]))
   }
 
   /// Finding those of the whole mesh takes a question to every node, so only one node has them.

@@ -28,6 +28,12 @@ final class HandoverChannel: Sendable {
   init(adopting socket: Int32) { self.socket = socket }
   deinit { close(socket) }
 
+  /// The process that has made the channel.
+  var creator: pid_t? {
+    var (process, user, group) = (pid_t(0), uid_t(0), gid_t(0))
+    return cl_peer_credentials(socket, &process, &user, &group) >= 0 && process > 0 ? process : nil
+  }
+
   func send(_ kind: Kind, _ text: String = "", descriptor: Int32? = nil) async throws {
     let bytes = [kind.rawValue] + text.utf8.prefix(ReloadLimits.messageBytesMax - 1)
     let descriptors = descriptor.map { [$0] } ?? []

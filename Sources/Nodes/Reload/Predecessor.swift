@@ -22,6 +22,8 @@ public struct Predecessor: Sendable {
     close(empty)
   }
 
+  var process: pid_t? { channel.creator }
+
   /// Has it free the data directory, and returns its descriptors.
   func takeOver() async throws -> [String: Int32] {
     try await channel.send(.prepared)

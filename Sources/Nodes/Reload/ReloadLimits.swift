@@ -15,9 +15,15 @@ public enum ReloadLimits {
   /// Bytes that the data directory must have free before a reload begins: as many as a voter needs to vote again after a full
   /// disk.
   static let roomBytesMin = 1 << 20
-  /// How long the replaced process serves its open connections by default: Envoy's parent shutdown time.
-  public static let drain: Duration = .seconds(15 * 60)
-  /// The old process's connections follow no change of policies, so they must end some time.
+  /// How long a replaced process serves without learning of changed policies: Envoy's parent shutdown time.
+  static let withoutFollowing: Duration = .seconds(15 * 60)
+  /// Between its looks for its last connection's end.
+  static let connectionPoll: Duration = .milliseconds(200)
+  /// For its last counts to be taken.
+  static let lastReport: Duration = .seconds(2)
+  /// It reports every second, so this long a silence is a problem.
+  static let silence: Duration = .seconds(8)
+  /// Whoever wants longer needs no drain time.
   static let drainMax: Duration = .seconds(24 * 3600)
   /// For incoming requests to finish at a restart, and again for all others. Other nodes wait three seconds for a connection.
   static let restartDrain: Duration = .seconds(1)

@@ -5,6 +5,8 @@ import Membership
 import MeshActors
 import Primitives
 import Problems
+import Proxy
+import Synchronization
 import Transport
 
 /// Has other members try this node's mesh port, and words what all nodes have found.
@@ -12,30 +14,49 @@ struct Reachability: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem
   let log: NodeLog
+  let unreached: UnreachedNodes
+  /// A node that stops closes its mesh port before it leaves.
+  let isStopping: @Sendable () async -> Bool
   var startPhase: StartPhase { .established }
 
   /// While nobody has answered, or somebody could not connect.
   private static let retryInterval: Duration = .seconds(3)
-  /// A firewall seldom changes under a running node, and `check` asks at once.
+  /// A firewall seldom changes under a running node. `check` asks at once, and so does a node whose calls do not get through.
   private static let interval: Duration = .seconds(300)
 
   func run() async {
-    let actor = ReachabilityActor(cluster: cluster, actorSystem: system)
+    let isDoubted = Atomic(false)
+    let actor = ReachabilityActor(cluster: cluster, doubted: { isDoubted.store(true, ordering: .relaxed) }, actorSystem: system)
     // The system holds it weakly.
     defer { withExtendedLifetime(actor) {} }
     var due = ContinuousClock.now
     var wasUnreachable = false
     while !Task.isCancelled {
       try? await Task.sleep(for: Self.retryInterval)
+      await tellUnreachedNodes()
       let isUnreached: Bool =
         if case .node(let own)? = cluster.view.registry.row(.node(cluster.local.name))?.content {
           !own.unreachableFrom.isEmpty
         } else { false }
-      guard ContinuousClock.now >= due || isUnreached else { continue }
+      let isDue = isDoubted.exchange(false, ordering: .relaxed) || ContinuousClock.now >= due || isUnreached
+      guard isDue, await !isStopping() else { continue }
       let found = await survey()
       if let problem = found.problem, !wasUnreachable { log.warning(problem) }
       wasUnreachable = found.problem != nil
       if !found.reachedFrom.isEmpty { due = .now + Self.interval }
+    }
+  }
+
+  private func tellUnreachedNodes() async {
+    let addresses = unreached.take()
+    guard !addresses.isEmpty else { return }
+    let nodes = cluster.view.members.filter { member in
+      member.state == .alive
+        && member.hosts.all.contains { addresses.contains(AddressForm.hostPort($0, cluster.local.meshPort)) }
+    }
+    // A node of an earlier version does not know the call.
+    _ = await askAll(nodes.shuffled().prefix(MembershipLimits.witnessesMax).map(\.name)) { node in
+      try? await RemoteCall.with(timeout: .seconds(1)) { try await ReachabilityActor.on(node, using: system).doubt() }
     }
   }
 

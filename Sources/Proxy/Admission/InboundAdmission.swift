@@ -52,6 +52,12 @@ struct InboundAdmission {
   func localWorkload(in state: ServingState) -> Int? { state.activity.firstIndex { $0 === activity } }
 
   /// - Parameter state: the call's own.
+  func workloadKey(in state: ServingState) -> String {
+    let snapshot = (newer ?? state).snapshot
+    return snapshot.workloads[snapshot.localWorkloads[target.localWorkload].workload].key
+  }
+
+  /// - Parameter state: the call's own.
   func point(in state: ServingState) -> EnforcementPoint { EnforcementPoint(.workload(target), in: newer ?? state) }
 
   mutating func refuse(with refusal: Admission.Refusal) {

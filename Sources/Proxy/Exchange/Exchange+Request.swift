@@ -268,7 +268,9 @@ extension Exchange {
       return connectOriginal(snapshot.clusters[cluster])
     }
     guard let clusterState = routing.clusterState else { return reply(.noCluster(isGatewayAPI: false)) }
-    guard let chosen = pickEndpoint(cluster, clusterState) else { return reply(.noHealthyUpstream) }
+    guard let chosen = pickEndpoint(cluster, clusterState) else {
+      return waitForEndpoint { retries.attempts -= 1 } ? () : reply(.noHealthyUpstream)
+    }
     guard countAttempt(clusterState, snapshot.clusters[cluster].connectionPool) else { return reply(.overflow) }
     attempt.endpoint = chosen
     peers.destination = chosen.workload

@@ -294,6 +294,7 @@ extension Exchange: UpstreamObserver {
     }
     switch RetryDecision(input, random: &worker.random) {
     case .giveUp(let reason):
+      if outcome.isUnsent, waitForEndpoint(leaveAttempt: { leaveAttempt(after: outcome) }) { return true }
       if reason == .exhausted, retries.count > 0 { info.flags.insert(.upstreamRetryLimitExceeded) }
       return false
     case .repick:
@@ -401,7 +402,9 @@ extension Exchange: UpstreamObserver {
 
   /// Nothing moved for too long.
   func streamIdle() {
-    if phase == .connecting || phase == .sending { countForRelease(status: 0) }
+    // A caller that leaves in the middle of its upload, all of which the server has taken, has not waited for it.
+    let isUploading = phase == .sending && !body.hasEnded && !isGRPC && attempt.upstream?.pendingOutput == 0
+    if phase == .connecting || phase == .sending, !isUploading { countForRelease(status: 0) }
     if !makeWayForReply() {
       info.flags.insert(.streamIdleTimeout)
       dropUpstream()

@@ -119,7 +119,7 @@ extension Exchange {
   }
 
   /// The step that follows a pause.
-  enum Pause { case none, fault, retry }
+  enum Pause { case none, fault, retry, endpoint }
 
   /// Only of calls that are gRPC.
   struct GRPCCall {

@@ -146,7 +146,10 @@ final class Exchange {
   func cancelTimers() {
     if timers.total != .none { worker.loop.cancel(timers.total) }
     if timers.perTry != .none { worker.loop.cancel(timers.perTry) }
-    if timers.pause != .none { worker.loop.cancel(timers.pause) }
+    if timers.pause != .none {
+      worker.loop.cancel(timers.pause)
+      if timers.afterPause == .endpoint { routing.clusterState?.load.endPending() }
+    }
     timers.total = .none
     timers.perTry = .none
     timers.pause = .none
@@ -170,6 +173,9 @@ extension Exchange: TimerHandler {
       case .none: break
       case .fault: afterDelay()
       case .retry: beginAttempt()
+      case .endpoint:
+        routing.clusterState?.load.endPending()
+        beginAttempt()
       }
     case timers.total:
       timers.total = .none

@@ -333,6 +333,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   /// The connection did not come about, or broke: all requests on it fail.
   private func failed(_ reason: UpstreamFailure.Reason, isSilent: Bool = false) {
     guard phase != .closed else { return }
+    if isMesh, route == nil, phase == .connecting { worker.unreachedNodes?.note(addressText) }
     close(reason, isSilent: isSilent)
   }
 

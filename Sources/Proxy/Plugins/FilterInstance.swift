@@ -83,6 +83,8 @@ final class FilterInstance {
     if isOutdated { start() }
   }
 
+  func makeCharge() -> MemoryCharge { MemoryCharge(in: definition.namespace, on: worker) }
+
   func remove() { enter(.notLoaded) }
 
   func makeFilter() -> StreamFilter {

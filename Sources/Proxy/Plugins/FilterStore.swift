@@ -6,6 +6,7 @@ import Telemetry
 final class FilterStores: Sendable {
   private struct Reference { weak var store: FilterStore? }
   private let stores = Mutex<[String: Reference]>([:])
+  private let memories: Mutex<[String: FilterMemory]> = Mutex([:])
 
   func store(of workload: WorkloadFacts) -> FilterStore {
     stores.withLock { stores in
@@ -14,6 +15,14 @@ final class FilterStores: Sendable {
       stores = stores.filter { $0.value.store != nil }
       stores[workload.key] = Reference(store: new)
       return new
+    }
+  }
+
+  func memory(of namespace: String) -> FilterMemory {
+    memories.withLock { memories in
+      let memory = memories[namespace] ?? FilterMemory()
+      memories[namespace] = memory
+      return memory
     }
   }
 

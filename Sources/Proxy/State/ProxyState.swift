@@ -20,6 +20,9 @@ public struct ProxyState: Sendable {
   public var confinement: HostConfinement
   /// nil: every user of the host may call through the ports of every workload.
   public var portUsers: PortUsers?
+  /// By team, the bytes that its plug-ins and scripts may use together.
+  public var filterMemoryShares: [String: Int] = [:]
+  public var endings: ConnectionEndings = ConnectionEndings()
 
   public init(
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),

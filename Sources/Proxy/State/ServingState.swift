@@ -68,6 +68,8 @@ final class ServingState: Sendable {
   let workloadAddresses: Lazy<WorkloadAddresses>
   let clientAddresses: ClientAddresses
   let portUsers: PortUsers?
+  let endings: ConnectionEndings
+  let filterMemoryShares: [String: Int]
   /// The `source` of an `UpstreamKey` for addresses outside the mesh. Another one when workloads have come: a connection that was
   /// made before may lead past one of them.
   let outsideSource: Int32
@@ -98,7 +100,7 @@ final class ServingState: Sendable {
     tracers = LocalTracers.of(state.snapshot)
     traces = !tracers.isEmpty
     options = state.options
-    portUsers = state.portUsers
+    (portUsers, endings, filterMemoryShares) = (state.portUsers, state.endings, state.filterMemoryShares)
     managers = ManagerTable(state.snapshot, state.options)
     usualManager = ConnectionManager([], of: state.snapshot.settings.proxy, state.options)
     scopedLogs = ScopedLogs.of(state.snapshot, adding: managers?.logs ?? [], state.options.openLog, after: old?.scopedLogs)

@@ -147,7 +147,14 @@ extension TCPForwarding: ConnectionSubject {
 extension TCPForwarding: OpenStream {
   /// The termination details for a connection that cannot go on in the worker's latest state; nil when it can.
   func reasonToEnd(in new: ServingState) -> String? {
-    if let inboundAdmission, inboundAdmission.localWorkload(in: new) == nil { return "workload_left" }
+    if let inboundAdmission, inboundAdmission.localWorkload(in: new) == nil {
+      return new.endings.detached.contains(inboundAdmission.workloadKey(in: state)) ? nil : "workload_left"
+    }
+    if !new.endings.down.isEmpty, !caller.callsWorkload, let endpoint, let service = cluster?.service,
+      new.endings.isDown(endpoint.key, inService: snapshot.services[service].name)
+    {
+      return "endpoint_unhealthy"
+    }
     return carriesHTTP ? nil : Reauthorization.refusal(of: self, in: new)?.answer.details
   }
 

@@ -13,6 +13,9 @@ extension TCPForwarding {
     case detectionTimer:
       detectionTimer = .none
       phase == .peeking ? endPeeking(serverName: []) : detectionTimedOut()
+    case waitTimer:
+      stopWaitingForEndpoint()
+      beginAgain()
     case durationTimer:
       durationTimer = .none
       flags.insert(.durationTimeout)

@@ -57,6 +57,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var egress: EgressAdmission?
   /// The last workload's reason for refusing it.
   var refusal: Refusal?
+  /// A policy at another node has refused it.
+  private(set) var wasDenied: Bool = false
   private var tried: [UInt64] = []
   private(set) var attempts = 0
   var server: (any TCPEnd)?
@@ -82,6 +84,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   var reportTimer = TimerToken.none
   var durationTimer = TimerToken.none
   var detectionTimer = TimerToken.none
+  var waitTimer: TimerToken = .none
   var lastMoved: Instant
 
   init(_ client: any TCPEnd, from caller: DownstreamConnectionInfo, for routeInput: TCPRouteInput, worker: Worker) {
@@ -191,6 +194,12 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
 
   // MARK: Pick and connect
 
+  /// After a wait for an endpoint, as if nothing had been tried.
+  func beginAgain() {
+    (attempts, tried) = (0, [])
+    beginAttempt()
+  }
+
   private func beginAttempt() {
     attempts += 1
     if case .inbound(let target) = routeInput.way {
@@ -205,7 +214,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       caller.accepts(chosen, of: cluster), !tried.contains(chosen.key),
       let found = cluster.endpoints.first(where: { $0.key == chosen.key })
         ?? worker.clusterManager.newerEndpoint(chosen, of: clusterIndex, in: snapshot)
-    else { return refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
+    else { return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
     guard count(clusterState, cluster) else { return refuse(.overflow) }
     endpoint = found
     ticket = chosen
@@ -295,6 +304,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     if (server as? UpstreamTunnel)?.wasCutOff == true { tried.removeLast(min(1, tried.count)) }
     // The endpoint is well, and must stay in service for the other callers of this node.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
+    if result != .connectFailed { wasDenied = true }
     server?.close(abortively: true)
     server = nil
     worker.counters.upstreamConnectFailures += 1
@@ -309,7 +319,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       endpoint = nil
       return beginAttempt()
     }
-    refuse(refusal ?? .connectFailed)
+    if !waitForEndpoint() { refuse(refusal ?? .connectFailed) }
   }
 
   private func settle(_ result: HostResult, isFailed: Bool) {
@@ -322,6 +332,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// Gives back what the current try holds, and its connection.
   func leaveAttempt() {
     cancel(&timer)
+    stopWaitingForEndpoint()
     server?.close(abortively: true)
     server = nil
     release()
@@ -417,6 +428,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     phase = .closed
     isListening = false
     cancel(&detectionTimer)
+    stopWaitingForEndpoint()
     for token in [timer, reportTimer, durationTimer] where token != .none { worker.loop.cancel(token) }
     release()
     uncount()

@@ -61,6 +61,7 @@ final class Worker: TurnHandler {
   var random: SeededGenerator
   var tokens = TokenVerifier()
   var sharedLogins: SharedLoginState?
+  var unreachedNodes: UnreachedNodes?
   private(set) var logins: WorkerLogins?
   var loginCaches: WorkerLogins {
     let caches: WorkerLogins = logins ?? WorkerLogins(sharedLogins ?? SharedLoginState())
@@ -149,6 +150,7 @@ final class Worker: TurnHandler {
       }
     }
     if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
+    if case let moved = new.endings.movedAddresses(since: old.endings), !moved.isEmpty { endConnections(toMoved: moved) }
     if old.foreign != nil { ForeignAdmission.recheck(on: self, after: old) }
   }
 
@@ -200,7 +202,8 @@ final class Worker: TurnHandler {
     for connection in connections.values where connection.caller.port === port {
       connection.drain()
     }
-    if !isDraining { endConnections(of: port, after: state.snapshot.settings.proxy.drain ?? ProxyLimits.drainOfListener) }
+    if isDraining || state.endings.spares(listener) { return }
+    endConnections(of: port, after: state.snapshot.settings.proxy.drain ?? ProxyLimits.drainOfListener)
   }
 
   /// Connections of a listener that is gone do not last for ever (Istio, `drainDuration`).

@@ -14,6 +14,8 @@ public struct ExtensionFilter: Sendable, Hashable {
 
   /// `WasmPlugin default/auth`; unique in the mesh.
   public var name = ""
+  /// Of the object that defines it.
+  public var namespace: String = ""
   public var code: Code
   public var failStrategy: FailStrategy
   /// It filters opaque connections instead of requests.

@@ -247,6 +247,8 @@ clua_state *clua_new(clua_limits limits, clua_host host, clua_may_go_on may_go_o
   return state;
 }
 
+size_t clua_memory(const clua_state *state) { return state->memory; }
+
 void clua_free(clua_state *state) {
   // Large blocks are mappings of their own, which the heap forgets. It does not look at their former size.
   for (block *next, *current = state->blocks.next; current != &state->blocks; current = next) {

@@ -45,6 +45,11 @@ extension Command {
       plan.steps[index].done = true
     }
     if format == .table, !plan.steps.isEmpty { Terminal.line("adopted: \(plan.steps.map(\.service).joined(separator: ", "))") }
+    if format == .table, !plan.steps.isEmpty {
+      Terminal.line(
+        "before default deny, give operators an identity: mesh-node allow \(surveyor.namespace)/operator --everywhere --dry-run"
+      )
+    }
     if format == .table, (try? surveyor.client.call(AdminAPI.status))?.hardened == false {
       Terminal.line("the cluster is not hardened; when all hosts are adopted, see what is open: mesh-node harden")
     }

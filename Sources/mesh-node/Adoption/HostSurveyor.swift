@@ -1,6 +1,8 @@
 import Admin
 import Capture
+import Cluster
 import Glibc
+import MeshObjects
 import Networking
 import Nodes
 
@@ -24,6 +26,10 @@ struct HostSurveyor {
       survey.ephemeralPorts = low...high
     }
     try addMesh(to: &survey)
+    let allowed = try client.floatingAddresses()
+    survey.floatingAddresses = try floatingAddresses().filter {
+      !survey.meshAddresses.contains($0) && !allowed.allows("\($0)", onWorkerNode: nil)
+    }
     let processes = ProcessSockets.all
     survey.programs = try units(and: processes)
     for engine in [ContainerEngine.docker, .podman] {
@@ -38,6 +44,23 @@ struct HostSurveyor {
           + "\(ContainerEngine.podman.socketPath); is its socket unit masked, or the engine rootless?")
     }
     return survey
+  }
+
+  /// keepalived's, and the further IPv4 addresses of the node's interface, where Pacemaker puts them. Bridges of containers have
+  /// the same address on every host, and IPv6 interfaces have several of their own.
+  private func floatingAddresses() throws -> Set<IPAddress> {
+    let files =
+      ["/etc/keepalived/keepalived.conf"] + fileNames(in: "/etc/keepalived/conf.d").map { "/etc/keepalived/conf.d/\($0)" }
+    var found = Set(
+      files.flatMap {
+        KeepalivedFile.virtualAddresses(in: String(decoding: (try? readFile($0, bytesMax: 1 << 20)) ?? [], as: UTF8.self))
+      })
+    let all = ClusterFile.addressesByInterface().compactMap { name, text in
+      IPAddress(text).map { (name: name.prefix { $0 != ":" }, address: $0) }
+    }
+    let own = all.first { $0.address == nodeAddress }?.name
+    found.formUnion(all.filter { $0.name == own && !$0.address.isV6 && !$0.address.isLoopback }.map(\.address))
+    return found.subtracting((try client.call(AdminAPI.status).movingAddresses ?? []).compactMap { IPAddress($0.address) })
   }
 
   private func addMesh(to survey: inout HostSurvey) throws {

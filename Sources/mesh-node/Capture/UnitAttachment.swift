@@ -46,7 +46,7 @@ extension AttachedUnit {
     for path in order { try UnitFile.write(files[path] ?? "", to: path) }
     try Systemctl.run("daemon-reload")
     if let problem = try problemOfLoaded(options) {
-      try detach()
+      try Self.detach([self])
       throw CommandFailure(problem)
     }
   }
@@ -84,14 +84,20 @@ extension AttachedUnit {
     throw CommandFailure("\(unit) is not attached; \(attached.isEmpty ? "no unit is" : "these are: \(attached)")")
   }
 
-  /// The unit keeps running, outside the mesh.
-  func detach() throws {
-    // First, or the service would be stopped with a workload that it requires.
-    for path in writtenPaths { try UnitFile.remove(path) }
-    if Systemctl.isRunning {
+  /// The units keep running, outside the mesh. They are withdrawn together, as each withdrawal may take seconds.
+  static func detach(_ units: [AttachedUnit]) throws {
+    // First, or a service would be stopped with a workload that it requires.
+    for path in units.flatMap(\.writtenPaths) { try UnitFile.remove(path) }
+    if Systemctl.isRunning, !units.isEmpty {
       try Systemctl.run("daemon-reload")
-      _ = try? Systemctl.run("stop", withdrawService, workloadService)
+      _ = try? Systemctl.run(["stop"] + units.flatMap { [$0.withdrawService, $0.workloadService] })
     }
-    try UnitFile.remove(optionsFile.path)
+    for unit in units { try UnitFile.remove(unit.optionsFile.path) }
+  }
+
+  /// Those of this host that systemd has started.
+  static var running: [AttachedUnit] {
+    guard Systemctl.isRunning else { return [] }
+    return all.filter { !["inactive", "failed", nil].contains(try? Systemctl.property("ActiveState", of: $0.unit)) }
   }
 }

@@ -24,7 +24,7 @@ enum NodeChecks {
     }
     let mask = capabilityMask(client)
     var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
-    results += movingAddresses(status, capabilities: mask)
+    results += movingAddresses(status, capabilities: mask) + replacedProcesses(status)
     results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
     results += membership(others) + versions(of: others, comparedTo: status.version, client)
     return ProblemChecks.addingMesh(to: ClusterChecks.added(to: results, client, status), client, status)
@@ -110,6 +110,26 @@ enum NodeChecks {
         .node, "\(holding.text), and no other node can take it", why: "it fails with that host",
         fix: "run its gateway on a second host of the same link")
     }
+  }
+
+  /// One that follows no change is among the node's problems, too.
+  private static func replacedProcesses(_ status: NodeStatus) -> [CheckResult] {
+    let all = status.replacedProcesses ?? []
+    let results: [CheckResult] = all.map { one in
+      if let seconds = one.endsInSeconds {
+        return .warning(.node, "\(one.words) ends within \(age(seconds))", why: "that cuts its connections")
+      }
+      guard one.version != status.version else { return .ok(.node, "\(one.words) serves until its last connection ends") }
+      return .warning(
+        .node, "\(one.words) still serves", why: "its connections lack the fixes of version \(status.version)",
+        fix: "restart its clients at a time of your choice, or run: mesh-node reload --drain 10m")
+    }
+    guard all.count >= ReplacedProcessInfo.limit else { return results }
+    return results + [
+      .warning(
+        .node, "the node keeps no more than these \(all.count) replaced processes", why: "the next reload may end the oldest",
+        fix: "restart the clients of that one")
+    ]
   }
 
   private static func capabilities(_ mask: UInt64) -> CheckResult {

@@ -1,4 +1,5 @@
 import Admin
+import Networking
 import Problems
 
 /// The problems that the node and the mesh know of, as lines of `check`.
@@ -18,7 +19,8 @@ enum ProblemChecks {
     let results = problems(of: status).filter { ![.openGuard, .missingPrivileges].contains($0.code) }.map { problem in
       let fails = problem.severity >= .error && problem.scope == .node && problem.code != .portInUse
       return CheckResult(
-        area: area(of: problem.code), outcome: fails ? .error : .warning, finding: problem.text, remedy: problem.remedy
+        area: area(of: problem.code), outcome: fails ? .error : .warning, finding: problem.text,
+        consequence: problem.code == .strangerOnPort ? strangers(at: status) : nil, remedy: problem.remedy
       ).coded(problem.code)
     }
     guard status.members.alive > 1, !results.contains(where: { $0.area == .clock }) else { return results }
@@ -37,6 +39,18 @@ enum ProblemChecks {
     let isSkewed = lacking.contains { $0.code == Problem.Code.clockSkew.rawValue }
     return results.filter { !isSkewed || $0.area != .clock || $0.outcome != .ok }
       + lacking.map { CheckResult(area: .mesh, outcome: .warning, finding: $0.message, remedy: $0.remedy, code: $0.code) }
+  }
+
+  /// Only root sees the processes of other users, so the node cannot name them.
+  private static func strangers(at status: NodeStatus) -> String {
+    let ports = Set((status.stoppedUnits ?? []).flatMap(\.ports))
+    let found = Dictionary(
+      grouping: ProcessSockets.all.filter {
+        $0.tcp.contains { $0.state == .listening && $0.local.port.map(ports.contains) == true }
+      }, by: \.command)
+    let names = found.sorted { $0.key < $1.key }.map { "\($0.key) (process \($0.value.map(\.pid).min() ?? 0))" }
+    return
+      "\(names.isEmpty ? "that program" : names.joined(separator: ", ")) runs outside the unit, so it has no identity and gets no calls of the mesh"
   }
 
   private static func area(of code: Problem.Code) -> CheckResult.Area {

@@ -6,7 +6,7 @@ enum Hints {
   /// A user who mistyped something harmless must not be led to one of these.
   private static let disruptive: [Command] = [
     .stop, .leave, .forget, .drain, .delete, .detach, .withdraw, .rollback, .restore, .recoverQuorum, .reload, .rotateGossipKey,
-    .rotateJoinSecret,
+    .rotateJoinSecret, .maintenance,
   ]
 
   /// For a command that mesh-node does not have: by its meaning, else by its spelling.

@@ -12,20 +12,26 @@ extension Command {
 
       Once a target has an ALLOW policy, it refuses all other callers, so list them all in the first command. --dry-run shows
       the recorded calls that would be refused.
+
+      With --everywhere there is no TARGET: the callers may reach every workload of the namespace, as operators need to. That
+      policy is also the namespace's default deny.
       """,
     examples: [
       "mesh-node allow web worker db --dry-run",
       "mesh-node allow monitoring/prometheus db --port 9187",
       "mesh-node allow worker db --remove",
+      "mesh-node allow default/operator --everywhere --dry-run",
     ],
     options: [
       .value("port", "PORT", "only this port, on which the target's application listens; repeatable"),
+      .flag("everywhere", "the target is every workload of the namespace"),
       .flag("remove", "remove the callers from the policy"),
       .flag("dry-run", "show the policy and what it would refuse, without applying it"),
       timeoutOption, namespaceOption,
     ]
   ) { arguments in
-    guard arguments.operands.count >= 2, let target = arguments.operands.last else {
+    let operands = arguments.operands + (arguments.flag("everywhere") ? [AllowRequest.everywhere] : [])
+    guard operands.count >= 2, let target = operands.last else {
       throw UsageError("specify the callers and the target: mesh-node allow CALLER TARGET, for example mesh-node allow web db")
     }
     let ports = try arguments.allValues("port").map { text throws(UsageError) in
@@ -34,7 +40,7 @@ extension Command {
     }
     let (format, timeout) = (try arguments.format, try arguments.duration("timeout", default: .seconds(10)))
     let request = AllowRequest(
-      callers: arguments.operands.dropLast(), target: target, namespace: arguments.value("namespace") ?? "default",
+      callers: operands.dropLast(), target: target, namespace: arguments.value("namespace") ?? "default",
       ports: ports,
       remove: arguments.flag("remove"), dryRun: arguments.flag("dry-run"), timeoutMilliseconds: Int(timeout.inMilliseconds))
     let answer = try AdminClient(arguments).call(AdminAPI.allow, request, timeout: timeout + .seconds(10))

@@ -44,8 +44,9 @@ extension Command {
     "detach", .workloads, scope: .node, operands: "UNIT... | --container NAME | --all",
     summary: "take attached units and containers out of the mesh",
     discussion: """
-      Withdraws the workloads and removes what attach has written. The applications keep running. The command warns about
-      calls of the last 15 minutes that would now fail.
+      Withdraws the workloads and removes what attach has written. The applications keep running. The open connections of a
+      unit run out through the node; those of a container end. The command warns about calls of the last 15 minutes that would
+      now fail.
       """,
     examples: [
       "sudo mesh-node detach reviews",
@@ -68,7 +69,11 @@ extension Command {
     for attached in containers { try attached.requireAttached() }
     let (files, client) = (units.map(\.optionsFile) + containers.map(\.optionsFile), try? AdminClient(arguments))
     let (broken, services) = (BrokenCalls(of: files, client: client), files.compactMap(\.service))
-    for unit in units { try unit.detach() }
+    for file in units.map(\.optionsFile) {
+      guard let namespace = file.service?.namespace, let workload = file.workload else { continue }
+      _ = try? client?.call(AdminAPI.detach, ["namespace": namespace, "workload": workload])
+    }
+    try AttachedUnit.detach(units)
     for attached in containers { try attached.detach() }
     var warnings = broken.warnings
     for (namespace, name) in services {
@@ -76,9 +81,15 @@ extension Command {
     }
     for warning in warnings { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
     var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
+    if let count = (try? client?.call(AdminAPI.status))?.leftoverConnections, count > 0 {
+      lines.append("open connections that still pass the node: \(count); stop it only when mesh-node status shows none")
+    }
+    lines += try SavedFirewall.removeMeshTables()
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()
-      lines.append(isClean ? "no capture rules are left" : "the running node removes its rules with its last captured workload")
+      lines.append(
+        isClean
+          ? "no capture rules are left" : "the running node removes its rules when no captured workload or connection is left")
     }
     return try report(lines, arguments)
   }

@@ -1,4 +1,5 @@
 import Admin
+import Capture
 import Cluster
 import Networking
 import Nodes
@@ -43,7 +44,8 @@ extension Command {
   private static func checkNode(_ arguments: Arguments) throws -> [CheckResult] {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    var results = HostChecks.all(dataDirectory: file.dataDirectory(of: node)) + FirewallChecks.all(ports: file.ports)
+    var results =
+      HostChecks.all(dataDirectory: file.dataDirectory(of: node)) + FirewallChecks.all(ports: file.ports) + SavedFirewall.checks
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
       do {
@@ -59,7 +61,12 @@ extension Command {
           return results + [.error(.node, finding, why: why, fix: "check again; if it stays so: mesh-node stop, then start it")]
         }
         let start = file.path == InstalledNode.clusterFile ? "systemctl start mesh-node" : "mesh-node start"
-        results.append(.error(.node, finding, why: "this host's workloads are outside the mesh", fix: start))
+        let running = file.path == InstalledNode.clusterFile ? AttachedUnit.running.map(\.unit) : []
+        let why =
+          running.isEmpty
+          ? "this host's workloads are outside the mesh"
+          : "\(running.joined(separator: ", ")) run without it; to their peers on other hosts that is a network partition"
+        results.append(.error(.node, finding, why: why, fix: Maintenance.hasBegun ? "mesh-node maintenance end" : start))
       } catch let failure as AdminFailure where failure.code == .forbidden {
         return results + [.error(.rights, failure.message, why: "the node cannot be checked", fix: "use sudo")]
       }

@@ -191,6 +191,7 @@ func statusLines(_ status: NodeStatus) -> [String] {
     lines += [""] + links.lines
   }
   lines += movingAddressLines(status.movingAddresses ?? [])
+  lines += lastingConnectionLines(status)
   lines += xdsClientLines(status.xdsClients ?? [])
   if !status.notEnforced.isEmpty {
     let shown = 20

@@ -2,6 +2,7 @@ import Admin
 import CLinux
 import Cluster
 import Glibc
+import Networking
 import Nodes
 import Primitives
 
@@ -92,11 +93,16 @@ extension Command {
     if let threads = arguments.value(threadsOption) { lasting.append("--workers=\(threads)") }
     options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting
     do {
-      try await NodeProcess.run(file: file, node: node, options: options, replacing: predecessor, signals: Signals.descriptor) {
+      try await NodeProcess.run(
+        file: file, node: node, options: options, replacing: predecessor, askSuccessor: AdminClient(of: node, in: file).follow,
+        signals: Signals.descriptor
+      ) {
         Signals.pending()
       }
     } catch let error as Departed {
       Terminal.errorLine(error.description)
+      // systemd counts a service that ends before it was ready as failed, whatever its exit code.
+      ServiceManager.notify("READY=1")
       return .departed
     } catch let error as StartFailure {
       throw CommandFailure(error.description)

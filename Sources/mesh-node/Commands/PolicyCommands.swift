@@ -3,7 +3,8 @@ import Primitives
 
 extension Command {
   static let policy = Command(
-    "policy", .security, scope: .cluster, operands: "SUBCOMMAND", summary: "generate or test policies using the recorded calls",
+    "policy", .security, scope: .cluster, operands: "SUBCOMMAND",
+    summary: "generate or test policies using the recorded calls, or lift them",
     discussion: "Every node records who calls its workloads, with which method and path.",
     subcommands: [
       Subcommand(
@@ -13,13 +14,19 @@ extension Command {
         "check", scope: .cluster, operands: "-f FILE", summary: "list the recorded calls that some policies would refuse",
         discussion: "Nothing is applied. The exit code is 79 if a call would be refused.",
         examples: ["mesh-node policy check -f policies.yaml"], options: ["filename", "namespace"]),
+      Subcommand(
+        "lift", scope: .cluster, summary: "delete all AuthorizationPolicies and PeerAuthentications in one revision",
+        discussion:
+          "Every workload admits every caller afterwards. The policies of gateways stay. mesh-node rollback undoes it.",
+        examples: ["mesh-node policy lift --dry-run"], options: ["namespace", "dry-run"]),
     ],
     options: [
       .value("filename", short: "f", "PATH", "a file, a folder, or - for standard input; repeatable", values: .files),
       .value(
-        "namespace", short: "n", "NAMESPACE", "suggest: only this namespace; check: the default for objects that specify none"),
+        "namespace", short: "n", "NAMESPACE",
+        "suggest and lift: only this namespace; check: the default for objects that specify none"),
       .flag("all-namespaces", short: "A", "suggest policies for all namespaces, which is the default"),
-      .flag("dry-run", "mark the policies with istio.io/dry-run, so that they refuse nothing"),
+      .flag("dry-run", "suggest: mark the policies with istio.io/dry-run, so that they refuse nothing; lift: change nothing"),
       .value(
         "detail", "LEVEL", "how specific the rules are: path, method or caller (default: path)",
         values: .oneOf(["path", "method", "caller"])),
@@ -29,9 +36,10 @@ extension Command {
     switch arguments.operands.first {
     case "suggest": return try suggestPolicies(arguments)
     case "check": return try checkPolicies(arguments)
+    case "lift": return try PolicyLift(arguments: arguments).run()
     case let other:
-      let said = other.map { "'\($0)' is neither; " } ?? ""
-      throw UsageError("\(said)expected policy suggest or policy check")
+      let said = other.map { "'\($0)' is no subcommand; " } ?? ""
+      throw UsageError("\(said)expected policy suggest, policy check or policy lift")
     }
   }
 

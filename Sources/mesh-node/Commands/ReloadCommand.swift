@@ -1,4 +1,6 @@
 import Admin
+import Dispatch
+import Networking
 import Nodes
 import Primitives
 
@@ -7,17 +9,28 @@ extension Command {
     "reload", .run, scope: .node, summary: "restart a node's process without dropping connections",
     discussion: """
       Starts the installed program as a new process, which reads the cluster file again and takes over the listeners. The old
-      process serves its open connections until they end. If the new program cannot start or the disk is full, the old process
-      keeps running and this command fails.
+      process serves its open connections until they end, and follows changes of policies meanwhile. If the new program cannot
+      start or the disk is full, the old process keeps running and this command fails.
 
-      Under systemd, use: systemctl reload mesh-node
+      After a security fix, use --drain to end all earlier processes and their connections. Under systemd, use: systemctl reload
+      mesh-node
       """,
-    examples: ["mesh-node reload", "mesh-node reload --drain 1h"],
-    options: [.value("drain", "TIME", "how long the old process may serve its open connections (default: 15m)")]
+    examples: ["mesh-node reload", "mesh-node reload --drain 10m --dry-run"],
+    options: [
+      .value("drain", "TIME", "end the connections of all earlier processes after this time (default: never)"),
+      .flag("dry-run", "only say whose connections the reload would cut"),
+    ]
   ) { arguments in
     let client = try AdminClient(arguments)
-    let request = ReloadRequest(drainSeconds: try arguments.duration("drain", default: ReloadLimits.drain).inSeconds)
+    let drain = arguments.value("drain") == nil ? nil : try arguments.duration("drain", default: .zero)
+    let request = ReloadRequest(drainSeconds: drain?.inSeconds)
     try client.awaitAnswer()
+    let cuts = (try? client.call(AdminAPI.status, timeout: .seconds(3))).map { ReloadCuts($0, drain: drain).sentences } ?? []
+    if arguments.flag("dry-run") {
+      try show(["cuts": cuts], as: arguments.format) { _ in cuts.isEmpty ? ["a reload would cut no connection"] : cuts }
+      return .done
+    }
+    for cut in cuts { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + cut) }
     let reply: ReloadReply
     do {
       reply = try client.call(AdminAPI.reload, request, timeout: ReloadLimits.total)
@@ -29,13 +42,55 @@ extension Command {
         "the new program did not start, and node \(client.node) runs the previous one again; its log says why")
     }
     try show(reply, as: arguments.format) { reply in
-      ["node \(client.node) is process \(reply.process) now; process \(reply.previousProcess) ends with its last connection"]
+      let limit = drain.map { age($0.inSeconds) } ?? (reply.keepsConnections == true ? nil : "15m")
+      return [
+        "node \(client.node) is process \(reply.process) now; process \(reply.previousProcess) ends with its last connection"
+          + (limit.map { ", at the latest in \($0)" } ?? "")
+      ]
     }
     return .done
   }
 }
 
+/// The connections that a reload would end.
+private struct ReloadCuts {
+  let sentences: [String]
+
+  init(_ status: NodeStatus, drain: Duration?) {
+    guard let replaced = status.replacedProcesses else {
+      let time = age(drain?.inSeconds ?? 900)
+      sentences = ["version \(status.version) cuts the connections that are still open \(time) after the reload"]
+      return
+    }
+    if let drain {
+      let time = age(drain.inSeconds)
+      sentences = replaced.map { "\($0.words) ends within \(time)" } + ["connections that are open now end within \(time)"]
+    } else {
+      sentences = replaced.dropLast(ReplacedProcessInfo.limit - 1).map {
+        "\($0.words) ends if the present process keeps a connection: a node keeps \(ReplacedProcessInfo.limit) replaced ones"
+      }
+    }
+  }
+}
+
+extension ReplacedProcessInfo {
+  var words: String {
+    let open = connections.map { ", \($0) \($0 == 1 ? "connection" : "connections")" } ?? ""
+    return
+      "process \(process) (\(version.map { "version \($0)" } ?? "an earlier version"), replaced \(age(ageSeconds)) ago\(open))"
+  }
+}
+
 extension AdminClient {
+  /// Waits on a thread of its own, as the call is held until there is news.
+  func follow(_ report: ReplacedReport, timeout: Duration) async throws -> ReplacedUpdate {
+    try await withCheckedThrowingContinuation { continuation in
+      DispatchQueue.global().async {
+        continuation.resume(with: Result { try call(AdminAPI.followReload, report, timeout: timeout) })
+      }
+    }
+  }
+
   /// Waits until another process serves as this node.
   fileprivate func process(after reload: ReloadReply) async throws -> Int32 {
     let deadline = ContinuousClock.now + ReloadLimits.total

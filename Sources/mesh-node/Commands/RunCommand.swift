@@ -47,6 +47,9 @@ extension Command {
           values: Candidates()),
         .value("health-exec", "ARGUMENT", "run this command; exit code 0 is healthy; repeat for each argument"),
         .flag("health-listening", "only check that a socket listens, which starts no socket-activated service"),
+        .value("health-port", "PORT", "ask at this port instead of the first --port"),
+        .value("service-check", "SERVICE=PORT/PATH", "also belong to SERVICE while this HTTP check passes; repeatable"),
+        .flag("end-connections", "end the TCP connections that came by a service's name when a check for it fails"),
         .value("health-delay", "TIME", "the time before the first check (default: none)"),
         .value("health-period", "TIME", "the time between two checks (default: 1s)"),
         .value("health-timeout", "TIME", "the time limit of one check (default: 2s)"),
@@ -186,6 +189,15 @@ extension WorkloadRequest {
     let command = arguments.allValues("health-exec")
     healthCommand = command.isEmpty ? nil : command
     healthListening = arguments.flag("health-listening") ? true : nil
+    if arguments.value("health-port") != nil {
+      healthPort = UInt16(try arguments.number("health-port", default: 0, in: 1...65535))
+    }
+    for text in arguments.allValues("service-check") {
+      let name = String(text.prefix { $0 != "=" })
+      guard serviceChecks?[name] == nil else { throw UsageError("--service-check names \(name) twice") }
+      serviceChecks = (serviceChecks ?? [:]).merging([name: String(text.dropFirst(name.count + 1))]) { $1 }
+    }
+    if arguments.flag("end-connections") { labels[FailoverLabels.endsConnections] = "true" }
     group = arguments.value("group")
     metrics = arguments.value("metrics")
     func seconds(_ name: String) throws -> Double? {

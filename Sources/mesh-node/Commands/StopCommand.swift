@@ -11,7 +11,8 @@ extension Command {
     discussion: """
       Sends the node SIGTERM and waits until its process has ended. The node withdraws its workloads, lets running requests
       finish and tells the other nodes. It keeps its data and its vote, so it can simply be started again. If the node is already
-      shutting down, a second signal ends it at once.
+      shutting down, a second signal ends it at once. Its applications keep running, cut off from other hosts; mesh-node
+      maintenance begin stops them first.
 
       If systemd runs the node, this command stops its unit instead, so that systemd does not restart it. To remove a node from
       the cluster, use mesh-node leave.
@@ -48,6 +49,10 @@ private struct StopCommand {
 
   func run() async throws -> ExitStatus {
     guard access(lock.path, R_OK) == 0 || errno != EACCES else { throw forbidden }
+    let own = (try? client.call(AdminAPI.workloads, timeout: .seconds(1)))?.filter { $0.node == client.node } ?? []
+    if let warning = CutOffApplications(named: own.map { "\($0.namespace)/\($0.name)" }).warning {
+      Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning)
+    }
     let start: String
     if let unit = try supervisingUnit() {
       try unit.stop()

@@ -74,6 +74,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
   case applicationMetrics = "application-metrics"
   case expression
   case strictResets = "strict-resets"
+  case hostFiles = "host-files"
   case traceContext = "trace-context"
   case exportAnswer = "export-answer"
 
@@ -153,6 +154,7 @@ public enum FuzzTarget: String, CaseIterable, Sendable {
     case .errorPage: fuzzErrorPage(bytes)
     case .expression: fuzzExpression(bytes)
     case .strictResets: fuzzStrictResets(bytes)
+    case .hostFiles: fuzzHostFiles(bytes)
     case .traceContext: fuzzTraceContext(bytes)
     case .exportAnswer: fuzzExportAnswer(bytes)
     }

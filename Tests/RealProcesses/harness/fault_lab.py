@@ -93,10 +93,12 @@ class FaultLab(Mesh):
         self.ended: threading.Event = threading.Event()
         self.call: Callable[[], object] = self.through_gateway
         self.passed: int = 0
+        self.at_end: contextlib.ExitStack = contextlib.ExitStack()
         self.configure(keySetHosts=[self.address], moduleHosts=[self.address])
 
     def __exit__(self, *error: object) -> None:
         self.ended.set()
+        self.at_end.close()
         self.kill(*self.processes)
         for server in self.servers:
             server.stop()

@@ -622,6 +622,34 @@ def host_boots_with_the_mesh_port_closed(lab: FaultLab) -> Steps:
         yield
 
 
+@fault("node_unreachable", "n3 cannot be reached from", "open the port", nodes=3)
+def firewall_closes_the_mesh_port_of_a_running_node(lab: FaultLab) -> Steps:
+    with dropping(f"ip daddr {lab.addresses['n3']} tcp dport 15008"):
+        yield
+
+
+@fault("floating_address", "n1 and n2 have the floating address 198.51.100.7 at once", "remove it from the host", nodes=2)
+def two_hosts_have_a_floating_address(lab: FaultLab) -> Steps:
+    lab.command("floating-address", "add", "198.51.100.0/24")
+    # The nodes share their interfaces.
+    subprocess.run(["ip", "address", "add", "198.51.100.7", "dev", "lo"], check=True)
+    yield
+    subprocess.run(["ip", "address", "delete", "198.51.100.7/32", "dev", "lo"], check=True)
+
+
+@fault("replaced_process", r"the replaced process \d+ follows no change", "end it now with kill")
+def replaced_process_is_frozen(lab: FaultLab) -> Steps:
+    lab.run("db", APP_PORT + 1, [], "n1", ["--protocol", "tcp", "--health-listening", "--forward", f"15432=db:{APP_PORT + 1}"])
+    with socket.create_server((lab.address, APP_PORT + 1)) as database:
+        lab.await_healthy("db")
+        with socket.create_connection((lab.address, 15432)), database.accept()[0]:
+            successor = lab.json("reload")["process"]
+            lab.at_end.callback(os.kill, successor, signal.SIGKILL)
+            lab.processes["n1"].send_signal(signal.SIGSTOP)
+            yield
+            lab.stop("n1", signal.SIGKILL)
+
+
 @fault("not_a_member", "no member of the cluster", "token", nodes=3)
 def node_is_shut_out(lab: FaultLab) -> Steps:
     lab.command("forget", "n2", "--force")

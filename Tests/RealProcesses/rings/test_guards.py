@@ -1,8 +1,10 @@
 """Access controls where two features meet. test_guard_properties.py draws further combinations."""
 
+import os
 import pathlib
 import signal
 
+import needs
 import pytest
 from guard_lab import API_PORT, AT_GATEWAY, ISTIO_PORT, GuardLab, api_gateway, gateway, http_route, login, made, oidc, password, routes, rule, target, to, under
 from guard_scenes import REFUSAL, single_sign_on
@@ -172,6 +174,43 @@ def test_a_safe_start_closes_what_loses_its_login_with_a_gateway_or_route(lab):
         with lab.safe_start():
             assert [status(lab, path) for path in ("/billing", "//billing", "/admin", "/")] == [500, 500, 401, 200]
             assert status(lab, "/", host="b.test") == 500
+
+
+def test_a_safe_start_closes_what_an_envoy_filter_guards_by_the_name_of_a_route(lab):
+    script = "function envoy_on_request(handle) handle:respond({[':status'] = '403'}, '') end"
+    lua = {"@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua"}
+    per_route = {"@type": f"{lua['@type']}PerRoute", "source_code": {"inline_string": script}}
+    manager = {"name": "envoy.filters.network.http_connection_manager", "subFilter": {"name": "envoy.filters.http.router"}}
+    patches = [
+        {"applyTo": "HTTP_FILTER", "match": {"context": "GATEWAY", "listener": {"filterChain": {"filter": manager}}},
+         "patch": {"operation": "INSERT_BEFORE", "value": {"name": "envoy.filters.http.lua", "typed_config": lua}}},
+        {"applyTo": "HTTP_ROUTE", "match": {"context": "GATEWAY", "routeConfiguration": {"vhost": {"route": {"name": "admin"}}}},
+         "patch": {"operation": "MERGE", "value": {"typed_per_filter_config": {"envoy.filters.http.lua": per_route}}}},
+    ]
+    guard = made("EnvoyFilter", "istio-system/admin", {"workloadSelector": {"labels": AT_GATEWAY["matchLabels"]}, "configPatches": patches})
+    admin = at_door("default/admin", {**under("/admin", to("site")), "name": "admin"})
+    needs.luajit()
+    with lab.applied(DOOR, at_door("default/rest", to("site")), guard), lab.applied(admin):
+        assert [status(lab, path) for path in ("/admin", "/")] == [403, 200]
+        with lab.safe_start():
+            assert lab.get(ISTIO_PORT, "a.test", "/admin").echo is None
+
+
+def test_a_teams_scripts_share_a_limit_of_memory(lab):
+    def hog(name):
+        # 96 MiB, in strings that are not the same.
+        code = "kept = {} function envoy_on_request() for i = 1, 96 do kept[i] = string.rep('x', 2 ^ 20) .. i end end"
+        return made("TrafficExtension", name, {"lua": {"inlineCode": code}})
+
+    needs.luajit()
+    memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    if (count := memory // 16 // (96 << 20) + 2) > 48:
+        pytest.skip("this machine has so much memory that a team's scripts cannot reach their share")
+    shop = routes("shop/cart", ["shop.test"], ["default/door"], to("cart", "shop"))
+    with lab.applied(DOOR, at_door("default/a", to("site")), shop, hog("default/own"), *(hog(f"shop/hog-{number}") for number in range(count))):
+        assert lab.get(ISTIO_PORT, "shop.test", "/").echo is None
+        assert "namespace shop use more than their team's" in lab.command("status")
+        assert status(lab, "/") == 200
 
 
 def test_a_safe_start_lets_no_rewrite_lead_to_a_closed_path(lab):

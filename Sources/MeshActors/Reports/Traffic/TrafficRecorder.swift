@@ -23,6 +23,8 @@ public actor TrafficRecorder {
   package nonisolated let trialCounts: TrialCounts = TrialCounts()
   private var trialAnswers: (@Sendable (TrialQuestion) async -> TrialAnswer)?
   private var record = ClusterRecord()
+  /// Nil until this process is replaced.
+  private var untold: [CountedCalls]?
   private var readAt: Instant?
   private var reading: Task<Void, Never>?
   /// Cached for one revision and one state of the registry.
@@ -71,7 +73,22 @@ public actor TrafficRecorder {
     }
   }
 
+  public func count(replaced counted: [CountedCalls]) {
+    for one in counted {
+      guard let numbers = one.numbers else { continue }
+      if let sent = one.sent { calls.add(numbers, to: sent, fault: numbers.failures > 0 ? one.fault : nil) }
+      if let workload = one.receiver { received.add(numbers, to: workload) }
+    }
+  }
+
   // MARK: Reading
+
+  /// In a process that was replaced: what the workers have counted since the last reading.
+  public func takeCalls() async -> [CountedCalls] {
+    (untold, readAt) = (untold ?? [], nil)
+    await read()
+    return exchange(&untold, with: []) ?? []
+  }
 
   /// Takes all that the workers have counted until now.
   package func catchUp() async {
@@ -132,8 +149,10 @@ public actor TrafficRecorder {
         flags: change.outcome.flags, status: change.outcome.responseCode,
         grpcStatus: change.outcome.grpcStatus.flatMap { $0 < 16 ? $0 : nil })
       calls.add(change.numbers, to: call, fault: change.numbers.failures > 0 ? fault : nil)
+      untold?.append(CountedCalls(change.numbers, sent: call, fault: fault))
     case .received(let workload, let anonymous):
       received.add(change.numbers, to: workload)
+      untold?.append(CountedCalls(change.numbers, receiver: workload))
       if let anonymous { add(change, .sent(anonymous)) }
     case .unknown: break
     }

@@ -74,7 +74,7 @@ struct SiteFeed {
       stale.formUnion(rows.values.flatMap(\.keys))
       rows = [:]
     }
-    for key in changed.map(Array.init) ?? registry.borderKeys where key.kind == .border {
+    for key in changed.map(Array.init) ?? registry.keys(of: .border) where key.kind == .border {
       var row: BorderRow?
       if case .opaque(let body)? = registry.row(key)?.content {
         row = try? BorderRow(decoding: body, at: BorderRow.Key(site: key.namespace, name: key.name))

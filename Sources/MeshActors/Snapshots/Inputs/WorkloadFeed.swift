@@ -12,6 +12,8 @@ struct WorkloadFeed {
     var addresses: [NodeName: String] = [:]
     /// All addresses of each node.
     var hosts: [NodeName: [String]] = [:]
+    /// The floating addresses that each node holds.
+    var floating: [NodeName: [String]] = [:]
     /// Outbound ports of this node's workloads.
     var outboundPorts: [WorkloadKey: UInt16] = [:]
     /// Accounts of this node's workloads that have no valid certificate.
@@ -74,6 +76,7 @@ struct WorkloadFeed {
   ) -> Set<NodeName> {
     var owners: Set<NodeName> = old.live == new.live ? [] : old.live.symmetricDifference(new.live)
     owners.formUnion(Self.differences(old.addresses, new.addresses) + Self.differences(old.hosts, new.hosts))
+    owners.formUnion(Self.differences(old.floating, new.floating))
     if old.outboundPorts != new.outboundPorts || old.uncertified != new.uncertified { owners.insert(local) }
     // A node row is written often; what it says of its port hardly ever changes.
     for key in changed where key.kind == .node {
@@ -95,6 +98,7 @@ struct WorkloadFeed {
       placed, meshAddress: surroundings.addresses[placed.owner] ?? placed.row.address,
       outboundPort: placed.owner == local ? surroundings.outboundPorts[key] : nil)
     record.nodeAddresses = placed.provenHost.map { [$0] } ?? surroundings.hosts[placed.owner] ?? []
+    record.floatingAddresses = surroundings.floating[placed.owner] ?? []
     // Behind a translation, the rows of this node's gateways have the address that others dial.
     if placed.owner == local, let (dialled, own) = translation {
       record.nodeAddresses = record.nodeAddresses.map { $0 == dialled ? own : $0 }

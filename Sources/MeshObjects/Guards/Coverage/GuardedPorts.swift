@@ -81,7 +81,7 @@ final class GuardedPorts {
     default:
       let own: [Workload] = scene.workloads(seenFrom: namespace).filter { $0.namespace == namespace }
       guard let service = scene[ObjectKey(kind: .service, namespace: namespace, name: reference.name)] else {
-        return own.filter { $0.service == reference.name }.flatMap { ports(of: $0) }
+        return own.filter { isRegistered($0, for: reference.name) }.flatMap { ports(of: $0) }
       }
       let found: [GuardedPort] = own.flatMap { ports(of: $0, behind: service) }
       return found.isEmpty ? ports(declaredBy: service) : found
@@ -104,9 +104,14 @@ final class GuardedPorts {
     return found
   }
 
+  private func isRegistered(_ workload: Workload, for service: String) -> Bool {
+    workload.service == service || workload.labels[FailoverLabels.key(ofService: service)] != nil
+  }
+
   private func ports(of workload: Workload, behind object: MeshObject) -> [GuardedPort] {
     guard case .service(let service) = object.spec,
-      workload.service == object.key.name || !service.selector.isEmpty && Labels.match(service.selector, workload.labels)
+      isRegistered(workload, for: object.key.name)
+        || !service.selector.isEmpty && Labels.match(service.selector, workload.labels)
     else { return [] }
     if workload.ports.isEmpty { return ports(declaredBy: object) }
     return service.ports.compactMap { port in

@@ -46,6 +46,8 @@ package final class LuaState {
 
   deinit { if let state { clua_free(state) } }
 
+  var memoryBytes: Int { state.map { clua_memory($0) } ?? 0 }
+
   /// Compiles a script without running it.
   package static func check(_ source: String) throws {
     try LuaState(mayGoOn: { true }, host: { _ in [] }).call(["check", source].map { Array($0.utf8) })

@@ -15,6 +15,7 @@ final class LuaVM: FilterVM {
   private let environment: [String: String]
   /// nil once the script has exceeded a limit.
   private var state: LuaState?
+  private let charge: MemoryCharge
   private var lastID = 0
   private var running: (filter: LuaFilter, direction: FilterDirection)?
 
@@ -22,12 +23,19 @@ final class LuaVM: FilterVM {
     self.environment = environment
     self.instance = instance
     self.queue = queue
+    charge = instance.makeCharge()
     writesBodies = source.contains("setBytes")
     isGuard = MissingLuaAPI.isGuard(source)
     queue.allow(FilterLimits.luaCallback.time)
-    let state = try LuaState(mayGoOn: queue.awaitSlice) { [unowned self] in host($0) }
-    try state.call(["load", source].map { Array($0.utf8) })
-    self.state = state
+    let mayGoOn = { [unowned self] in charge.allows(state?.memoryBytes ?? 0) && queue.awaitSlice() }
+    let made = try LuaState(mayGoOn: mayGoOn) { [unowned self] in host($0) }
+    state = made
+    try call(made, ["load", source].map { Array($0.utf8) })
+  }
+
+  private func call(_ current: LuaState, _ arguments: LuaState.Strings) throws(LuaError) {
+    do { try current.call(arguments) } catch { throw charge.refusal.map { LuaError(description: $0) } ?? error }
+    if !charge.allows(current.memoryBytes), let refusal = charge.refusal { throw LuaError(description: refusal) }
   }
 
   func makeFilter() -> StreamFilter {
@@ -43,8 +51,9 @@ final class LuaVM: FilterVM {
     let name = direction == .request ? "request" : "response"
     queue.allow(FilterLimits.luaCallback.time)
     if let current = state {
-      do { try current.call([Array(event.utf8), filter.id, Array(name.utf8)] + values) } catch {
+      do { try call(current, [Array(event.utf8), filter.id, Array(name.utf8)] + values) } catch {
         state = nil
+        charge.release()
         instance.failed(self, error.description)
       }
     }

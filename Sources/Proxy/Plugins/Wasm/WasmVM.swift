@@ -12,6 +12,7 @@ final class WasmVM: FilterVM {
   let instance: FilterInstance
   let queue: CallbackQueue
   let failStrategy: ExtensionFilter.FailStrategy
+  private let charge: MemoryCharge
   /// nil once the VM has failed or ended.
   private(set) var guest: WasmInstance?
   private(set) var allocator: WasmInstance.Function?
@@ -48,9 +49,11 @@ final class WasmVM: FilterVM {
     self.failStrategy = failStrategy
     self.instance = instance
     self.queue = queue
+    charge = instance.makeCharge()
     queue.allow(FilterLimits.start.time)
     do {
-      let guest = try WasmInstance(module, instructions: FilterLimits.start.instructions, mayGoOn: queue.awaitSlice) {
+      let mayGoOn = { [unowned self] in fitsMemory && queue.awaitSlice() }
+      let guest = try WasmInstance(module, instructions: FilterLimits.start.instructions, mayGoOn: mayGoOn) {
         space, name in
         if name == "proxy_set_buffer_bytes" { writesBuffers = true }
         return hostFunction(space, name)
@@ -58,11 +61,14 @@ final class WasmVM: FilterVM {
       self.guest = guest
       try findExports(guest)
       try start(guest)
+      guard fitsMemory else { throw WasmError("") }
     } catch {
       shutDown()
-      throw error
+      throw charge.refusal.map { WasmError($0) } ?? error
     }
   }
+
+  private var fitsMemory: Bool { charge.allows(guest?.memoryBytes ?? 0) }
 
   private func findExports(_ guest: WasmInstance) throws {
     guard let version = try ["0_2_1", "0_2_0", "0_1_0"].first(where: { try guest.function("proxy_abi_version_\($0)") != nil })
@@ -95,11 +101,14 @@ final class WasmVM: FilterVM {
     effectiveContext = context
     queue.allow(FilterLimits.callback.time)
     guest.allow(instructions: FilterLimits.callback.instructions)
-    do throws(WasmError) { return try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d)) } catch {
-      shutDown()
-      instance.failed(self, "\(callback.exportName): \(error)")
-      return nil
-    }
+    var reason = ""
+    do throws(WasmError) {
+      let result = try guest.call(function, context, UInt32(a), UInt32(b), UInt32(c), UInt32(d))
+      if fitsMemory { return result }
+    } catch { reason = "\(callback.exportName): \(error)" }
+    shutDown()
+    instance.failed(self, charge.refusal ?? reason)
+    return nil
   }
 
   // MARK: Contexts
@@ -167,6 +176,7 @@ final class WasmVM: FilterVM {
 
   private func shutDown() {
     guest = nil
+    charge.release()
     setTickPeriod(0)
     for call in exchange(&calls, with: [:]).values { call.cancel() }
     for stream in streams.values { stream.fail(failStrategy, with: .filterFailed) }

@@ -40,6 +40,7 @@ bool clua_load_library(void);
 
 clua_state *_Nullable clua_new(clua_limits limits, clua_host host, clua_may_go_on may_go_on, void *context);
 void clua_free(clua_state *state);
+size_t clua_memory(const clua_state *state);
 
 /// The first call takes a program, which gets the host function and returns a function; later calls call that function.
 /// Returns NULL, or an error message that is valid until the next call. The thread needs a signal stack.

@@ -2,17 +2,17 @@ import CLinux
 import Glibc
 
 /// A process that is no child of this one.
-final class WatchedProcess {
+public final class WatchedProcess: Sendable {
   private let descriptor: Int32
 
-  init(_ process: pid_t) { descriptor = cl_child_descriptor(process) }
+  public init(_ process: pid_t) { descriptor = cl_child_descriptor(process) }
   deinit { if descriptor >= 0 { close(descriptor) } }
 
   /// False for a process that had ended before, or that is in another namespace of process ids.
-  var isWatched: Bool { descriptor >= 0 }
+  public var isWatched: Bool { descriptor >= 0 }
 
   /// False also for one that is not watched.
-  var hasEnded: Bool {
+  public var hasEnded: Bool {
     var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
     return poll(&entry, 1, 0) > 0
   }

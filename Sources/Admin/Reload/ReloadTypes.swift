@@ -1,0 +1,80 @@
+import Cluster
+import FoundationEssentials
+import MeshActors
+import Proxy
+
+/// The body of `POST /v1/reload`.
+public struct ReloadRequest: Codable, Sendable {
+  /// How long the replaced process and all before it may serve their open connections; nil: until those end.
+  public var drainSeconds: Double?
+  public init(drainSeconds: Double?) { self.drainSeconds = drainSeconds }
+}
+
+/// The process that is replaced, and the one that replaces it.
+public struct ReloadReply: Codable, Sendable {
+  public var previousProcess: Int32
+  public var process: Int32
+  /// Nil from versions whose replaced process follows no change, and ends after 15 minutes.
+  public var keepsConnections: Bool?
+}
+
+/// The process that answers on the admin socket.
+public struct NodeProcessInfo: Codable, Sendable {
+  public var process: Int32
+  /// The process waits for the workloads of the previous one, and accepts no connection yet.
+  public var resuming: Bool
+}
+
+/// An earlier process of the node that still serves connections.
+public struct ReplacedProcessInfo: Codable, Sendable, Hashable {
+  public static let limit: Int = ReplacedProcesses.limit
+
+  public var process: Int32
+  /// Nil, as are the connections, for a version that does not report.
+  public var version: String?
+  public var ageSeconds: Double
+  public var connections: Int?
+  public var endsInSeconds: Double?
+}
+
+/// What a replaced process sends, about once a second. Any later version has to read it, and to answer it.
+public struct ReplacedReport: Codable, Sendable {
+  public var status: ReplacedStatus
+  /// Of the last update. The reply waits while it would say the same.
+  public var mark: ReplacedUpdate.Mark?
+  public var calls: [CountedCalls]
+  public var counters: [CounterGrowth]
+  /// The process ends, and wants no update.
+  public var isLast: Bool
+
+  public init(
+    _ status: ReplacedStatus, mark: ReplacedUpdate.Mark?, calls: [CountedCalls], counters: [CounterGrowth], isLast: Bool
+  ) {
+    (self.status, self.mark, self.calls, self.counters, self.isLast) = (status, mark, calls, counters, isLast)
+  }
+}
+
+/// The reply to a `ReplacedReport`.
+public struct ReplacedUpdate: Codable, Sendable {
+  public struct Mark: Codable, Sendable, Equatable {
+    /// The incarnation of the answering process, and its number for the configuration.
+    public var configuration: [UInt64]
+    public var endings: ConnectionEndings
+    public var workloads: Set<String>?
+  }
+
+  public struct Configuration: Codable, Sendable {
+    /// `ControlState.snapshot()`.
+    public var state: Data
+    public var secretKey: Data?
+    public var borrowedSecrets: [BorrowedSecret]?
+    /// A process that has more of them cannot read a guard that the present one enforces.
+    public var openGuards: Int
+  }
+
+  /// Nil while the node has no snapshot.
+  public var mark: Mark?
+  /// Nil where the report's mark has it already.
+  public var configuration: Configuration?
+  public var drainSeconds: Double?
+}

@@ -1,0 +1,58 @@
+import Cluster
+import Consensus
+import FoundationEssentials
+import Glibc
+import MeshActors
+import Networking
+import Primitives
+
+/// The present process's end of the channel by which replaced processes follow it.
+struct ReplacedProcessFeed {
+  let node: NodeServices
+
+  /// So that `status` has fresh numbers.
+  private static let holdTime: Duration = .seconds(1)
+  private static let pollInterval: Duration = .milliseconds(50)
+  /// After a crash, workloads register again within a second, and nobody knows how many to expect.
+  private static let registrationTime: Duration = .seconds(5)
+
+  private var replaced: ReplacedProcesses { node.snapshots.replaced }
+
+  var processes: [ReplacedProcessInfo] {
+    let now = EventLoop.monotonicNow()
+    return replaced.all.map {
+      ReplacedProcessInfo(
+        process: $0.process, version: $0.status?.version, ageSeconds: (now - $0.replacedAt).inSeconds,
+        connections: $0.status?.connections, endsInSeconds: $0.status?.endsInSeconds)
+    }
+  }
+
+  /// The update has the key of the Secrets, so only a process of the node's own user gets it.
+  func answer(_ report: ReplacedReport, from peer: PeerCredentials?) async throws -> ReplacedUpdate {
+    guard let peer, peer.user == geteuid(), peer.process > 0, peer.process != getpid() else {
+      throw AdminFailure(code: .forbidden, message: "only the node's own earlier processes use this route")
+    }
+    replaced.note(report.status, counting: report.counters.map(\.family), of: peer.process, at: EventLoop.monotonicNow())
+    await node.ownTraffic.count(replaced: report.calls)
+    let deadline = ContinuousClock.now + Self.holdTime
+    while !report.isLast {
+      var update = ReplacedUpdate()
+      update.drainSeconds = replaced.drainEnd(of: report.status).map { max(0, ($0 - EventLoop.monotonicNow()).inSeconds) }
+      if let serving = await node.snapshots.serving, let state = serving.followed {
+        let isSettled = await !node.control.isResuming && node.settings.startedAt.duration(to: .now) >= Self.registrationTime
+        update.mark = ReplacedUpdate.Mark(
+          configuration: [node.cluster.local.incarnation, replaced.number(ofConfigurationIn: state)], endings: state.endings,
+          workloads: isSettled ? state.workloads : nil)
+        if update.mark?.configuration != report.mark?.configuration {
+          update.configuration = ReplacedUpdate.Configuration(
+            state: Data(state.control.snapshot()), secretKey: state.secrets.sharedKey.map { Data($0) },
+            borrowedSecrets: state.secrets.borrowed.map { Array($0.values) }, openGuards: serving.openGuardCount)
+        }
+      }
+      let isNews = update.mark ?? report.mark != report.mark || update.drainSeconds != nil && report.status.drainSeconds == nil
+      if isNews || ContinuousClock.now >= deadline { return update }
+      try await Task.sleep(for: Self.pollInterval)
+    }
+    return ReplacedUpdate()
+  }
+}

@@ -1,0 +1,69 @@
+import Cluster
+import Membership
+import MeshActors
+import MeshObjects
+import Primitives
+import Problems
+
+/// Tells the other nodes which floating addresses this host has. keepalived or Pacemaker decide that, not the mesh.
+package actor FloatingAddressController: NodeComponent {
+  package typealias Publish = @Sendable ([(key: RowKey, body: [UInt8]?)]) async throws -> Void
+
+  /// A failover of keepalived takes three seconds.
+  private static let interval: Duration = .milliseconds(200)
+  /// Each is a row of the registry. A host has a few, unless a range is far too wide.
+  private static let addressesMax: Int = 64
+  /// After a move, the former holder may have the address until its node is found dead.
+  private static let overlapMilliseconds: UInt64 = 10_000
+
+  private let cluster: any ClusterAccess
+  private let hostAddresses: @Sendable () -> Set<String>
+  private let publish: Publish
+  private var claims: FloatingClaims = FloatingClaims()
+  private var published: Set<String> = []
+  private var excess: Int = 0
+
+  package init(cluster: any ClusterAccess, hostAddresses: @escaping @Sendable () -> Set<String>, publish: @escaping Publish) {
+    (self.cluster, self.hostAddresses, self.publish) = (cluster, hostAddresses, publish)
+  }
+
+  package func run() async { await Reconciler(cluster, on: [.objects, .trust]).run { await reconcile() } }
+
+  private func reconcile() async -> Reconciler.Next {
+    claims.follow(cluster.view)
+    let (local, allowed) = (cluster.local, claims.allowed)
+    let own = Set(local.hosts.all + local.listenHosts.all)
+    let found = (allowed.ranges.isEmpty ? [] : hostAddresses().subtracting(own)).sorted().filter {
+      allowed.allows($0, onWorkerNode: cluster.isWorker ? local.name.string : nil)
+    }
+    excess = max(0, found.count - Self.addressesMax)
+    let held = Set(found.prefix(Self.addressesMax))
+    // The rows of the previous process stay in force for some seconds after a reload.
+    let claimed = claims.byAddress.filter { $0.value.contains { $0.node == local.name } }.keys
+    let body = FloatingClaims.body(since: cluster.clock.milliseconds())
+    let rows =
+      published.union(claimed).subtracting(held).map { ($0, nil) } + held.subtracting(published).map { ($0, Optional(body)) }
+    do {
+      if !rows.isEmpty {
+        try await publish(rows.map { (RowKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
+      }
+    } catch { return .retry(atLatest: .seconds(1)) }
+    published = held
+    return allowed.ranges.isEmpty ? .never : .after(Self.interval)
+  }
+
+  package func problems() async -> [Problem] {
+    let (view, now) = (cluster.view, cluster.clock.milliseconds())
+    let shared = claims.byAddress.sorted { $0.key < $1.key }.compactMap { address, all -> Problem? in
+      let alive = all.filter { view.member($0.node)?.state == .alive }
+      guard alive.count > 1, now - min(now, alive[0].since) >= Self.overlapMilliseconds else { return nil }
+      let names = alive.map(\.node.string).sorted().joined(separator: " and ")
+      return Problem(
+        .floatingAddress, "\(names) have the floating address \(address) at once; calls go to \(alive[0].node)", scope: .cluster
+      )
+    }
+    guard excess > 0 else { return shared }
+    let text = "this host has more than \(Self.addressesMax) floating addresses, so calls to \(excess) of them pass the mesh by"
+    return shared + [Problem(.floatingAddress, text, remedy: "narrow the ranges; see mesh-node floating-address list")]
+  }
+}

@@ -1,0 +1,15 @@
+import HTTPClient
+import Networking
+
+/// The addresses of a name; nil where no answer has come in time.
+package func lookUpAddresses(of name: String, by lookUp: HTTPClient.LookUp, within limit: Duration) async -> [IPAddress]? {
+  let (answers, sink) = AsyncStream<[IPAddress]>.makeStream()
+  let timer = Task {
+    try? await Task.sleep(for: limit)
+    sink.finish()
+  }
+  defer { timer.cancel() }
+  lookUp(name) { sink.yield($0) }
+  for await answer in answers { return answer }
+  return nil
+}

@@ -1,0 +1,63 @@
+import Cluster
+import Consensus
+import Membership
+import MeshObjects
+import Primitives
+
+/// The nodes that say that their host has a floating address, as far as the administrator lets them.
+package struct FloatingClaims: Sendable {
+  package struct Claim: Sendable, Hashable {
+    package let node: NodeName
+    /// By that node's wall clock, in milliseconds.
+    package let since: UInt64
+  }
+
+  package private(set) var allowed: FloatingAddresses = FloatingAddresses(nil)
+  /// By address, the holder first. A host that has lost power cannot withdraw its claim, so the latest one counts.
+  package private(set) var byAddress: [String: [Claim]] = [:]
+  private var version: LogIndex?
+  private var rows: [RowKey: UInt64] = [:]
+  private var mark: UInt64?
+
+  package init() {}
+
+  /// The body of a node's row for an address.
+  package static func body(since milliseconds: UInt64) -> [UInt8] { StoredFact.bytes(milliseconds) }
+
+  /// The addresses that each holder has, sorted.
+  var byHolder: [NodeName: [String]] {
+    Dictionary(grouping: byAddress.sorted { $0.key < $1.key }) { $0.value[0].node }.mapValues { $0.map(\.key) }
+  }
+
+  package mutating func follow(_ view: ClusterView) {
+    let record = view.control.objects[RecordKey(FloatingAddresses.key)]
+    if record?.version != version {
+      (version, allowed) = (record?.version, FloatingAddresses(record.flatMap { try? MeshObject.decode(canonical: $0.bytes) }))
+    }
+    guard !allowed.ranges.isEmpty else { return (byAddress, mark) = ([:], nil) }
+    read(view.registry)
+    byAddress = [:]
+    for (key, since) in rows where view.isTrusted(key.owner) {
+      let workerNode = view.control.rights.isWorker(key.owner) ? key.owner.string : nil
+      if allowed.allows(key.name, onWorkerNode: workerNode) {
+        byAddress[key.name, default: []].append(Claim(node: key.owner, since: since))
+      }
+    }
+    func rank(_ claim: Claim) -> (Int, UInt64, NodeName) {
+      (view.member(claim.node)?.state == .dead ? 0 : 1, claim.since, claim.node)
+    }
+    byAddress = byAddress.mapValues { $0.sorted { rank($0) > rank($1) } }
+  }
+
+  private mutating func read(_ registry: Registry) {
+    let changed = mark.flatMap(registry.keysChanged(since:))
+    mark = registry.changeMark
+    if changed == nil { rows = [:] }
+    for key in changed.map(Array.init) ?? registry.keys(of: .floatingAddress) where key.kind == .floatingAddress {
+      rows[key] = nil
+      guard case .opaque(let body)? = registry.row(key)?.content, key.namespace.isEmpty else { continue }
+      var reader = ByteReader(body)
+      rows[key] = try? reader.uint64()
+    }
+  }
+}

@@ -1,0 +1,42 @@
+import Membership
+import Networking
+import Primitives
+import SnapshotModel
+
+/// A further service of a workload, which leads to it while an HTTP check passes: `db` for the primary, `db-replicas` for the others.
+public struct ServiceCheck: Sendable, Hashable {
+  public let service: DNSLabel
+  public let port: UInt16
+  public let path: String
+
+  public init(service: DNSLabel, port: UInt16, path: String) { (self.service, self.port, self.path) = (service, port, path) }
+
+  func label(isPassing: Bool) -> WorkloadRow.Label {
+    WorkloadRow.Label(key: FailoverLabels.key(ofService: service.string), value: FailoverLabels.value(isPassing: isPassing))
+  }
+
+  /// The times and thresholds are those of the workload's own check.
+  private func check(like own: HealthCheck) -> HealthCheck {
+    var check = own
+    check.method = .http(path: path)
+    return check
+  }
+
+  func probe(_ workload: WorkloadRegistration, on loop: EventLoop) async -> HealthVerdict {
+    await HealthProbe.probe(SocketAddress(endpoint: workload.address, port: port), check(like: workload.healthCheck), on: loop)
+  }
+
+  /// Tells of each change until it is cancelled.
+  func watch(_ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (Bool) async -> Void) async {
+    var (tally, isPassing) = (HealthTally(), first)
+    let own = workload.healthCheck
+    while !Task.isCancelled {
+      let verdict = tally.count(await probe(workload, on: loop), isHealthy: isPassing, own)
+      if let verdict, !Task.isCancelled {
+        isPassing = verdict == .healthy
+        await changed(isPassing)
+      }
+      try? await Task.sleep(for: tally.isUndecided(isHealthy: isPassing) ? min(.milliseconds(100), own.period) : own.period)
+    }
+  }
+}

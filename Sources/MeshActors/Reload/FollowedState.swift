@@ -1,0 +1,24 @@
+import Cluster
+import Consensus
+import Proxy
+
+/// All that can end a connection. The node's present process passes it on to those that it has replaced.
+public struct FollowedState: Sendable {
+  public var control: ControlState
+  public var secrets: SecretSeal
+  public var endings: ConnectionEndings
+  /// This node's, by `WorkloadFacts.key`; nil while some may not have registered again.
+  public var workloads: Set<String>?
+
+  public init(_ control: ControlState, secrets: SecretSeal, endings: ConnectionEndings, workloads: Set<String>?) {
+    (self.control, self.secrets, self.endings, self.workloads) = (control, secrets, endings, workloads)
+  }
+
+  /// Leaves out what changes all the time and ends nothing, such as roles and Leases.
+  func hasOtherConfiguration(than old: FollowedState) -> Bool {
+    control.revision != old.control.revision || control.trust.version != old.control.trust.version
+      || control.rights != old.control.rights || control.settings != old.control.settings
+      || control.auxiliary.mesh.hasOtherServedRecords(than: old.control.auxiliary.mesh)
+      || secrets.sharedKey != old.secrets.sharedKey || secrets.borrowed != old.secrets.borrowed
+  }
+}

@@ -1,0 +1,114 @@
+import Glibc
+import Networking
+import Primitives
+import Synchronization
+import Telemetry
+
+/// What a replaced process says of itself.
+public struct ReplacedStatus: Codable, Sendable, Hashable {
+  public var version: String
+  /// By the monotonic clock, which all processes of a host share.
+  public var replacedAtNanoseconds: UInt64
+  public var connections: Int
+  public var servedRevision: UInt64
+  /// What is left of an explicit drain time. It holds for all processes before this one, too.
+  public var drainSeconds: Double?
+  /// Why it follows no change.
+  public var trouble: String?
+  /// Until it ends, for either reason.
+  public var endsInSeconds: Double?
+
+  public init(version: String, replacedAt: Instant, connections: Int, servedRevision: UInt64) {
+    (self.version, replacedAtNanoseconds) = (version, replacedAt.nanoseconds)
+    (self.connections, self.servedRevision) = (connections, servedRevision)
+  }
+}
+
+/// The earlier processes of this node that still serve connections.
+public final class ReplacedProcesses: Sendable {
+  public struct Entry: Sendable {
+    public let process: pid_t
+    public var replacedAt: Instant
+    /// Nil before its first report. A version that cannot follow changes sends none.
+    public var status: ReplacedStatus?
+    public var heardAt: Instant
+    fileprivate let watched: WatchedProcess
+  }
+
+  private struct State {
+    var entries: [pid_t: Entry] = [:]
+    /// Outlast the process that has brought them.
+    var drains: [(replacedAt: Instant, end: Instant)] = []
+    var counters: [MetricFamily] = []
+    var offered: FollowedState?
+    var offeredNumber: UInt64 = 0
+  }
+
+  /// Each costs the memory of a node at rest. Most end within hours, as pools renew their connections.
+  public static let limit: Int = 16
+  /// A process that only finishes its requests does not count against the limit.
+  private static let settlingTime: Duration = .seconds(5)
+  /// A process that can report has done so by then.
+  public static let firstReportTime: Duration = .seconds(3)
+
+  private let state: Mutex<State> = Mutex(State())
+
+  public init() {}
+
+  /// The oldest first.
+  public var all: [Entry] {
+    state.withLock { state in
+      state.entries = state.entries.filter { $0.value.watched.isWatched && !$0.value.watched.hasEnded }
+      return state.entries.values.sorted { $0.replacedAt < $1.replacedAt }
+    }
+  }
+
+  /// What they have counted since they were replaced.
+  public var counters: [MetricFamily] { state.withLock { $0.counters } }
+
+  public func expect(_ process: pid_t, at now: Instant) {
+    state.withLock {
+      $0.entries[process] = Entry(process: process, replacedAt: now, heardAt: now, watched: WatchedProcess(process))
+    }
+  }
+
+  public func note(_ status: ReplacedStatus, counting counters: [MetricFamily], of process: pid_t, at now: Instant) {
+    let replacedAt = Instant(nanoseconds: status.replacedAtNanoseconds)
+    state.withLock { state in
+      let watched = state.entries[process]?.watched ?? WatchedProcess(process)
+      state.entries[process] = Entry(process: process, replacedAt: replacedAt, status: status, heardAt: now, watched: watched)
+      if !counters.isEmpty { state.counters = MetricFamily.merged([state.counters, counters]) }
+      guard let seconds = status.drainSeconds else { return }
+      state.drains.removeAll { $0.replacedAt == replacedAt }
+      state.drains.append((replacedAt, now + .seconds(min(max(0, seconds), 86_400))))
+    }
+    let settled = all.filter { now - $0.replacedAt >= Self.settlingTime }
+    for entry in settled.dropLast(Self.limit) { kill(entry.process, SIGTERM) }
+  }
+
+  /// When a later reload with a drain time wants this process gone.
+  public func drainEnd(of status: ReplacedStatus) -> Instant? {
+    state.withLock { $0.drains.filter { $0.replacedAt.nanoseconds > status.replacedAtNanoseconds }.map(\.end).min() }
+  }
+
+  /// A number that stays the same while the configuration does, so that it is sent only when it has changed.
+  public func number(ofConfigurationIn present: FollowedState) -> UInt64 {
+    state.withLock { state in
+      if state.offered.map(present.hasOtherConfiguration) ?? true {
+        (state.offered, state.offeredNumber) = (present, state.offeredNumber + 1)
+      }
+      return state.offeredNumber
+    }
+  }
+
+  /// Returns when all that can follow changes have judged their connections by this revision.
+  func awaitServing(revision: UInt64) async throws {
+    func lags(_ entry: Entry) -> Bool {
+      entry.status.map { $0.servedRevision < revision } ?? (EventLoop.monotonicNow() - entry.replacedAt < Self.firstReportTime)
+    }
+    while all.contains(where: lags) { try await Task.sleep(for: .milliseconds(20)) }
+  }
+
+  /// Nobody would tell them of changes any more.
+  public func endAll() { for entry in all { kill(entry.process, SIGTERM) } }
+}

@@ -1,0 +1,61 @@
+import Cluster
+import JOSE
+import MeshCompiler
+import MeshObjects
+import Networking
+import Primitives
+import Proxy
+import SnapshotModel
+import Telemetry
+import Traffic
+
+/// Answers from what was compiled last, and from the workers.
+extension SnapshotPublisher {
+  /// The access policies of a workload of any node.
+  ///
+  /// - Parameter service: that is called, an index into the snapshot's services.
+  public func access(toWorkload key: String, as service: Int?) -> AccessPolicies {
+    compiler.access(toWorkload: key, as: service)
+  }
+
+  /// The limits of the whole mesh for requests to a workload of any node.
+  public func patches(ofWorkload key: String) -> WorkloadPatches? { compiler.patches(ofWorkload: key) }
+
+  public var exports: [ExportedService] { compiler.exports }
+
+  /// The trust domains that a new site, or a new name of this one, cannot have.
+  public var takenDomains: Set<String> { contexts.takenDomains }
+
+  /// Whether the workers accept a trust domain as the cluster's own; with `isShown`, whether all their certificates are of it.
+  public func serves(trustDomain name: String, isShown: Bool) async -> Bool {
+    let own: CertificateManager.Holdings? = contexts.holdings
+    await refresh()
+    guard let own, own.trust.aliases.union([own.trust.trustDomain]).contains(name) else { return false }
+    return !isShown || own.workloads.values.allSatisfy { $0.chain.isEmpty || $0.id.trustDomain == name }
+  }
+
+  /// The modules of all plug-ins in the configuration that is served.
+  public var modules: Set<ModuleSource> { compiler.modules }
+
+  /// The fetched key sets, and those of the trust domains that a rule names.
+  public var allKeySets: [TokenRule.KeySource: JSONWebKeySet] {
+    keySets.sets.merging(trustedDomains?.keySets(for: compiler.tokenRules.map(\.keys)) ?? [:]) { fetched, _ in fetched }
+  }
+
+  /// The access policies as they would be with these objects added.
+  public func accessPreview(with objects: [StoredObject]) -> AccessPreview { compiler.accessPreview(with: objects) }
+
+  public func accessPreview(with objects: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
+    compiler.accessPreview(with: objects, without: gone)
+  }
+
+  public func recordedCalls() async -> CallReport { await runtime.recordedCalls() }
+
+  nonisolated func pastRequests(_ question: PastRequestQuestion) async -> PastRequestReport {
+    await runtime.pastRequests(question)
+  }
+  nonisolated func tap(_ question: TapQuestion) async -> TapReport { await runtime.tap(question) }
+
+  /// How dry-run policies would have decided here.
+  nonisolated func dryRunCounts() async -> [DryRunCount] { await runtime.dryRunCounts() }
+}

@@ -1,0 +1,91 @@
+import Capture
+import Membership
+import Primitives
+import SnapshotModel
+import Synchronization
+
+/// An attached systemd unit as it was last registered.
+public struct AttachedRecord: Codable, Hashable, Sendable {
+  public let unit: String
+  public let ports: [UInt16]
+  let controlGroup: String
+  let name: String
+  let namespace: String
+  let service: String?
+  let serviceAccount: String
+  let labels: [String: String]
+  /// The address blocks whose calls are not captured.
+  let excluded: [String]
+  let failsClosed: Bool
+
+  init(_ unit: String, in group: ControlGroup, _ facts: WorkloadFacts, _ settings: HostCaptureSettings) {
+    (self.unit, ports, controlGroup) = (unit, settings.inboundPorts, group.description)
+    (name, namespace, service, serviceAccount) = (facts.name, facts.namespace, facts.service, facts.serviceAccount)
+    labels = facts.labels.filter { !FailoverLabels.isResult($0.key) }
+    (excluded, failsClosed) = (settings.exclusions.inboundBlocks, settings.failsClosed)
+  }
+
+  /// Enough of a workload to find its policies.
+  func workload(on node: NodeName) -> WorkloadRecord {
+    WorkloadRecord(
+      node: node, name: name, namespace: namespace, service: service, serviceAccount: serviceAccount, labels: labels,
+      address: "",
+      meshAddress: "", meshPort: 0, ports: [], locality: Locality(parsing: ""), health: .leaving)
+  }
+
+  fileprivate var isStillAttached: Bool { (try? ControlGroup(controlGroup)).flatMap(AttachedUnit.owning) != nil }
+}
+
+/// An attached unit that does not run, with those of its ports that neither a workload nor the node has taken.
+public struct StoppedUnit: Sendable {
+  public let unit: String
+  public let ports: [UInt16]
+  /// Other hosts are refused there.
+  public let closedPorts: [UInt16]
+}
+
+/// Remembers the attached units of this host over their stops and the node's, so that their ports stay guarded until `detach`.
+public final class AttachedUnits: Sendable {
+  /// By control group.
+  private let records: Mutex<[String: AttachedRecord]>
+  private let remember: @Sendable ([AttachedRecord]) -> Void
+
+  public init(remembered: [AttachedRecord] = [], remember: @escaping @Sendable ([AttachedRecord]) -> Void = { _ in }) {
+    records = Mutex(Dictionary(remembered.map { ($0.controlGroup, $0) }) { $1 })
+    self.remember = remember
+    _ = forgetDetached()
+  }
+
+  /// Notes the units that run, and returns the others.
+  func stopped(besides running: [(facts: WorkloadFacts, settings: HostCaptureSettings)], detached: (AttachedRecord) -> Bool)
+    -> [AttachedRecord]
+  {
+    var groups: Set<String> = []
+    return change { records in
+      for (facts, settings) in running {
+        guard let group = settings.selector.controlGroup else { continue }
+        groups.insert("\(group)")
+        guard let unit = records["\(group)"]?.unit ?? AttachedUnit.owning(group)?.unit else { continue }
+        records["\(group)"] = AttachedRecord(unit, in: group, facts, settings)
+      }
+      records = records.filter { !detached($0.value) && !$0.value.ports.isEmpty }
+    }.filter { !groups.contains($0.controlGroup) }
+  }
+
+  /// For a unit that was detached while the node did not run, or by hand. False where there is none.
+  public func forgetDetached() -> Bool {
+    let gone = records.withLock { $0.values }.filter { !$0.isStillAttached }
+    change { records in for record in gone { records[record.controlGroup] = nil } }
+    return !gone.isEmpty
+  }
+
+  @discardableResult private func change(_ body: (inout [String: AttachedRecord]) -> Void) -> [AttachedRecord] {
+    records.withLock { records in
+      let before = records
+      body(&records)
+      let sorted = records.values.sorted { $0.unit < $1.unit }
+      if records != before { remember(sorted) }
+      return sorted
+    }
+  }
+}

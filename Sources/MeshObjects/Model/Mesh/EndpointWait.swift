@@ -1,0 +1,20 @@
+/// The annotation by which a Service has new calls wait while it has no endpoint.
+package enum EndpointWait {
+  private static let annotation: String = "mesh-node.io/wait-for-endpoint"
+  /// Longer than clients wait by themselves, and than systemd gives a service to stop and start.
+  private static let limit: Duration = .seconds(300)
+
+  package static func time(in meta: ObjectMeta) -> Duration? {
+    meta.annotations[annotation].flatMap(DurationForm.parse).flatMap { $0 > .zero && $0 <= limit ? $0 : nil }
+  }
+
+  static func check(_ kind: ObjectKind, _ meta: ObjectMeta, into report: inout Report) {
+    guard let text = meta.annotations[annotation] else { return }
+    let path = FieldPath.root.field("metadata") / "annotations" / annotation
+    if kind != .service {
+      report.errorUnlessStored(path, "it has no effect on a \(kind.documentKind)", hint: "put it on the Service")
+    } else if time(in: meta) == nil, DurationForm.parse(text) != .zero {
+      report.errorUnlessStored(path, "'\(text.prefix(40))' is no time of at most 5m", hint: "write it like 30s")
+    }
+  }
+}

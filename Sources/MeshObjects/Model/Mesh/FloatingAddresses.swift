@@ -1,0 +1,59 @@
+import Primitives
+
+/// The ranges within which a further address of a host leads to that host's workloads.
+///
+/// They stand in a ConfigMap of their own, a line for each range, so that nodes of earlier versions can store them.
+public struct FloatingAddresses: Hashable, Sendable {
+  public struct Range: Hashable, Sendable {
+    public let block: AddressBlock
+    /// The worker nodes that may hold its addresses. All control nodes may.
+    public let workerNodes: [String]
+
+    public init(_ block: AddressBlock, workerNodes: [String]) { (self.block, self.workerNodes) = (block, workerNodes) }
+  }
+
+  public static let key: ObjectKey = ObjectKey(kind: .configMap, namespace: "istio-system", name: "floating-addresses")
+  public static let dataKey: String = "ranges"
+  /// Each node compares its addresses with all of them several times a second.
+  private static let rangesMax: Int = 1_024
+
+  public var ranges: [Range] = []
+
+  public init(_ object: MeshObject?) {
+    guard case .configMap(let map)? = object?.spec else { return }
+    ranges = Self.lines(of: map).prefix(Self.rangesMax).compactMap(Self.range)
+  }
+
+  /// The value of `dataKey`.
+  public var text: String { ranges.map { (["\($0.block)"] + $0.workerNodes).joined(separator: " ") + "\n" }.joined() }
+
+  /// - Parameter workerNode: the name of the holder, where that is a worker node.
+  public func allows(_ address: String, onWorkerNode workerNode: String?) -> Bool {
+    guard let bytes = AddressBlock(address)?.address else { return false }
+    return ranges.contains { $0.block.contains(bytes) && workerNode.map($0.workerNodes.contains) != false }
+  }
+
+  static func check(_ map: ConfigMap, meta: ObjectMeta, into report: inout Report) {
+    guard meta.name == key.name, meta.namespace == key.namespace else { return }
+    let (path, lines) = (FieldPath.root.field("data") / dataKey, lines(of: map))
+    if map.data[dataKey] == nil { report.errorUnlessStored(path, "it is missing", hint: "list the ranges there, one a line") }
+    if lines.count > rangesMax {
+      report.errorUnlessStored(path, "more than \(rangesMax) ranges", hint: "join them into blocks")
+    }
+    for words in lines where range(words) == nil {
+      report.errorUnlessStored(
+        path, "'\(words.joined(separator: " ").prefix(80))' is no range",
+        hint: "write an address or a block such as 10.0.0.96/28, and behind it the worker nodes that may hold it")
+    }
+  }
+
+  private static func lines(of map: ConfigMap) -> [[String]] {
+    (map.data[dataKey] ?? "").split(whereSeparator: \.isNewline)
+      .map { $0.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).map(String.init) }.filter { !$0.isEmpty }
+  }
+
+  private static func range(_ words: [String]) -> Range? {
+    guard let block = AddressBlock(words[0]), words.dropFirst().allSatisfy({ (try? NodeName($0)) != nil }) else { return nil }
+    return Range(block, workerNodes: Array(words.dropFirst()))
+  }
+}

@@ -1,0 +1,46 @@
+import Admin
+import Controllers
+import MeshActors
+import Networking
+import Primitives
+import Problems
+
+/// Looks after the ports of attached units that do not run.
+actor StoppedUnitWatch: NodeComponent {
+  private static let interval: Duration = .seconds(2)
+
+  private let snapshots: SnapshotPublisher
+  private var strangers: [Problem] = []
+
+  init(snapshots: SnapshotPublisher) { self.snapshots = snapshots }
+
+  nonisolated var startPhase: StartPhase { .established }
+
+  func run() async {
+    var before: [Problem] = []
+    while (try? await Task.sleep(for: Self.interval)) != nil {
+      let stopped = await snapshots.serving?.stoppedUnits ?? []
+      if !stopped.isEmpty, snapshots.attachedUnits.forgetDetached() { await snapshots.refresh() }
+      let found = Self.strangers(at: stopped)
+      // A unit that runs is without its registration for a second when the process that holds it starts anew.
+      strangers = found.filter(before.contains)
+      before = found
+    }
+  }
+
+  func problems() async -> [Problem] { strangers }
+
+  private static func strangers(at stopped: [StoppedUnit]) -> [Problem] {
+    guard !stopped.isEmpty else { return [] }
+    let open = Set(ListeningSockets.ofThisHost.addresses.filter { $0.ip?.isLoopback == false }.compactMap(\.port))
+    return stopped.flatMap { unit in
+      unit.ports.filter(open.contains).map { port in
+        let isClosed = unit.closedPorts.contains(port)
+        return Problem(
+          .strangerOnPort,
+          "\(unit.unit) is not in the mesh now, and a program listens on its port \(port); "
+            + (isClosed ? "other hosts are refused there" : "other hosts reach it in plain text"))
+      }
+    }
+  }
+}

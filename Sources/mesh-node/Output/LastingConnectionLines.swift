@@ -1,0 +1,31 @@
+import Admin
+
+/// For `status`: what keeps connections open, or ports closed, besides the workloads.
+func lastingConnectionLines(_ status: NodeStatus) -> [String] {
+  var lines: [String] = []
+  if let replaced = status.replacedProcesses, !replaced.isEmpty {
+    var table = Table("REPLACED PROCESS", "VERSION", "AGE", "CONNECTIONS", "ENDS")
+    for one in replaced {
+      let end =
+        one.endsInSeconds.map { "within \(age($0))" } ?? (one.version == nil ? "at its drain time" : "with its last connection")
+      table.row("\(one.process)", one.version ?? "earlier", age(one.ageSeconds), one.connections.map { "\($0)" } ?? "-", end)
+    }
+    lines += [""] + table.lines
+  }
+  if let holders = status.floatingAddresses, !holders.isEmpty {
+    var table = Table("FLOATING ADDRESS", "HOLDER")
+    for (address, node) in holders.sorted(by: { $0.key < $1.key }) { table.row(address, node) }
+    lines += [""] + table.lines
+  }
+  if let stopped = status.stoppedUnits, !stopped.isEmpty {
+    var table = Table("STOPPED UNIT", "PORTS CLOSED TO OTHER HOSTS")
+    for unit in stopped {
+      table.row(unit.unit, unit.closedPorts.isEmpty ? "-" : unit.closedPorts.map { "\($0)" }.joined(separator: ", "))
+    }
+    lines += [""] + table.lines
+  }
+  if let count = status.leftoverConnections, count > 0 {
+    lines += ["", "Detached applications still have \(count) \(count == 1 ? "connection" : "connections") through this node."]
+  }
+  return lines
+}

@@ -1,0 +1,47 @@
+import Membership
+import MeshActors
+import Primitives
+import Problems
+import Synchronization
+import Testing
+import Transport
+
+@testable import Controllers
+@testable import MeshObjects
+
+@Suite struct FloatingAddressTests {
+  private static func ranges(_ text: String) -> String {
+    "{apiVersion: v1, kind: ConfigMap, metadata: {name: floating-addresses, namespace: istio-system}, data: {ranges: \"\(text)\"}}"
+  }
+
+  @Test func `a node reports the allowed addresses that its host has, also after a failure`() async throws {
+    let cluster = try FakeCluster()
+    let host = Mutex<Set<String>>(["127.0.0.1", "10.0.0.100", "10.0.1.1"])
+    let rows = Mutex<Set<String>>([])
+    let fails = Mutex(true)
+    let controller = FloatingAddressController(cluster: cluster) {
+      host.withLock { $0 }
+    } publish: { changes in
+      if fails.withLock({ exchange(&$0, with: false) }) { throw MeshError(.unavailable, "the node is starting") }
+      rows.withLock { rows in
+        for (key, body) in changes { if body == nil { rows.remove(key.name) } else { rows.insert(key.name) } }
+      }
+    }
+    try await running(controller) {
+      try cluster.apply(Self.ranges("10.0.0.0/24\\n127.0.0.0/8"))
+      try await eventually("the address is reported") { rows.withLock { $0 == ["10.0.0.100"] } }
+      host.withLock { $0 = Set((1...70).map { "10.0.0.\($0)" }) }
+      try await eventually("64 others are") { rows.withLock { $0.count == 64 && !$0.contains("10.0.0.100") } }
+      #expect(await controller.problems().map(\.code) == [.floatingAddress])
+      try cluster.apply(Self.ranges(""))
+      try await eventually("none is") { rows.withLock { $0.isEmpty } }
+    }
+  }
+
+  @Test func `a worker node holds only the ranges that name it`() throws {
+    var allowed = FloatingAddresses(nil)
+    allowed.ranges = [FloatingAddresses.Range(try #require(AddressBlock("10.0.0.96/28")), workerNodes: ["db1"])]
+    #expect([nil, "db1", "db2"].map { allowed.allows("10.0.0.100", onWorkerNode: $0) } == [true, true, false])
+    #expect(!allowed.allows("10.0.0.112", onWorkerNode: nil))
+  }
+}
