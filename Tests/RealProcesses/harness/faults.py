@@ -640,14 +640,14 @@ def two_hosts_have_a_floating_address(lab: FaultLab) -> Steps:
 @fault("replaced_process", r"the replaced process \d+ follows no change", "end it now with kill")
 def replaced_process_is_frozen(lab: FaultLab) -> Steps:
     lab.run("db", APP_PORT + 1, [], "n1", ["--protocol", "tcp", "--health-listening", "--forward", f"15432=db:{APP_PORT + 1}"])
-    with socket.create_server((lab.address, APP_PORT + 1)) as database:
-        lab.await_healthy("db")
-        with socket.create_connection((lab.address, 15432)), database.accept()[0]:
-            successor = lab.json("reload")["process"]
-            lab.at_end.callback(os.kill, successor, signal.SIGKILL)
-            lab.processes["n1"].send_signal(signal.SIGSTOP)
-            yield
-            lab.stop("n1", signal.SIGKILL)
+    database = lab.at_end.enter_context(socket.create_server((lab.address, APP_PORT + 1)))
+    lab.await_healthy("db")
+    with socket.create_connection((lab.address, 15432)), database.accept()[0]:
+        successor = lab.json("reload")["process"]
+        lab.at_end.callback(os.kill, successor, signal.SIGKILL)
+        lab.processes["n1"].send_signal(signal.SIGSTOP)
+        yield
+        lab.stop("n1", signal.SIGKILL)
 
 
 @fault("not_a_member", "no member of the cluster", "token", nodes=3)

@@ -1,5 +1,6 @@
 """Access controls where two features meet. test_guard_properties.py draws further combinations."""
 
+import json
 import os
 import pathlib
 import signal
@@ -196,7 +197,7 @@ def test_a_safe_start_closes_what_an_envoy_filter_guards_by_the_name_of_a_route(
             assert lab.get(ISTIO_PORT, "a.test", "/admin").echo is None
 
 
-def test_a_teams_scripts_share_a_limit_of_memory(lab):
+def test_a_teams_scripts_share_a_limit_of_memory(mesh_node):
     def hog(name):
         # 96 MiB, in strings that are not the same.
         code = "kept = {} function envoy_on_request() for i = 1, 96 do kept[i] = string.rep('x', 2 ^ 20) .. i end end"
@@ -207,10 +208,14 @@ def test_a_teams_scripts_share_a_limit_of_memory(lab):
     if (count := memory // 16 // (96 << 20) + 2) > 48:
         pytest.skip("this machine has so much memory that a team's scripts cannot reach their share")
     shop = routes("shop/cart", ["shop.test"], ["default/door"], to("cart", "shop"))
-    with lab.applied(DOOR, at_door("default/a", to("site")), shop, hog("default/own"), *(hog(f"shop/hog-{number}") for number in range(count))):
-        assert lab.get(ISTIO_PORT, "shop.test", "/").echo is None
-        assert "namespace shop use more than their team's" in lab.command("status")
-        assert status(lab, "/") == 200
+    with GuardLab(mesh_node) as lab:
+        file = pathlib.Path(lab.cluster_file)
+        file.write_text(json.dumps(json.loads(file.read_text()) | {"scriptNamespaces": ["shop"]}))
+        lab.open()
+        with lab.applied(DOOR, at_door("default/a", to("site")), shop, hog("default/own"), *(hog(f"shop/hog-{number}") for number in range(count))):
+            assert lab.get(ISTIO_PORT, "shop.test", "/").echo is None
+            assert "namespace shop use more than their team's" in lab.command("status")
+            assert status(lab, "/") == 200
 
 
 def test_a_safe_start_lets_no_rewrite_lead_to_a_closed_path(lab):

@@ -2,9 +2,14 @@
 
 import concurrent.futures
 import http.client
+import json
 import os
+import pathlib
+import re
+import resource
 import signal
 import socket
+import sys
 import time
 
 import pytest
@@ -15,6 +20,16 @@ from objects import document
 from replaceable import has_ended
 
 DENY = document("AuthorizationPolicy", "deny", {"selector": {"matchLabels": {"app": "pg"}}, "action": "DENY", "rules": [{}]})
+ECHO = f"""
+import asyncio, sys
+async def echo(reader, writer):
+    writer.write(b"n2")
+    while data := await reader.read(100):
+        writer.write(data)
+async def serve():
+    await (await asyncio.start_server(echo, sys.argv[1], {DATABASE_PORT})).serve_forever()
+asyncio.run(serve())
+"""
 CHECKS = ["--service-check", f"db={CHECK_PORT}/primary", "--service-check", f"db-replicas={CHECK_PORT}/replica", "--end-connections"]
 
 
@@ -52,6 +67,33 @@ def test_the_oldest_process_is_listed_counted_and_follows_a_policy(lab):
     lab.apply(DENY)
     assert not session.works()
     eventually(lambda: all(map(has_ended, oldest.values())), "the old processes end", 60)
+
+
+def test_idle_connections_outlast_five_reloads(mesh_node, request):
+    """--whole opens 10,000, and prints what they and the old processes cost."""
+    def kilobytes(pid, field="RssAnon"):
+        return int(re.search(rf"{field}:\s*(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1])
+
+    count = 10_000 if request.config.getoption("--whole") else 100
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with LastingLab(mesh_node) as lab:
+        file = pathlib.Path(lab.cluster_file)
+        file.write_text(json.dumps(json.loads(file.read_text()) | {"limits": {"connections": count + 500, "connectionsPerSource": count + 500}}))
+        lab.open()
+        lab.run("pg", DATABASE_PORT, [sys.executable, "-c", ECHO, lab.addresses["n2"]], "n2", ["--protocol", "tcp"])
+        lab.session()
+        empty = {node: kilobytes(lab.pid(node)) for node in lab.addresses}
+        for _ in range(count):
+            lab.session()
+        print({node: f"{(kilobytes(lab.pid(node)) - before) / count:.1f} KiB for a connection" for node, before in empty.items()})
+        for _ in range(5):
+            for node in lab.addresses:
+                lab.reload(node)
+            lab.session()
+        for node in lab.addresses:
+            eventually(lambda: sum(map(bool, lab.old_processes(node).values())) == 5, "five old processes report", 60)
+            print(node, [f"{kilobytes(pid) >> 10} + {kilobytes(pid, 'RssFile') >> 10} MiB mapped" for pid in lab.old_processes(node)])
+        assert all(session.works() for session in lab.sessions)
 
 
 def test_a_withdrawn_password_ends_a_websocket_of_an_old_process(lab):
