@@ -9,6 +9,7 @@ public struct AttachedUnit: Hashable, Sendable {
   static let unitsDirectory = "/etc/systemd/system"
   private static let suffix = ".service"
   private static let sliceSuffix = ".slice"
+  private static let ownTemplates: [String] = ["mesh-workload@", "mesh-persistent@", "mesh-withdraw@", "mesh-container@"]
 
   public enum Kind: String, CaseIterable, Sendable { case service, socket, timer }
 
@@ -17,6 +18,8 @@ public struct AttachedUnit: Hashable, Sendable {
   public let kind: Kind
   /// The unit that runs the application. That of a socket or timer may have another name, or be a template.
   public var service: String
+  /// Its registration lasts until `detach`, as its processes may outlive the service.
+  public var isPersistent: Bool = false
 
   public init(_ text: String) throws(CaptureError) {
     name = text.hasSuffix(Self.suffix) ? String(text.dropLast(Self.suffix.count)) : text
@@ -30,7 +33,7 @@ public struct AttachedUnit: Hashable, Sendable {
         "a unit is named like reviews.service, reviews@1.service or reviews.socket, in at most \(CaptureLimits.unitNameBytesMax) letters, digits "
           + "and -_.@, not \(text.debugDescription)")
     }
-    guard name != "mesh-node", !["mesh-workload@", "mesh-withdraw@", "mesh-container@"].contains(where: name.hasPrefix) else {
+    guard name != "mesh-node", !Self.ownTemplates.contains(where: name.hasPrefix) else {
       throw CaptureError("\(text) is a part of the mesh itself: name the application's unit")
     }
   }
@@ -49,7 +52,8 @@ public struct AttachedUnit: Hashable, Sendable {
   /// The default of `--service`.
   public var serviceName: String { ServiceName.made(of: unit.dropLast(kind.rawValue.count + 1).prefix { $0 != "@" }) }
   /// Holds the registration, from before the service starts until it has stopped.
-  public var workloadService: String { "mesh-workload@\(name)\(Self.suffix)" }
+  public var workloadService: String { isPersistent ? persistentService : "mesh-workload@\(name)\(Self.suffix)" }
+  public var persistentService: String { "mesh-persistent@\(name)\(Self.suffix)" }
   /// Is stopped ahead of the unit, and then withdraws the workload.
   public var withdrawService: String { "mesh-withdraw@\(name)\(Self.suffix)" }
 
@@ -109,7 +113,7 @@ public struct AttachedUnit: Hashable, Sendable {
 
   private func serviceDropIn(_ options: Options) -> [String] {
     var lines = ["[Unit]", "\(options.failsClosed ? "Requires" : "Wants")=\(workloadService)", "After=\(workloadService)"]
-    if kind == .service { lines.append("Wants=\(withdrawService)") }
+    if kind == .service, !isPersistent { lines.append("Wants=\(withdrawService)") }
     lines += ["", "[Service]", "Slice=\(slice(below: options.slice))"]
     if options.nameServiceSwitch != nil {
       lines.append("BindReadOnlyPaths=\(Self.nameServicePath(beside: dropInPath)):\(NameServiceSwitch.path)")

@@ -23,6 +23,9 @@ public struct UnitFacts: Sendable {
   /// Why attaching the service would not capture its application, and what to attach instead; nil when it would.
   public var obstacle: String? { ownNetwork ?? wrapper ?? container ?? escapedProcess }
 
+  /// A stop of the service may leave its other processes running, as Patroni's leaves PostgreSQL.
+  public var leavesProcesses: Bool { ["process", "none"].contains(self["KillMode"]) }
+
   /// The service that a socket or timer starts: a template with `Accept=yes`. nil when it starts another kind of unit.
   public var triggeredService: String? {
     if self["Accept"] == "yes" { return self["Id"].dropLast(".socket".count).prefix { $0 != "@" } + "@.service" }

@@ -21,8 +21,12 @@ struct LocalWorkloadCompiler {
       var record = entry.record
       if record.isNodeGateway { record.ports = [] }
       var candidates = catalog.services(of: record)
-      // The first service of a port stands for it, which is not for a name that spans sites.
-      candidates = candidates.filter { catalog.entries[$0].span == nil } + candidates.filter { catalog.entries[$0].span != nil }
+      // The first service of a port stands for it, which is neither for a name that spans sites nor for one that a check grants.
+      let further = Set(record.serviceNames.dropFirst())
+      func isSecondary(_ index: Int) -> Bool {
+        catalog.entries[index].span != nil || further.contains(catalog.entries[index].service.name)
+      }
+      candidates = candidates.filter { !isSecondary($0) } + candidates.filter(isSecondary)
       let fronts = servicesBeforePorts(record, among: candidates)
       let behind = fronts.map(\.first)
       for (port, service) in behind.enumerated() {

@@ -169,8 +169,8 @@ extension Problem.Code {
     case .noEndpoint:
       Entry(
         .error, "A service has no healthy endpoint.",
-        advice: "Start a workload of it. `mesh-node services` says why a health check fails.",
-        remedy: "start a workload, or repair its health check; see mesh-node services")
+        advice: "Start a workload of it. `mesh-node describe service NAME` says why a health check fails.",
+        remedy: "start a workload, or repair its health check; see mesh-node describe service NAME")
     case .workloadStopped:
       Entry(
         .error, "A workload has stopped, and others still call its address.",

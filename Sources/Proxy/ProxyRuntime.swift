@@ -311,7 +311,7 @@ public final class ProxyRuntime: Sendable {
 
   /// The calls to workloads and gateways of this node.
   public func recordedCalls() async -> CallReport {
-    let workers = await collect { (calls: $0.telemetry.calls, reading: $0.telemetry.metrics.reading) }
+    let workers = await collect { (calls: $0.calls.withOpenConnections, reading: $0.telemetry.metrics.reading) }
     let (serving, earlier) = book.withLock { ($0.serving, $0.earlierCalls) }
     return CallReport(
       of: workers.map { ($0.calls, $0.reading.flowLabels) },

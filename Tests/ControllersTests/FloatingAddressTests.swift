@@ -28,7 +28,7 @@ import Transport
       }
     }
     try await running(controller) {
-      try cluster.apply(Self.ranges("10.0.0.0/24\\n127.0.0.0/8"))
+      try cluster.apply(Self.ranges("10.0.0.0/24"))
       try await eventually("the address is reported") { rows.withLock { $0 == ["10.0.0.100"] } }
       host.withLock { $0 = Set((1...70).map { "10.0.0.\($0)" }) }
       try await eventually("64 others are") { rows.withLock { $0.count == 64 && !$0.contains("10.0.0.100") } }
@@ -36,6 +36,11 @@ import Transport
       try cluster.apply(Self.ranges(""))
       try await eventually("none is") { rows.withLock { $0.isEmpty } }
     }
+  }
+
+  @Test(arguments: ["10.0.0.100/24", "0.0.0.0/0", "127.0.0.1", "240.240.0.1", "::/0"])
+  func `a range that cannot be meant is refused`(text: String) throws {
+    #expect(FloatingAddresses.obstacle(of: try #require(AddressBlock(text))) != nil)
   }
 
   @Test func `a worker node holds only the ranges that name it`() throws {

@@ -31,7 +31,8 @@ struct ObjectDescriber {
       description.note(reachable, of: behind)
       let endpoints = snapshot.clusters.filter { $0.service.map { snapshot.services[$0].host } == found.host }.flatMap(
         \.endpoints)
-      description.sections += await failedChecks(of: endpoints.compactMap(\.workload).map { snapshot.workloads[$0] })
+      description.sections += await failedChecks(
+        of: endpoints.compactMap(\.workload).map { snapshot.workloads[$0] }, in: found.name)
       return description
     case "workload", "workloads", "pod", "po":
       let found = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && ($0.name == name || $0.app == name) }
@@ -49,10 +50,13 @@ struct ObjectDescriber {
     }
   }
 
-  private func failedChecks(of workloads: [WorkloadFacts]) async -> [DescriptionInfo.Section] {
+  private func failedChecks(of workloads: [WorkloadFacts], in service: String? = nil) async -> [DescriptionInfo.Section] {
     let wanted = Set(workloads.map { [$0.namespace, $0.name, $0.node.string] })
     let listed = ServiceDirectory(node: node).workloads().filter { wanted.contains([$0.namespace, $0.name, $0.node]) }
-    let lines = await HealthFailures(node: node).addingReasons(to: listed).compactMap { workload in
+    let checked = service.flatMap { name in
+      workloads.contains { FailoverLabels.results(in: $0.labels)[name] == false } ? name : nil
+    }
+    let lines = await HealthFailures(node: node).addingReasons(to: listed, in: checked).compactMap { workload in
       workload.reason.map { "\(workload.name) on \(workload.node): \($0)" }
     }
     return lines.isEmpty ? [] : [DescriptionInfo.Section("Not healthy", Array(lines.prefix(AdminLimits.endpointsShownMax)))]

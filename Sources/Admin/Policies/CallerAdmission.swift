@@ -40,10 +40,13 @@ struct CallerAdmission {
     if !request.remove {
       policy.admit(principals, at: ports)
     } else if !policy.remove(principals, at: ports) {
+      let access = await node.snapshots.accessPreview(with: [])
+      let others = identities.sorted().compactMap { Self.admission(of: $0, request, target, by: access) }
       throw AdminFailure(
         code: .notFound,
         message: "\(Self.title(target)) has no rule for \(principals.sorted().joined(separator: ", "))"
-          + (ports.isEmpty ? "" : " with just these ports; without --port the caller leaves every rule"))
+          + (ports.isEmpty ? "" : " with just these ports; without --port the caller leaves every rule")
+          + others.map { "; \($0)" }.joined())
     }
     let changes = ConfigurationChanges(node: node, client: client)
     let change = ConfigChange(
@@ -98,13 +101,8 @@ struct CallerAdmission {
     -> [String]
   {
     let name = target.name
-    func call(from caller: String, port: UInt16, to workload: WorkloadFacts? = nil) -> RecordedCall {
-      let called = workload ?? target.workloads[0]
-      return RecordedCall(
-        from: caller, to: (target.namespace, called.name, target.label?.value ?? called.app), port: port, protocol: "tcp")
-    }
     func isOpen(_ workload: WorkloadFacts) -> Bool {
-      access.before.policies(for: call(from: "", port: 0, to: workload)).allSatisfy { $0.requests.allow == nil }
+      access.before.policies(for: target.call(from: "", port: 0, to: workload)).allSatisfy { $0.requests.allow == nil }
     }
     var notes: [String] = []
     let open =
@@ -117,16 +115,28 @@ struct CallerAdmission {
     }
     let ports = request.ports.isEmpty ? target.ports.sorted() : request.ports
     for identity in identities.sorted() {
-      let answers = ports.map { call(from: identity, port: $0) }.map {
-        PolicyCheck.answer(to: $0, by: access.after.policies(for: $0))
-      }
       if request.remove {
-        if answers.contains(.allowed) { notes.append("another rule or policy still admits \(identity) to \(name)") }
-      } else {
-        for case .refused(let reason) in answers.prefix(1) { notes.append("\(identity) is refused all the same: \(reason)") }
+        notes += [admission(of: identity, request, target, by: access.after)].compactMap(\.self)
+      } else if let call = ports.first.map({ target.call(from: identity, port: $0) }),
+        case .refused(let reason) = PolicyCheck.answer(to: call, by: access.after.policies(for: call))
+      {
+        notes.append("\(identity) is refused all the same: \(reason)")
       }
     }
     return notes
+  }
+
+  /// Nil where the policies do not admit the caller.
+  private static func admission(of identity: String, _ request: AllowRequest, _ target: AllowTarget, by access: AccessPreview)
+    -> String?
+  {
+    let calls = (request.ports.isEmpty ? target.ports.sorted() : request.ports).map { target.call(from: identity, port: $0) }
+    guard let call = calls.first(where: { PolicyCheck.answer(to: $0, by: access.policies(for: $0)) == .allowed }) else {
+      return nil
+    }
+    let rule = PolicyCheck.rule(admitting: call, among: access.policies(for: call))
+    return "another rule or policy still admits \(identity) to \(target.name)"
+      + (rule.map { ": change \($0) with mesh-node edit" } ?? "")
   }
 
   private static func notes(on policy: CallerPolicy, _ request: AllowRequest, _ target: AllowTarget, _ shared: [SharedAccount])
@@ -143,5 +153,12 @@ struct CallerAdmission {
           + "\(target.policyName) -n \(target.namespace)")
     }
     return notes
+  }
+}
+
+extension AllowTarget {
+  fileprivate func call(from caller: String, port: UInt16, to workload: WorkloadFacts? = nil) -> RecordedCall {
+    let called = workload ?? workloads[0]
+    return RecordedCall(from: caller, to: (namespace, called.name, label?.value ?? called.app), port: port, protocol: "tcp")
   }
 }

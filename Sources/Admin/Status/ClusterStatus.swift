@@ -127,7 +127,9 @@ struct ClusterStatus {
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
       hardened: view.control.rights.isHardened, replacedProcesses: ReplacedProcessFeed(node: node).processes,
       floatingAddresses: serving?.floatingHolders,
-      stoppedUnits: serving?.stoppedUnits.map { StoppedUnitInfo(unit: $0.unit, ports: $0.ports, closedPorts: $0.closedPorts) },
+      stoppedUnits: node.snapshots.attachedUnits.withoutProcesses(besides: serving?.stoppedUnits ?? []).map {
+        StoppedUnitInfo(unit: $0.unit, ports: $0.ports, closedPorts: $0.closedPorts)
+      },
       leftoverConnections: serving?.followed?.endings.detached.isEmpty == false ? await node.proxy.leftoverConnections() : 0
     )
   }

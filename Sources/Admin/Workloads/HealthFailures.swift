@@ -7,9 +7,16 @@ import Primitives
 struct HealthFailures {
   let node: NodeServices
 
-  /// Of this node's workloads, by `namespace/name`.
+  /// Of this node's workloads, by `namespace/name`, and for their further services by `namespace/name/service`.
   func own() async -> [String: String] {
-    Dictionary(uniqueKeysWithValues: await explained().map { ("\($0.key)", $0.text) })
+    var texts = Dictionary(uniqueKeysWithValues: await explained().map { ("\($0.key)", $0.text) })
+    for (key, errors) in await node.workloads.failedServiceChecks {
+      for (check, error) in errors {
+        texts["\(key)/\(check.service)"] =
+          "its check for \(check.service) (GET \(check.path) at port \(check.port)) fails: \(error)"
+      }
+    }
+    return texts
   }
 
   /// For `status`: the workloads that have not been healthy yet.
@@ -18,15 +25,18 @@ struct HealthFailures {
   }
 
   /// Asks the nodes of the workloads that are not healthy. One that does not answer soon adds no reason.
-  func addingReasons(to workloads: [WorkloadInfo]) async -> [WorkloadInfo] {
-    let failing = Set(workloads.filter { $0.health == "starting" || $0.health == "unhealthy" }.map(\.node))
+  ///
+  /// - Parameter service: whose endpoints the workloads are, where some of them fail a check for it.
+  func addingReasons(to workloads: [WorkloadInfo], in service: String? = nil) async -> [WorkloadInfo] {
+    let failing = Set(workloads.filter { service != nil || $0.health == "starting" || $0.health == "unhealthy" }.map(\.node))
     let asked = node.cluster.view.aliveNodes.filter { failing.contains($0.string) }
     let replies = await askAll(asked) { [node] in try? await NodeInspection(node: node).healthFailures(on: $0) }
     var reasons: [String: [String: String]] = [:]
     for reply in replies { reasons[reply.key.string] = reply.value }
     return workloads.map { workload in
       var workload = workload
-      workload.reason = reasons[workload.node]?["\(workload.namespace)/\(workload.name)"]
+      let (key, known) = ("\(workload.namespace)/\(workload.name)", reasons[workload.node] ?? [:])
+      workload.reason = known[key] ?? service.flatMap { known["\(key)/\($0)"] }
       return workload
     }
   }

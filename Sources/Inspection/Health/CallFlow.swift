@@ -58,7 +58,10 @@ public struct CallFlow: Sendable {
 
   // MARK: Judged
 
-  public var level: HealthLevel { isFailing ? .failing : isSlow || isOftenAbandoned ? .atRisk : .usual }
+  public var level: HealthLevel { hadResets ? .atRisk : isFailing ? .failing : isSlow || isOftenAbandoned ? .atRisk : .usual }
+
+  /// A failover resets all sessions at once. Those that have replaced them stay open, and so are no calls that could outweigh that.
+  var hadResets: Bool { fault?.status == 0 && fault?.outcome.failure == .reset && latest.failures == 0 && isFailing }
 
   /// By what is shown, or where that is next to nothing, by 15 minutes: a single failure of a quiet service is none.
   var isFailing: Bool {

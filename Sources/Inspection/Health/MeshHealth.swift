@@ -217,8 +217,18 @@ public struct MeshHealth: Sendable {
 
   private mutating func judgeSlowServices() {
     for service in graph.services.indices where services[service] == .usual {
-      guard let (cause, remedy) = slowness(of: graph.services[service]) else { continue }
       let party = graph.services[service].party
+      let resets = graph.services[service].callers.map { graph.lines[$0].flow }.filter(\.hadResets).reduce(0) {
+        $0 + $1.failures
+      }
+      if resets > 0 {
+        say(
+          .serviceFailing, .atRisk, "\(resets) connections to \(party.name) were reset lately, and none in the last seconds",
+          Self.link("service", "name", party.id), service: service
+        ) { $0.remedy = "unless it has restarted or failed over, read its log" }
+        continue
+      }
+      guard let (cause, remedy) = slowness(of: graph.services[service]) else { continue }
       say(.serviceSlow, .atRisk, "\(party.name) is slow: \(cause)", Self.link("service", "name", party.id), service: service) {
         $0.remedy = remedy ?? $0.remedy
       }

@@ -27,6 +27,15 @@ public struct PolicyCheck {
     return answers.allSatisfy { $0 == first } ? first : .open(because: "it depends on the Gateway whose route it takes")
   }
 
+  /// The rule that admits a connection, where one does.
+  public static func rule(admitting call: RecordedCall, among all: [AccessPolicies]) -> String? {
+    let peer = (try? SPIFFEID(parsing: call.caller)).map { PeerIdentity($0) }
+    let facts = PolicyAttributes(
+      peer: peer, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: call.port)
+    return all.lazy.map { Authorizer($0.connections).decide(facts, nil as RecordedRequest?) }.first(where: \.isAllowed)?.rule?
+      .place
+  }
+
   public func answer(to call: RecordedCall) -> Answer {
     let isRequest = call.isRequest
     let peer = (try? SPIFFEID(parsing: call.caller)).map { PeerIdentity($0) }

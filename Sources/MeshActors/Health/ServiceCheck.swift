@@ -27,14 +27,19 @@ public struct ServiceCheck: Sendable, Hashable {
   }
 
   /// Tells of each change until it is cancelled.
-  func watch(_ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (Bool) async -> Void) async {
-    var (tally, isPassing) = (HealthTally(), first)
+  func watch(
+    _ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (HealthVerdict) async -> Void
+  ) async {
+    var (tally, grace, isPassing) = (HealthTally(), AgentGracePeriod(), first)
+    var told: HealthVerdict? = first ? .healthy : nil
     let own = workload.healthCheck
     while !Task.isCancelled {
-      let verdict = tally.count(await probe(workload, on: loop), isHealthy: isPassing, own)
-      if let verdict, !Task.isCancelled {
-        isPassing = verdict == .healthy
-        await changed(isPassing)
+      let verdict = await probe(workload, on: loop)
+      if await !grace.excuses(verdict, at: port, of: workload, isHealthy: isPassing, on: loop) {
+        if tally.count(verdict, isHealthy: isPassing, own) != nil { isPassing.toggle() }
+        if isPassing == (verdict == .healthy), exchange(&told, with: verdict) != verdict, !Task.isCancelled {
+          await changed(verdict)
+        }
       }
       try? await Task.sleep(for: tally.isUndecided(isHealthy: isPassing) ? min(.milliseconds(100), own.period) : own.period)
     }

@@ -343,13 +343,14 @@ public actor SnapshotPublisher {
     besides captures: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus]
   ) -> [(unit: StoppedUnit, closed: ClosedPorts?)] {
     let (node, detached) = (cluster.local.name, endingsFeed.endings.detached)
-    let running = (captures.isEmpty ? [] : snapshot.localWorkloads).map { snapshot.workloads[$0.workload] }.compactMap {
-      facts in
+    // Exactly those that get rules: a registration comes before its row, and goes after it.
+    let served = (captures.isEmpty ? [] : snapshot.localWorkloads).filter { $0.outboundPort != nil }
+    let running = served.map { snapshot.workloads[$0.workload] }.compactMap { facts in
       WorkloadKey(facts).flatMap { captures[$0] }.map { (facts: facts, settings: $0) }
     }
     return attachedUnits.stopped(besides: running) { detached.contains($0.workload(on: node).key) }.map { record in
       let taken =
-        captures.values.flatMap(\.inboundPorts) + listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
+        running.flatMap(\.settings.inboundPorts) + listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
       let ports = record.ports.filter { !taken.contains($0) }
       let closed = ports.filter { record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: $0) }
       let exclusions = closed.isEmpty ? nil : try? Exclusions(outbound: [], inbound: record.excluded)

@@ -42,6 +42,8 @@ public struct StoppedUnit: Sendable {
   public let ports: [UInt16]
   /// Other hosts are refused there.
   public let closedPorts: [UInt16]
+  /// Its ports are still captured, and its policies apply there.
+  public var isRegistered: Bool = false
 }
 
 /// Remembers the attached units of this host over their stops and the node's, so that their ports stay guarded until `detach`.
@@ -70,6 +72,18 @@ public final class AttachedUnits: Sendable {
       }
       records = records.filter { !detached($0.value) && !$0.value.ports.isEmpty }
     }.filter { !groups.contains($0.controlGroup) }
+  }
+
+  /// The stopped units, and the services that have no process although their registration persists.
+  public func withoutProcesses(besides stopped: [StoppedUnit]) -> [StoppedUnit] {
+    let idle = records.withLock { $0.values }.filter { record in
+      record.unit.hasSuffix(".service") && !stopped.contains { $0.unit == record.unit }
+        && (try? ControlGroup("\(record.controlGroup)/\(record.unit)"))?.id == nil
+    }
+    return stopped
+      + idle.sorted { $0.unit < $1.unit }.map {
+        StoppedUnit(unit: $0.unit, ports: $0.ports, closedPorts: [], isRegistered: true)
+      }
   }
 
   /// For a unit that was detached while the node did not run, or by hand. False where there is none.

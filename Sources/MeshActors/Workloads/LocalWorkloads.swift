@@ -23,6 +23,7 @@ public actor LocalWorkloads {
     var failedCheck: FailedCheck?
     /// Of `registration.serviceChecks`.
     var passing: Set<ServiceCheck> = []
+    var serviceErrors: [ServiceCheck: String] = [:]
   }
 
   /// Times of the health check; a healthy workload is published at once, an unhealthy one taken out soon.
@@ -140,6 +141,9 @@ public actor LocalWorkloads {
   public var failedChecks: [WorkloadKey: FailedCheck] {
     entries.filter { $0.value.health == .starting || $0.value.health == .unhealthy }.compactMapValues(\.failedCheck)
   }
+
+  /// Why workloads are no endpoints of their further services.
+  public var failedServiceChecks: [WorkloadKey: [ServiceCheck: String]] { entries.mapValues(\.serviceErrors) }
 
   public func users(of key: WorkloadKey) -> WorkloadUsers? { entries[key]?.registration.access }
 
@@ -335,7 +339,7 @@ public actor LocalWorkloads {
         let isPassing = entries[registration.key]?.passing.contains(check) == true
         group.addTask { [loop] in
           await check.watch(registration, isPassing: isPassing, on: loop) {
-            await self.note(check, isPassing: $0, registration.key, token)
+            await self.note($0, of: check, registration.key, token)
           }
         }
       }
@@ -343,14 +347,15 @@ public actor LocalWorkloads {
     }
   }
 
-  private func note(_ check: ServiceCheck, isPassing: Bool, _ key: WorkloadKey, _ token: UInt64) async {
-    guard entries[key]?.token == token else { return }
-    if isPassing { entries[key]?.passing.insert(check) } else { entries[key]?.passing.remove(check) }
-    try? await publish(key)
+  private func note(_ verdict: HealthVerdict, of check: ServiceCheck, _ key: WorkloadKey, _ token: UInt64) async {
+    guard let before = entries[key], before.token == token else { return }
+    entries[key]?.serviceErrors[check] = if case .unhealthy(let error) = verdict { error } else { nil }
+    if verdict == .healthy { entries[key]?.passing.insert(check) } else { entries[key]?.passing.remove(check) }
+    if entries[key]?.passing != before.passing { try? await publish(key) }
   }
 
   private func watch(_ key: WorkloadKey, token: UInt64) async {
-    var tally = HealthTally()
+    var (tally, grace) = (HealthTally(), AgentGracePeriod())
     if let delay = entries[key]?.registration.healthCheck.initialDelay { try? await Task.sleep(for: delay) }
     var report = FirstFailureReport(from: .now, gracePeriod: timing.startingGracePeriod)
     while true {
@@ -359,7 +364,10 @@ public actor LocalWorkloads {
       let registration = entry.registration
       let check = registration.healthCheck
       let address = (check.port ?? registration.port?.port).flatMap { SocketAddress(endpoint: registration.address, port: $0) }
-      let verdict = await HealthProbe.probe(address, check, on: loop)
+      var verdict = await HealthProbe.probe(address, check, on: loop)
+      if await grace.excuses(verdict, at: check.port, of: registration, isHealthy: entry.health == .healthy, on: loop) {
+        verdict = .healthy
+      }
       guard !Task.isCancelled, entries[key]?.token == token else { return }
       var failed: FailedCheck?
       if case .unhealthy(let error) = verdict {

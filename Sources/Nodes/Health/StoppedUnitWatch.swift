@@ -21,7 +21,7 @@ actor StoppedUnitWatch: NodeComponent {
     while (try? await Task.sleep(for: Self.interval)) != nil {
       let stopped = await snapshots.serving?.stoppedUnits ?? []
       if !stopped.isEmpty, snapshots.attachedUnits.forgetDetached() { await snapshots.refresh() }
-      let found = Self.strangers(at: stopped)
+      let found = Self.strangers(at: snapshots.attachedUnits.withoutProcesses(besides: stopped))
       // A unit that runs is without its registration for a second when the process that holds it starts anew.
       strangers = found.filter(before.contains)
       before = found
@@ -35,11 +35,11 @@ actor StoppedUnitWatch: NodeComponent {
     let open = Set(ListeningSockets.ofThisHost.addresses.filter { $0.ip?.isLoopback == false }.compactMap(\.port))
     return stopped.flatMap { unit in
       unit.ports.filter(open.contains).map { port in
-        let isClosed = unit.closedPorts.contains(port)
-        return Problem(
-          .strangerOnPort,
-          "\(unit.unit) is not in the mesh now, and a program listens on its port \(port); "
-            + (isClosed ? "other hosts are refused there" : "other hosts reach it in plain text"))
+        let effect =
+          unit.isRegistered
+          ? "it gets the calls that the unit's policies admit"
+          : unit.closedPorts.contains(port) ? "other hosts are refused there" : "other hosts reach it in plain text"
+        return Problem(.strangerOnPort, "\(unit.unit) does not run, and a program listens on its port \(port); \(effect)")
       }
     }
   }

@@ -30,6 +30,24 @@ struct CallRecorder {
     note(entrance, from: source, isRefused: isRefused, [], method: 0..<0, path: 0..<0, host: 0..<0)
   }
 
+  /// The record, in which a connection without an identity that is still open counts as made now. It is not one of the past,
+  /// although its caller may have joined the mesh since.
+  var withOpenConnections: CallRecord {
+    var record = worker.telemetry.calls
+    guard worker.state.options.recordsCalls else { return record }
+    let none: [UInt8] = []
+    for case let forwarding as TCPForwarding in worker.clientConnections where !forwarding.carriesHTTP {
+      guard forwarding.phase == .relaying, let inbound = forwarding.inboundAdmission, let hop = forwarding.workloadHop,
+        !hop.isSecure
+      else { continue }
+      let entrance = CallRecord.Entrance(worker.telemetry.flow(hop, forwarding.state), port: inbound.target.port, .tcp)
+      record.note(
+        entrance, from: forwarding.caller.plainSource, isRefused: false, isNew: false, at: worker.loop.now, method: none.span,
+        path: none.span, host: none.span)
+    }
+    return record
+  }
+
   /// A client of a gateway, who has no identity.
   func entrance(
     at gateway: Int, from caller: DownstreamConnectionInfo, _ requestProtocol: RequestProtocol, _ state: ServingState

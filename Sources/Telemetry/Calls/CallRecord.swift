@@ -93,9 +93,11 @@ public struct CallRecord: Sendable {
   /// - Parameters:
   ///   - source: of a caller without an identity; zero for any other.
   ///   - isRefused: by a policy.
+  ///   - isNew: false for a connection that was counted before, and is still open.
   ///   - method: empty of an opaque connection, as path and host are.
   public mutating func note(
-    _ entrance: Entrance, from source: PlainSources.Address = .zero, isRefused: Bool, at now: Instant, method: Span<UInt8>,
+    _ entrance: Entrance, from source: PlainSources.Address = .zero, isRefused: Bool, isNew: Bool = true, at now: Instant,
+    method: Span<UInt8>,
     path: Span<UInt8>, host: Span<UInt8>
   ) {
     var hash = CallHash(seed ^ entrance.packed)
@@ -118,7 +120,7 @@ public struct CallRecord: Sendable {
       missed &+= 1
       return
     }
-    counts[call].add(isRefused: isRefused, at: now)
+    if isNew { counts[call].add(isRefused: isRefused, at: now) } else { counts[call].last = now }
     guard isPlain, !isRefused else { return }
     counts[call].sources |= recent[place].source.bit
     sources.note(recent[place].source, at: now)

@@ -49,7 +49,11 @@ extension AttachedUnit {
       try Self.detach([self])
       throw CommandFailure(problem)
     }
+    // Nothing else would end the registration of an earlier attachment.
+    if !isPersistent, hasPersistentRegistration { try Systemctl.run("stop", persistentService) }
   }
+
+  var hasPersistentRegistration: Bool { (try? Systemctl.property("ActiveState", of: persistentService)) == "active" }
 
   private func problemOfLoaded(_ options: Options) throws -> String? {
     let loaded = try Systemctl.facts(of: shownService)
@@ -68,7 +72,9 @@ extension AttachedUnit {
   /// A socket stays open meanwhile, and a timer's job is not interrupted.
   func restart() throws {
     switch kind {
-    case .service: try Systemctl.run("restart", service)
+    case .service:
+      // In one transaction, which keeps their order.
+      try Systemctl.run(["restart", service] + (isPersistent ? [persistentService] : []))
     case .socket where !isTemplate: try Systemctl.run("try-restart", workloadService, service)
     case .socket, .timer: try Systemctl.run("try-restart", workloadService)
     }
@@ -90,7 +96,7 @@ extension AttachedUnit {
     for path in units.flatMap(\.writtenPaths) { try UnitFile.remove(path) }
     if Systemctl.isRunning, !units.isEmpty {
       try Systemctl.run("daemon-reload")
-      _ = try? Systemctl.run(["stop"] + units.flatMap { [$0.withdrawService, $0.workloadService] })
+      _ = try? Systemctl.run(["stop"] + units.flatMap { [$0.withdrawService, $0.workloadService, $0.persistentService] })
     }
     for unit in units { try UnitFile.remove(unit.optionsFile.path) }
   }

@@ -74,7 +74,7 @@ enum NodeChecks {
   }
 
   /// From the peer's report for `diagnose`, which earlier versions give, too.
-  private static func version(ofPeer name: String, _ client: AdminClient) -> String? {
+  static func version(ofPeer name: String, _ client: AdminClient) -> String? {
     let query = "part=state&node=\(name)"
     let report = try? client.call(AdminAPI.diagnosis, query: query, timeout: CheckLimits.connectTimeout)
     let lines = report?.files.first { $0.name == "status.yaml" }?.text.split(separator: "\n")

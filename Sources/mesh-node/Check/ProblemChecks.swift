@@ -50,7 +50,7 @@ enum ProblemChecks {
       }, by: \.command)
     let names = found.sorted { $0.key < $1.key }.map { "\($0.key) (process \($0.value.map(\.pid).min() ?? 0))" }
     return
-      "\(names.isEmpty ? "that program" : names.joined(separator: ", ")) runs outside the unit, so it has no identity and gets no calls of the mesh"
+      "\(names.isEmpty ? "that program" : names.joined(separator: ", ")) was not started by the unit, or has outlived it, so its own calls have no identity"
   }
 
   private static func area(of code: Problem.Code) -> CheckResult.Area {

@@ -103,7 +103,7 @@ struct AdminSocket: Sendable {
       return CommandFailure(
         """
         node \(node) is not running here (no one answers at \(path))
-        to start it: \(isInstalled ? "sudo systemctl start mesh-node" : "mesh-node start --node \(node)")
+        to start it: \(isInstalled ? Maintenance.startCommand : "mesh-node start --node \(node)")
         """)
     case EAGAIN: return CommandFailure("node \(node) accepts no connection at \(path); its process may be frozen")
     default: return CommandFailure("connecting to \(path): \(errorText(code))")

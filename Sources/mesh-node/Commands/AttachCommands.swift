@@ -129,8 +129,13 @@ extension Command {
     options.run = workload.run
     options.withdraw = workload.place + ["--namespace=\(request.namespace)", request.workloadName]
     options.failsClosed = try CaptureOptions(arguments).failsClosed
+    // An HTTP server gains more from being withdrawn before it stops.
+    unit.isPersistent = unit.kind == .service && facts.leavesProcesses && request.protocol == "tcp"
     try unit.attach(options)
     var lines = ["\(unit.unit) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
+    if request.serviceChecks != nil {
+      (try? AdminClient(arguments))?.warnOfOlderNodes("callers there do not reach the services of --service-check")
+    }
     if request.takesCallersForLocal {
       lines.append(
         "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")
@@ -138,6 +143,8 @@ extension Command {
     if arguments.flag("now"), try Systemctl.property("ActiveState", of: unit.unit) == "active" {
       if unit.kind == .service { Terminal.errorLine("restarting \(unit.service) …") }
       try unit.restart()
+    } else if unit.hasPersistentRegistration {
+      lines.append("the new options hold after this, which ends its connections: systemctl restart \(unit.persistentService)")
     } else if unit.kind == .service {
       lines.append("it is captured from its next start: systemctl restart \(unit.service)")
     } else {

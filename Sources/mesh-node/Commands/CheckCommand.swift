@@ -71,6 +71,11 @@ extension Command {
         return results + [.error(.rights, failure.message, why: "the node cannot be checked", fix: "use sudo")]
       }
     }
+    if Maintenance.hasBegun, file.path == InstalledNode.clusterFile {
+      results.append(
+        .warning(
+          .node, "this host is in maintenance", why: "its attached units may be stopped", fix: "mesh-node maintenance end"))
+    }
     results += ClusterChecks.firstConfiguration(of: file, on: node)
     _ = try? ProcessSettings.raiseDescriptorLimit()
     results += [HostChecks.openFiles] + node.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }

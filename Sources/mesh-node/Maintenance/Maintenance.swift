@@ -15,6 +15,8 @@ struct Maintenance {
 
   static var hasBegun: Bool { fileExists(recordPath) }
 
+  static var startCommand: String { hasBegun ? "sudo mesh-node maintenance end" : "sudo systemctl start mesh-node" }
+
   private var recorded: [AttachedUnit] { (HostFile.lines(Self.recordPath) ?? []).compactMap { try? AttachedUnit(String($0)) } }
 
   func begin(isForced: Bool) throws -> String {
@@ -28,6 +30,8 @@ struct Maintenance {
       Terminal.errorLine("stopping \(running.map(\.unit).joined(separator: ", ")) …")
       try Systemctl.run(["stop"] + running.flatMap(Self.systemdUnits))
     }
+    let persistent = AttachedUnit.all.filter(\.hasPersistentRegistration).map(\.persistentService)
+    if !persistent.isEmpty { try Systemctl.run(["stop"] + persistent) }
     Terminal.errorLine("stopping node \(client.node) …")
     try Systemctl.run("stop", InstalledNode.unit)
     return "node \(client.node) and its attached units are stopped; to bring them back: mesh-node maintenance end"

@@ -185,6 +185,16 @@ def test_a_failover_ends_only_the_connections_to_the_former_primary(three):
     assert {Session(lab.place("db")).server for _ in range(10)} == {"n3"}
 
 
+def test_a_primary_stays_while_only_its_agent_is_away(lab):
+    lab.run_database("n2", "--health-port", str(CHECK_PORT), "--health-path", "/primary", *CHECKS)
+    session = lab.session("db")
+    eventually(lambda: "at port 8008) fails: answered with 503" in lab.command("describe", "service", "db-replicas"), "the reason is shown", 60)
+    began = time.monotonic()
+    lab.servers[-1].stop()
+    eventually(session.has_ended, "the connection ends", 60)
+    assert time.monotonic() - began >= 9
+
+
 def test_connections_to_a_host_that_is_gone_end_when_its_node_is_dead(three):
     three.run_database("n2", "--health-port", str(CHECK_PORT), "--health-path", "/primary", "--end-connections")
     session = three.session()

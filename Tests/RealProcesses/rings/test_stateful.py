@@ -59,6 +59,7 @@ def test_suggested_policies_and_the_operators_make_a_default_deny(system):
     if system.is_whole:
         h1.run("mesh-node allow app queue")
     assert not h1.succeeds(as_unit("app", "redis-cli -h h2 ping | grep PONG"))
+    h1.refuses("mesh-node allow --remove app pg", "pg-callers")
     assert not h1.succeeds("etcdctl endpoint health --cluster")
     h1.run(f"{OPERATOR} etcdctl endpoint health --cluster --command-timeout 1m")
     h1.run(f"PGPASSWORD=pw {OPERATOR} pg_basebackup -c fast -h h2 -U replicator -D /tmp/backup; rm -r /tmp/backup")
@@ -91,6 +92,20 @@ def test_upgrades_end_no_connection_and_a_policy_does(system, timed):
         assert not timed or time.monotonic() - began < 2
         h1.run("mesh-node delete --wait authorizationpolicy deny-app")
     assert history(system) == before
+
+
+def test_a_restart_of_patroni_alone_ends_no_session(system):
+    patronictl, before = f"{OPERATOR} patronictl -c /etc/patroni/config.yml", system.query("select pid from pg_stat_replication order by 1")
+    assert "db-replicas" not in [edge.split()[0].removeprefix("default/") for edge in system.h1.text("mesh-node edges").splitlines() if edge]
+    with system.client("news", f"{CLIENTS} listen h2") as news:
+        eventually(news, "the client listens", 60)
+        system.h1.run(f"{patronictl} pause --wait")
+        system.h2.run("systemctl restart patroni")
+        eventually(lambda: system.h1.succeeds(f"{patronictl} resume --wait"), "Patroni is back", 120)
+        system.query("notify news, 'still here'", "h2")
+        eventually(lambda: news() == ["ready", "still here"], "the idle session hears", 60)
+    system.await_replicas()
+    assert system.query("select pid from pg_stat_replication order by 1") == before
 
 
 def cost_of(system, change):
@@ -204,9 +219,15 @@ def test_the_port_of_a_stopped_unit_stays_guarded(system, timed):
 def test_maintenance_stops_the_applications_first(system):
     host = next(host for host in (system.h2, system.h3) if host.name != system.primary())
     system.await_replicas()
+    host.run("systemctl stop patroni; systemd-run -q --collect -u repair python3 -m http.server 5432")
+    eventually(lambda: "patroni.service does not run" in host.run("mesh-node check", check=False).stdout, "check names a stranger", 60)
+    assert not system.h1.succeeds(f"curl -sm 20 {host.name}:5432")
+    host.run("systemctl stop repair; systemctl start patroni")
+    system.await_replicas()
     host.run("mesh-node maintenance begin")
     stopped = {unit: int(host.text(f"systemctl show --value -p InactiveEnterTimestampMonotonic {unit}")) for unit in ("patroni", "etcd", "mesh-node")}
     assert 0 < stopped["patroni"] < stopped["mesh-node"] and not host.succeeds("systemctl is-active patroni etcd redis-server mesh-node")
+    host.run("dpkg -i /opt/mesh-node.deb; ! systemctl is-active mesh-node")
     assert "mesh-node maintenance end" in host.run("mesh-node check", check=False).stdout
     system.h1.refuses("mesh-node maintenance begin", "no quorum")
     system.query("insert into writes values (0)")

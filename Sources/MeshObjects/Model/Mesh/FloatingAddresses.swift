@@ -24,6 +24,16 @@ public struct FloatingAddresses: Hashable, Sendable {
     ranges = Self.lines(of: map).prefix(Self.rangesMax).compactMap(Self.range)
   }
 
+  /// Why no host can hold the addresses of a block for the others; nil where one can.
+  public static func obstacle(of block: AddressBlock) -> String? {
+    let reserved = AddressBlock.virtual + ["127.0.0.0/8", "::1"].compactMap { AddressBlock($0) }
+    if let other = reserved.first(where: { $0.contains(block.address) || block.contains($0.address) }) {
+      return "\(block) overlaps \(other), which every host has"
+    }
+    let hasHostBits = (block.bits..<block.address.count * 8).contains { block.address[$0 / 8] & (0x80 >> ($0 % 8)) != 0 }
+    return hasHostBits ? "\(block) would allow its whole network; for one address, leave out /\(block.bits)" : nil
+  }
+
   /// The value of `dataKey`.
   public var text: String { ranges.map { (["\($0.block)"] + $0.workerNodes).joined(separator: " ") + "\n" }.joined() }
 
@@ -42,7 +52,7 @@ public struct FloatingAddresses: Hashable, Sendable {
     }
     for words in lines where range(words) == nil {
       report.errorUnlessStored(
-        path, "'\(words.joined(separator: " ").prefix(80))' is no range",
+        path, AddressBlock(words[0]).flatMap(obstacle) ?? "'\(words.joined(separator: " ").prefix(80))' is no range",
         hint: "write an address or a block such as 10.0.0.96/28, and behind it the worker nodes that may hold it")
     }
   }
@@ -53,7 +63,9 @@ public struct FloatingAddresses: Hashable, Sendable {
   }
 
   private static func range(_ words: [String]) -> Range? {
-    guard let block = AddressBlock(words[0]), words.dropFirst().allSatisfy({ (try? NodeName($0)) != nil }) else { return nil }
+    guard let block = AddressBlock(words[0]), obstacle(of: block) == nil,
+      words.dropFirst().allSatisfy({ (try? NodeName($0)) != nil })
+    else { return nil }
     return Range(block, workerNodes: Array(words.dropFirst()))
   }
 }

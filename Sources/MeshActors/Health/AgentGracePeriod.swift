@@ -1,0 +1,28 @@
+import Membership
+import Networking
+import Primitives
+
+/// Keeps a workload in service while the agent that answers its check at another port restarts, as Patroni does beside PostgreSQL.
+struct AgentGracePeriod {
+  /// HAProxy waits nine seconds in Patroni's example, and a primary keeps its lock for thirty.
+  private static let length: Duration = .seconds(10)
+
+  private var end: ContinuousClock.Instant?
+
+  /// True where a failed check does not count yet: the agent has gone, and the application still takes connections.
+  mutating func excuses(
+    _ verdict: HealthVerdict, at agentPort: UInt16?, of workload: WorkloadRegistration, isHealthy: Bool, on loop: EventLoop
+  ) async -> Bool {
+    func accepts(_ port: UInt16) async -> Bool {
+      guard let address = SocketAddress(endpoint: workload.address, port: port) else { return false }
+      return await ConnectProbe.probe(address, within: workload.healthCheck.timeout, on: loop) == .healthy
+    }
+    guard verdict != .healthy, isHealthy, let agentPort, let port = workload.port?.port, port != agentPort else {
+      end = nil
+      return false
+    }
+    if end == nil, await !accepts(agentPort) { end = .now + Self.length }
+    guard let end, ContinuousClock.now < end else { return false }
+    return await accepts(port)
+  }
+}
