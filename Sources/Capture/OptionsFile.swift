@@ -26,6 +26,13 @@ public struct OptionsFile: Sendable {
     return value("--service=").map { (value("--namespace=") ?? "default", $0) }
   }
 
+  /// The further services of `--service-check`, in the namespace of `service`.
+  public var checkedServices: [String] {
+    let option = "--service-check="
+    let words = SystemFile.text(path)?.split(separator: "'") ?? []
+    return words.filter { $0.hasPrefix(option) }.map { String($0.dropFirst(option.count).prefix { $0 != "=" }) }
+  }
+
   /// The name of a unit's workload, which is the last argument of its withdrawal.
   public var workload: String? {
     let line = SystemFile.text(path)?.split(separator: "\n").first { $0.hasPrefix("WITHDRAW_OPTIONS=") }

@@ -157,7 +157,7 @@ import Testing
     await nodes.stop()
   }
 
-  @Test func `an idle connection survives a cut that ends its neighbour, which waits for an answer`() async throws {
+  @Test func `open connections survive a cut that a new one does not, also while they wait for an answer`() async throws {
     let (origin, line) = (Origin.echo(), Line())
     let nodes = try await nodes(origin.port, over: line)
     let port = nodes.port
@@ -165,12 +165,12 @@ import Testing
       let (idle, busy) = (Wire.connect(port: port), Wire.connect(port: port))
       let before = [idle.ask("one"), busy.ask("two")]
       line.isCut.withLock { $0 = true }
-      let during = busy.ask("three")
+      busy.send("three.")
+      let during = Wire.connect(port: port).ask("new")
       line.isCut.withLock { $0 = false }
-      return before + [during, idle.ask("four")]
+      return before + [during, busy.receive(until: "."), idle.ask("four")]
     }
-    #expect(heard == ["one.", "two.", "", "four."])
-    #expect(nodes.relay?.connections == 1)
+    #expect(heard == ["one.", "two.", "", "three.", "four."])
     await nodes.stop()
   }
 

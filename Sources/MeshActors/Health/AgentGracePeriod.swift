@@ -9,9 +9,11 @@ struct AgentGracePeriod {
 
   private var end: ContinuousClock.Instant?
 
-  /// True where a failed check does not count yet: the agent has gone, and the application still takes connections.
+  /// True where a failed check does not count yet: the agent has gone or hangs, and the application still takes connections.
   mutating func excuses(
-    _ verdict: HealthVerdict, at agentPort: UInt16?, of workload: WorkloadRegistration, isHealthy: Bool, on loop: EventLoop
+    _ verdict: HealthVerdict, askedAt asked: ContinuousClock.Instant, port agentPort: UInt16?,
+    of workload: WorkloadRegistration,
+    isHealthy: Bool, on loop: EventLoop
   ) async -> Bool {
     func accepts(_ port: UInt16) async -> Bool {
       guard let address = SocketAddress(endpoint: workload.address, port: port) else { return false }
@@ -21,7 +23,10 @@ struct AgentGracePeriod {
       end = nil
       return false
     }
-    if end == nil, await !accepts(agentPort) { end = .now + Self.length }
+    if end == nil {
+      let hangs = ContinuousClock.now - asked >= workload.healthCheck.timeout
+      if hangs ? true : await !accepts(agentPort) { end = asked + Self.length }
+    }
     guard let end, ContinuousClock.now < end else { return false }
     return await accepts(port)
   }

@@ -34,8 +34,8 @@ public struct ServiceCheck: Sendable, Hashable {
     var told: HealthVerdict? = first ? .healthy : nil
     let own = workload.healthCheck
     while !Task.isCancelled {
-      let verdict = await probe(workload, on: loop)
-      if await !grace.excuses(verdict, at: port, of: workload, isHealthy: isPassing, on: loop) {
+      let (asked, verdict) = (ContinuousClock.now, await probe(workload, on: loop))
+      if await !grace.excuses(verdict, askedAt: asked, port: port, of: workload, isHealthy: isPassing, on: loop) {
         if tally.count(verdict, isHealthy: isPassing, own) != nil { isPassing.toggle() }
         if isPassing == (verdict == .healthy), exchange(&told, with: verdict) != verdict, !Task.isCancelled {
           await changed(verdict)

@@ -255,8 +255,8 @@ public actor SnapshotPublisher {
     await nextRound()
   }
 
-  /// Retries the ports that could not be opened: the process that holds one may release it.
-  private func reopenLater() {
+  /// For what time alone changes: a port that another process releases, or a node that stays dead.
+  private func refreshLater() {
     guard reopening == nil, !isDraining, !isClosed else { return }
     reopening = Task {
       try? await Task.sleep(for: Self.reopeningInterval)
@@ -319,7 +319,7 @@ public actor SnapshotPublisher {
     if unopened != served?.unopened ?? [] {
       report(unopened, Set(listeners.filter { $0.error == nil }.map(\.listener.name)))
     }
-    if !failed.isEmpty { reopenLater() }
+    if !failed.isEmpty || endingsFeed.awaitsDeadNode { refreshLater() }
     movingAddresses.use(compiler.movingAddresses, servedBy: listeners)
     served = Serving(
       snapshot: snapshot, listeners: listeners, tokenRules: compiler.tokenRules, findings: findings + confinedFeed.findings,
@@ -416,7 +416,7 @@ public actor SnapshotPublisher {
     let hasOtherSites: Bool = siteFeed.follow(view, controlToServe(view))
     if hasOtherSites { compiler.use(imports: siteFeed.imports) }
     let change = workloadFeed.change(to: view.registry, in: surroundings)
-    let hasOtherEndings = followed == nil && endingsFeed.take(change, view)
+    let hasOtherEndings = followed == nil && endingsFeed.take(change, view, at: EventLoop.monotonicNow())
     switch change {
     case .everything(let records): compiler.replace(workloads: records)
     case .some(let gone, let put):

@@ -364,8 +364,11 @@ public actor LocalWorkloads {
       let registration = entry.registration
       let check = registration.healthCheck
       let address = (check.port ?? registration.port?.port).flatMap { SocketAddress(endpoint: registration.address, port: $0) }
+      let asked = ContinuousClock.now
       var verdict = await HealthProbe.probe(address, check, on: loop)
-      if await grace.excuses(verdict, at: check.port, of: registration, isHealthy: entry.health == .healthy, on: loop) {
+      if await grace.excuses(
+        verdict, askedAt: asked, port: check.port, of: registration, isHealthy: entry.health == .healthy, on: loop)
+      {
         verdict = .healthy
       }
       guard !Task.isCancelled, entries[key]?.token == token else { return }

@@ -316,10 +316,11 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     session.ping(0)
   }
 
-  /// Fails all that waits for the peer. Idle tunnels to another node stay, as plain TCP connections would.
+  /// Fails all that waits for the peer. Tunnels to another node stay, as plain TCP connections would. To another site only idle
+  /// ones do, as the kernel watches no more than the way to the border.
   private func missedPing() {
     let requests = session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) }
-    let awaiting = requests.filter { !$0.isIdleTunnel(peerHeardAt: lastReceived) }
+    let awaiting = requests.filter { route == nil ? !$0.isEstablishedTunnel : !$0.isIdleTunnel(peerHeardAt: lastReceived) }
     guard isMesh, terms.keepAlive == nil, awaiting.count < requests.count else { return lose(.reset, isSilent: true) }
     isUnresponsive = true
     pingDeadline = .distantFuture

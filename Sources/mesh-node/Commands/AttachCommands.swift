@@ -69,20 +69,24 @@ extension Command {
     for attached in containers { try attached.requireAttached() }
     let (files, client) = (units.map(\.optionsFile) + containers.map(\.optionsFile), try? AdminClient(arguments))
     let (broken, services) = (BrokenCalls(of: files, client: client), files.compactMap(\.service))
+    let checked = CheckedServices(of: files, client: client)
     for file in units.map(\.optionsFile) {
       guard let namespace = file.service?.namespace, let workload = file.workload else { continue }
       _ = try? client?.call(AdminAPI.detach, ["namespace": namespace, "workload": workload])
     }
     try AttachedUnit.detach(units)
     for attached in containers { try attached.detach() }
-    var warnings = broken.warnings
+    var warnings = await broken.warnings + checked.conclude()
     for (namespace, name) in services {
       if let warning = await client?.forgetDetached(name, in: namespace) { warnings.append(warning) }
     }
     for warning in warnings { Terminal.errorLine(Terminal.styled("warning: ", .yellow) + warning) }
     var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
-    if let count = (try? client?.call(AdminAPI.status))?.leftoverConnections, count > 0 {
-      lines.append("open connections that still pass the node: \(count); stop it only when mesh-node status shows none")
+    let status = try? client?.call(AdminAPI.status)
+    let replaced = (status?.replacedProcesses ?? []).compactMap(\.connections).reduce(0, +)
+    if case let count = (status?.leftoverConnections ?? 0) + replaced, count > 0 {
+      let part = replaced > 0 ? ", \(replaced) of them in replaced processes" : ""
+      lines.append("open connections that still pass the node: \(count)\(part); stop it only when mesh-node status shows none")
     }
     lines += try SavedFirewall.removeMeshTables()
     if isAll {

@@ -7,8 +7,8 @@ import Primitives
 
 /// Takes this host out of service, the applications before their node, and brings it back in the opposite order.
 struct Maintenance {
-  /// Lists the units that ran, one a line. It outlasts a reboot.
-  private static let recordPath: String = "/etc/mesh/maintenance"
+  /// Lists the units that ran, one a line. A reboot ends the maintenance, as it starts them.
+  private static let recordPath: String = "/run/mesh-maintenance"
 
   let client: AdminClient
   let timeout: Duration
@@ -38,12 +38,11 @@ struct Maintenance {
   }
 
   func end() async throws -> String {
-    guard Self.hasBegun else { throw CommandFailure("this host is not in maintenance") }
     let deadline = ContinuousClock.now + timeout
     Terminal.errorLine("starting node \(client.node) …")
     try Systemctl.run("start", InstalledNode.unit)
     try await wait(until: deadline) { try client.call(AdminAPI.status).ready ? nil : "the node is not ready" }
-    let units = recorded
+    let units = Self.hasBegun ? recorded : AttachedUnit.running
     if !units.isEmpty {
       Terminal.errorLine("starting \(units.map(\.unit).joined(separator: ", ")) …")
       try Systemctl.run(["start"] + units.map(\.unit))

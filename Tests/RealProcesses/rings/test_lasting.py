@@ -195,11 +195,14 @@ def test_a_primary_stays_while_only_its_agent_is_away(lab):
     assert time.monotonic() - began >= 9
 
 
-def test_connections_to_a_host_that_is_gone_end_when_its_node_is_dead(three):
+def test_connections_to_a_host_that_is_gone_end_when_its_node_stays_dead(three):
     three.run_database("n2", "--health-port", str(CHECK_PORT), "--health-path", "/primary", "--end-connections")
     session = three.session()
+    began = time.monotonic()
     os.kill(three.pid("n2"), signal.SIGSTOP)
-    eventually(session.has_ended, "the connection ends", 60)
+    session.socket.sendall(b"x")
+    eventually(session.has_ended, "the connection ends", 90)
+    assert time.monotonic() - began >= 10
 
 
 def test_without_the_option_an_unhealthy_workload_keeps_its_connections(lab):

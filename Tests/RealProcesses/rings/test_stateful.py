@@ -256,7 +256,8 @@ def test_the_way_back_cuts_no_connection(system):
         assert len([one for one in h1.json("mesh-node history -o json") if one["revision"] > revision]) == 1
         primary = system.primary()
         for host in system.hosts.values():
-            assert "still pass the node" in host.text("mesh-node detach --all")
+            said = host.text("mesh-node detach --all")
+            assert "still pass the node" in said and ("default/db has no healthy endpoint left" in said) == (host.name == primary)
         system.hosts[primary].run("psql -h /tmp -U postgres -c \"notify news, 'still here'\"")
         eventually(lambda: news() == ["ready", "still here"], "the idle session hears", 60)
         assert system.each(lambda host: host.json("etcdctl endpoint status -w json")[0]["Status"]["raftTerm"]) == before

@@ -8,6 +8,11 @@ struct EndingsFeed {
   /// Former holders are forgotten beyond that. Only a range of IPv6 that hosts draw temporary addresses from gets so far.
   private static let holdersMax: Int = 4_096
 
+  /// A node is found dead in little over a second, which a switch or the move of a virtual machine may take. No database fails over so soon.
+  private static let deadTime: Duration = .seconds(10)
+
+  /// Time alone will change what is down.
+  private(set) var awaitsDeadNode: Bool = false
   private(set) var endings: ConnectionEndings = ConnectionEndings()
   private(set) var floating: FloatingClaims = FloatingClaims()
   private var failover: FailoverFeed = FailoverFeed()
@@ -20,11 +25,17 @@ struct EndingsFeed {
     endings.holders.merge(floating.byAddress.mapValues { $0[0].node.string }) { $1 }
   }
 
-  /// False where the same endpoints are down as before.
-  mutating func take(_ change: WorkloadFeed.Change, _ view: ClusterView) -> Bool {
+  /// False where the same endpoints are down, or about to be, as before.
+  mutating func take(_ change: WorkloadFeed.Change, _ view: ClusterView, at now: Instant) -> Bool {
     failover.take(change)
-    let down = failover.down { view.member($0)?.state == .dead }
-    return exchange(&endings.down, with: down) != down
+    var awaits = false
+    let down = failover.down { node in
+      guard let member = view.member(node), member.state == .dead else { return false }
+      if now - member.since < Self.deadTime { awaits = true }
+      return now - member.since >= Self.deadTime
+    }
+    let before = (exchange(&endings.down, with: down), exchange(&awaitsDeadNode, with: awaits))
+    return before != (down, awaits)
   }
 
   mutating func detach(_ workload: String) {
