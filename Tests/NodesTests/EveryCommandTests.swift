@@ -18,7 +18,8 @@ extension ProcessTests {
       "gateway list -A", "gateway adopt nginx", "gateway release nginx", "policy suggest -A", "policy check -f DIR/rule.yaml",
       "secret create generic a --from-literal a=b --replace", "ca", "ca built-in", "token create --ttl 7d", "token list",
       "kubeconfig list", "backup DIR/backup", "diagnose DIR/report.tar.gz", "rotate-gossip-key", "roles transfer discovery n2",
-      "rotate-join-secret", "harden --undo",
+      "rotate-join-secret", "harden --undo", "floating-address add 192.0.2.100", "floating-address list",
+      "floating-address remove 192.0.2.100", "policy lift",
     ]
     /// The same, but the cluster of this test refuses them.
     private static let ofClusterRefused = [
@@ -37,8 +38,7 @@ extension ProcessTests {
     /// Other tests run these, since they need root, systemd, a stopped node or further files.
     private static let notRun = [
       "demo", "bootstrap", "join", "init", "start", "check", "run", "exec", "adopt", "attach", "detach", "grant-user",
-      "restore",
-      "recover-quorum", "completion",
+      "restore", "recover-quorum", "completion", "maintenance begin", "maintenance end", "clean-firewall",
     ]
 
     private func run(_ line: String, _ cluster: TestCluster, node: String? = nil) throws -> TestCluster.CommandResult {

@@ -93,7 +93,7 @@ private struct Scene {
     "CertificateAuthorityActor.issueWorkloadCertificate(request:row:)", "ProxyActor.awaitRouting(row:)",
     "RateLimitActor.lend(_:)", "ReachabilityActor.connectBack()", "CredentialActor.token(_:_:)", "CredentialActor.secrets(_:)",
     "LoginActor.key(_:)", "LoginActor.refresh(_:_:)", "LoginActor.revoke(_:_:)", "LoginActor.revoked(_:_:)",
-    "ModuleActor.meshWidePart(_:_:)", "RelayActor.awaitRouting(_:)",
+    "ModuleActor.meshWidePart(_:_:)", "RelayActor.awaitRouting(_:)", "ReachabilityActor.doubt()",
   ]
 
   private func remoteCalls(to node: NodeName) async throws {
