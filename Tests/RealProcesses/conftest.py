@@ -79,8 +79,10 @@ def debian_image():
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     """A step answers to the names of the later ones, so that -k chooses it with them."""
+    if not config.getoption("--whole"):
+        items[:] = [item for item in items if not item.get_closest_marker("whole")]
     later = {}
     for step in reversed([item for item in items if item.get_closest_marker("step")]):
         step.extra_keyword_matches.update(later.setdefault(step.path, []))

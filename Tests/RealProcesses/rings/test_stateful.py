@@ -141,6 +141,7 @@ def test_a_switchover_moves_the_clients(system, timed):
     assert system.query("select pg_is_in_recovery()", "db-replicas") == "t"
 
 
+@pytest.mark.whole
 def test_the_loss_of_the_primarys_host_moves_the_clients(system, timed):
     @contextlib.contextmanager
     def unplugged():
@@ -148,8 +149,6 @@ def test_the_loss_of_the_primarys_host_moves_the_clients(system, timed):
         yield
         system.h3.run("ip link set eth0 up; ip route add default via 192.0.2.1")
 
-    if not system.is_whole:
-        pytest.skip("needs --whole: the short form's timeouts allow no election")
     costs = cost_of(system, unplugged)
     assert not timed or all(ours <= theirs for ours, theirs in zip(costs["mesh"], costs["HAProxy"]))
     system.await_replicas()
