@@ -1,6 +1,6 @@
 """Clients of a stateful system. Each prints a line for what goes wrong, and for what a test waits for.
 
-usage: stateful_clients.py listen HOST | write HOST | consume HOST | post URL | orders
+usage: stateful_clients.py hold HOST | listen HOST | write HOST | consume HOST | post URL | orders
 """
 
 import concurrent.futures
@@ -23,6 +23,13 @@ def connect(place: str) -> object:
     connection = psycopg2.connect(host=host, port=port or 5432, user="postgres", password="pw", connect_timeout=2)
     connection.autocommit = True
     return connection
+
+
+def hold(place: str) -> None:
+    """A replica refuses LISTEN."""
+    connection = connect(place)
+    say("ready")
+    select.select([connection], [], [])
 
 
 def listen(place: str) -> None:

@@ -164,8 +164,8 @@ def test_calls_follow_the_address_of_keepalived(system):
     assert FLOATING not in h1.text("mesh-node adopt")
     eventually(lambda: server() == ADDRESSES["h3"], "calls reach the holder", 60)
     assert {server() for _ in range(5)} == {ADDRESSES["h3"]}
-    with system.client("idle", f"{CLIENTS} listen {FLOATING}") as said:
-        eventually(said, "a connection is open", 60)
+    with system.client("idle", f"{CLIENTS} hold {FLOATING}") as said:
+        eventually(lambda: said() == ["ready"], "a connection is open", 60)
         system.h3.run("systemctl reload mesh-node")
         assert h1.succeeds("systemctl is-active client-idle")
         system.h3.run("systemctl stop keepalived")
