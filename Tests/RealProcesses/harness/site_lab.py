@@ -188,6 +188,8 @@ class Load:
 
     def __init__(self, client, host, rate=50, body=None):
         self.calls, self.is_over = [], threading.Event()
+        # The time in which an application died. A call that was under way then may end with a reset.
+        self.may_be_reset = None
         self.thread = threading.Thread(target=self.run, args=(lambda: client.call(host, body), rate), daemon=True)
 
     def run(self, call, rate):
@@ -216,8 +218,13 @@ class Load:
         if kind is None:
             self.go_on()
         self.stop()
-        failed = collections.Counter((call.status, call.body) for call in self.calls if call.status != 200)
+        failed = collections.Counter((call.status, call.body) for call in self.calls if call.status != 200 and not self.is_lost(call))
         assert kind or not failed, f"of {len(self.calls)} calls: {failed}"
+
+    def is_lost(self, call):
+        if not self.may_be_reset or not call.body.endswith((b"remote reset", b"connection termination")):
+            return False
+        return call.began <= self.may_be_reset[1] and call.began + call.seconds >= self.may_be_reset[0]
 
     @property
     def slowest(self):

@@ -4,6 +4,7 @@ Only --timed judges the figures, and runs at full length: see `make sites` and `
 """
 
 import collections
+import errno
 import functools
 import itertools
 import os
@@ -18,7 +19,7 @@ import time
 import pytest
 from mesh import eventually
 from replaceable import has_ended
-from site_lab import BORDER_PORT, STRICT, Load, allow, await_end, export, laboratory, shared
+from site_lab import BORDER_PORT, PORTS, STRICT, Load, allow, await_end, export, laboratory, shared
 from site_network import inside, shell
 
 LIFE = 20
@@ -79,12 +80,25 @@ def test_a_request_takes_one_round_trip(lab, report):
         report(f"a request to {target}, p50, beyond the round trip of {line * 1000:.1f} ms", (statistics.median(call.seconds for call in load.calls) - line) * 1000, 5, "ms")
 
 
-def test_all_local_workloads_stop(lab):
-    for ending in (lambda name: stop(lab.east, name), lab.east.kill):
+@pytest.mark.parametrize("ending", ["stopped", "killed"])
+def test_all_local_workloads_stop(lab, ending):
+    """A killed application takes the requests that it has accepted with it. As in Istio, only a route's retryOn repeats those."""
+    def is_gone():
+        with inside(lab.east.host("n3")), socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", PORTS["reviews"])) == errno.ECONNREFUSED
+
+    try:
         with Load(lab.in_east, shared("reviews")) as load:
-            ending("run-reviews-n3")
+            if ending == "stopped":
+                stop(lab.east, "run-reviews-n3")
+            else:
+                began = time.monotonic()
+                lab.east.kill("run-reviews-n3")
+                eventually(is_gone, "the application has ended", 60)
+                load.may_be_reset = (began, time.monotonic())
             load.go_on(100)
         assert lab.in_east.place(shared("reviews")) == "west"
+    finally:
         lab.east.serve("reviews", "n3")
 
 
