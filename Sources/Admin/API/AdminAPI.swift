@@ -52,6 +52,7 @@ public enum AdminAPI {
   public static let tap = Route<NoBody, JSONLines<TapEvent>>("GET", "/v1/tap", .read)
   public static let suggestPolicies = Route<NoBody, SuggestionAnswer>("GET", "/v1/policy/suggestion", .read)
   public static let checkPolicies = Route<PolicyCheckRequest, PolicyCheckAnswer>("POST", "/v1/policy/check", .read)
+  public static let liftObstacles = Route<NoBody, LiftObstacles>("GET", "/v1/policy/lift", .read)
   public static let allow = Route<AllowRequest, AllowAnswer>("POST", "/v1/policy/allow", .administer)
 
   // MARK: Workloads

@@ -32,6 +32,8 @@ public struct GuardSurvey: Sendable {
     return ClosedGateway.all(among: objects, at: places, settings)
   }
 
+  public var liftObstacles: LiftObstacles { LiftObstacles(objects, settings: settings) }
+
   public var facts: LiveGuardFacts { LiveGuardFacts(settings, objects) }
 
   public var pathEvasions: [(key: ObjectKey, evasion: PathEvasion)] {

@@ -17,14 +17,18 @@ extension Command {
       Subcommand(
         "lift", scope: .cluster, summary: "delete all AuthorizationPolicies and PeerAuthentications in one revision",
         discussion:
-          "Every workload admits every caller afterwards. The policies of gateways stay. mesh-node rollback undoes it.",
-        examples: ["mesh-node policy lift --dry-run"], options: ["namespace", "dry-run"]),
+          """
+          Every workload admits every caller afterwards. Policies that select only gateways stay. If a policy guards both
+          workloads and a gateway, the command refuses. mesh-node rollback undoes it.
+          """,
+        examples: ["mesh-node policy lift --dry-run"], options: ["namespace", "dry-run", "force"]),
     ],
     options: [
       .value("filename", short: "f", "PATH", "a file, a folder, or - for standard input; repeatable", values: .files),
       .value(
         "namespace", short: "n", "NAMESPACE",
         "suggest and lift: only this namespace; check: the default for objects that specify none"),
+      .flag("force", "lift: also delete the policies that guard both workloads and a gateway"),
       .flag("all-namespaces", short: "A", "suggest policies for all namespaces, which is the default"),
       .flag("dry-run", "suggest: mark the policies with istio.io/dry-run, so that they refuse nothing; lift: change nothing"),
       .value(

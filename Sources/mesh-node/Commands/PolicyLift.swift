@@ -13,11 +13,19 @@ struct PolicyLift {
     let revision = try client.call(AdminAPI.status).revision
     let all = try client.objects("kind=AuthorizationPolicy,PeerAuthentication")
     let chosen = all.filter { arguments.namespaceFilter ?? $0.namespace == $0.namespace }
-    let lifted = chosen.filter { !Self.guardsGateway($0) }
-    for kept in chosen.filter(Self.guardsGateway) { note("\(Self.title(kept)) stays, as it guards a gateway") }
-    for wide in all where !chosen.contains(wide) && wide.namespace == "istio-system" && !Self.guardsGateway(wide) {
+    let obstacles = try client.call(AdminAPI.liftObstacles)
+    for object in chosen {
+      guard let kept = Self.entry(of: object, in: obstacles.staying) else { continue }
+      let reason =
+        kept.gateways.isEmpty ? "selects no workload that runs" : "guards \(kept.gateways.joined(separator: " and "))"
+      note("\(Self.title(object)) stays, as it \(reason)")
+    }
+    let ofWorkloads = all.filter { Self.entry(of: $0, in: obstacles.staying) == nil }
+    let lifted = ofWorkloads.filter(chosen.contains)
+    for wide in ofWorkloads where !chosen.contains(wide) && wide.namespace == "istio-system" {
       note("\(Self.title(wide)) holds for the whole mesh, and may now refuse calls that the lifted policies admitted")
     }
+    try judgeGateways(losing: lifted, obstacles)
     guard !lifted.isEmpty else {
       try showNoChange(at: client, as: format, table: ["there is no policy to lift"])
       return .done
@@ -40,16 +48,22 @@ struct PolicyLift {
 
   private static func title(_ object: StoredObjectInfo) -> String { "\(object.kind) \(object.namespace)/\(object.name)" }
 
-  /// Gateways face the internet, and the way back does not need them open.
-  private static func guardsGateway(_ stored: StoredObjectInfo) -> Bool {
-    let limits = JSONValue.Limits(bytes: 4 << 20, depth: 64, values: 1 << 20)
-    guard stored.kind == "AuthorizationPolicy",
-      let spec = (try? JSONValue(parsing: Array(stored.json.utf8), limits: limits))?["spec"]
-    else { return false }
-    let targets = (spec["targetRefs"]?.array ?? []) + [spec["targetRef"]].compactMap(\.self)
-    let labels = spec["selector"]?["matchLabels"]
-    return targets.contains { $0["kind"]?.string?.hasPrefix("Gateway") == true }
-      || labels?["istio"] != nil || labels?["gateway.networking.k8s.io/gateway-name"] != nil
-      || labels?["app"]?.string?.hasSuffix("gateway") == true && stored.namespace == "istio-system"
+  private static func entry(of object: StoredObjectInfo, in policies: [LiftObstacles.Policy]) -> LiftObstacles.Policy? {
+    guard object.kind == ObjectKind.authorizationPolicy.rawValue else { return nil }
+    return policies.first { $0.namespace == object.namespace && $0.name == object.name }
+  }
+
+  private func judgeGateways(losing lifted: [StoredObjectInfo], _ obstacles: LiftObstacles) throws {
+    let losses = lifted.compactMap { object in
+      Self.entry(of: object, in: obstacles.shared).map {
+        "\(Self.title(object)) also guards \($0.gateways.joined(separator: " and "))"
+      }
+    }
+    guard losses.isEmpty || arguments.flag("force") else {
+      throw CommandFailure(
+        losses.joined(separator: "; ")
+          + ". Nothing was changed. Copy the rules to a policy that selects only the gateway, and then add --force")
+    }
+    losses.forEach(note)
   }
 }

@@ -3,7 +3,9 @@
 import json
 import os
 import pathlib
+import re
 import signal
+import subprocess
 
 import needs
 import pytest
@@ -161,6 +163,30 @@ def test_an_api_key_in_the_query_is_not_logged(lab):
         assert lab.get(ISTIO_PORT, "a.test", "/old?key=6f1c0a9e&page=2").echo["path"] == "/new?key=6f1c0a9e&page=2"
         eventually(lambda: "&page=2" in log.read_text(), "the request is logged")
         assert "/old?key=REDACTED&page=2" in log.read_text() and "6f1c0a9e" not in log.read_text()
+
+
+def test_lifting_the_policies_opens_no_gateway(mesh_node):
+    def policy(name, action, rules, **spec):
+        return made("AuthorizationPolicy", f"istio-system/{name}", {"action": action, "rules": rules, **spec})
+
+    def lift(*options, check=True):
+        return lab.command("policy", "lift", *options, check=check, stderr=subprocess.STDOUT)
+
+    def names():
+        return sorted(re.findall(r"^  name: (\S+)", lab.command("get", "authorizationpolicy", "-A", "-o", "yaml"), re.M))
+
+    secret = [{"to": [{"operation": {"paths": ["/secret"]}}]}]
+    door = {"selector": {"matchLabels": {"istio": "ingressgateway"}}}
+    with GuardLab(mesh_node) as lab:
+        lab.open()
+        lab.apply(DOOR, at_door("default/all", to("site")), policy("wide", "DENY", secret), policy("nothing", "ALLOW", []))
+        said = lift(check=False)
+        assert "wide also guards the Gateway default/door" in said and "nothing also guards" in said and names() == ["nothing", "wide"]
+        lab.apply(policy("open", "ALLOW", [{}], **door), policy("own", "DENY", secret, **door))
+        said = lift(check=False)
+        assert "wide also guards" in said and "nothing also guards" not in said
+        assert "own stays, as it guards the Gateway default/door" in lift("--force")
+        assert names() == ["open", "own"] and [status(lab, path) for path in ("/", "/secret")] == [200, 403]
 
 
 def test_a_safe_start_closes_what_loses_its_login_with_a_gateway_or_route(lab):
