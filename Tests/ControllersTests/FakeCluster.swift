@@ -24,6 +24,7 @@ final class FakeCluster: ClusterAccess {
     var control = ControlState()
     var index: UInt64 = 0
     var roles: [Role] = []
+    var registry: Registry?
     var faults: [Fault] = []
     var submitted = 0
     var written = 0
@@ -52,6 +53,19 @@ final class FakeCluster: ClusterAccess {
   var written: Int { state.withLock { $0.written } }
 
   func failNext(_ fault: Fault) { state.withLock { $0.faults.append(fault) } }
+
+  /// As a process finds the rows of the one that it replaces.
+  func inherit(_ rows: [(key: RowKey, body: [UInt8]?)]) throws {
+    var (registry, effects) = (Registry(owner: local.name, incarnation: 1, seed: 1, at: .zero), [Registry.Effect]())
+    try registry.publish(node: NodeRow(certificates: [[1]]), sign: { _ in [1] }, at: .zero, into: &effects)
+    try registry.publish(opaque: rows, sign: { _ in [1] }, at: .zero, into: &effects)
+    let fingerprint = try #require(Digest(bytes: [UInt8](repeating: 1, count: 32)))
+    state.withLock { state in
+      state.registry = registry
+      let anchor = TrustAnchor(node: local.name, certificate: [1], fingerprint: fingerprint, added: .zero)
+      state.control.trust = TrustAnchors(version: .zero, anchors: [anchor])
+    }
+  }
 
   func hold(_ roles: [Role]) {
     state.withLock { state in
@@ -97,14 +111,15 @@ final class FakeCluster: ClusterAccess {
   // MARK: ClusterAccess
 
   var view: ClusterView {
-    let (control, roles) = state.withLock { ($0.control, $0.roles) }
+    let (control, roles, registry) = state.withLock { ($0.control, $0.roles, $0.registry) }
     let record = MemberRecord(name: local.name, address: local.address, incarnation: 1, locality: "")
     let raft = RaftStatus(
       local: local.name, state: .leader, term: .zero, leader: local.name, commitIndex: .zero, last: .zero, snapshotIndex: .zero,
       configuration: local.configuration, followers: [])
     return ClusterView(
       members: [Member(record: record, state: .alive, since: .zero)], raft: raft, control: control, heldRoles: roles,
-      registry: Registry(owner: local.name, incarnation: 1, seed: 1, at: .zero), registryVersion: 0, localHealthScore: 0)
+      registry: registry ?? Registry(owner: local.name, incarnation: 1, seed: 1, at: .zero), registryVersion: 0,
+      localHealthScore: 0)
   }
 
   var nodesInReach: [NodeName] { [local.name] }

@@ -1,3 +1,4 @@
+import Cluster
 import Membership
 import MeshActors
 import Primitives
@@ -36,6 +37,21 @@ import Transport
       try cluster.apply(Self.ranges(""))
       try await eventually("none is") { rows.withLock { $0.isEmpty } }
     }
+  }
+
+  @Test func `a reload keeps the time since which the host has an address`() async throws {
+    let cluster = try FakeCluster()
+    let bodies = Mutex<[[UInt8]?]>([])
+    let old = FloatingClaims.body(since: 7)
+    try cluster.apply(Self.ranges("10.0.0.0/24"))
+    try cluster.inherit([(RowKey(owner: cluster.local.name, kind: .floatingAddress, namespace: "", name: "10.0.0.100"), old)])
+    let controller = FloatingAddressController(cluster: cluster) {
+      ["10.0.0.100"]
+    } publish: { changes in
+      bodies.withLock { $0 += changes.map(\.body) }
+    }
+    try await running(controller) { try await eventually("the address is reported") { bodies.withLock { !$0.isEmpty } } }
+    #expect(bodies.withLock { $0 } == [old])
   }
 
   @Test(arguments: ["10.0.0.100/24", "0.0.0.0/0", "127.0.0.1", "240.240.0.1", "::/0"])

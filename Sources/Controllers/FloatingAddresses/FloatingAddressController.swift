@@ -39,10 +39,12 @@ package actor FloatingAddressController: NodeComponent {
     excess = max(0, found.count - Self.addressesMax)
     let held = Set(found.prefix(Self.addressesMax))
     // The rows of the previous process stay in force for some seconds after a reload.
-    let claimed = claims.byAddress.filter { $0.value.contains { $0.node == local.name } }.keys
-    let body = FloatingClaims.body(since: cluster.clock.milliseconds())
-    let rows =
-      published.union(claimed).subtracting(held).map { ($0, nil) } + held.subtracting(published).map { ($0, Optional(body)) }
+    let claimed = claims.byAddress.compactMapValues { $0.first { $0.node == local.name }?.since }
+    // A later time would take the calls from another host that has the address too.
+    let now = cluster.clock.milliseconds()
+    let rows: [(String, [UInt8]?)] =
+      published.union(claimed.keys).subtracting(held).map { ($0, nil) }
+      + held.subtracting(published).map { ($0, FloatingClaims.body(since: claimed[$0] ?? now)) }
     do {
       if !rows.isEmpty {
         try await publish(rows.map { (RowKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
