@@ -105,6 +105,36 @@ import Testing
     #expect(idle.health.problems.isEmpty)
   }
 
+  @Test(arguments: [(CallFault(flags: .upstreamConnectionFailure, status: 0), 1), (CallFault(flags: [], status: 500), 2)])
+  func `calls that cannot reach a member on a dead node follow from that node`(fault: CallFault, causes: Int) {
+    var mesh = Mesh()
+    mesh.call("reviews", "ratings", 10, failures: 10, fault: fault)
+    mesh.facts.nodes = [MeshHealth.Facts.Node("n2", isVoter: true, deadSince: Self.now - 5000)]
+    mesh.facts.deadHosts = ["default/ratings": ["n2"]]
+    #expect(mesh.health.problems.count == causes)
+  }
+
+  @Test func `a service whose endpoint is drained gets the command that ends the drain`() {
+    var mesh = Mesh()
+    mesh.services[2].endpointsUp = 0
+    mesh.facts.drainedHosts = ["default/ratings": ["n2"]]
+    #expect(mesh.health.problems.map(\.remedy) == ["its node is drained: mesh-node undrain n2"])
+  }
+
+  @Test func `resets that have ended are a warning`() {
+    var mesh = Mesh()
+    let end = CallSeriesSteps.step(at: Self.now).number
+    var series = CallSeries<ServiceCall>(step: end - 2)
+    series.add(
+      CallNumbers(requests: 5, failures: 5, durations: DurationCounts()),
+      to: ServiceCall(Self.party("reviews"), to: Self.party("ratings"), version: "v1"),
+      fault: CallFault(flags: .upstreamRemoteReset, status: 0))
+    series.advance(to: end)
+    mesh.calls.add(series.recent(elapsed: 9), series.names, at: Self.now)
+    #expect(mesh.health.problems.map(\.level) == [.atRisk])
+    #expect(mesh.health.problems.first?.text.hasPrefix("5 connections to ratings were reset") == true)
+  }
+
   @Test func `dead nodes, lost voters and silence are told with their consequences`() {
     var mesh = Mesh()
     mesh.call("reviews", "ratings", 10)

@@ -111,6 +111,8 @@ actor OverviewCache {
         deadSince: isDead ? facts.now - min(facts.now, age) : nil, orphans: isDead ? endpoints.orphans(of: member.name) : [],
         silence: traffic.silent[member.name])
     }
+    facts.deadHosts = endpoints.hosts { view.member($0)?.state == .dead }
+    facts.drainedHosts = endpoints.hosts { view.control.posture(of: $0) == .draining }
     facts.hostProblems = HostProblems.all(traffic, view, at: now)
     facts.isQuorumLost = !view.quorum.isReachable
     facts.absentVoters = view.quorum.missing.filter { view.member($0)?.state != .dead }.map(\.string)

@@ -86,6 +86,14 @@ struct ServiceEndpoints {
     places[service]?.count { $0.version == version && $0.health != .leaving } ?? 0
   }
 
+  /// By service, those of the chosen nodes on which it has endpoints.
+  func hosts(where isChosen: (NodeName) -> Bool) -> [String: [String]] {
+    places.compactMapValues { places in
+      let chosen = places.compactMap(\.node).filter(isChosen)
+      return chosen.isEmpty ? nil : Set(chosen.map(\.string)).sorted()
+    }
+  }
+
   /// Services that lost their last endpoint with this node.
   func orphans(of node: NodeName) -> [String] {
     places.filter { _, places in

@@ -43,6 +43,9 @@ struct TrialReach {
     case .serviceEntry:
       return calls(at: [.sent, .gateway], to: spec["hosts"]?.array?.compactMap(\.string) ?? [], in: namespace)
     case .service: return calls(at: [.sent, .gateway], to: [object.key.name], in: namespace)
+    case .canary:
+      guard case .canary(let canary) = object.spec else { return [Pattern(.sent), Pattern(.gateway)] }
+      return calls(at: [.sent, .gateway], to: [canary.service], in: namespace)
     default: return [Pattern(.sent), Pattern(.gateway)]
     }
   }

@@ -104,6 +104,10 @@ extension MeshHealth {
     public var aliveSince: [String: UInt64] = [:]
     /// By node, the ids of the services whose last workload there has stopped lately.
     public var stoppedServices: [String: [String]] = [:]
+    /// By the id of a service, the dead nodes on which it has endpoints.
+    public var deadHosts: [String: [String]] = [:]
+    /// The same for drained nodes.
+    public var drainedHosts: [String: [String]] = [:]
     /// Stored objects that are meant to restrict access and do not, as `EnvoyFilter istio-system/login`.
     public var openGuards: [(object: String, reason: String)] = []
     public var closedGateways: [ClosedGateway] = []

@@ -11,6 +11,8 @@ public struct MeshHealth: Sendable {
 
   private let graph: MeshGraph
   private let facts: Facts
+  /// The ids of the services that are already reported as gone.
+  private var absent: Set<String> = []
 
   public init(_ graph: MeshGraph, _ facts: Facts) {
     (self.graph, self.facts) = (graph, facts)
@@ -22,6 +24,7 @@ public struct MeshHealth: Sendable {
     judgeEndpoints()
     let causes = problems.count
     judgeCalls()
+    judgePastResets()
     judgeSlowServices()
     judgeRefusals(insertingAt: causes)
     judgeStoppedWorkloads()
@@ -149,7 +152,7 @@ public struct MeshHealth: Sendable {
 
   /// Without an object, a service is gone with its last workload, and calls fail as for an unknown name.
   private mutating func sayAbsent(_ id: String, calledAs service: Int? = nil) {
-    guard !problems.contains(where: { $0.code == .noEndpoint && $0.dependents.contains(id) }) else { return }
+    guard absent.insert(id).inserted else { return }
     let text = "\(Self.short(id)) has no workload any more"
     let hosts = facts.stoppedServices.filter { $0.value.contains(id) }.keys.sorted()
     let nodes = hosts.isEmpty ? stoppedNodes : hosts
@@ -177,7 +180,10 @@ public struct MeshHealth: Sendable {
       if service.callers.isEmpty, !service.calls.isEmpty { continue }
       say(
         .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
-        "\(service.party.name) has no healthy endpoint", Self.link("service", "name", service.party.id), service: index)
+        "\(service.party.name) has no healthy endpoint", Self.link("service", "name", service.party.id), service: index
+      ) { [drained = facts.drainedHosts[service.party.id]?.first] in
+        if let drained { $0.remedy = "its node is drained: mesh-node undrain \(drained)" }
+      }
     }
     for (endpoint, nodes) in facts.ejected.sorted(by: { ($0.key.service, $0.key.address) < ($1.key.service, $1.key.address) }) {
       say(
@@ -215,19 +221,21 @@ public struct MeshHealth: Sendable {
     for service in causes + failing.filter({ !causes.contains($0) }) { judgeFailures(of: service) }
   }
 
+  private mutating func judgePastResets() {
+    for service in graph.services.indices where services[service] == .usual {
+      let party = graph.services[service].party
+      let resets = graph.services[service].callers.map { graph.lines[$0].flow }.filter(\.hadResets).map(\.failures).reduce(0, +)
+      guard resets > 0 else { continue }
+      say(
+        .serviceFailing, .atRisk, "\(resets) connections to \(party.name) were reset lately, and none in the last seconds",
+        Self.link("service", "name", party.id), service: service
+      ) { $0.remedy = "unless it has restarted or failed over, read its log" }
+    }
+  }
+
   private mutating func judgeSlowServices() {
     for service in graph.services.indices where services[service] == .usual {
       let party = graph.services[service].party
-      let resets = graph.services[service].callers.map { graph.lines[$0].flow }.filter(\.hadResets).reduce(0) {
-        $0 + $1.failures
-      }
-      if resets > 0 {
-        say(
-          .serviceFailing, .atRisk, "\(resets) connections to \(party.name) were reset lately, and none in the last seconds",
-          Self.link("service", "name", party.id), service: service
-        ) { $0.remedy = "unless it has restarted or failed over, read its log" }
-        continue
-      }
       guard let (cause, remedy) = slowness(of: graph.services[service]) else { continue }
       say(.serviceSlow, .atRisk, "\(party.name) is slow: \(cause)", Self.link("service", "name", party.id), service: service) {
         $0.remedy = remedy ?? $0.remedy
@@ -270,12 +278,14 @@ public struct MeshHealth: Sendable {
     let change = change(before: flow, from: callers, to: party)
     let after = change.map { ", since revision \($0.revision)" } ?? ""
     let words = flow.fault?.words
-    let host = party.kind == .outside ? node(called: party.name) : nil
+    // The members of a cluster go on calling a lost one by its address, while their other connections work.
+    let lost = flow.fault?.outcome.failure?.isOutOfReach == true ? facts.deadHosts[party.id] ?? [] : []
+    let hosts = party.kind == .outside ? [node(called: party.name)].compactMap(\.self) : lost
     say(
       .serviceFailing, .failing, since: flow.failingSince,
       "\(party.name) fails \(Self.percent(flow.numbers.failedShare)) of its requests\(after): \(words?.cause ?? "see its latest failures")",
       change.map { "config?revision=\($0.revision)" } ?? Self.link("service", "name", party.id), service: service
-    ) { ($0.failure, $0.remedy, $0.nodes) = (flow.fault?.outcome.failure, words?.remedy, host.map { [$0] } ?? []) }
+    ) { ($0.failure, $0.remedy, $0.nodes) = (flow.fault?.outcome.failure, words?.remedy, hosts) }
   }
 
   /// A service that calls a failing service mostly fails because of that one.

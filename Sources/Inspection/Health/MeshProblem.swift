@@ -28,7 +28,7 @@ public struct MeshProblem: Sendable, Hashable {
 
   /// Whether the other problem follows from this one. A wrong guess hides nothing, since consequences are shown, too.
   func explains(_ other: MeshProblem) -> Bool {
-    let isOutOfReach = other.code == .noEndpoint || [.connect, .noEndpoint, .reset, .closed].contains(other.failure)
+    let isOutOfReach = other.code == .noEndpoint || other.failure?.isOutOfReach == true
     let isAtSameNode = !Set(nodes).isDisjoint(with: other.nodes)
     if let service = other.service, dependents.contains(service), other.code == .serviceFailing || other.code == .noEndpoint {
       return true
@@ -56,6 +56,10 @@ public struct MeshProblem: Sendable, Hashable {
     default: return false
     }
   }
+}
+
+extension CallOutcome.Failure {
+  var isOutOfReach: Bool { [.connect, .noEndpoint, .reset, .closed].contains(self) }
 }
 
 extension [MeshProblem] {
