@@ -19,19 +19,18 @@ public struct OptionsFile: Sendable {
     return "\(variable)=\"\(escape(words.joined(separator: " "), "\\\"$`"))\""
   }
 
-  /// The service that the arguments name. Such names need no escapes.
+  /// The values of an option whose values need no escapes, as names do.
+  private func values(of option: String) -> [Substring] {
+    let start = "--\(option)="
+    return (SystemFile.text(path)?.split(separator: "'") ?? []).filter { $0.hasPrefix(start) }.map { $0.dropFirst(start.count) }
+  }
+
   public var service: (namespace: String, name: String)? {
-    let words = SystemFile.text(path)?.split(separator: "'") ?? []
-    func value(_ option: String) -> String? { words.last { $0.hasPrefix(option) }.map { String($0.dropFirst(option.count)) } }
-    return value("--service=").map { (value("--namespace=") ?? "default", $0) }
+    values(of: "service").last.map { (String(values(of: "namespace").last ?? "default"), String($0)) }
   }
 
   /// The further services of `--service-check`, in the namespace of `service`.
-  public var checkedServices: [String] {
-    let option = "--service-check="
-    let words = SystemFile.text(path)?.split(separator: "'") ?? []
-    return words.filter { $0.hasPrefix(option) }.map { String($0.dropFirst(option.count).prefix { $0 != "=" }) }
-  }
+  public var checkedServices: [String] { values(of: "service-check").map { String($0.prefix { $0 != "=" }) } }
 
   /// The name of a unit's workload, which is the last argument of its withdrawal.
   public var workload: String? {

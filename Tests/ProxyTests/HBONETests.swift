@@ -160,10 +160,11 @@ import Testing
   @Test func `open connections survive a cut that a new one does not, also while they wait for an answer`() async throws {
     let (origin, line) = (Origin.echo(), Line())
     let nodes = try await nodes(origin.port, over: line)
-    let port = nodes.port
+    let (port, relay) = (nodes.port, nodes.relay)
     let heard = await blocking { () -> [String] in
       let (idle, busy) = (Wire.connect(port: port), Wire.connect(port: port))
       let before = [idle.ask("one"), busy.ask("two")]
+      #expect(relay?.connections == 1)
       line.isCut.withLock { $0 = true }
       busy.send("three.")
       let during = Wire.connect(port: port).ask("new")

@@ -67,10 +67,14 @@ public final class AttachedUnits: Sendable {
       for (facts, settings) in running {
         guard let group = settings.selector.controlGroup else { continue }
         groups.insert("\(group)")
+        if settings.inboundPorts.isEmpty {
+          records["\(group)"] = nil
+          continue
+        }
         guard let unit = records["\(group)"]?.unit ?? AttachedUnit.owning(group)?.unit else { continue }
         records["\(group)"] = AttachedRecord(unit, in: group, facts, settings)
       }
-      records = records.filter { !detached($0.value) && !$0.value.ports.isEmpty }
+      records = records.filter { !detached($0.value) }
     }.filter { !groups.contains($0.controlGroup) }
   }
 

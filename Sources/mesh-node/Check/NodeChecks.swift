@@ -57,11 +57,7 @@ enum NodeChecks {
   }
 
   private static func versions(of members: [MemberInfo], comparedTo own: String, _ client: AdminClient) -> [CheckResult] {
-    let deadline = ContinuousClock.now + CheckLimits.versionsTimeout
-    let byVersion = Dictionary(grouping: members.filter { $0.state == "alive" }.map(\.name)) { name in
-      ContinuousClock.now < deadline ? version(ofPeer: name, client) : nil
-    }
-    return byVersion.sorted { ($0.key ?? "") < ($1.key ?? "") }.map { version, names -> CheckResult in
+    client.liveNodesByVersion(among: members).sorted { ($0.key ?? "") < ($1.key ?? "") }.map { version, names -> CheckResult in
       let list = names.joined(separator: ", ")
       guard let version else {
         return .skipped(.peers, "the version of \(list) is unknown", fix: "run mesh-node version there")
@@ -71,15 +67,6 @@ enum NodeChecks {
         .peers, "version \(version) runs on \(list), and \(own) on this node",
         why: "only neighbouring versions work together", fix: "finish the upgrade on all nodes")
     }
-  }
-
-  /// From the peer's report for `diagnose`, which earlier versions give, too.
-  static func version(ofPeer name: String, _ client: AdminClient) -> String? {
-    let query = "part=state&node=\(name)"
-    let report = try? client.call(AdminAPI.diagnosis, query: query, timeout: CheckLimits.connectTimeout)
-    let lines = report?.files.first { $0.name == "status.yaml" }?.text.split(separator: "\n")
-    let key = "version: "
-    return lines?.first { $0.hasPrefix(key) }.map { String($0.dropFirst(key.count)).filter { !"\"'".contains($0) } }
   }
 
   private static func capabilityMask(_ client: AdminClient) -> UInt64? {

@@ -88,13 +88,13 @@ extension Command {
       let part = replaced > 0 ? ", \(replaced) of them in replaced processes" : ""
       lines.append("open connections that still pass the node: \(count)\(part); stop it only when mesh-node status shows none")
     }
-    lines += try SavedFirewall.removeMeshTables()
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()
       lines.append(
         isClean
           ? "no capture rules are left" : "the running node removes its rules when no captured workload or connection is left")
     }
+    lines += try SavedFirewall.removeMeshTables()
     return try report(lines, arguments)
   }
 
