@@ -316,9 +316,10 @@ extension Exchange {
     attempt.ticket = ticket
     if routing.facts.hasSession { session.keep(token, at: ticket.key) }
     let endpoints = snapshot.clusters[cluster].endpoints
-    if endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key { return endpoints[ticket.index] }
-    if let found = endpoints.first(where: { $0.key == ticket.key }) { return found }
-    return worker.clusterManager.newerEndpoint(ticket, of: cluster, in: snapshot)
+    if state === worker.state, endpoints.indices.contains(ticket.index), endpoints[ticket.index].key == ticket.key {
+      return endpoints[ticket.index]
+    }
+    return worker.clusterManager.endpoint(of: ticket, in: cluster, of: snapshot)
   }
 
   private func stickyHash(_ cluster: ClusterIndex) -> UInt64? {

@@ -212,8 +212,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     let request = PickRequest(forConnectionOf: caller, to: cluster, tried: tried)
     guard case .endpoint(let chosen) = clusterState.balancer.pick(request, now: now, random: &worker.random),
       caller.accepts(chosen, of: cluster), !tried.contains(chosen.key),
-      let found = cluster.endpoints.first(where: { $0.key == chosen.key })
-        ?? worker.clusterManager.newerEndpoint(chosen, of: clusterIndex, in: snapshot)
+      let found = worker.clusterManager.endpoint(of: chosen, in: clusterIndex, of: snapshot)
     else { return waitForEndpoint() ? () : refuse(attempts == 1 ? .noEndpoint : refusal ?? .connectFailed) }
     guard count(clusterState, cluster) else { return refuse(.overflow) }
     endpoint = found

@@ -53,11 +53,15 @@ struct ClusterManager {
     snapshot?.clusters.index(named: earlier.clusters.name(cluster), near: cluster)
   }
 
-  /// An endpoint that the balancer knows already, and the snapshot of a call does not. That snapshot has no number for its workload.
-  func newerEndpoint(_ ticket: HostTicket, of cluster: ClusterIndex, in earlier: MeshSnapshot) -> Endpoint? {
-    guard let snapshot, let index = index(of: cluster, in: earlier) else { return nil }
-    var newer = snapshot.clusters[index].endpoints.first { $0.key == ticket.key }
-    newer?.workload = nil
+  /// The endpoint that the balancer has picked. It may be newer than the snapshot of the call, which then has no number for its
+  /// workload. That includes a container that was made anew: it has the same key and another address.
+  func endpoint(of ticket: HostTicket, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
+    let known = own.clusters[cluster].endpoints.first { $0.key == ticket.key }
+    guard let snapshot, snapshot !== own, let index = index(of: cluster, in: own),
+      var newer = snapshot.clusters[index].endpoints.first(where: { $0.key == ticket.key }),
+      newer.address != known?.address || newer.port != known?.port
+    else { return known }
+    newer.workload = nil
     return newer
   }
 
